@@ -105,6 +105,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "compacted-group-log-shortened": _without(
         "sim.checkers.refinement.tied", "if log.end < shard.high_watermark and", "if False and", "StateEqualsReplay"
     ),
+    "led-before-the-forgotten-uploads": _without(
+        "core.features.tiering.service", "and needs_search(log, tier, leader_epoch)", "and False", "AckedSurvives"
+    ),
     "manifest-before-its-segment": _without(
         "core.features.tiering.upload", "if self._puts:", "if False:", "RestoreComplete"
     ),

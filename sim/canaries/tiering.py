@@ -84,7 +84,7 @@ TIERING_CANARIES: Final = (
     _flaky("TS4", "a failed upload counts (KAFKA-17062)", TIED, "features.tiering.upload",
            "if isinstance(event, ObjectDone):", "if event:"),
     _powerless("TS5", "a log leads that ends before the tier (KAFKA-15241)", TIED, "features.tiering.service",
-               "(leads or log.start == log.end)", "not leads"),
+               "not (leads or log.start == log.end)", "leads"),
     _aborting("TS6", "aborts of uploaded records come from the local log (redpanda#7819)", ABORTED, "log.log",
               "if self.remote is not None and self.remote.holds(file):", "if self.remote is not None and not file:"),
     _aborting("TS7", "aborts that end after a segment are left out (KAFKA-17801)", ABORTED, "features.tiering.cache",

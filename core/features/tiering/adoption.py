@@ -4,7 +4,10 @@ That happens when the metadata quorum is rebuilt from a surviving node, after mo
 with a manifest, the object that lists the partition's uploaded segments. The leader lists the partition's folder in the
 bucket, and checks the manifests that are newer than the metadata, newest first.
 
-Invariant: a manifest is adopted only if all objects of its upload are stored, and the leader's log continues it.
+The manifests that end beyond the leader's log are the subject of an earlier search, in `before_leading.py`.
+
+Invariant: a manifest is adopted only if all objects of its upload are stored, and the leader's log continues it or the
+leader has not begun to lead.
 
 It is unknown which manifests the lost voters had decided, and that does not matter: every upload holds only committed
 records, and builds on a manifest that was decided.
@@ -12,7 +15,7 @@ records, and builds on a manifest that was decided.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, Protocol
 
 from odradek.core.base.machine import Out
 from odradek.core.effects import ListObjects
@@ -21,11 +24,12 @@ from odradek.core.features.tiering import names
 from odradek.core.features.tiering.downloads import ChunkDownload, Downloads
 from odradek.core.features.tiering.names import ObjectName
 from odradek.core.features.tiering.store_requests import Completion
-from odradek.core.log.tier import Awaited, Tier, continues
-from odradek.core.types import NO_PRODUCER, Buffer, Now, Offset
+from odradek.core.log.log import Log
+from odradek.core.log.tier import Awaited, ObjectWaiter, Tier, continues
+from odradek.core.types import NO_PRODUCER, Buffer, Now, Offset, TopicPartition
 
 if TYPE_CHECKING:
-    from odradek.core.features.tiering.leader import LedTier
+    from odradek.core.features.tiering.service import Tiering
 
 LISTED_MAX: Final = 250
 CANDIDATES_MAX: Final = 64
@@ -34,14 +38,30 @@ ADOPTED: Final = "uploads that the recovered quorum lacks were found in the buck
 STRANDED: Final = "the bucket does not reach the local start: the partition neither uploads nor deletes objects"
 
 
+class Searcher(ObjectWaiter, Protocol):
+    """The leader, or the elected replica, for which an `Adoption` searches."""
+
+    tiering: Tiering
+    partition: TopicPartition
+    log: Log
+
+    def visit(self, now: Now, out: Out) -> None:
+        """Call `Adoption.proceed`, because a page of the listing has arrived."""
+
+
 class Adoption:
     """One search of the bucket for a manifest (a list of a partition's uploaded segments) that the metadata lost in a
-    recovery of the quorum. Each call of `LedTier.visit` continues the search, also after a failure of the store."""
+    recovery of the quorum. Each call of `proceed` continues the search, also after a failure of the store.
 
-    def __init__(self, led: LedTier, tier: Tier) -> None:
-        self._led = led
+    It looks for a manifest that the log continues or, with `beyond_log`, for one that ends after the log does.
+    """
+
+    def __init__(self, searcher: Searcher, tier: Tier, beyond_log: bool = False) -> None:
+        tiering = searcher.tiering
+        self._searcher = searcher
+        self._beyond_log = beyond_log
         self.tier = tier
-        self._folder = names.folder_of(led.tiering.broker.metadata.image.incarnation, led.partition, tier.generation)
+        self._folder = names.folder_of(tiering.broker.metadata.image.incarnation, searcher.partition, tier.generation)
         self._after: str | None = ""
         """The object name after which the listing continues; None after its last page."""
         self._is_listing = False
@@ -49,13 +69,13 @@ class Adoption:
         """Newer manifests with their sizes, the newest last."""
         self._first: Offset | None = None
         """The base offset of the first segment that is still stored."""
-        self._probes = Downloads(led.tiering.broker, led.tiering.calls, 1)
+        self._probes = Downloads(tiering.broker, tiering.calls, 1)
         self._stored: set[str] = set()
         self.saw_manifest = False
         """Whether the folder has a manifest."""
         self.found: Tier | None = None
         """The range of uploaded records that the leader is to propose to the controller; None until the search has
-        found a forgotten manifest that the leader's log continues."""
+        found a forgotten manifest."""
         self.is_over = False
 
     def proceed(self, now: Now, out: Out) -> None:
@@ -65,20 +85,21 @@ class Adoption:
             if not self._is_listing:
                 self._is_listing = True
                 listing = ListObjects(self._folder.rstrip("/"), self._after, LISTED_MAX, None)
-                self._led.tiering.calls.send_request(listing, self._listed, now, out)
+                self._searcher.tiering.calls.send_request(listing, self._listed, now, out)
             return
         while self._candidates and self.found is None:
             try:
                 self.found = self._checked(*self._candidates[-1])
             except Awaited as awaited:
                 if not awaited.download.broken:
-                    awaited.wait(self._led)
+                    awaited.wait(self._searcher)
                     return
             self._candidates.pop()
             self._stored.clear()
         self.is_over = True
         if self.found is not None:
-            out.note(ADOPTED, level="warning", log=self._led.log.name, known_end=self.tier.end, end=self.found.end)
+            log_name = self._searcher.log.name
+            out.note(ADOPTED, level="warning", log=log_name, known_end=self.tier.end, end=self.found.end)
 
     def _listed(self, event: Completion, now: Now, out: Out) -> None:
         self._is_listing = False
@@ -87,23 +108,27 @@ class Adoption:
         tier = self.tier
         known = names.parse_name(tier.manifest)
         newest = (tier.end, tier.number if known is None else known.number)
+        lowest_end = self._searcher.log.end + 1 if self._beyond_log else 0
         for text, size in event.value:
             name = names.parse_name(text)
             if name is not None and name.kind == names.INDEX and self._first is None:
                 self._first = name.offset
             if name is not None and name.kind == names.MANIFEST:
                 self.saw_manifest = True
-                if name.number > tier.number and (name.offset, name.number) > newest:
+                if name.number > tier.number and (name.offset, name.number) > newest and name.offset >= lowest_end:
                     self._candidates.append((name, size))
         self._candidates = sorted(self._candidates)[-CANDIDATES_MAX:]
         self._after = event.value[-1][0] if len(event.value) == LISTED_MAX else None
-        self._led.visit(now, out)
+        if self._after is not None and self._first is not None:
+            # Names begin with an offset, so the listing of a large tier can skip those that are too low.
+            self._after = max(self._after, f"{self._folder}{lowest_end:020}")
+        self._searcher.visit(now, out)
 
     def _checked(self, name: ObjectName, size: int) -> Tier | None:
         """Return the `Tier` (the metadata of the partition's uploaded records) that adopting this manifest would give,
-        or None if the leader's log does not continue those records. Raises `Awaited` until all objects of the
+        or None if those records do not fit the leader's log. Raises `Awaited` until all objects of the
         manifest's upload are known to be stored."""
-        tiering, log, old = self._led.tiering, self._led.log, self.tier
+        tiering, log, old = self._searcher.tiering, self._searcher.log, self.tier
         if not size or name.offset < log.start or self._first is None:
             return None
         pages = tiering.pages
@@ -113,7 +138,7 @@ class Adoption:
             return None
         start = max(old.start, root[0].base, self._first)
         tier = tier._replace(start=start, epoch=root[-1].epoch, max_time=max(top.max_time for top in root))
-        if start >= tier.end or not continues(log, tier):
+        if start >= tier.end or not (self._beyond_log or continues(log, tier)):
             return None
         size, segments = tiering.live_size(tier)
         offset, producer_max = start, NO_PRODUCER

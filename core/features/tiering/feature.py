@@ -65,7 +65,7 @@ class TieringFeature(Feature["Tiering"], ReplicaHooks):
 
     def before_role(self, broker: Broker, change: RoleChange, now: Now, out: Out) -> None:
         """Make a replica's log consistent with its uploaded records, before the replica becomes leader or follower. If
-        an elected replica must first read records back from the bucket, it is meanwhile a follower of no leader (see
+        an elected replica must first search or read the bucket, it is meanwhile a follower of no leader (see
         `Tiering.prepare`)."""
         previous, state = change.previous, change.state
         leads = state.leader == broker.config.node_id
@@ -73,7 +73,8 @@ class TieringFeature(Feature["Tiering"], ReplicaHooks):
         has_waited = leads and not is_new_epoch and not isinstance(previous, Leader)
         if not has_waited and not (is_new_epoch and _is_tiered(change)):
             return
-        if not self.of(broker).prepare(change.partition, change.log, leads, change.retry, now, out):
+        leader_epoch = state.leader_epoch if leads else None
+        if not self.of(broker).prepare(change.partition, change.log, leader_epoch, change.retry, now, out):
             change.state = state._replace(leader=NodeId(-1))
         elif has_waited:
             broker.replicas.drop(change.partition, ErrorCode.NOT_LEADER_OR_FOLLOWER, out)

@@ -66,6 +66,10 @@ class LedTier:
         return self.leader.failure is None and self.tiering.led.get(self.partition) is self and not self.log.closed
 
     @property
+    def leader_epoch(self) -> int:
+        return self.leader.epoch
+
+    @property
     def config(self) -> TopicConfig:
         """The topic's settings."""
         return self.tiering.broker.topics_by_id[self.partition.topic_id].config

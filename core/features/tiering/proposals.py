@@ -9,20 +9,33 @@ Invariant: at most one AlterTiers request is in flight. A proposal is repeated u
 from __future__ import annotations
 
 from itertools import islice
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 from odradek.core.base.machine import Out
-from odradek.core.types import MS, Now
+from odradek.core.log.tier import Tier
+from odradek.core.types import MS, Now, TopicPartition
 from odradek.core.wire.tiers import AlterTiersRequest, TierProposal
 
 if TYPE_CHECKING:
-    from odradek.core.features.tiering.leader import LedTier
     from odradek.core.features.tiering.ports import TieringServices
 
 REQUEST_TIMEOUT_MS: Final = 10_000
 REPEAT_MS: Final = 300
 PROPOSALS_MAX: Final = 200
 """The largest number of proposals in one request, which the controller handles in a single step."""
+
+
+class Proposer(Protocol):
+    """A replica that the metadata names as the leader of a tiered partition."""
+
+    partition: TopicPartition
+
+    @property
+    def leader_epoch(self) -> int: ...
+
+    @property
+    def proposal(self) -> Tier | None:
+        """The metadata of the uploaded records that the controller is to commit; None if there is nothing to do."""
 
 
 class Repetition(NamedTuple):
@@ -44,17 +57,17 @@ class TierProposals:
 
     def __init__(self, broker: TieringServices) -> None:
         self._broker = broker
-        self._waiting: dict[LedTier, None] = {}
-        self._sent: dict[LedTier, None] = {}
+        self._waiting: dict[Proposer, None] = {}
+        self._sent: dict[Proposer, None] = {}
         self._in_flight = False
         """Whether a request is in flight."""
         self.wants_incarnation = False
         """Whether to send even an empty AlterTiers request while the metadata has no incarnation, the random id with
         which the cluster's object names begin. Any such request makes the controller choose that id."""
 
-    def want(self, led: LedTier, now: Now) -> None:
+    def want(self, proposer: Proposer, now: Now) -> None:
         """Queue a leader that has a proposal, and schedule a request."""
-        self._waiting[led] = None
+        self._waiting[proposer] = None
         self.schedule(now)
 
     def repeat(self, now: Now) -> None:
@@ -72,12 +85,12 @@ class TierProposals:
     def expire(self, now: Now, out: Out) -> None:
         """Send up to `PROPOSALS_MAX` queued proposals to the controller in one AlterTiers request."""
         broker, tiers = self._broker, []
-        for led in list(islice(self._waiting, PROPOSALS_MAX)):
-            del self._waiting[led]
-            if (tier := led.proposal) is not None:
-                self._sent[led] = None
-                topic_id, index = led.partition
-                epoch = led.leader.epoch
+        for proposer in list(islice(self._waiting, PROPOSALS_MAX)):
+            del self._waiting[proposer]
+            if (tier := proposer.proposal) is not None:
+                self._sent[proposer] = None
+                topic_id, index = proposer.partition
+                epoch = proposer.leader_epoch
                 tiers.append(
                     TierProposal(topic_id=topic_id, partition_index=index, leader_epoch=epoch, **tier._asdict())
                 )

@@ -16,6 +16,7 @@ from odradek.core.base.machine import Out
 from odradek.core.base.traffic import TierTraffic
 from odradek.core.base.work import Sweep
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.tiering.before_leading import SearchBeforeLeading, needs_search
 from odradek.core.features.tiering.bucket_health import UploadBacklog
 from odradek.core.features.tiering.cache import ChunkCache
 from odradek.core.features.tiering.cache_cleaner import CacheCleaner
@@ -80,8 +81,10 @@ class Tiering:
         """The partitions that have undeleted records in the bucket which a gap separates from their local log
         (`is_stranded`)."""
         self.waiting_to_lead: dict[TopicPartition, Retry] = {}
-        """The partitions for which this broker is elected, but must first read records back from the bucket (see
-        `prepare`). Each has the callback that tries again to make it the leader."""
+        """The partitions for which this broker is elected, but must first search the bucket or read records back from
+        it (see `prepare`). Each has the callback that tries again to make it the leader."""
+        self.searches: dict[TopicPartition, SearchBeforeLeading] = {}
+        """The searches of the bucket that the partitions in `waiting_to_lead` have begun."""
         self.traffic: dict[TopicId, TierTraffic] = {}
         self.uploads = 0
         """The number of uploads in progress."""
@@ -105,30 +108,40 @@ class Tiering:
 
     # The metadata ------------------------------------------------------------------------------------------------
 
-    def prepare(self, partition: TopicPartition, log: Log, leads: bool, retry: Retry, now: Now, out: Out) -> bool:
+    def prepare(
+        self, partition: TopicPartition, log: Log, leader_epoch: int | None, retry: Retry, now: Now, out: Out
+    ) -> bool:
         """Make a replica's log consistent with the partition's uploaded records, before the replica gets a new role.
+        `leader_epoch` is the epoch in which it is to lead, or None for a follower.
 
         A follower with an empty log begins where the uploaded records end. So does a leader whose log does not reach
         that offset with the same leader epoch: otherwise it would acknowledge new records at offsets that are uploaded.
 
-        Returns False if the replica must not lead yet, because it would discard records that it has not read from its
-        bucket. `retry` is then called whenever that may have changed.
+        Returns False if the replica must not lead yet: the bucket may have uploads that the metadata has forgotten, or
+        the replica would discard records that it has not read from its bucket. `retry` is then called whenever that may
+        have changed.
         """
         tier = self._give_tier(partition, log)
-        was_waiting = partition in self.waiting_to_lead
-        self.waiting_to_lead.pop(partition, None)
+        was_waiting = self.waiting_to_lead.pop(partition, None) is not None
+        search = self.searches.pop(partition, None)
         if tier is None or log.quarantined or log.closed:
             return True
-        if not continues(log, tier) and (leads or log.start == log.end):
-            if not may_restart_at_tiered_end(log, now):
+        if leader_epoch is not None and self.broker.config.remote_storage_url and needs_search(log, tier, leader_epoch):
+            if search is None or (search.log, search.leader_epoch) != (log, leader_epoch):
+                search = SearchBeforeLeading(self, partition, log, tier, leader_epoch)
+            self.searches[partition] = search
+            was_waiting = search.has_ended  # Until then the replica has waited for the search, not for its records.
+            search.proceed(now, out)
+            if not search.has_ended:
                 self.waiting_to_lead[partition] = retry
-                if not was_waiting:
-                    out.note(WAITS_TO_LEAD, level="warning", log=log.name, end=log.end, tiered_end=tier.end)
                 return False
-            lost = "warning" if leads and log.end else "info"
-            out.note("log of a replica begins at the tiered end", level=lost, log=log.name, end=log.end, start=tier.end)
-            log.reset(tier.end, now, out)
-        if leads:
+        if not _begin_at_tiered_end_if_needed(log, tier, leader_epoch is not None, now, out):
+            self.waiting_to_lead[partition] = retry
+            if not was_waiting:
+                out.note(WAITS_TO_LEAD, level="warning", log=log.name, end=log.end, tiered_end=tier.end)
+            return False
+        self.searches.pop(partition, None)
+        if leader_epoch is not None:
             log.raise_start(tier.start, now, out)
         return True
 
@@ -141,8 +154,8 @@ class Tiering:
             leader.start_guard = ForgottenTierGuard(self, leader)
 
     def lead_if_waiting(self, partition: TopicPartition, now: Now, out: Out) -> None:
-        """Try again to make an elected replica the leader, if it waits to read its records back from the bucket. That
-        reading, or the metadata of the uploaded records, may have advanced."""
+        """Try again to make an elected replica the leader, if it waits for the bucket. Its search, its reading, or
+        the metadata of the uploaded records may have advanced."""
         if partition in self.waiting_to_lead:
             self.waiting_to_lead[partition](now, out)
 
@@ -176,6 +189,8 @@ class Tiering:
         self.seeder.want(log)
         if tier == before:
             return
+        if partition in self.searches:
+            broker.timers.set(self.searches[partition], now.mono)
         if before is not None and isinstance(replica, Leader):
             _log_deletion(replica, before, out)
         if tier is not None and before is not None and tier.end > before.end:
@@ -304,6 +319,7 @@ class Tiering:
             self.checks.of(replica.log).visit(now, out)
         if replica is None or not replica.log.config.tiered:
             self.waiting_to_lead.pop(partition, None)
+            self.searches.pop(partition, None)
             self.tiered.pop(partition, None)
             self.led.pop(partition, None)
             return 1
@@ -324,6 +340,19 @@ class Tiering:
             self._horizon = Horizon(broker.metadata.applied, dict(image.tiers))
             if horizon is not None:
                 self.janitor.release(horizon, now, out)
+
+
+def _begin_at_tiered_end_if_needed(log: Log, tier: Tier, leads: bool, now: Now, out: Out) -> bool:
+    """Let the log of a new leader, or the empty log of a follower, begin at the end of the uploaded records if it does
+    not continue them. Returns False if the broker must first read the log's records back from the bucket."""
+    if continues(log, tier) or not (leads or log.start == log.end):
+        return True
+    if not may_restart_at_tiered_end(log, now):
+        return False
+    lost = "warning" if leads and log.end else "info"
+    out.note("log of a replica begins at the tiered end", level=lost, log=log.name, end=log.end, start=tier.end)
+    log.reset(tier.end, now, out)
+    return True
 
 
 def _log_deletion(leader: Leader, before: Tier, out: Out) -> None:

@@ -63,5 +63,7 @@ BUGS: Final[tuple[Canary, ...]] = (
         "if not may_restart_at_tiered_end(log, now)", "if False"),
     bug("WT27", "InterruptedWorkLeavesNothing", "a proposal for an ended tier is accepted", TIERING + "controller",
         "if wanted.generation != old.generation", "if False"),
+    bug("WT28", "RecoveredLeaderSearchesFirst", "uploads beyond the leader's log stay lost", TIERING + "adoption",
+        "self._beyond_log or continues", "continues"),
 )
 # fmt: on

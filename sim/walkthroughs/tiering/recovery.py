@@ -58,15 +58,11 @@ class ClusterWithController(TieredCluster):
 
 
 def _recover_quorum(cluster: SandboxCluster, older_files: Any) -> None:
-    """Run `odradek log recover-quorum` on an older disk of the controller. The broker may restart too."""
+    """Stop the controller, and run `odradek log recover-quorum` on an older state of its disk."""
     host = cluster.hosts[CONTROLLER]
     host.kill()
     host.disk.files = older_files
     QuorumRecovery(survey_of(host), host.config()).apply(SimulatedFiles(host.disk))
-    if cluster.sandbox.happens():
-        cluster.hosts["w2"].kill()
-    cluster.sandbox.sleep(50)
-    cluster.start()
 
 
 def recovered_quorum_finds_uploads(sandbox: Sandbox) -> None:
@@ -113,6 +109,10 @@ def recovered_quorum_finds_uploads(sandbox: Sandbox) -> None:
 
     client.bucket.fail_first(1)
     _recover_quorum(cluster, older_files)
+    if sandbox.happens():
+        cluster.hosts["w2"].kill()
+    sandbox.sleep(50)
+    cluster.start()
     sandbox.eventually("the logged adoptions", lambda: len(cluster.logged("uploads that the recovered")), len(adopted))
     sandbox.eventually("the uploads in the metadata", tiers, tiers_before)
     for name in ("forgotten", "plain"):
@@ -138,6 +138,39 @@ def recovered_quorum_finds_uploads(sandbox: Sandbox) -> None:
     for name in records:
         client.delete_topic(name)
     sandbox.eventually("the objects that stay without any topic", lambda: sorted(objects), kept[0])
+
+
+def recovered_leader_searches_first(sandbox: Sandbox) -> None:
+    """A recovered quorum may elect a replica that lacks uploaded records, and may have forgotten those uploads. That
+    replica does not lead before it has searched the bucket. It then serves all records, and uses no offset again."""
+    client = TieredClient(sandbox, LITTLE_ON_DISK, None, 3, FREQUENT_SCANS, ClusterWithController)
+    cluster, bucket = client.cluster, client.bucket
+    leader = cluster.leader(EVENTS)
+    (follower,) = cluster.running.keys() - {leader}
+    client.fill(sandbox.rng.randint(0, 2))
+    older_files = deepcopy(cluster.hosts[CONTROLLER].disk.files)
+    cluster.stop(follower)
+    client.fill(sandbox.rng.randint(2, 4))
+    del client.records[-2:]  # The active segment is not uploaded, and is lost with the leader.
+    client.await_local_start(len(client.records))
+    cluster.hosts[leader].kill()
+    _recover_quorum(cluster, older_files)
+
+    bucket.fail("list")
+    sandbox.sleep(50)
+    for name in (CONTROLLER, follower):
+        cluster.hosts[name].start()
+    sandbox.eventually("the slow search is logged", lambda: bool(cluster.logged("an elected replica waits")), ms=60_000)
+    early = messages.produce(EVENTS, bytes(build(client.new_records(1, 10))), -1)
+    error = errors_in(client.once(early, EVENTS, messages.BY_NAME))
+    sandbox.expect("the error of the elected replica", error, "NOT_LEADER_OR_FOLLOWER")
+
+    bucket.heal()
+    client.await_local_start(len(client.records))
+    client.fill(2)
+    cluster.start()
+    client.check_no_leftovers()
+    client.check_records()
 
 
 def short_replica_waits_for_the_bucket(sandbox: Sandbox) -> None:

@@ -37,6 +37,7 @@ SCRIPTS: Final[ScriptsByFeature] = {
         reads.remote_reads_follow_model,
         reads.cache_saves_downloads,
         recovery.recovered_quorum_finds_uploads,
+        recovery.recovered_leader_searches_first,
         recovery.short_replica_waits_for_the_bucket,
         restore.restore_goes_past_damage,
         schedule.settings_decide_uploads,
