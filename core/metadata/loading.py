@@ -1,5 +1,9 @@
 """At a start, this module reads the metadata from the disk: the vote, the newest snapshot, and the log after it.
 
+The CRC of a batch does not cover its epoch, so the recovery of the log accepts a last batch whose epoch is garbled. A
+voter with such a batch would seem to have the newest log, and could be elected without committed records. But a node
+stores each epoch in its vote file before it appends a batch of that epoch, so a higher epoch in the log is wrong.
+
 Invariant: either everything was read and `loaded` is called, or `lost` is called with the reason.
 """
 
@@ -22,7 +26,7 @@ from odradek.core.raft.history import VoterHistory
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.records.batch import Header
 from odradek.core.services import DiskServices
-from odradek.core.types import FileName, Now, Offset
+from odradek.core.types import NO_EPOCH, FileName, Now, Offset
 from odradek.core.wire.primitives import WireError
 
 
@@ -42,6 +46,18 @@ class StoredMetadata:
     """The decoded content of that snapshot."""
     batches: list[TailBatch] = attrs.field(factory=list)
     """The decoded batches from the end of the snapshot, or from the log's start if there is no snapshot."""
+    torn_at: Offset | None = None
+    """The offset of a last batch that was not durable and has an impossible epoch, as an interrupted write can leave
+    it. It is not in `batches`, and the log must be truncated there before it is used."""
+
+
+def impossible_epoch(log: Log, election: VoteState) -> str:
+    """Return why the last epoch of the metadata log cannot be true, or "" if it can. `election` is the content of the
+    vote file. Without that file, any epoch is possible."""
+    epoch = log.epochs.at(log.end - 1) if log.end > log.start else NO_EPOCH
+    if election == VoteState() or epoch <= election.epoch:
+        return ""
+    return f"a batch has epoch {epoch}, but this node has only reached epoch {election.epoch}"
 
 
 class MetadataWaiter(Protocol):
@@ -120,6 +136,12 @@ class Loading:
 
     def replayed(self, batch: memoryview, header: Header, first: Offset, now: Now) -> None:
         """Decode the next batch of the log, and take any change of the voters from it."""
+        log = self._log
+        if header.next_offset == log.end and (why := impossible_epoch(log, self.found.election)):
+            if header.base_offset < log.durable or log.locate(header.base_offset) is not None:
+                raise Refused(ErrorCode.CORRUPT_MESSAGE, why)
+            self.found.torn_at = header.base_offset
+            return
         try:
             self.found.batches += read(batch)
             self.found.history.learn_batch(batch, header)

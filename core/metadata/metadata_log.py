@@ -80,6 +80,7 @@ SMALL_IMAGE: Final = 1_000
 """An image with at most this many partitions, ACLs and quotas together is encoded as a snapshot in one step."""
 
 LEVEL_RAISED: Final = "a feature level was raised: releases that do not support it can no longer run in this cluster"
+TORN_EPOCH: Final = "the last batch of the metadata log is dropped: an interrupted write has garbled its epoch"
 EPOCHS_SKIPPED: Final = "a new partition skips the leader epochs that a lost quorum may have used"
 
 LANE: Final = "quorum"
@@ -142,6 +143,7 @@ class MetadataLog:
         "_fact_handlers",
         "_publisher",
         "_rng",
+        "_torn_at",
         "advice",
         "applied",
         "backing",
@@ -184,6 +186,8 @@ class MetadataLog:
         self.backing = Backing(broker, log, self.tail, self.snapshots)
         self.raft: Raft | None = None
         """The Raft state machine; None until the metadata is loaded."""
+        self._torn_at: Offset | None = None
+        """The offset at which the log must be truncated before Raft starts (see `StoredMetadata.torn_at`)."""
         self.applied: Offset = 0
         """Everything below this offset is in the image."""
         self.snapshot_at = 0
@@ -232,6 +236,7 @@ class MetadataLog:
             tuple(Endpoint("", host, port) for host, port in self._broker.config.controller_quorum_bootstrap_servers),
         )
         self.backing.moved = self.raft.moved
+        self._torn_at = stored.torn_at
         self.snapshot_at = self.log.size
         self._publisher.loaded(now, out)
 
@@ -242,6 +247,9 @@ class MetadataLog:
     def begin(self, now: Now, out: Out) -> None:
         """Start Raft, now that the data directory accepts appends."""
         assert self.raft is not None
+        if self._torn_at is not None:
+            out.note(TORN_EPOCH, level="warning", offset=self._torn_at, epoch=self.log.latest_epoch)
+            self.log.truncate(self._torn_at, now, out)
         self.raft.start(now, out)
         if self.controller_address is not None:
             # The controller was known before the restart, so the quorum does not report it as new.

@@ -122,7 +122,7 @@ class Repair:
         image, me = self._metadata.image, self._survey.node.node_id
         if name == METADATA_LOG:
             nodes = sorted({*image.brokers, *image.controllers, *map(NodeId, self._metadata.voter_ids)} - {me})
-            return _LogOwner(METADATA_TOPIC, 0, copies=tuple(nodes))
+            return _LogOwner(METADATA_TOPIC, 0, self._survey.metadata_epoch_max, tuple(nodes))
         partition = partition_of(name)
         assignment = None if partition is None else image.partition(partition)
         if partition is None or assignment is None:

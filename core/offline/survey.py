@@ -11,16 +11,19 @@ from odradek.core.effects import List
 from odradek.core.errors import Refused, Unusable
 from odradek.core.limits import Limits
 from odradek.core.log.config import LogConfig
+from odradek.core.log.epochs import EPOCH_MAX
 from odradek.core.log.inventory import Inventory
 from odradek.core.log.log import Log
 from odradek.core.log.store import Store
 from odradek.core.metadata import snapshots, tail
+from odradek.core.metadata.loading import impossible_epoch
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.offline.overlay import Overlay
 from odradek.core.offline.ports import OfflineDisk, StoppedNode
 from odradek.core.offline.recovering import perform_all
 from odradek.core.offline.salvage import IntactBatch, salvage
 from odradek.core.quorum.image import Image
+from odradek.core.raft.ballot import ELECTION_FILE, VoteState, decode_election
 from odradek.core.raft.control import LeaderChangeMessage, VotersRecord, read_control
 from odradek.core.raft.history import VoterHistory
 from odradek.core.raft.ports import SnapshotId
@@ -80,6 +83,14 @@ def inventory(disk: OfflineDisk) -> Inventory:
     return Inventory(listing)
 
 
+def stored_election(disk: OfflineDisk) -> VoteState:
+    """Return the content of the vote file, or the initial state if the file is missing or damaged."""
+    try:
+        return decode_election(disk.read(ELECTION_FILE, 0, 1024))
+    except (Refused, OSError):
+        return VoteState()
+
+
 def extent_of(log: Log) -> tuple[Offset, Offset]:
     return log.extent if log.quarantined else (log.start, log.end)
 
@@ -96,6 +107,17 @@ class Survey:
         assert self.store.directory is not None
         self.dropped_tails = self.store.directory.dropped_tails
         """By log, the bytes at its end that the recovery takes for an interrupted write."""
+        self.metadata_epoch_max = EPOCH_MAX
+        """The highest epoch that a batch of the metadata log can truly have, if a batch has a higher one."""
+        self._check_metadata_epoch()
+
+    def _check_metadata_epoch(self) -> None:
+        """Quarantine the metadata log if it ends in an epoch that the node has never reached."""
+        election = stored_election(self.disk)
+        log = self.store.logs.get(METADATA_LOG)
+        if log is not None and (why := impossible_epoch(log, election)):
+            log.quarantine(why, Out())
+            self.metadata_epoch_max = election.epoch
 
     def segments(self, name: str) -> dict[FileName, int]:
         """The sizes of a log's segment files."""

@@ -108,6 +108,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "led-before-the-forgotten-uploads": _without(
         "core.features.tiering.service", "and needs_search(log, tier, leader_epoch)", "and False", "AckedSurvives"
     ),
+    "voter-with-a-garbled-epoch": _without(
+        "core.metadata.loading", "if header.next_offset == log.end and", "if False and", "StepAllowed"
+    ),
     "manifest-before-its-segment": _without(
         "core.features.tiering.upload", "if self._puts:", "if False:", "RestoreComplete"
     ),

@@ -16,11 +16,13 @@ from odradek.core.log.config import LogConfig
 from odradek.core.log.log import Log
 from odradek.core.log.marker import MARKER
 from odradek.core.log.store import Store
+from odradek.core.metadata.loading import impossible_epoch
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.metadata.snapshots import snapshot_in
 from odradek.core.offline.overlay import Overlay
 from odradek.core.offline.ports import Row, disk_fault
 from odradek.core.offline.recovering import perform_all, read_all
+from odradek.core.offline.survey import stored_election
 from odradek.core.raft.ballot import ELECTION_FILE
 from odradek.core.types import Now
 from odradek.io.broker.datadir import LOCK, Unusable
@@ -98,7 +100,9 @@ def _recovered(logs: StoredLogs) -> Iterator[Row]:
         log = store.logs.pop(name)
         read_all(log, disk, NOW)
         row = {"kind": "log", **logs.place(name), "log": name, "bytes": log.size}
-        why = log.quarantined or (_missing_metadata(logs, log) if name == METADATA_LOG else "")
+        why = log.quarantined
+        if name == METADATA_LOG:
+            why = why or _missing_metadata(logs, log) or impossible_epoch(log, stored_election(disk))
         yield row | ({"damage": why} if why else {"start_offset": log.start, "end_offset": log.end})
     if store.dead:
         yield {"kind": "file", "file": str(logs.root), "damage": store.dead.removeprefix("dead: ")}
