@@ -224,7 +224,7 @@ Elect(l) ==
            s.leader = l /\ Decide(s)     \* defensive: any other result is a valid election, too
 
 (* An operator requests an unclean election.  A replica that has lost its log is elected only if all candidates have.
-   The code then prefers the one that has been fresh for longest; here it may be any. *)
+   The code then prefers the longest reported log, or the one that has been fresh for longest; here it may be any. *)
 ElectUnclean(l) ==
     LET candidates == ForcedLeaders(Draft, Draft.replicas, Live(Draft))
     IN  /\ Draft.leader = None     \* defensive: the leader would stay

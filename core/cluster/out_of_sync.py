@@ -1,8 +1,11 @@
-"""This module lists, for a broker's heartbeats, where its logs end that are outside the ISR.
+"""This module lists, for a broker's heartbeats, the log end offsets of its replicas that are outside the ISR.
 
-The controller compares these ends if a partition has no complete replica left (see `quorum.log_ends`). Logs with
-`durability=sync` are left out, because no crash takes acknowledged records from them. A broker reports only its first
-`REPORTED_LOGS_MAX` logs, and warns if it has more; the others take no part in a comparison.
+The controller compares these ends if a partition has no replica left in its ISR or among its eligible leader replicas
+(ELR, KIP-966); see `quorum.log_ends`. A log with `durability=sync` loses no acknowledged record in a crash, so its
+replica stays in the ELR. Such a log is reported only while its partition waits for it as a last resort.
+
+A broker reports only its first `REPORTED_LOGS_MAX` logs, and warns if it has more. The others take no part in a
+comparison.
 """
 
 from collections.abc import Iterable, Iterator
@@ -22,13 +25,13 @@ REPORT_IS_INCOMPLETE: Final = "too many replicas are out of sync to report all t
 
 
 def log_end(store: Store, partition: TopicPartition) -> LogEnd | None:
-    """Return the end of a log on this node, or None if the log is damaged or has `durability=sync`."""
+    """Return the end of a log on this node, or None if the log is damaged."""
     log = store.logs.get(log_name(partition))
     if log is None:  # A power cut may have taken all of its files.
         return LogEnd(NO_EPOCH, 0)
-    if log.quarantined or log.config.durability is SYNC:
+    if log.quarantined:
         return None
-    # The latest epoch may have no record yet, so it is used only if no record is left to give its own.
+    # Report the epoch of the last record. If retention has deleted every record, use the latest leader epoch.
     is_emptied_by_retention = 0 < log.start == log.end
     return LogEnd(log.latest_epoch if is_emptied_by_retention else log.epochs.at(log.end - 1), log.end)
 
@@ -68,8 +71,8 @@ class OutOfSyncLogs:
         )
 
     def is_report_due(self, records: Iterable[Metadata]) -> bool:
-        """Whether these committed records change the ISR of a log that is reported. An election may follow, so the
-        broker then sends its next heartbeat early."""
+        """Whether one of these committed records sets an ISR without this broker, for a local log that acknowledges
+        before an fsync. An election may follow, so the broker then sends its next heartbeat early."""
         return any(
             isinstance(record, PartitionChangeRecord)
             and record.isr is not None
@@ -92,11 +95,12 @@ class OutOfSyncLogs:
         for topic in self._broker.metadata.image.topics.values():
             for index, state in enumerate(topic.partitions):
                 if node in state.isr or node not in state.replicas or len(state.replicas) == 1:
-                    continue
+                    continue  # An only replica has no other to be compared with.
                 partition = TopicPartition(topic.topic_id, index)
-                # A last leader also reports a log whose files are gone, so that any other log counts as longer.
-                is_crashed_last_leader = node in state.last_known_elr and node not in state.elr
-                if is_crashed_last_leader or self._acknowledges_before_fsync(partition):
+                # `last_known_elr` names the replicas that may lead when the ISR and the ELR are empty, usually the last
+                # leader. Such a replica also reports a log whose files are gone, so that any other counts as longer.
+                is_last_resort = node in state.last_known_elr and node not in state.elr
+                if is_last_resort or self._acknowledges_before_fsync(partition):
                     yield partition, state.leader_epoch
 
     def _acknowledges_before_fsync(self, partition: TopicPartition) -> bool:

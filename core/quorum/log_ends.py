@@ -5,7 +5,10 @@ and the eligible leader replicas (ELR). Kafka elects the last leader, even if a 
 other replicas truncate theirs. Here each broker reports in its heartbeats the ends of its logs that are outside the
 ISR. A live replica whose log extends the last leader's is elected instead. The reports are kept in memory only.
 
-Invariant: no election waits for a report. A replica takes the last leader's place only if both have reported.
+With any durability, all replicas may have lost their disks or reported damage. An unclean election then compares their
+logs too, because one of them may have been repaired, and have far more records than the others have copied again.
+
+Invariant: no election waits for a report. A replica takes another one's place only if both have reported.
 """
 
 from collections.abc import Callable, Iterable
@@ -66,17 +69,17 @@ class LogEnds:
             }
             self._reports[node] = BrokerReport(heartbeat.broker_epoch, logs)
 
-    def longest(self, image: Image, partition: TopicPartition, last_leader: NodeId, others: Iterable[NodeId]) -> NodeId:
-        """Return a replica among `others` whose log extends that of `last_leader`, or else `last_leader`. Among several
+    def longest(self, image: Image, partition: TopicPartition, preferred: NodeId, others: Iterable[NodeId]) -> NodeId:
+        """Return a replica among `others` whose log extends that of `preferred`, or else `preferred`. Among several
         such logs, the latest leader epoch wins, and then the highest offset."""
         state = image.partition(partition)
-        # The log of the last leader may have grown since a report from an earlier leader epoch.
-        end = None if state is None else self._end(image, partition, last_leader, state.leader_epoch)
+        # The preferred replica's log may have grown since a report from an earlier leader epoch.
+        end = None if state is None else self._end(image, partition, preferred, state.leader_epoch)
         if end is None:
-            return last_leader
+            return preferred
         ends = {node: self._end(image, partition, node, since_epoch=0) for node in others}
         longer = {node: other for node, other in ends.items() if other is not None and other.extends(end)}
-        return max(longer, key=longer.__getitem__, default=last_leader)
+        return max(longer, key=longer.__getitem__, default=preferred)
 
     def _end(self, image: Image, partition: TopicPartition, node: NodeId, since_epoch: int) -> LogEnd | None:
         """Return the end of a replica's log, or None if it was not reported in leader epoch `since_epoch` or later."""

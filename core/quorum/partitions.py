@@ -26,7 +26,7 @@ from odradek.core.quorum.view import View
 from odradek.core.types import NodeId, TopicId, TopicPartition
 
 LongestLog = Callable[[NodeId, Sequence[NodeId]], NodeId]
-"""A function that takes the last leader and other replicas, and returns the one that is known to have most records."""
+"""A function that takes the preferred replica and other ones, and returns the one that is known to have most records."""
 
 
 class Electable(Enum):
@@ -98,7 +98,7 @@ class PartitionChanges:
         if election is None:
             election = Electable.UNCLEAN if settings.unclean else Electable.ONLINE
         longest_log = None
-        if self._view.log_ends is not None and not settings.synced:
+        if self._view.log_ends is not None and (not settings.synced or is_undecidable(old)):
             longest_log = partial(self._view.log_ends.longest, self._view.image, TopicPartition(topic.topic_id, number))
         new = settled(old, wanted, settings.min_insync, live, election, lost, longest_log)
         if new != old:
@@ -276,8 +276,8 @@ def _last_resort(partition: PartitionImage) -> tuple[NodeId, ...]:
 
 
 def is_undecidable(partition: PartitionImage) -> bool:
-    """Whether only an operator can choose a leader: every replica has lost its log, and several may have copied records
-    since.  The controller does not know which of them has the most."""
+    """Whether only an unclean election can choose a leader: every replica has lost its log or has reported it as
+    damaged, and several may have records.  The metadata does not show which of them has the most."""
     last = partition.last_known_elr
     return sum(node in partition.catching_up and node not in partition.empty for node in last) > 1
 
@@ -299,15 +299,19 @@ def _elected(
             return back[0], False
         return longest_log(back[0], [node for node in running if node not in new.catching_up]), False
     if election is Electable.UNCLEAN and running:
-        return min(running, key=lambda node: _unclean_rank(new, node)), False
+        best = min(running, key=lambda node: _unclean_rank(new, node))
+        if longest_log is not None and is_undecidable(new):
+            best = longest_log(best, back)
+        return best, False
     return NO_LEADER, True
 
 
 def _unclean_rank(partition: PartitionImage, node: NodeId) -> tuple[bool, int, bool]:
     """Return the rank of a replica in an unclean election; the lowest wins.
 
-    The controller does not know where the logs end. It prefers a replica that has kept its log, and then the one that
-    lost its log first: a later one may have found only a dead leader to copy from.
+    The metadata does not show where the logs end. So a replica that has kept its log comes first, and then the one that
+    lost its log first: a later one may have found only a dead leader to copy from. That is a guess, because a replica
+    that has reported damage may have been repaired instead. The ends that the brokers report can correct it.
     """
     catching_up = partition.catching_up
     order_of_loss = catching_up.index(node) if node in catching_up else -1

@@ -111,6 +111,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "voter-with-a-garbled-epoch": _without(
         "core.metadata.loading", "if header.next_offset == log.end and", "if False and", "StepAllowed"
     ),
+    "repaired-and-passed-over": _without(
+        "core.quorum.partitions", "longest_log is not None and is_undecidable(new)", "False", "AckedSurvives"
+    ),
     "manifest-before-its-segment": _without(
         "core.features.tiering.upload", "if self._puts:", "if False:", "RestoreComplete"
     ),

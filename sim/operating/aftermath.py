@@ -39,7 +39,9 @@ def repair_and_read(client: Client, operator: Operator, auditor: Auditor) -> Pro
         if image is not None and any(
             state.leader == NO_LEADER and is_undecidable(state) for _, _, state in image.partitions()
         ):
-            # Every replica of a partition has lost its log, and the controller cannot know which has copied the most.
+            # Every replica of a partition has lost its log or reported damage. A broker that was just repaired must run
+            # again before the election, or its log is not compared.
+            yield from wait_until(lambda: all(host.ready for host in operator.brokers), ELECTION_MS)
             yield from operator.elect_uncleanly(client)
         yield from auditor.read(client, number * PATIENCE_MS)
         if not auditor.unreadable:

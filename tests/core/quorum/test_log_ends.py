@@ -29,11 +29,11 @@ class Reports:
         request = BrokerHeartbeatRequest(broker_id=node, broker_epoch=broker_epoch, log_ends=logs)
         self.log_ends.receive(self.image, request)
 
-    def elected(self, state=LEADERLESS, live=(1, 2, 3)):
+    def elected(self, state=LEADERLESS, live=(1, 2, 3), election=Electable.ONLINE):
         def longest(last_leader, others):
             return self.log_ends.longest(self.image, PARTITION, last_leader, others)
 
-        return settled(state, state, 2, live, Electable.ONLINE, None, longest).leader
+        return settled(state, state, 2, live, election, None, longest).leader
 
 
 def ends_at(last_epoch, offset, leader_epoch=LEADER_EPOCH, index=0):
@@ -72,6 +72,13 @@ def test_an_eligible_replica_comes_before_a_longer_log(reports):
 
 def test_a_replica_that_has_lost_its_log_since_its_report_is_not_elected(reports):
     assert reports.elected(LEADERLESS._replace(catching_up=(2,))) == 1
+
+
+@pytest.mark.parametrize(("election", "leader"), [(Electable.ONLINE, -1), (Electable.UNCLEAN, 2)])
+def test_among_replicas_that_all_catch_up_an_unclean_election_takes_the_longer_log(reports, election, leader):
+    undecidable = LEADERLESS._replace(last_known_elr=(1, 2), catching_up=(1, 2, 3), empty=(3,))
+
+    assert reports.elected(undecidable, election=election) == leader
 
 
 def test_a_report_is_void_when_its_broker_registers_again(reports):
