@@ -26,7 +26,7 @@ from odradek.core.quorum.view import View
 from odradek.core.types import NodeId, TopicId, TopicPartition
 
 LongestLog = Callable[[NodeId, Sequence[NodeId]], NodeId]
-"""A function that takes the preferred replica and other ones, and returns the one that is known to have most records."""
+"""A function that takes the preferred replica and others, and returns the one that is known to have most records."""
 
 
 class Electable(Enum):
