@@ -4,6 +4,10 @@ For each segment, an upload reads the batches from the log, has the log check th
 the snapshot of producers, the index, and any new pages. The manifest comes last. `LedTier` decides what is due, and
 proposes the result to the controller.
 
+A segment is stored as *parts*, which are one object each. A part consists of *chunks*, the unit of checksums and of
+downloads, which the segment's index lists. The manifest lists the newest segments, and *pages*, which are objects that
+list older ones.
+
 Invariant: the bytes that are put are the bytes that were checked. A manifest is put only when all objects that it
 refers to are stored. A restore that cannot read the cluster's metadata relies on the newest manifest in the bucket, and
 would report the objects of an unfinished upload as lost.
@@ -38,8 +42,8 @@ if TYPE_CHECKING:
 
 SEGMENTS_MAX: Final = 32
 BYTES_ENOUGH: Final = 256 << 20
-"""An upload takes no further segment after this many bytes, or after `SEGMENTS_MAX` segments. It must end in time
-because local retention can delete nothing of it before the controller has committed its result."""
+"""An upload takes no further segment after this many bytes, or after `SEGMENTS_MAX` segments. Uploads are kept
+small, because local retention cannot delete their segments until the controller has committed the result."""
 RETRY_MS_FIRST: Final = 200
 RETRY_MS_MAX: Final = 10_000
 BATCH_WORK, PRODUCER_WORK, READ_BYTES_PER_WORK = 2, 5, 1000
@@ -48,7 +52,8 @@ BATCH_WORK, PRODUCER_WORK, READ_BYTES_PER_WORK = 2, 5, 1000
 class RepeatedPut:
     """The put of one object, which is retried until it succeeds or its upload is abandoned.
 
-    Only puts of batches may be slowed down for the sake of clients.
+    A put of batches has a low priority (`PutObject.behind`): the driver may delay it while clients keep the node busy,
+    unless the uploads are late.
     """
 
     __slots__ = ("effect", "pause_ms", "size", "upload")
@@ -60,7 +65,7 @@ class RepeatedPut:
         self.pause_ms = RETRY_MS_FIRST
 
     def expire(self, now: Now, out: Out) -> None:
-        """Send the put, unless the upload has been abandoned."""
+        """Send the put, unless the upload has been abandoned. The timer of a retry calls this too."""
         if self.upload.is_current:
             led = self.upload.led
             led.traffic.copies += 1
@@ -89,6 +94,7 @@ class SegmentDraft:
         self.base = self.next = base
         self.upto = upto
         self.salt = salt
+        """A random number that makes the names of the segment's objects unique."""
         self.chunks: list[ChunkEntry] = []
         self.chunk = ChunkEntry(base, base, NO_TIMESTAMP, 0, 0, 0, 0)
         """The chunk that is being filled."""
@@ -150,14 +156,17 @@ class TierUpload:
         self.uploaded = 0
         """The number of segments that this upload has added."""
         self.partial: Sliced[Any] | None = None
+        """The scheduler requires this of every `Task`. For an upload it is always None."""
         self._folder = names.folder_of(led.tiering.broker.metadata.image.incarnation, led.partition, tier.generation)
         self._root: list[ManifestEntry] | None = None
+        """The entries of the new manifest; None until the previous manifest has been read."""
         self._producers: Producers | None = None
         self._draft: SegmentDraft | None = None
         self._has_all_segments = False
         """Whether the upload takes no further segment, so that only its manifest remains to be put."""
         self._in_flight: Probe | Unchecked | None = None
-        """The read of the log that is in flight."""
+        """The read of the log that is in flight: a `Probe` finds the position of an offset, and an `Unchecked` returns
+        batches whose CRCs the log has yet to verify."""
         self._unwalked = b""
         """The batches that were read last, until `_walk` has processed them all."""
         self._walked = 0
@@ -170,7 +179,9 @@ class TierUpload:
         """Whether the upload is still useful: it is not over, this node still leads, and the committed metadata of the
         uploaded records is still the one that the upload extends."""
         tier = self.led.log.tier
-        return not self._over and self.led.is_current and tier is not None and tier[:2] == self.tier[:2]
+        if self._over or not self.led.is_current or tier is None:
+            return False
+        return (tier.generation, tier.number) == (self.tier.generation, self.tier.number)
 
     def schedule(self, now: Now, out: Out) -> None:
         """Have the scheduler continue this upload: at once, or after other clients were served."""
@@ -178,6 +189,7 @@ class TierUpload:
         if self not in turns.lanes:
             turns.run(self, self, now, out)
 
+    # A finished download calls `arrived`, and a timer calls `expire`.
     arrived = expire = schedule
 
     def advance(self, now: Now, out: Out) -> bool:
@@ -242,12 +254,16 @@ class TierUpload:
         self._draft = SegmentDraft(self.new.end, upto, led.tiering.rng.getrandbits(64))
 
     def _last_producers(self, out: Out) -> ProducerTable:
+        """Return the state of the producers at the end of the previous upload. Raises `Awaited` until its snapshot has
+        been downloaded."""
         try:
             return self.led.tiering.pages.producers(self.tier)
         except Awaited as awaited:
             if not awaited.download.broken:
                 raise
-            return ProducerTable()  # Better than a disk that fills.  The download has warned.
+            # The snapshot is missing or damaged, which the download has logged. Continue without that state, because
+            # otherwise uploads would stop, and the disk would fill.
+            return ProducerTable()
 
     def _read(self, draft: SegmentDraft, now: Now, out: Out) -> None:
         broker, log = self.led.tiering.broker, self.led.log
@@ -328,9 +344,20 @@ class TierUpload:
         index = formats.encode_index(SegmentIndex(tuple(draft.chunks), epochs, aborted, len(snapshot)))
         time, size = max(chunk.max_time for chunk in draft.chunks), sum(chunk.size for chunk in draft.chunks)
         position = root[-1].position + root[-1].size if root else 0
-        aged, epoch = time if time >= 0 else now.wall, epochs[-1][0]
+        epoch = epochs[-1][0]
         entry = ManifestEntry(
-            0, draft.base, draft.next, position, size, 1, time, aged, epoch, new.number, draft.salt, len(index)
+            level=0,
+            base=draft.base,
+            next=draft.next,
+            position=position,
+            size=size,
+            segments=1,
+            max_time=time,
+            aged=time if time >= 0 else now.wall,
+            epoch=epoch,
+            number=new.number,
+            salt=draft.salt,
+            stored=len(index),
         )
         self._root, pages = manifest.grown(root, entry, self.led.tiering.broker.limits.tier_page_entries)
         self.new = new._replace(

@@ -1,5 +1,6 @@
 """This module checks a single node against the TLA+ specifications. Each log, each partition's producer state and each
-group gets a walk: a checker that repeats its steps in the specification.
+group gets a walk: a checker that repeats its steps in the specification. A walk is `followed` until its comparison
+stops. It collects the `deaths` of processes, and checks them when the next process has recovered the log.
 
 Invariant: damage weakens the comparison only of the logs that it may have affected.
 """
@@ -70,13 +71,20 @@ class Tied(Tie):
         self.world = world
         self.received_offsets = received_offsets
         self.logs: dict[str, dict[str, LogWalk]] = {}
+        """The walk of each log, by the name of the machine and then by the name of the log."""
         self.producers: dict[str, dict[str, ProducerWalk]] = {}
+        """The walk of each log's idempotent producers, with the same keys."""
         self.producers_by_partition: dict[NamedPartition, ProducerWalk] = {}
         self.shards: dict[int, ShardWalk] = {}
+        """The walks of the groups, by their partition of `__consumer_offsets`."""
         self.compacted: dict[str, None] = {}
+        """The names of the logs that are or were compacted."""
         self.serving: dict[str, bool] = {}
+        """By machine: whether its current process has finished the recovery of its data directory."""
         self.changed_logs: dict[str, ChangedLogs] = {}
-        self.branches = Branches([logs.module(True), logs.module(False), producers.module(), groups.module()])
+        storage = [logs.module(is_sync) for is_sync in (True, False)]
+        self.branches = Branches([*storage, producers.module(), groups.module()])
+        """Which branches of the specifications this run has passed."""
 
     def ends(self) -> None:
         """At the end of the run, add the branches of the specifications that it passed to the run's counters."""
@@ -95,7 +103,8 @@ class Tied(Tie):
     def repaired(self, host: Host, log: str) -> None:
         """Stop comparing the producers and groups that a repaired log may have lost. Its own walk begins again."""
         for walk in self.logs[host.name].values():
-            walk.died(False, frozenset())  # The tool is one more process. It may mark the directory as clean.
+            # `odradek log repair` counts as a process that ends without a power cut. It may mark the disk as clean.
+            walk.died(power=False, acked=frozenset())
         if log in self.producers[host.name]:
             self.producers[host.name][log].walk = None
         for shard in self.shards.values():
@@ -157,34 +166,34 @@ class Tied(Tie):
             log = node.store.logs.get(name)
             if log is None or self._is_compacted(host, log):
                 continue
-            leader = node.broker.replicas.by_log.get(name)
-            leads = _leader_of(node, name)
+            replica = node.broker.replicas.by_log.get(name)
+            leader = _leader_of(node, name)
             walk = walks.get(name)
             if walk is None:
-                walk = walks[name] = self._met(host, log, leader, effects)
+                walk = walks[name] = self._new_walk(host, log, replica, effects)
             new, gone = appended.get(name, []), removed.get(name, [])
             damaged = bool(walk.deaths or log.quarantined) and self.damage.affects(host, name)
             if log.quarantined:
                 if walk.followed:
                     walk.quarantined(new, damaged)
                 continue
-            if leads is None and name != METADATA_LOG and (damaged or walk.has_lost_unsynced_records(log)):
-                # The walk of such a log begins again, and the log can still change before it gets its leader. Damage
-                # to the epoch of a batch is found only then, and a log that lacks uploaded records is emptied then.
+            if leader is None and name != METADATA_LOG and (damaged or walk.has_lost_unsynced_records(log)):
+                # The walk of this log begins again when the log has a leader. Becoming the leader can still reveal a
+                # damaged epoch, or empty a log that ends before its uploaded records.
                 continue
             if damaged and name == METADATA_LOG and walk.has_lost(log):
                 raise Unspecified("damage has shortened the only metadata log")
             if walk.deaths and walk.followed:
                 walk.recovered(log, host.disk, node.life.clean, new, damaged)
             if walk.followed:
-                walk.stepped(node, log, leads, event, new, gone)
+                walk.stepped(node, log, leader, event, new, gone)
             writers = producers.get(name)
             if writers is None:
                 continue
             if writers.deaths:
                 writers.recovered(log, new[0].base if new else log.end, damaged)
-            if writers.walk is not None and leader is not None:
-                writers.stepped(log, leader.high_watermark, [item.header for item in new], gone)
+            if writers.walk is not None and replica is not None:
+                writers.stepped(log, replica.high_watermark, [item.header for item in new], gone)
 
     def _is_compacted(self, host: Host, log: Log) -> bool:
         """Whether the log is or has been compacted. Such a log is checked against `Compaction`, even after its policy
@@ -193,16 +202,18 @@ class Tied(Tie):
             self.compacted[log.name] = None
         return log.name in self.compacted
 
-    def _met(self, host: Host, log: Log, leader: Leader | Follower | None, effects: list[ef.Effect]) -> LogWalk:
+    def _new_walk(self, host: Host, log: Log, replica: Leader | Follower | None, effects: list[ef.Effect]) -> LogWalk:
         """Return the checker for a log that is seen for the first time. It compares the log with the specification only
         if the log has just been created."""
-        title = f"{host.name} {leader.name if leader is not None else '?'} {log.name}"
+        title = f"{host.name} {replica.name if replica is not None else '?'} {log.name}"
         walk = LogWalk(log.name, title, self.world.count)
-        if log.start == 0 and log.end <= sum(1 for _ in effects) and not log.quarantined:
-            walk.begin(log, (leader.name, leader.partition.partition) if leader is not None else None)
-            if isinstance(leader, Leader) and not leader.name.startswith("__"):
+        # The step that creates a log may already append to it, but no more than about one record for each effect.
+        is_new = log.start == 0 and log.end <= len(effects)
+        if is_new and not log.quarantined:
+            walk.begin(log, (replica.name, replica.partition.partition) if replica is not None else None)
+            if isinstance(replica, Leader) and not replica.name.startswith("__"):
                 writers = ProducerWalk(title, self.world.count)
-                self.producers_by_partition[leader.name, leader.partition.partition] = writers
+                self.producers_by_partition[replica.name, replica.partition.partition] = writers
                 self.producers[host.name][log.name] = writers
         return walk
 
@@ -218,18 +229,21 @@ class Tied(Tie):
 
     @clocked
     def sends(self, partition: NamedPartition, producer_id: int, epoch: int, sequence: int, count: int) -> None:
+        """An idempotent producer sends a batch of `count` records."""
         walk = self.producers_by_partition.get(partition)
         if walk is not None and not self.stopped:
             walk.sends(producer_id, epoch, sequence, count)
 
     @clocked
     def sends_in_transaction(self, partition: NamedPartition, header: Header) -> None:
+        """A transactional producer sends the batch with this header."""
         walk = self.producers_by_partition.get(partition)
         if walk is not None and not self.stopped:
             walk.sends_in_transaction(header)
 
     @clocked
     def acknowledged_in_transaction(self, partition: NamedPartition, header: Header, base: int) -> None:
+        """A transactional producer learns that its batch was appended at the offset `base`."""
         walk = self.producers_by_partition.get(partition)
         if walk is not None and not self.stopped:
             walk.acknowledged_in_transaction(header, base)
@@ -242,18 +256,21 @@ class Tied(Tie):
 
     @clocked
     def assigned(self, group: str, member: str, generation: int, assignment: bytes) -> None:
+        """A member of a group has received its assignment."""
         walk = self._group(group)
         if walk is not None:
             walk.assigned(member, generation, assignment)
 
     @clocked
     def committed(self, group: str, member: str, offsets: dict[NamedPartition, int]) -> None:
+        """A member of a group has received a successful response to its offset commit."""
         walk = self._group(group)
         if walk is not None:
             walk.committed(member, offsets)
 
     @clocked
     def acknowledged(self, partition: NamedPartition, producer_id: int, epoch: int, sequence: int, base: int) -> None:
+        """An idempotent producer learns that its batch was appended at the offset `base`."""
         walk = self.producers_by_partition.get(partition)
         if walk is not None and not self.stopped:
             walk.acknowledged(producer_id, epoch, sequence, base)
