@@ -106,7 +106,9 @@ class Replicas:
         After assigning all changed partitions, call `Following.settle`, which sends the fetches of new followers.
         """
         current = self.by_partition.get(partition)
-        if current is not None and current.epoch == state.leader_epoch:
+        # A feature may keep an elected replica from leading for a while (see `RoleChange.retry`).
+        begins_to_lead = isinstance(current, Follower) and state.leader == self.context.id
+        if current is not None and current.epoch == state.leader_epoch and not begins_to_lead:
             if isinstance(current, Leader):
                 # Nothing may be committed by an old ISR under a lower minimum, or by a new ISR under an old one.
                 current.set_min_isr(max(min_isr, current.min_isr), out)

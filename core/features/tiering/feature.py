@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.configs import TopicConfig
-from odradek.core.errors import ErrorCode
 from odradek.core.features.feature import Feature
 from odradek.core.features.tiering.apis import APIS
 from odradek.core.kernel.broker import Broker
@@ -76,8 +75,6 @@ class TieringFeature(Feature["Tiering"], ReplicaHooks):
         leader_epoch = state.leader_epoch if leads else None
         if not self.of(broker).prepare(change.partition, change.log, leader_epoch, change.retry, now, out):
             change.state = state._replace(leader=NodeId(-1))
-        elif has_waited:
-            broker.replicas.drop(change.partition, ErrorCode.NOT_LEADER_OR_FOLLOWER, out)
 
     def after_role(self, broker: Broker, change: RoleChange, replica: Leader | Follower, now: Now, out: Out) -> None:
         is_recovered_with_bucket = change.state.leader_epoch >= EPOCH_JUMP and broker.config.remote_storage_url

@@ -14,6 +14,7 @@ from odradek.core.features.tiering.feature import TIERING
 from odradek.core.offline.quorum import QuorumRecovery
 from odradek.core.quorum.identity import id_text
 from odradek.core.quorum.image import TOPIC_RESOURCE
+from odradek.core.quorum.jumps import EPOCH_JUMP
 from odradek.core.requests.node_state import _state
 from odradek.io.tools.health.evidence import parse_state
 from odradek.io.tools.offline.durable import DurableFiles, survey_of
@@ -138,6 +139,17 @@ def test_a_leader_that_has_written_since_the_recovery_does_not_wait_for_the_buck
     town.up(1).fail = fails(UNAVAILABLE)
 
     assert town.run(60_000, lambda: town.leader)
+
+
+def test_a_leader_keeps_its_high_watermark_through_the_search(tmp_path):
+    town = TieredCluster(2, local_retention_bytes="-2", min_insync_replicas="2")
+    town.fill(12)
+    town.kill(*town.followers)
+    recover(town, deepcopy(town.files[town.controller_id]), tmp_path)
+
+    assert town.run(60_000, lambda: town.leader and town.log().latest_epoch >= EPOCH_JUMP)
+
+    assert town.labs[town.leader].node.broker.local_leader("t", 0).high_watermark == 12
 
 
 def test_the_search_before_leading_skips_the_objects_below_the_end_of_the_log(tmp_path, monkeypatch):
