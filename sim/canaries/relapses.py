@@ -114,6 +114,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "repaired-and-passed-over": _without(
         "core.quorum.partitions", "longest_log is not None and is_undecidable(new)", "False", "AckedSurvives"
     ),
+    "successor-of-a-wiped-controller": _without(
+        "sim.checkers.refinement.eligible", " or live_last_leaders or", " or", "StepAllowed"
+    ),
     "manifest-before-its-segment": _without(
         "core.features.tiering.upload", "if self._puts:", "if False:", "RestoreComplete"
     ),

@@ -107,10 +107,10 @@ class Eligible:
         state."""
         seen = self._shown(image, partition)
         replicas, self.replicas = self.replicas, frozenset(partition.replicas)
-        steps = self._steps(label, seen["ctl"]["leader"]) if replicas == self.replicas else None
         if label.action in ("Replace", "GiveUp"):
             last = seen["ctl"]["last"] or frozenset([partition.leader])
             self.walk.stand({"ctl": Fn({**self.walk["ctl"], "last": last})})
+        steps = self._steps(label, seen["ctl"]["leader"]) if replicas == self.replicas else None
         if steps is None or is_undecidable(partition):
             self._assume(label, seen)
         elif self._is_overdue(label, image):
