@@ -3,8 +3,10 @@
 from typing import Any, Final
 
 from odradek.core.errors import ErrorCode
+from odradek.core.records.build import Record, build
+from odradek.core.types import MS
 from odradek.core.wire.brokers import BrokerHeartbeatRequest, BrokerHeartbeatResponse
-from odradek.core.wire.fetch import FetchRequest, ReplicaState
+from odradek.core.wire.fetch import EpochEndOffset, FetchRequest, ReplicaState
 from odradek.core.wire.placement import AlterPartitionRequest, AlterPartitionResponse
 from odradek.sim.clients import messages
 from odradek.sim.plans.plan import PORT
@@ -41,6 +43,7 @@ from odradek.sim.walkthroughs.replication.scripted_quorum import (
     result_of,
     with_error,
 )
+from odradek.sim.walkthroughs.requests.offsets import EARLIEST_LOCAL, ISOLATION_SINCE, MAX_TIMESTAMP, SPECIAL_SINCE
 from odradek.sim.walkthroughs.sandbox import Sandbox
 
 PARTITION: Final = (TOPIC, 0)
@@ -50,6 +53,10 @@ RETRY_MS: Final = 50
 """The pause after an AlterPartition request has failed."""
 CONFIRMATION_MS: Final = 1000
 """How long a fetch waits for the replicas to confirm their leader."""
+REBUILD_MS: Final = 20_000
+"""How long a hanging disk keeps a replica from reading the state of its producers."""
+OFFSET_NOT_AVAILABLE_SINCE: Final = 5
+"""Earlier versions of ListOffsets get LEADER_NOT_AVAILABLE instead (KIP-207)."""
 
 
 class LedPartition(ScriptedController):
@@ -463,6 +470,110 @@ def _controller_confirms_the_leader(sandbox: Sandbox) -> None:
     expect_error(sandbox, "a consumer of a replaced leader", led.client.receive(200), ErrorCode.NOT_LEADER_OR_FOLLOWER)
 
 
+def _expect_offsets(client: Caller, promised: dict[int, int | None], when: str, *, committed: bool) -> None:
+    """Send ListOffsets for each timestamp, in old and new versions. `promised` has the offset for each timestamp, or
+    None if the leader must report that it does not know the offset yet."""
+    for timestamp, offset in promised.items():
+        lowest = max(SPECIAL_SINCE.get(timestamp, 1), ISOLATION_SINCE if committed else 0)
+        for version in (lowest, OFFSET_NOT_AVAILABLE_SINCE - 1, OFFSET_NOT_AVAILABLE_SINCE, 11):
+            if version < lowest:
+                continue
+            request = messages.list_offsets([PARTITION], timestamp)
+            request.isolation_level = int(committed)
+            response = client.call(request, version)
+            result = result_of(response)
+            found = result.offset if version else next(iter(result.old_style_offsets), -1)
+            unknown = "OFFSET_NOT_AVAILABLE" if version >= OFFSET_NOT_AVAILABLE_SINCE else "LEADER_NOT_AVAILABLE"
+            client.sandbox.expect(
+                f"ListOffsets v{version} for the timestamp {timestamp} with {committed=} {when}",
+                (errors_in(response), found),
+                (unknown, -1) if offset is None else ("", offset),
+            )
+
+
+def _new_leader_withholds_offsets(sandbox: Sandbox) -> None:
+    """The previous leader may have committed all that a new leader has. Until the high watermark reaches the start of
+    its epoch, the new leader reports no offset that depends on the records above the high watermark (KIP-207)."""
+    led = LedPartition(sandbox)
+    offsets_by_time: dict[int, int] = {}
+    for _ in range(3):
+        offsets_by_time[sandbox.now_ms] = led.log.end
+        led.append()
+    epoch_start = led.log.end
+    led.leader_epoch += 1
+    led.commit(led.change_isr(led.isr, leader=NODE))
+    if sandbox.happens():
+        led.append()  # The leader need not wait for the commit of this batch.
+    after_all_ms = sandbox.now_ms
+    for high_watermark in (0, *sandbox.rng.sample(list(offsets_by_time.values())[1:], 1), epoch_start):
+        for node in BROKERS:
+            led.client.expect(led.fetch_at(node, high_watermark))
+        promised: dict[int, int | None] = {messages.EARLIEST: 0, EARLIEST_LOCAL: 0}
+        promised |= {ms: offset if offset < high_watermark else None for ms, offset in offsets_by_time.items()}
+        if high_watermark == epoch_start:
+            promised |= {messages.LATEST: epoch_start, after_all_ms: -1, MAX_TIMESTAMP: max(offsets_by_time.values())}
+        else:
+            promised |= {messages.LATEST: None, after_all_ms: None}
+        if high_watermark == 0:
+            # A known gap: above 0, the leader reports the largest committed timestamp, where Kafka reports an error.
+            promised[MAX_TIMESTAMP] = None
+        when = f"at the high watermark {high_watermark}, in an epoch that begins at {epoch_start}"
+        _expect_offsets(led.client, promised, when, committed=sandbox.happens())
+
+
+def _stable_offset_waits_for_the_producers(sandbox: Sandbox) -> None:
+    """After a long truncation, a replica reads the state of its producers from the log again. If it is elected
+    meanwhile, it does not know the last stable offset yet, and must not report a lower one than its predecessor."""
+    controller = ScriptedController(sandbox, {}, {"producer_undos": 1})
+    previous_leader = controller.brokers[0]
+    controller.create_topic(0)
+    written_ms = sandbox.now_ms
+    stable = sandbox.rng.randint(1, 3)
+    end = stable + 1
+    batches = [
+        build(
+            [Record(offset, written_ms + offset, None, b"value")],
+            base_offset=offset,
+            leader_epoch=0,
+            producer_id=offset,
+            producer_epoch=0,
+            base_sequence=0,
+            transactional=offset == stable,
+        )
+        for offset in range(end + 3)
+    ]
+    for batch in batches:  # One at a time, because a replica can undo all appends that are not written yet.
+        response = fetch_response(0, 0, topic_id=TOPIC_ID, records=bytes(batch), high_watermark=end)
+        previous_leader.take(FetchRequest).respond(response)
+    request = previous_leader.take(FetchRequest)
+    sandbox.sleep(SOON_MS)
+    disk = controller.node.host.timed_disk
+    disk.hung_until = sandbox.world.now + REBUILD_MS * MS
+    request.respond(fetch_response(0, 0, topic_id=TOPIC_ID, diverging_epoch=EpochEndOffset(epoch=0, end_offset=end)))
+    sandbox.sleep(SOON_MS)
+    disk.hung_until = 0  # Only the operations of the truncation are late, so the node can store the election.
+    controller.commit(partition_change(leader=NODE, isr=(NODE,)))
+    client = controller.client
+    promised: dict[int, int | None] = {
+        messages.LATEST: stable,
+        MAX_TIMESTAMP: stable - 1,
+        written_ms: 0,
+        written_ms + stable: -1,
+    }
+    _expect_offsets(client, dict.fromkeys(promised), "while the producers are read", committed=True)
+    _expect_offsets(client, {messages.LATEST: end}, "while the producers are read", committed=False)
+    sandbox.sleep(REBUILD_MS)
+    _expect_offsets(client, promised, "after the producers were read", committed=True)
+
+
 def leader_relies_on_its_isr(sandbox: Sandbox) -> None:
-    """A leader keeps only sound followers in its ISR, and waits for them where a response depends on them."""
-    in_turn(sandbox, _isr_holds_who_keeps_up, _leader_waits_for_its_replicas, _controller_confirms_the_leader)
+    """A leader keeps only sound followers in its ISR, and waits for them where a response depends on them. After
+    an election, it reports no offset that may be lower than one which its predecessor has reported."""
+    in_turn(
+        sandbox,
+        _isr_holds_who_keeps_up,
+        _leader_waits_for_its_replicas,
+        _controller_confirms_the_leader,
+        _stable_offset_waits_for_the_producers,
+        _new_leader_withholds_offsets,
+    )
