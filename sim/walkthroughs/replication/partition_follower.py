@@ -6,13 +6,19 @@ from typing import Any, Final
 from odradek.core.base.notes import REPLICA_COPIED_AGAIN
 from odradek.core.errors import ErrorCode
 from odradek.core.log.losses import Loss
+from odradek.core.quorum.tier_records import TierRecord
 from odradek.core.types import MS
 from odradek.core.wire.fetch import FetchPartition, FetchRequest, FetchResponse, PartitionData
 from odradek.core.wire.log_dirs import AssignReplicasToDirsRequest, AssignReplicasToDirsResponse
 from odradek.core.wire.node_state import DescribeNodeStateRequest
 from odradek.sim.walkthroughs.cluster import Settings
 from odradek.sim.walkthroughs.replication.peers import NODE, SOON_MS, Incoming, expect_delay, in_turn
-from odradek.sim.walkthroughs.replication.scripted_controller import TOPIC_ID, ScriptedController, partition_change
+from odradek.sim.walkthroughs.replication.scripted_controller import (
+    TOPIC_ID,
+    ScriptedController,
+    partition_change,
+    topic_setting,
+)
 from odradek.sim.walkthroughs.replication.scripted_quorum import (
     ScriptedLog,
     batch_of,
@@ -287,6 +293,36 @@ def _damaged_log_is_copied_again(sandbox: Sandbox) -> None:
         sandbox.expect("the lines about damage", len(topic.node.logged("a replica is damaged")), copies + 1)
 
 
+def _tiered_follower_waits_for_the_metadata(sandbox: Sandbox) -> None:
+    """The follower of a tiered topic deletes records only when the committed metadata has their deletion. The log start
+    offset of its leader is not enough: after a recovery of the quorum, that may be the start of the leader's files."""
+    topic = FollowedTopic(sandbox, {})
+    topic.commit(topic_setting("remote.storage.enable", "true"))
+    topic.append(0, 6)
+    log = topic.logs[0]
+    topic.committed[0] = log.end
+    topic.commit(TierRecord(topic_id=TOPIC_ID, epoch=-1))
+    topic.synchronize()
+    deleted, reported = sorted(sandbox.rng.sample(log.boundaries()[1:-1], 2))
+    topic.starts[0] = reported
+    for start in (0, deleted, reported):
+        topic.commit(TierRecord(topic_id=TOPIC_ID, start=start, end=start, epoch=0 if start else -1))
+        for _ in range(2):
+            topic.serve()
+        result = result_of(topic.client.call(metadata_fetch(-1, 0, start, -1, topic_id=TOPIC_ID)))
+        sandbox.expect(
+            f"the error, start and records at a follower whose metadata begins at {start}, and leader at {reported}",
+            (result.error_code, result.log_start_offset, bytes(result.records)),
+            (ErrorCode.NONE, start, log.read(start)),
+        )
+
+
 def follower_keeps_up(sandbox: Sandbox) -> None:
     """A follower copies its leader's log, with no more fetches than that needs."""
-    in_turn(sandbox, _follower_copies_its_leader, _follower_names_only_changes, _damaged_log_is_copied_again)
+    in_turn(
+        sandbox,
+        _follower_copies_its_leader,
+        _follower_names_only_changes,
+        _damaged_log_is_copied_again,
+        _tiered_follower_waits_for_the_metadata,
+    )
