@@ -173,3 +173,24 @@ GROUP_LEVELS: Final = """
 consumer.session.timeout.ms=50000 => 3
 share.retry.backoff.ms=5 => 4
 """
+
+API_LEVELS: Final = {
+    (2, "UNSUPPORTED_VERSION"): (
+        *("CreateAcls", "AlterClientQuotas", "AlterUserScramCredentials", "WriteTxnMarkers"),
+        *("CreateDelegationToken", "RenewDelegationToken", "ExpireDelegationToken"),
+    ),
+    (2, "COORDINATOR_NOT_AVAILABLE"): ("AddPartitionsToTxn", "AddOffsetsToTxn", "TxnOffsetCommit", "EndTxn"),
+    (3, "UNSUPPORTED_VERSION"): (
+        *("ConsumerGroupHeartbeat", "ConsumerGroupDescribe", "StreamsGroupHeartbeat", "StreamsGroupDescribe"),
+        *("ShareGroupHeartbeat", "ShareGroupDescribe", "ShareFetch", "ShareAcknowledge", "DescribeShareWaits"),
+        *("DescribeShareGroupOffsets", "AlterShareGroupOffsets", "DeleteShareGroupOffsets"),
+        *("AlterTiers", "AlterMirrors", "DescribeMirrors", "CheckpointMirrors"),
+    ),
+    (3, "COORDINATOR_NOT_AVAILABLE"): (
+        *("InitializeShareGroupState", "ReadShareGroupState", "WriteShareGroupState", "DeleteShareGroupState"),
+        "ReadShareGroupStateSummary",
+    ),
+    (3, "UNKNOWN_TOPIC_OR_PARTITION"): ("AppendMirrors",),
+}
+"""The APIs that wait for an upgrade (`docs/operating/upgrades.md`), by the lowest `odradek.version` at which they are
+served, and the error that they get below it."""

@@ -2,7 +2,12 @@
 
 from typing import Any, Final
 
+from odradek.core.features.installed import ALL_APIS
+from odradek.core.requests.declaration import Level, Listeners
 from odradek.core.wire.configs import ListConfigResourcesRequest
+from odradek.core.wire.registry import APIS
+from odradek.sim.clients.contents import filled
+from odradek.sim.plans.plan import QUORUM_PORT
 from odradek.sim.walkthroughs.client import SandboxClient, topic_creation
 from odradek.sim.walkthroughs.cluster import SandboxCluster
 from odradek.sim.walkthroughs.connections import errors_in
@@ -204,8 +209,33 @@ def _check_sources(client: Peer) -> None:
         client.sandbox.expect(f"{name} of {resource}", actual, promised)
 
 
+def _check_apis(cluster: SandboxCluster, level: int) -> None:
+    """Below its level, an API is rejected before its request is examined. From that level on, it is examined."""
+    sandbox = cluster.sandbox
+    needs = {name: need for need, names in change_cases.API_LEVELS.items() for name in names}
+    declared = {APIS[api.key].name: api for api in ALL_APIS if isinstance(api.level, Level)}
+    sandbox.expect("the APIs that need a level", sorted(declared), sorted(needs))
+    client = Peer(cluster)
+    controller = Peer(cluster, port=QUORUM_PORT)
+    for name, (needed, error) in needs.items():
+        api = declared[name]
+        schema = APIS[api.key]
+        version = sandbox.rng.randint(schema.lowest, schema.settled)
+        peers = {Listeners.CLIENTS: [client], Listeners.CONTROLLERS: [controller]}.get(
+            api.listeners, [client, controller]
+        )
+        for peer in peers:
+            errors = errors_in(peer.request(filled(schema.request, version), version))
+            what = f"version {version} of {name} at level {level}"
+            if level < needed:
+                sandbox.expect(f"the errors for {what}", errors, error)
+            else:
+                sandbox.require("UNSUPPORTED_VERSION" not in errors, f"{what} gets {errors}")
+
+
 def settings_wait_for_the_upgrade(sandbox: Sandbox) -> None:
-    """Until a cluster is upgraded, it stores no setting, ACL, quota or user that its earlier release cannot read."""
+    """Until a cluster is upgraded, it stores no setting, ACL, quota or user that its earlier release cannot read, and
+    serves no API of a later feature."""
     needs: list[tuple[Any, int]] = [
         (security.acl_creation(security.Acl()), 2),
         (security.acl_creation(security.Acl(host="10.0.0.0/8")), 3),
@@ -226,3 +256,4 @@ def settings_wait_for_the_upgrade(sandbox: Sandbox) -> None:
         for request, needed in needs:
             errors = errors_in(client.request(request))
             sandbox.expect(f"whether level {level} accepts {request} ({errors})", not errors, level >= needed)
+        _check_apis(cluster, level)
