@@ -3,8 +3,11 @@
 from typing import Final
 
 from odradek.core.configs import ConfigError
+from odradek.core.wire.consumer_groups import ConsumerGroupDescribeRequest
 from odradek.core.wire.metadata import MetadataRequest
 from odradek.sim.walkthroughs.cluster import SandboxCluster
+from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR, errors_in
+from odradek.sim.walkthroughs.members import ConsumerMember
 from odradek.sim.walkthroughs.operating import start_cases
 from odradek.sim.walkthroughs.operating.cases import Case, cases_in
 from odradek.sim.walkthroughs.operating.config_requests import DEFAULT, NODE, STATIC, described
@@ -45,6 +48,14 @@ SHOWN: Final = {
 }
 """What DescribeConfigs shows for `KAFKA_FILE`: the value, its source, and whether the setting is read-only."""
 
+ASSIGNORS: Final = {
+    "range": ("range",),
+    "com.example.Own, org.apache.kafka.coordinator.group.assignor.UniformAssignor": ("uniform",),
+    "org.apache.kafka.coordinator.group.assignor.RangeAssignor,uniform": ("range", "uniform"),
+    "com.example.Own": ("uniform", "range"),
+}
+"""Values of `group.consumer.assignors`, each with the assignors that members may request. The first is the default."""
+
 
 def settings_are_checked_at_the_start(sandbox: Sandbox) -> None:
     """A node refuses invalid settings, and those that promise a protection which it lacks. It names each with the
@@ -64,6 +75,24 @@ def settings_are_checked_at_the_start(sandbox: Sandbox) -> None:
     cluster.start()
     entries = described(Peer(cluster), NODE, "transaction.state.log.replication.factor", "broker.id")
     sandbox.expect("settings that follow others", [entry.value for entry in entries.values()], ["1", "2"])
+    _check_assignors(cluster)
+
+
+def _check_assignors(cluster: SandboxCluster) -> None:
+    sandbox = cluster.sandbox
+    for number, (value, offered) in enumerate(ASSIGNORS.items()):
+        cluster.restart(settings={"group.consumer.assignors": value, "offsets.topic.replication.factor": 1})
+        for requested in (None, "uniform", "range", "com.example.Own"):
+            what = f"a member that requests the assignor {requested} of {value!r}"
+            group = f"{requested}-{number}"
+            member = ConsumerMember(cluster, group, "member", ["orders"], server_assignor=requested)
+            errors = errors_in(member.request(member.next_heartbeat, GROUP_COORDINATOR))
+            sandbox.expect(
+                f"the error for {what}", errors, "" if requested in (None, *offered) else "UNSUPPORTED_ASSIGNOR"
+            )
+            if not errors:
+                response = member.succeed(ConsumerGroupDescribeRequest(group_ids=(group,)), GROUP_COORDINATOR)
+                sandbox.expect(f"the assignor of {what}", response.groups[0].assignor_name, requested or offered[0])
 
 
 def _check_description(cluster: SandboxCluster) -> None:
