@@ -5,20 +5,26 @@ from typing import Any, Final
 
 from odradek.core.security.acl import Operation, PatternType, Permission, ResourceType
 from odradek.core.wire.acls import DescribeAclsRequest
+from odradek.core.wire.commits import OffsetFetchRequest
 from odradek.core.wire.metadata import MetadataRequest
 from odradek.core.wire.producers import InitProducerIdRequest
-from odradek.sim.walkthroughs.client import topic_creation
-from odradek.sim.walkthroughs.cluster import SandboxCluster
+from odradek.core.wire.topics import DeleteTopicsRequest, DeleteTopicState
+from odradek.sim.clients.contents import filled
+from odradek.sim.walkthroughs.client import OFFSETS_BY_NAME, SandboxClient, offset_commit, topic_creation
+from odradek.sim.walkthroughs.cluster import SandboxCluster, Settings
+from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR, errors_in
 from odradek.sim.walkthroughs.peer import Peer, error_of, nearby_node
 from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.walkthroughs.security.admin_requests import (
     ANY_ACL,
     AUTHORIZED,
+    SASL_PORT,
     SECURED,
     Acl,
     acl_creation,
     acl_deletion,
     logged_in,
+    plain_login,
 )
 
 ACLS_MAX: Final = 14
@@ -155,9 +161,61 @@ class AclModel:
         self.sandbox.expect(f"whether {client.name} gets a producer id ({error})", not error, may_write)
 
 
+class SecuredCluster(SandboxCluster):
+    """A cluster in which every node has the listeners and the users of `SECURED`."""
+
+    def _membership(self, number: int) -> Settings:
+        listeners = str(SECURED["listeners"]).replace("//w1:", f"//{self.name}{number}:")
+        return {**super()._membership(number), **SECURED, "listeners": listeners}
+
+
+def _check_hidden_offsets(sandbox: Sandbox) -> None:
+    """OffsetFetch shows no offset of a topic that the client may not describe, whether the request names the topic,
+    gives its id, or is for all topics. This also holds if the topic is deleted while the response is held back."""
+    cluster = SecuredCluster(sandbox, AUTHORIZED, name="hiding", nodes=3)
+    admin = SandboxClient(cluster)
+    for topic, offset in (("shown", 5), ("hidden", 7)):
+        admin.create_topic(topic)
+        admin.commit("readers", (topic, 0), offset)
+    admin.change(acl_creation(Acl(name="shown"), Acl(ResourceType.GROUP, "readers")))
+    coordinator = cluster.leader(GROUP_COORDINATOR)
+    client = Peer(cluster, port=SASL_PORT, node=coordinator)
+    plain_login(client, "alice")
+
+    def send(version: int, topic: str | None) -> None:
+        topics = {"name": topic, "topic_id": cluster.image.topics[topic].topic_id} if topic else {"topics": None}
+        client.send(filled(OffsetFetchRequest, version, group_id="readers", **topics), version)
+
+    def expect(what: str, errors: str, offset: int) -> None:
+        response = client.receive()
+        topics = (response.groups or (response,))[0].topics
+        offsets = [partition.committed_offset for topic in topics for partition in topic.partitions]
+        sandbox.expect(f"the errors and offsets of {what}", (errors_in(response), offsets), (errors, [offset]))
+
+    for version in range(2, OFFSETS_BY_NAME + 2):
+        for topic, errors, offset in (("shown", "", 5), ("hidden", "TOPIC_AUTHORIZATION_FAILED", -1), (None, "", 5)):
+            send(version, topic)
+            expect(f"OffsetFetch v{version} for {topic or 'all topics'}", errors, offset)
+
+    # A response waits until the earlier commits of its group are replicated, which a paused follower delays.
+    followers = [name for name in cluster.running if name != coordinator]
+    paused = next(name for name in followers if cluster.running[name].broker.metadata.controller is None)
+    cluster.hosts[paused].pause(500)
+    admin.send(offset_commit("readers", ("shown", 0), 6), GROUP_COORDINATOR, OFFSETS_BY_NAME)
+    sandbox.sleep(10)
+    send(OFFSETS_BY_NAME + 1, "hidden")
+    request = DeleteTopicsRequest(topics=(DeleteTopicState(name="hidden"),), timeout_ms=5000)
+    Peer(cluster, node=coordinator).send(request)
+    metadata = cluster.running[coordinator].broker.metadata
+    sandbox.eventually("the coordinator knows of the deletion", lambda: "hidden" not in metadata.image.topics)
+    sandbox.expect("the responses to an OffsetFetch behind a pending commit", client.responses, [])
+    expect("an OffsetFetch whose topic is deleted meanwhile", "TOPIC_AUTHORIZATION_FAILED", -1)
+
+
 def acls_decide_each_right(sandbox: Sandbox) -> None:
     """A node stores the valid ACLs up to its limit, lists and deletes exactly those that a filter matches, and keeps
-    them through a crash. Each change is in force at once, for patterns, networks and implied operations."""
+    them through a crash. Each change is in force at once, for patterns, networks and implied operations.
+    Committed offsets are shown only for topics that the client may describe."""
     cluster = nearby_node(sandbox, SECURED | AUTHORIZED | {"limits.acls": ACLS_MAX}, metadata_snapshot_bytes=1000)
     model = AclModel(cluster, is_open=False)
     for topic in TOPICS:
@@ -184,3 +242,4 @@ def acls_decide_each_right(sandbox: Sandbox) -> None:
             model.describe(model.drawn_filter())
             model.check_rights(client)
     sandbox.expect("the metric of ACLs", cluster.metric("odradek_acls"), len(model.acls))
+    _check_hidden_offsets(sandbox)
