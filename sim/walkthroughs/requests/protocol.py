@@ -8,8 +8,10 @@ from typing import Any, Final
 from odradek.core.errors import ErrorCode
 from odradek.core.types import RELEASE_QUERY, VERSION
 from odradek.core.wire import frames, interpret
+from odradek.core.wire.envelope import EnvelopeRequest
 from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.membership import FindCoordinatorRequest
+from odradek.core.wire.placement import ListPartitionReassignmentsRequest
 from odradek.core.wire.primitives import WireError
 from odradek.core.wire.registry import APIS, ApiSchema
 from odradek.core.wire.schema import Field, shape
@@ -257,6 +259,22 @@ def _check_cut_produce(model: ModelledCluster, partition: NamedPartition) -> Non
             client.expect_closed("a malformed Produce")
 
 
+def _check_embedded_structure(model: ModelledCluster) -> None:
+    """The principal in an Envelope (KIP-590) must fill its field exactly, although a request may have bytes after its
+    end. The records of the metadata log and of the internal topics are read by the same decoder."""
+    controller = ReferenceConnection(model.cluster, port=QUORUM_PORT)
+    forwarded = controller.encode(ListPartitionReassignmentsRequest(), 0)
+    principal = b"\0\0" + b"\5User" + b"\6alice" + b"\0" + tag_section()
+    cases = {principal: True, principal + b"\0": False, principal * 2: False}
+    cases |= {principal[:size]: False for size in range(len(principal))}
+    for data, is_valid in cases.items():
+        envelope = EnvelopeRequest(request_data=forwarded, request_principal=data, client_host_address=bytes(4))
+        error = ErrorCode.NONE if is_valid else ErrorCode.PRINCIPAL_DESERIALIZATION_FAILURE
+        model.sandbox.expect(
+            f"the error for the principal {data!r}", controller.check(envelope, ANY, 0).error_code, error
+        )
+
+
 def malformed_frames_close_connections(sandbox: Sandbox) -> None:
     """A frame within the bounds on tags, strings and decoded size is served. One beyond them, or cut short at any byte,
     closes its own connection, and changes nothing."""
@@ -265,6 +283,7 @@ def malformed_frames_close_connections(sandbox: Sandbox) -> None:
     _check_cut_produce(model, partition)
     _check_headers_and_tags(model)
     _check_decoded_size(model)
+    _check_embedded_structure(model)
     model.check_logs()
 
 
