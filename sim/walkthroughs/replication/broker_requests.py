@@ -21,6 +21,7 @@ from odradek.core.wire.versions import ApiVersion, ApiVersionsRequest, ApiVersio
 from odradek.sim.clients.contents import filled
 from odradek.sim.plans.plan import PORT
 from odradek.sim.walkthroughs.replication.peers import (
+    NODE,
     SOON_MS,
     Caller,
     Incoming,
@@ -69,6 +70,21 @@ def _expect_shutdown(controller: ScriptedController, why: str, delay_ms: int) ->
     controller.sandbox.sleep(SOON_MS)
 
 
+def _hurry_heartbeats(controller: ScriptedController) -> None:
+    """A broker that learns of its fencing sends a heartbeat at once, unless one is in flight. With two in flight, it
+    would take the response to the first for proof that its session was valid when it sent the second."""
+    heartbeat = brokers.BrokerHeartbeatRequest
+    fenced = records.BrokerRegistrationChangeRecord(broker_id=NODE, broker_epoch=controller.broker_epoch, fenced=1)
+    unfenced = records.BrokerRegistrationChangeRecord(broker_id=NODE, broker_epoch=controller.broker_epoch, fenced=-1)
+    controller.expect_none(heartbeat)
+    controller.commit(fenced)
+    in_flight = _next(controller, heartbeat, 0)
+    controller.commit(records.NoOpRecord())
+    controller.commit(unfenced)
+    controller.expect_none(heartbeat)
+    controller.accept_heartbeat(in_flight)
+
+
 def broker_keeps_its_registration(sandbox: Sandbox) -> None:
     """A broker serves clients only when it is unfenced, sends heartbeats at its interval, and registers again if the
     controller has forgotten it. It stops when the controller allows that, or after a bounded wait. It halts if the
@@ -111,6 +127,7 @@ def broker_keeps_its_registration(sandbox: Sandbox) -> None:
         brokers.BrokerHeartbeatResponse(error_code=ErrorCode.NOT_CONTROLLER)
     )
     controller.accept_heartbeat(_next(controller, heartbeat, RETRY_MS))
+    _hurry_heartbeats(controller)
     _next(controller, heartbeat, HEARTBEAT_MS).respond(stale)
     node.may_halt = True
     fatal = sandbox.rng.choice(

@@ -4,8 +4,10 @@ from typing import Any, Final
 
 from odradek.core.errors import ErrorCode
 from odradek.core.metadata import snapshots
+from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.raft.ballot import ELECTION_FILE
 from odradek.core.raft.ports import SnapshotId
+from odradek.core.records.batch import parse
 from odradek.core.wire.quorum import RemoveRaftVoterRequest, VoteRequest
 from odradek.core.wire.snapshots import FetchSnapshotRequest, FetchSnapshotRequestSnapshotId
 from odradek.core.wire.topics import DeleteTopicsRequest
@@ -22,6 +24,8 @@ from odradek.sim.walkthroughs.replication.scripted_quorum import (
     voters_with,
 )
 from odradek.sim.walkthroughs.sandbox import Sandbox
+from odradek.sim.walkthroughs.storage.cluster import TRUST_MS
+from odradek.sim.walkthroughs.storage.damage import flipped
 
 SNAPSHOT_BYTES: Final = 1500
 """The growth of the metadata log after which a snapshot is taken."""
@@ -112,7 +116,8 @@ def snapshots_bound_the_log(sandbox: Sandbox) -> None:
 
 def full_controller_recovers(sandbox: Sandbox) -> None:
     """While the controller's disk is full, a change fails with KAFKA_STORAGE_ERROR and leaves no trace, and a vote is
-    not sent before it is durable. With free space, the controller goes on by itself."""
+    not sent before it is durable. With free space, the controller goes on by itself. It stops if it finds that it
+    cannot read its log, and serves no damaged batch."""
     cluster = ScriptedQuorum(sandbox, (), {ELECTION_TIMEOUT: 200}, {"full_retry_ms": FULL_RETRY_MS})
     host = cluster.node.host
     admin = cluster.caller
@@ -140,6 +145,35 @@ def full_controller_recovers(sandbox: Sandbox) -> None:
     admin.expect(assigned_topic("last", [(2,)]))
     cluster.crash()
     sandbox.expect("the topics", sorted(cluster.node.image.topics), ["last", "new"])
+    _stop_at_unreadable_log(cluster)
+
+
+def _stop_at_unreadable_log(cluster: ScriptedQuorum) -> None:
+    """An observer fetches old batches, which the disk fails to read or has changed."""
+    sandbox = cluster.sandbox
+    node = cluster.node
+    disk = node.host.disk
+    [segment] = [name for name, _ in disk.listing() if name.startswith(METADATA_LOG) and name.endswith(".log")]
+    for fault in ("a failed read", "a changed record"):
+        epoch = cluster.describe().leader_epoch
+        sandbox.sleep(TRUST_MS)
+        intact = disk.read(segment, 0, 1 << 20) or b""
+        if fault == "a failed read":
+            node.host.timed_disk.armed["read_eio"] = 1
+        else:
+            disk.replace(segment, flipped(intact, parse(intact).size - 1))
+        node.may_halt = True
+        observer = Caller(node)
+        observer.send(metadata_fetch(5, epoch, 0, 0))
+        sandbox.sleep(SOON_MS)
+        reason = node.host.halted or ""
+        sandbox.require("the metadata log cannot be used" in reason, f"after {fault}, the node stops for {reason!r}")
+        served = [response for response in observer.responses if result_of(response).records]
+        sandbox.expect(f"the responses with records after {fault}", served, [])
+        node.may_halt = False
+        disk.replace(segment, intact)
+        if fault == "a failed read":
+            node.start()
 
 
 def recovered_voter_leads(sandbox: Sandbox) -> None:
