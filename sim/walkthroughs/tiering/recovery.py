@@ -70,12 +70,12 @@ def recovered_quorum_finds_uploads(sandbox: Sandbox) -> None:
     forgotten the whole tier, the objects stay and the partition is reported, until its old records are given up."""
     client = TieredClient(sandbox, None, {TASK_INTERVAL: 1000}, 2, FREQUENT_SCANS, ClusterWithController)
     cluster, objects = client.cluster, client.bucket.objects
-    adopted, held = [TOPIC, "trimmed"], ["forgotten", "gap"]
+    adopted, held = [TOPIC, "trimmed"], ["forgotten", "gap", "short", "empty", "unindexed"]
     records: dict[str, list[Record]] = {name: [] for name in (*adopted, *held, "unchanged", "plain")}
     producer = {"producer_id": client.new_producer_id(), "producer_epoch": 0}
 
-    def fill(topics: list[str], local_start: int | None) -> None:
-        for name in topics * 4:
+    def fill(topics: list[str], local_start: int | None, count: int = 4) -> None:
+        for name in topics * count:
             records[name] += client.append(
                 (name, 0), client.new_records(1, 330), None, base_sequence=len(records[name]), **producer
             )
@@ -84,8 +84,9 @@ def recovered_quorum_finds_uploads(sandbox: Sandbox) -> None:
                 "the local starts", lambda: list(map(client.local_starts, topics)), [[local_start]] * len(topics)
             )
 
-    def objects_of(name: str) -> list[str]:
-        return sorted(text for text in objects if cluster.image.topics[name].topic_id.hex() in text)
+    def objects_of(name: str, suffix: str = "") -> list[str]:
+        topic_id = cluster.image.topics[name].topic_id.hex()
+        return sorted(text for text in objects if topic_id in text and text.endswith(suffix))
 
     def tiers() -> list[Tier]:
         partitions = [TopicPartition(cluster.image.topics[name].topic_id, 0) for name in (*adopted, "unchanged")]
@@ -97,14 +98,22 @@ def recovered_quorum_finds_uploads(sandbox: Sandbox) -> None:
         )
     fill(["forgotten", "plain"], 0)
     client.delete_records(("plain", 0), 2)
-    fill([*adopted, "gap", "unchanged"], 2)
+    fill([*adopted, *held[1:], "unchanged"], 2)
     older_files = deepcopy(cluster.hosts[CONTROLLER].disk.files)
     client.configure("forgotten", {ENABLE: "true"})
-    fill(adopted + held, 6)
+    fill(adopted + held, 4, count=2)
+    earlier_upload = {text: objects[text] for text in objects_of("short")}
+    fill(adopted + held, 6, count=2)
     client.delete_records(("trimmed", 0), 4)
     sandbox.sleep(1500)
     client.check_no_leftovers()
-    del objects[[text for text in objects_of("gap") if text.endswith(".log")][-1]]
+    # The newest upload of each held partition becomes unusable. That of "short" leaves one that ends too early.
+    del objects[objects_of("gap", ".log")[-1]]
+    del objects[objects_of("short", names.MANIFEST)[-1]]
+    objects |= earlier_upload
+    objects[objects_of("empty", names.MANIFEST)[-1]] = b""
+    for text in objects_of("unindexed", names.INDEX):
+        del objects[text]
     tiers_before, kept = tiers(), list(map(objects_of, held))
 
     client.bucket.fail_first(1)
@@ -122,18 +131,17 @@ def recovered_quorum_finds_uploads(sandbox: Sandbox) -> None:
     fill(adopted, 10)
     fill(["plain", "unchanged"], 6)
     sandbox.eventually("a kept folder is logged", lambda: bool(cluster.logged("a folder of the bucket is kept")))
-    sandbox.expect("the held partitions", sorted(client.health("stranded")), [[name, 0] for name in held])
+    sandbox.expect("the held partitions", sorted(client.health("stranded")), [[name, 0] for name in sorted(held)])
     sandbox.expect("the objects of the held partitions", list(map(objects_of, held)), kept)
-    for line in ("the bucket does not reach", "the recovered quorum has forgotten"):
-        sandbox.expect(
-            f"the local starts in the lines {line!r}", [fields["local_start"] for fields in cluster.logged(line)], [6]
-        )
+    for line, count in (("the bucket does not reach", len(held) - 1), ("the recovered quorum has forgotten", 1)):
+        starts = [fields["local_start"] for fields in cluster.logged(line)]
+        sandbox.expect(f"the local starts in the lines {line!r}", starts, [6] * count)
 
     for name in held:
         client.delete_records((name, 0), 6)
     fill(held, 14)
     sandbox.expect("the held partitions after DeleteRecords", client.health("stranded"), [])
-    for name, start in {TOPIC: 0, "trimmed": 4, "plain": 2, "forgotten": 6, "gap": 6}.items():
+    for name, start in {TOPIC: 0, "trimmed": 4, "plain": 2, **dict.fromkeys(held, 6)}.items():
         sandbox.expect(f"the records of {name}", client.read((name, 0)), records[name][start:])
     for name in records:
         client.delete_topic(name)

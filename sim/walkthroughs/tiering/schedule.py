@@ -19,6 +19,8 @@ SEGMENT: Final = 2 * BATCH_BYTES
 AGES_MINUTES: Final = (40, 30, 20, 10)
 """The ages of the segments of each topic in `CASES`. Each has two records, and the last one is active."""
 LONG_LAG: Final = {"remote.copy.lag.ms": 60 * MINUTE_MS}
+IDLE_MS_MAX: Final = 100
+"""The longest pause between the uploads of a queue. It is far below the interval of the periodic checks."""
 PAUSED: Final = {"remote.log.copy.disable": "true"}
 
 
@@ -111,7 +113,8 @@ def _check_at_rest(client: TieredClient, cases: dict[str, Case]) -> None:
 
 def settings_decide_uploads(sandbox: Sandbox) -> None:
     """The lag of uploads and both retentions give exactly the offsets that KIP-405 and KIP-1241 define. Each record is
-    uploaded once, by a bounded number of partitions at a time. An idle broker only audits the bucket."""
+    uploaded once, by a bounded number of partitions at a time, and no partition waits while a slot is free. An idle
+    broker only audits the bucket."""
     at_once = sandbox.rng.randint(2, 3)
     client = TieredClient(sandbox, None, {TASK_INTERVAL: 1000}, 1, {"tier_uploads": at_once})
     bucket = client.bucket
@@ -154,6 +157,31 @@ def settings_decide_uploads(sandbox: Sandbox) -> None:
         [{}] * 4,
     )
     _check_retention(client)
+    _check_queue(client, at_once)
+
+
+def _check_queue(client: TieredClient, at_once: int) -> None:
+    """More partitions are due than may upload at once. Each begins when another has ended, and does not wait for the
+    next periodic check."""
+    sandbox, bucket = client.sandbox, client.bucket
+    count = 4 * at_once
+    client.create_topic("wide", count, {"segment.bytes": 1024})
+    for index in list(range(count)) * 3:
+        client.produce(("wide", index), 1, 330)
+    bucket.heal()
+    began_ms = sandbox.now_ms
+    client.configure("wide", {ENABLE: "true"})
+
+    def uploaded_ends() -> list[int]:
+        return [tier.end for topic in client.succeed(DescribeTiersRequest()).topics for tier in topic.partitions]
+
+    sandbox.eventually("the uploaded ends of many partitions", uploaded_ends, [2] * count)
+    requests = bucket.sent("put", "", began_ms) + bucket.sent("get", "", began_ms)
+    first_ms = min(request.sent_ms for request in requests)
+    for upload in bucket.sent("put", ".log", began_ms):
+        ends_ms = [request.ended_ms or upload.sent_ms for request in requests if request.sent_ms < upload.sent_ms]
+        idle_ms = upload.sent_ms - max(ends_ms, default=first_ms)
+        sandbox.require(idle_ms <= IDLE_MS_MAX, f"a due upload begins only after {idle_ms} ms without any request")
 
 
 def _check_retention(client: TieredClient) -> None:

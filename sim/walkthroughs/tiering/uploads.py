@@ -20,6 +20,7 @@ from odradek.sim.walkthroughs.tiering.client import (
     MAX_TIMESTAMP,
     SCAN_MS,
     TASKS_MS,
+    TIERED_TOPIC,
     TOPIC,
     UPLOAD_INTERVAL,
     TieredClient,
@@ -123,6 +124,29 @@ def local_retention_counts_age(sandbox: Sandbox) -> None:
     client.await_local_start(6)
     client.cluster.maybe_crash()
     client.check_records()
+    _age_active_segments(client, retention_ms)
+
+
+def _age_active_segments(client: TieredClient, retention_ms: int) -> None:
+    """An active segment with a timestamp in the future is neither uploaded nor deleted before the local retention.
+    Later it is, although no further record closes it. Without a local retention by time, it stays."""
+    sandbox = client.sandbox
+    retentions_ms = {"expiring": retention_ms, "unlimited": -1}
+    for name, ms in retentions_ms.items():
+        client.create_topic(name, 1, {**TIERED_TOPIC, "retention.ms": -1, "local.retention.ms": ms})
+    (record,) = client.new_records(1)
+    future = [record._replace(timestamp=record.timestamp + 3_000_000)]
+    for name in retentions_ms:
+        client.append((name, 0), future)
+
+    def offsets() -> list[tuple[int, list[int]]]:
+        return [(client.tier(name).end, client.local_starts(name)) for name in retentions_ms]
+
+    what = "the uploaded ends and local starts of active segments from the future"
+    sandbox.sleep(retention_ms - 1000)
+    sandbox.expect(f"{what}, before the local retention", offsets(), [(0, [0]), (0, [0])])
+    sandbox.eventually(what, offsets, [(1, [1]), (0, [0])])
+    sandbox.expect("the record from the future", client.read(("expiring", 0)), future)
 
 
 def tiering_switches_safely(sandbox: Sandbox) -> None:
