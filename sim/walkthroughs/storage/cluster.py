@@ -1,5 +1,6 @@
 """This module has the cluster of a storage walkthrough, which gives access to the disks of its nodes."""
 
+from copy import deepcopy
 from enum import Enum
 from typing import Any, Final
 
@@ -144,6 +145,12 @@ class StorageCluster(SandboxCluster):
             wall_ms = self.wall_ms
             self.host.power(self.sandbox.rng.choice((1, 2)))
             self.host.skew_ms += wall_ms - self.wall_ms  # A power cut sets a simulated clock back.
+
+    def kill_at_once(self) -> None:
+        """Kill the process so that none of its pending disk calls takes effect."""
+        files = deepcopy(self.host.disk.files)
+        self.end(Ending.KILL)
+        self.host.disk.files = files
 
     def cycle(self, ending: Ending | None = None) -> None:
         """End the process, and start the next one."""

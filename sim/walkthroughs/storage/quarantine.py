@@ -16,6 +16,7 @@ from odradek.sim.walkthroughs.storage.damage import (
     UNREADABLE,
     inflict,
 )
+from odradek.sim.walkthroughs.storage.metadata_tail import damage_metadata
 from odradek.sim.walkthroughs.storage.model import LogModel, StoredBatch, new_log, new_logs
 from odradek.sim.walkthroughs.storage.repair_command import (
     execute_repair,
@@ -39,7 +40,8 @@ class Victim:
         self.damaged_files: dict[str, bytes] = {}
 
     def strike(self) -> None:
-        self.lost = inflict(self.log, self.batch, self.kind)
+        destroyed = inflict(self.log, self.batch, self.kind)
+        self.lost = range(max(destroyed.start, self.log.start), destroyed.stop)
         self.damaged_files = self.log.files()
 
 
@@ -79,7 +81,7 @@ def _repair(cluster: StorageCluster, victims: list[Victim]) -> None:
         expect_reported_loss(repair, log, victim.lost)
         restored = [] if victim.lost else [(victim.batch.header.base_offset,)]
         log.sandbox.expect(f"the restored epochs of {log.label}", rows_of(repair, log, "restored", "offset"), restored)
-        notes = int(log.topic == "compacted" and bool(victim.lost))
+        notes = int(log.topic in ("compacted", "trimmed") and bool(victim.lost))
         log.sandbox.expect(f"the number of notes about {log.label}", len(rows_of(repair, log, "note")), notes)
         expect_survivors(log, victim.lost)
     _expect_quarantined(cluster, [])
@@ -137,10 +139,16 @@ def _let_maintenance_find_damage(sandbox: Sandbox) -> None:
     """Compaction and the scrub quarantine a damaged log that no client reads. Compaction leaves no copy of it."""
     cluster = StorageCluster(sandbox, {"log.cleaner.io.buffer.size": sandbox.rng.choice((0, 300, 4096))}, name="v")
     compacted = _victims(cluster, "compacted", positions=range(3))
+    trimmed = _victims(cluster, "trimmed", ("a higher base offset", "a lower base offset"), positions=(2,))
+    for victim in trimmed:
+        # The log begins inside the last batch of a segment, so only that segment's end shows a higher base offset.
+        victim.log.delete_before(victim.batch.header.last_offset)
+    compacted += trimmed
     scrubbed = _victims(cluster, "scrubbed")
     cluster.rest()
     _strike(compacted)
-    cluster.client.configure("compacted", {"cleanup.policy": "compact"})
+    for topic in ("compacted", "trimmed"):
+        cluster.client.configure(topic, {"cleanup.policy": "compact"})
     sandbox.sleep(3 * CHECK_MS)
     _expect_quarantined(cluster, compacted)
     sandbox.expect("the number of passes over damaged logs", len(cluster.worker.passes), len(compacted))
@@ -157,7 +165,7 @@ def _let_maintenance_find_damage(sandbox: Sandbox) -> None:
 def recovery_finds_damage(sandbox: Sandbox) -> None:
     """Recovery never takes damage to durable bytes for a torn write. After a crash it checks what the last process
     wrote, and the last batch of other logs. After a clean shutdown it notices missing bytes. A repair also finds the
-    damage that no node has seen."""
+    damage that no node has seen. A node whose metadata log ends in a damaged batch does not start."""
     cluster = StorageCluster(sandbox, limits={"recovery_read_bytes": sandbox.rng.choice((61, 261, 4096))})
     unseen = _victims(cluster, "unseen", sandbox.rng.sample(KINDS, 6))
     idle = _victims(cluster, "idle", ("a changed record", "zeros", UNREADABLE, MISSING), positions=(-1,))
@@ -177,3 +185,4 @@ def recovery_finds_damage(sandbox: Sandbox) -> None:
     cluster.end()
     _strike(unseen)
     _repair(cluster, shortened + idle + written + unseen)
+    damage_metadata(StorageCluster(sandbox, name="v"))

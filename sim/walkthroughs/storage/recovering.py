@@ -11,10 +11,12 @@ from odradek.core.records.build import Record
 from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.walkthroughs.storage.cluster import CHECK_MS, Ending, StorageCluster
 from odradek.sim.walkthroughs.storage.damage import BATCH_DAMAGE, FILE_DAMAGE, flipped, inflict, with_header
+from odradek.sim.walkthroughs.storage.metadata_tail import tear_metadata
 from odradek.sim.walkthroughs.storage.model import BATCH_BYTES, LogModel, new_log, new_logs
 from odradek.sim.walkthroughs.storage.repair_command import execute_repair, expect_reported_loss, rows_of
 
 POSSIBLE_LOSS: Final = "damaged tail dropped"
+TAIL_FILE_LEFT: Final = "an interrupted recovery has left records"
 MARKER: Final = "clean"
 FRAME_FIELDS: Final = {"magic": 0, "salt": 6, "sequence": 17, "length": 21, "CRC": 25, "payload": 30}
 """A position within each field of a frame of the journal."""
@@ -23,7 +25,8 @@ FRAME_HEADER_BYTES: Final = 28
 
 def torn_tails_are_dropped(sandbox: Sandbox) -> None:
     """Recovery keeps each whole batch that continues the log, and durably drops all from the first other byte on. It
-    warns of a possible loss exactly if a kill cannot have left those bytes."""
+    warns of a possible loss exactly if a kill cannot have left those bytes. In the metadata log, it also drops a
+    last batch whose epoch the node has never reached."""
     cluster = StorageCluster(sandbox)
     log = new_log(cluster, "events", 4)
     log.fill(2)
@@ -37,6 +40,7 @@ def torn_tails_are_dropped(sandbox: Sandbox) -> None:
         _tear(log, f"a wrong length, and {size} bytes more", partial(_too_long, size), warns=True)
     _tear(log, "zeros after a power cut", BATCH_DAMAGE["zeros"], warns=False, ending=Ending.POWER_CUT)
     _leave_stray_segments(new_logs(cluster, "strays", 4))
+    tear_metadata(StorageCluster(sandbox, name="v"))
 
 
 def _too_long(following_bytes: int, batch: bytes) -> bytes:
@@ -267,7 +271,8 @@ def _restore_journaled_bytes(cluster: StorageCluster) -> None:
 
 def quarantine_keeps_journaled_records(sandbox: Sandbox) -> None:
     """A log that a recovery quarantines keeps the records that were durable only in the commit journal, even through a
-    later power cut, when that journal is gone."""
+    later power cut, when that journal is gone. A crash while recovery restores such records loses no later batch, and
+    a damaged copy of those batches is never used."""
     cluster = StorageCluster(sandbox, limits={"direct_sync_files": 0})
     log = new_log(cluster, "events")
     log.fill(4)
@@ -280,6 +285,57 @@ def quarantine_keeps_journaled_records(sandbox: Sandbox) -> None:
         cluster.rest()
         sandbox.expect("the quarantined logs", cluster.newly_quarantined(), [log.folder])
         sandbox.require(log.files() == intact_files, "a quarantined log has lost acknowledged records in a crash")
+    _interrupt_restorations(StorageCluster(sandbox, limits={"direct_sync_files": 0}, name="v"))
+
+
+def _interrupt_restorations(cluster: StorageCluster) -> None:
+    """Either the tail file or the segment must have an intact tail. Otherwise the log is quarantined, and the file
+    stays."""
+    sandbox = cluster.sandbox
+    *logs, unlucky = new_logs(cluster, "restored", 5, 100)
+    cases = (("intact", False), ("cut", False), ("damaged", False), ("intact", True))
+    for log, (segment, is_copy_damaged) in zip(logs, cases, strict=True):
+        _interrupt_restoration(log, segment, is_copy_damaged)
+        cluster.start()
+        reports = (cluster.newly_quarantined(), cluster.new_lines(TAIL_FILE_LEFT), log.files(".tail"))
+        sandbox.expect(f"the quarantined logs, warnings and tail files of {log.label}", reports, ([], [], {}))
+        log.check()
+    tail_files = _interrupt_restoration(unlucky, "cut", is_copy_damaged=True)
+    for _ in range(2):
+        cluster.start()
+        sandbox.expect("the quarantined logs without an intact tail", cluster.newly_quarantined(), [unlucky.folder])
+        sandbox.expect("the tail files that stay", unlucky.files(".tail"), tail_files)
+        warned = [line["file"] for line in cluster.new_lines(TAIL_FILE_LEFT)]
+        sandbox.expect("the tail files in the warnings", warned, list(tail_files))
+        cluster.end()
+    cluster.start()
+
+
+def _interrupt_restoration(log: LogModel, segment: str, is_copy_damaged: bool) -> dict[str, bytes]:
+    """Kill a node that has saved the tail of a segment. In the segment, the tail is then "intact", "cut" or
+    "damaged". With `is_copy_damaged`, a bit of the tail file changes. Returns that file."""
+    cluster = log.cluster
+    sandbox = log.sandbox
+    log.label += f" (tail {segment}, tail file damaged: {is_copy_damaged})"
+    log.fill(2)
+    tail = log.placed(log.new_batch(), log.end)
+    cluster.end(Ending.KILL)
+    inflict(log, sandbox.rng.choice(log.batches), "zeros")
+    cluster.host.disk.append(log.file_at(0), tail)
+    log.add(tail)
+    cluster.host.start()
+    is_saved = sandbox.run_until(lambda: log.files(".tail"), 1000)
+    sandbox.require(is_saved, f"a recovery does not save the tail of {log.label}")
+    if segment == "cut":
+        sandbox.run_until(lambda: tail not in log.files()[log.file_at(0)], 1000)
+    cluster.kill_at_once()
+    [(file, content)] = log.files(".tail").items()
+    sandbox.expect("the content of a tail file", content, tail)
+    if segment == "damaged":
+        inflict(log, log.batches[-1], "zeros")
+    if is_copy_damaged:
+        cluster.rewrite(file, flipped(content, sandbox.rng.randrange(len(content))))
+    return log.files(".tail")
 
 
 def _damage_journal_and_tail(log: LogModel) -> None:
