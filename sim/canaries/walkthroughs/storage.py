@@ -51,5 +51,7 @@ BUGS: Final[tuple[Canary, ...]] = (
         "if former_end.isdigit()", "if False"),
     bug("WL21", "QuarantineKeepsJournaledRecords", "only a file that was never synced is synced", "log.write_back",
         "journaled.synced.position < journaled.proven", "journaled.synced.position == 0"),
+    bug("WL22", "LongestLogIsElected", "brokers report no log ends", "cluster.out_of_sync",
+        "self._select_partitions(out)", "pass"),
 )
 # fmt: on

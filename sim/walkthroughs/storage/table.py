@@ -8,6 +8,7 @@ from odradek.sim.walkthroughs.storage import (
     cleaning,
     committing,
     compacting,
+    elections,
     failing,
     quarantine,
     reading,
@@ -39,6 +40,7 @@ SCRIPTS: Final[ScriptsByFeature] = {
         repairing.repair_ends_transactions,
         replicas.truncation_leaves_no_trace,
         replicas.repair_respects_other_nodes,
+        elections.longest_log_is_elected,
         scrubbing.scrub_keeps_its_pace,
     ),
 }
