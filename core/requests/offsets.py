@@ -306,10 +306,11 @@ def _resolve_partition(
         raise Refused(not_available(call.version))
     end = log.last_stable_offset(leader.high_watermark) if read_committed else leader.high_watermark
     if leader.catching_up:
+        # An earlier leader may have reported a later end, or a larger timestamp beyond this high watermark (KIP-207).
+        if timestamp in (LATEST, MAX_TIMESTAMP):
+            raise Refused(not_available(call.version))
         task.behind[leader] = None
     if timestamp == LATEST:
-        if leader.catching_up:
-            raise Refused(not_available(call.version))
         _end(result, end, leader, requested, call.version)
     elif log.config.tiered and timestamp in (EARLIEST, LATEST_TIERED, EARLIEST_PENDING_UPLOAD) and call.version:
         _tiered(result, log, timestamp, call.version)

@@ -117,6 +117,12 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "successor-of-a-wiped-controller": _without(
         "sim.checkers.refinement.eligible", " or live_last_leaders or", " or", "StepAllowed"
     ),
+    "largest-timestamp-of-a-new-leader": _without(
+        "core.requests.offsets",
+        "if timestamp in (LATEST, MAX_TIMESTAMP):",
+        "if timestamp == LATEST:",
+        "LeaderReliesOnItsIsr",
+    ),
     "manifest-before-its-segment": _without(
         "core.features.tiering.upload", "if self._puts:", "if False:", "RestoreComplete"
     ),

@@ -513,10 +513,7 @@ def _new_leader_withholds_offsets(sandbox: Sandbox) -> None:
         if high_watermark == epoch_start:
             promised |= {messages.LATEST: epoch_start, after_all_ms: -1, MAX_TIMESTAMP: max(offsets_by_time.values())}
         else:
-            promised |= {messages.LATEST: None, after_all_ms: None}
-        if high_watermark == 0:
-            # A known gap: above 0, the leader reports the largest committed timestamp, where Kafka reports an error.
-            promised[MAX_TIMESTAMP] = None
+            promised |= {messages.LATEST: None, after_all_ms: None, MAX_TIMESTAMP: None}
         when = f"at the high watermark {high_watermark}, in an epoch that begins at {epoch_start}"
         _expect_offsets(led.client, promised, when, committed=sandbox.happens())
 
