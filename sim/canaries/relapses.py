@@ -123,6 +123,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "if timestamp == LATEST:",
         "LeaderReliesOnItsIsr",
     ),
+    "swapped-in-behind-the-scrub": _without(
+        "sim.workloads.scrub", " and segment.file in self.files[host.name]", "", "ScrubFindsDamage"
+    ),
     "manifest-before-its-segment": _without(
         "core.features.tiering.upload", "if self._puts:", "if False:", "RestoreComplete"
     ),
@@ -130,7 +133,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.features.groups.classic.rules", "had_members and not group.members", "False", "OffsetsExpireOnTime"
     ),
     "second-quorum-with-a-new-machine": _without(
-        "core.raft.voting", " or _is_mistaken_for_a_static_voter(raft, part):", ":", "StaleLeaderResigns"
+        "core.raft.voting", "if _is_mistaken_for_a_static_voter(raft, part):", "if False:", "StaleLeaderResigns"
     ),
     "last-leader-with-the-shortest-log": _without(
         "core.quorum.partitions", "if longest_log is None:", "if True:", "AckedSurvives"
@@ -380,7 +383,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
     ),
     "wiped-under-a-dead-leader": _without(
         "core.quorum.partitions", "= catching_up.index(node) if", "= 0 if", "AckedSurvives"
-    ),
+    )._replace(later_fixes=(Edit("odradek.core.quorum.log_ends", "if end is None:", "if True:"),)),
     "sole-voter-runs-in-a-loop": _without(
         "core.raft.raft", "max(retry_at, self.election_deadline(now))", "None", "RecoveredVoterLeads"
     ),

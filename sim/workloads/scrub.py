@@ -16,7 +16,7 @@ from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.base.notes import LOG_QUARANTINED
 from odradek.core.maintenance.scrub import FINISHED
-from odradek.core.types import Instant
+from odradek.core.types import FileName, Instant
 from odradek.sim.plans.plan import FaultPlan, Life, Plan
 from odradek.sim.world import Violation, World
 from odradek.sim.world.host import Host
@@ -54,12 +54,15 @@ def attach(run: "Run") -> None:
 
 class ScrubbedLogs:
     """This `Watcher` checks the logs of a node after each pass of the scrub. The first pass of a process is not
-    checked, because an earlier process may have done a part of it."""
+    checked, because an earlier process may have done a part of it. A file that compaction adds to a log during a pass
+    is checked after the next one."""
 
     def __init__(self, world: World, beyond: bool) -> None:
         self.world = world
         self.beyond = beyond
         self.finished: dict[str, Instant] = {}
+        self.files: dict[str, set[FileName]] = {}
+        """By node, the segment files that its logs had at the end of its previous pass."""
 
     def began(self, host: Host) -> None:
         self.finished.pop(host.name, None)
@@ -75,6 +78,9 @@ class ScrubbedLogs:
                 if host.name in self.finished:
                     self._judge(host, self.finished[host.name])
                 self.finished[host.name] = self.world.now
+                assert host.node is not None
+                logs = host.node.store.logs.values()
+                self.files[host.name] = {segment.file for log in logs for segment in log.segments}
             elif effect.text == LOG_QUARANTINED and not self.beyond and "is damaged" in effect.fields["why"]:
                 raise Violation("ScrubSparesIntactLogs", f"{host.name}: {effect.fields['why']}")
 
@@ -84,7 +90,7 @@ class ScrubbedLogs:
         for replica in host.node.broker.replicas.by_log.values():
             log = replica.log
             for segment in () if log.quarantined else log.segments:
-                if segment.base >= log.start and segment.written.position:
+                if segment.base >= log.start and segment.written.position and segment.file in self.files[host.name]:
                     at = host.disk.first_corrupt_byte(segment.file, 0, segment.written.position, before)
                     if at is not None:
                         raise Violation("ScrubFindsDamage", f"{host.name} passed over byte {at} of {segment.file}")
