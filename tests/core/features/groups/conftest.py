@@ -217,7 +217,8 @@ class Lab:
         )
         ticket = self.ticket()
         self.step(self.shard.leave, request, version, ticket)
-        return self.answers[ticket]
+        # The last member gets its response only when the empty group is stored.
+        return self.answers.get(ticket) if self.holding else self.answers[ticket]
 
     def commit(
         self,
