@@ -65,6 +65,31 @@ def _recover_quorum(cluster: SandboxCluster, older_files: Any) -> None:
     QuorumRecovery(survey_of(host), host.config()).apply(SimulatedFiles(host.disk))
 
 
+def _start_after_recovery(cluster: SandboxCluster) -> None:
+    """Start the controller. The only broker may restart too."""
+    if cluster.sandbox.happens():
+        cluster.hosts["w2"].kill()
+    cluster.sandbox.sleep(50)
+    cluster.start()
+
+
+def _objects_of(client: TieredClient, topic: str, suffix: str = "") -> list[str]:
+    topic_id = client.cluster.image.topics[topic].topic_id.hex()
+    return sorted(text for text in client.bucket.objects if topic_id in text and text.endswith(suffix))
+
+
+def _spoil_newest_uploads(client: TieredClient, earlier_upload: dict[str, bytes]) -> None:
+    """Make the newest upload of four topics unusable, each in another way. The topic "short" gets back the objects of
+    `earlier_upload`, which ends before its local log begins."""
+    objects = client.bucket.objects
+    del objects[_objects_of(client, "gap", ".log")[-1]]
+    del objects[_objects_of(client, "short", names.MANIFEST)[-1]]
+    objects |= earlier_upload
+    objects[_objects_of(client, "empty", names.MANIFEST)[-1]] = b""
+    for text in _objects_of(client, "unindexed", names.INDEX):
+        del objects[text]
+
+
 def recovered_quorum_finds_uploads(sandbox: Sandbox) -> None:
     """Leaders find the uploads that a recovered quorum lacks. If those do not reach the local start, or the quorum has
     forgotten the whole tier, the objects stay and the partition is reported, until its old records are given up."""
@@ -84,10 +109,6 @@ def recovered_quorum_finds_uploads(sandbox: Sandbox) -> None:
                 "the local starts", lambda: list(map(client.local_starts, topics)), [[local_start]] * len(topics)
             )
 
-    def objects_of(name: str, suffix: str = "") -> list[str]:
-        topic_id = cluster.image.topics[name].topic_id.hex()
-        return sorted(text for text in objects if topic_id in text and text.endswith(suffix))
-
     def tiers() -> list[Tier]:
         partitions = [TopicPartition(cluster.image.topics[name].topic_id, 0) for name in (*adopted, "unchanged")]
         return [cluster.image.tiers[partition]._replace(number=0) for partition in partitions]
@@ -102,26 +123,17 @@ def recovered_quorum_finds_uploads(sandbox: Sandbox) -> None:
     older_files = deepcopy(cluster.hosts[CONTROLLER].disk.files)
     client.configure("forgotten", {ENABLE: "true"})
     fill(adopted + held, 4, count=2)
-    earlier_upload = {text: objects[text] for text in objects_of("short")}
+    earlier_upload = {text: objects[text] for text in _objects_of(client, "short")}
     fill(adopted + held, 6, count=2)
     client.delete_records(("trimmed", 0), 4)
     sandbox.sleep(1500)
     client.check_no_leftovers()
-    # The newest upload of each held partition becomes unusable. That of "short" leaves one that ends too early.
-    del objects[objects_of("gap", ".log")[-1]]
-    del objects[objects_of("short", names.MANIFEST)[-1]]
-    objects |= earlier_upload
-    objects[objects_of("empty", names.MANIFEST)[-1]] = b""
-    for text in objects_of("unindexed", names.INDEX):
-        del objects[text]
-    tiers_before, kept = tiers(), list(map(objects_of, held))
+    _spoil_newest_uploads(client, earlier_upload)
+    tiers_before, kept = tiers(), [_objects_of(client, name) for name in held]
 
     client.bucket.fail_first(1)
     _recover_quorum(cluster, older_files)
-    if sandbox.happens():
-        cluster.hosts["w2"].kill()
-    sandbox.sleep(50)
-    cluster.start()
+    _start_after_recovery(cluster)
     sandbox.eventually("the logged adoptions", lambda: len(cluster.logged("uploads that the recovered")), len(adopted))
     sandbox.eventually("the uploads in the metadata", tiers, tiers_before)
     for name in ("forgotten", "plain"):
@@ -132,7 +144,7 @@ def recovered_quorum_finds_uploads(sandbox: Sandbox) -> None:
     fill(["plain", "unchanged"], 6)
     sandbox.eventually("a kept folder is logged", lambda: bool(cluster.logged("a folder of the bucket is kept")))
     sandbox.expect("the held partitions", sorted(client.health("stranded")), [[name, 0] for name in sorted(held)])
-    sandbox.expect("the objects of the held partitions", list(map(objects_of, held)), kept)
+    sandbox.expect("the objects of the held partitions", [_objects_of(client, name) for name in held], kept)
     for line, count in (("the bucket does not reach", len(held) - 1), ("the recovered quorum has forgotten", 1)):
         starts = [fields["local_start"] for fields in cluster.logged(line)]
         sandbox.expect(f"the local starts in the lines {line!r}", starts, [6] * count)
@@ -177,7 +189,7 @@ def recovered_leader_searches_first(sandbox: Sandbox) -> None:
     client.await_local_start(len(client.records))
     client.fill(2)
     cluster.start()
-    client.check_no_leftovers()
+    sandbox.sleep(2 * FREQUENT_SCANS["tier_scan_ms"])  # The janitor must keep the adopted objects.
     client.check_records()
 
 
