@@ -193,9 +193,9 @@ def _check_hidden_offsets(sandbox: Sandbox) -> None:
         sandbox.expect(f"the errors and offsets of {what}", (errors_in(response), offsets), (errors, [offset]))
 
     for version in range(2, OFFSETS_BY_NAME + 2):
-        for topic, errors, offset in (("shown", "", 5), ("hidden", "TOPIC_AUTHORIZATION_FAILED", -1), (None, "", 5)):
-            send(version, topic)
-            expect(f"OffsetFetch v{version} for {topic or 'all topics'}", errors, offset)
+        for named, errors, offset in (("shown", "", 5), ("hidden", "TOPIC_AUTHORIZATION_FAILED", -1), (None, "", 5)):
+            send(version, named)
+            expect(f"OffsetFetch v{version} for {named or 'all topics'}", errors, offset)
 
     # A response waits until the earlier commits of its group are replicated, which a paused follower delays.
     followers = [name for name in cluster.running if name != coordinator]
