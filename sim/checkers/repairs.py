@@ -47,11 +47,10 @@ class Repairs:
         before, self.suspects = self.suspects, []
         was_due, self.due_since = self.due_since, {}
         retry = 2 * node.broker.config.remote_log_manager_task_interval_ms * MS
-        topics = node.broker.metadata.image.topics_by_id
+        image = node.broker.metadata.image
         for replica in node.broker.replicas.by_log.values():
-            if type(replica) is not Follower or (topic := topics.get(replica.partition.topic_id)) is None:
+            if type(replica) is not Follower or (state := image.partition(replica.partition)) is None:
                 continue
-            state = topic.partitions[replica.partition.partition]
             electable = replica.context.id in state.isr or replica.context.id in state.elr
             is_late = replica.may_recopy and not replica.waits_for_tier
             if is_late:
