@@ -30,10 +30,20 @@ from odradek.core.offline.patching import LogPatch, content
 from odradek.core.offline.ports import Row, StoppedNode, WritableDisk
 from odradek.core.offline.recovering import read_all
 from odradek.core.offline.salvage import DamagedRange, IntactBatch, SegmentBytes, salvage
-from odradek.core.offline.survey import LIMITS, METADATA_END_FILE, Survey, drain, extent_of, inventory, recovered
+from odradek.core.offline.survey import (
+    LIMITS,
+    METADATA_END_FILE,
+    Survey,
+    drain,
+    extent_of,
+    inventory,
+    recovered,
+    stored_election,
+)
 from odradek.core.quorum import level
 from odradek.core.quorum.image import TOPIC_RESOURCE
 from odradek.core.quorum.names import METADATA_TOPIC
+from odradek.core.raft.voters import NO_NODE
 from odradek.core.types import FileName, NodeId, Offset
 
 INTERRUPTED = "a repair was interrupted: run `odradek log repair` again"
@@ -167,7 +177,10 @@ class Repair:
 
     @property
     def _has_other_voters(self) -> bool:
-        return any(voter != self._survey.node.node_id for voter in self._metadata.voter_ids)
+        """Whether another node is known to be a voter of the quorum. If the damage has taken every record that names
+        the voters, the vote file may still name the leader that this node has followed."""
+        voters = self._metadata.voter_ids or (stored_election(self._survey.disk).leader,)
+        return any(voter not in (self._survey.node.node_id, NO_NODE) for voter in voters)
 
     def _shorten_metadata(self, salvaged: list[IntactBatch | DamagedRange], extent: tuple[Offset, Offset]) -> None:
         """Plan to end the metadata log before its first lost record. The quorum has the rest, so the node keeps its

@@ -126,6 +126,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "swapped-in-behind-the-scrub": _without(
         "sim.workloads.scrub", " and segment.file in self.files[host.name]", "", "ScrubFindsDamage"
     ),
+    "voters-lost-with-the-first-batch": _without(
+        "core.offline.repair", " or (stored_election(self._survey.disk).leader,)", "", "AckedSurvives"
+    ),
     "manifest-before-its-segment": _without(
         "core.features.tiering.upload", "if self._puts:", "if False:", "RestoreComplete"
     ),
