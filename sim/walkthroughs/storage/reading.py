@@ -39,6 +39,7 @@ def reads_stay_cheap(sandbox: Sandbox) -> None:
     _check_once_a_second(log)
     loads = [_search_cheaply(log, segment[9], by_time=True) for segment in log.segments[:3]]
     sandbox.require(any(loads), "the indexes of three segments stay in the memory for two")
+    cluster.rest()  # A shutdown does not wait for the index of the segment that was closed last.
     _search_with_indexes(log)
     _search_with_damaged_indexes(log)
     _keep_a_large_active_index(new_log(cluster, "dense", 100, {"index.interval.bytes": 0}))
