@@ -145,8 +145,10 @@ class Survey:
         former_end = self.disk.read(METADATA_END_FILE, 0, 20)
         end = max(extent[1], int(former_end) if former_end.isdigit() else 0)
         voter_ids: tuple[int, ...] = tuple(history.current.ids)
+        damaged_end = 0
         for item in salvage(self.disk, METADATA_LOG, self.segments(METADATA_LOG), extent):
             if not isinstance(item, IntactBatch):
+                damaged_end = item.end
                 continue
             source, at, header = item
             end = max(end, header.next_offset)
@@ -158,6 +160,10 @@ class Survey:
                 for record in tail.read(batch)[0].records:
                     image.apply(record)
                 last = SnapshotId(header.next_offset, max(last.epoch, header.leader_epoch))
+        if {*voter_ids, *image.brokers, *image.controllers} - {self.node.node_id}:
+            # If the journal is damaged, nothing shows whether broken bytes at the end of the log were durable. Other
+            # nodes may have those records, so a repair must not put an empty batch at their offsets.
+            end = max(end, damaged_end)
         return KnownMetadata(image, history, last, covered, last.end >= end, voter_ids)
 
 

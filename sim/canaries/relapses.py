@@ -129,6 +129,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "voters-lost-with-the-first-batch": _without(
         "core.offline.repair", " or (stored_election(self._survey.disk).leader,)", "", "AckedSurvives"
     ),
+    "metadata-filled-with-nothing": _without(
+        "core.offline.survey", "end = max(end, damaged_end)", "pass", "AckedSurvives"
+    ),
     "manifest-before-its-segment": _without(
         "core.features.tiering.upload", "if self._puts:", "if False:", "RestoreComplete"
     ),
