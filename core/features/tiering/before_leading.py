@@ -34,8 +34,9 @@ SEARCH_IS_SLOW: Final = "an elected replica waits for a search of the bucket, be
 
 def needs_search(log: Log, tier: Tier, leader_epoch: int) -> bool:
     """Return whether the quorum was recovered after the last upload, and after the last leader epoch that the log
-    knows. A recovery adds `EPOCH_JUMP` to every leader epoch, far more than elections do."""
-    return leader_epoch - max(tier.epoch, log.latest_epoch) >= EPOCH_JUMP
+    knows. A recovery adds `EPOCH_JUMP` to every leader epoch, far more than elections do, so an epoch divided by it is
+    the number of recoveries. The difference would not do: the log may know later epochs than the survivor did."""
+    return leader_epoch // EPOCH_JUMP > max(0, tier.epoch, log.latest_epoch) // EPOCH_JUMP
 
 
 class SearchBeforeLeading:

@@ -1,13 +1,14 @@
 """After the recovery of a quorum, an elected replica searches the bucket before it leads."""
 
 from copy import deepcopy
+from types import SimpleNamespace
 
 import pytest
 
 from odradek.core import effects as ef
 from odradek.core.events import UNAVAILABLE
 from odradek.core.features.tiering import adoption
-from odradek.core.features.tiering.before_leading import RETRY_MS_MAX, SEARCH_IS_SLOW
+from odradek.core.features.tiering.before_leading import RETRY_MS_MAX, SEARCH_IS_SLOW, needs_search
 from odradek.core.quorum.image import TOPIC_RESOURCE
 from odradek.core.quorum.jumps import EPOCH_JUMP
 from tests.core.features.tiering.test_adoption import forgetful, recover, scanned
@@ -100,3 +101,13 @@ def test_the_search_before_leading_skips_the_objects_below_the_end_of_the_log(tm
 
     first, second, *_ = [listing.after.rpartition("/")[2] for listing in listings if listing.most == 4]
     assert (first, int(second)) == ("", 61)
+
+
+@pytest.mark.parametrize(
+    ("log_epoch", "leader_epoch", "is_needed"),
+    [(-1, 7, False), (9, EPOCH_JUMP + 4, True), (EPOCH_JUMP + 4, EPOCH_JUMP + 9, False), (-1, EPOCH_JUMP, True)],
+)
+def test_a_log_needs_the_search_until_it_knows_an_epoch_after_the_recovery(log_epoch, leader_epoch, is_needed):
+    log = SimpleNamespace(latest_epoch=log_epoch)
+
+    assert needs_search(log, SimpleNamespace(epoch=-1), leader_epoch) == is_needed
