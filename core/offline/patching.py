@@ -1,5 +1,5 @@
-"""This module plans the new files of a damaged log: its intact batches, and batches without records in the place of
-lost ones. `repair.py` replaces the files.
+"""This module plans the new files of a damaged log: its intact batches, copies from other replicas, and batches
+without records in the place of lost ones. `repair.py` replaces the files.
 
 Invariant: every record that stays keeps its offset. The plan for files that were patched already changes nothing.
 """
@@ -11,12 +11,14 @@ from odradek.core.limits import MIB
 from odradek.core.log.producer_txns import read_marker
 from odradek.core.log.producers import Producers
 from odradek.core.log.tier import Tier
+from odradek.core.offline.completion import CopiedBatch, LogPart, LostOffsets
 from odradek.core.offline.lost_markers import Ending, endings
+from odradek.core.offline.other_replicas import ReplicaBatch
 from odradek.core.offline.ports import Row
 from odradek.core.offline.salvage import DamagedRange, IntactBatch, SegmentBytes
 from odradek.core.records import thin
 from odradek.core.records.batch import HEADER_BYTES, pack, parse, place
-from odradek.core.types import Buffer, FileName, Offset
+from odradek.core.types import Buffer, FileName, NodeId, Offset
 
 
 class CopiedBytes(NamedTuple):
@@ -26,7 +28,7 @@ class CopiedBytes(NamedTuple):
     size: int
 
 
-Pieces = list[CopiedBytes | bytes]
+Pieces = list[CopiedBytes | ReplicaBatch | bytes]
 
 
 class LogPatch:
@@ -40,7 +42,7 @@ class LogPatch:
 
     def __init__(
         self,
-        found: Iterable[IntactBatch | DamagedRange],
+        found: Iterable[LogPart | DamagedRange],
         start: Offset,
         epoch_max: int,
         commit: bool,
@@ -48,8 +50,8 @@ class LogPatch:
     ) -> None:
         self.start = self.end = start
         self.files: dict[FileName, Pieces] = {}
-        """The content of each file of the repaired log, as a sequence of new bytes and of ranges to copy from the old
-        file."""
+        """The content of each file of the repaired log, as a sequence of new bytes, ranges to copy from the old
+        file, and batches of other replicas."""
         self.changed: dict[FileName, None] = {}
         self.rows: list[Row] = []
         """The rows of the report, which describe what changes."""
@@ -59,26 +61,41 @@ class LogPatch:
         """The offset after the last empty batch that replaces lost batches, or -1 if there is none."""
         self._epoch, self._epoch_max, self._commit = 0, epoch_max, commit
         self._producers = Producers(0)
-        for item in found:
-            pieces = self.files.setdefault(item.source.file, [])
-            end = item.header.next_offset if isinstance(item, IntactBatch) else item.end
-            if tier is not None and self.end < tier.end <= end:
-                self._epoch = max(self._epoch, tier.epoch)
-            if isinstance(item, IntactBatch):
-                self._keep(item, pieces)
-            else:
-                self._fill(item, pieces)
+        self._tier = tier
+        for part in found:
+            match part:
+                case IntactBatch():
+                    self._keep(part)
+                case CopiedBatch():
+                    self._copy(part)
+                case LostOffsets():
+                    self._fill(part)
+                case DamagedRange():
+                    self._fill(LostOffsets(part, part.source.file))
 
-    def _keep(self, batch: IntactBatch, pieces: Pieces) -> None:
+    def _extend_to(self, end: Offset) -> None:
+        """Move the end of the log. The part that reaches the end of tiered storage gets at least its leader epoch."""
+        if self._tier is not None and self.end < self._tier.end <= end:
+            self._epoch = max(self._epoch, self._tier.epoch)
+        self.end = end
+
+    def _replay(self, batch: IntactBatch) -> None:
+        """Update the end, the producers and the leader epoch of the log for its next batch."""
         source, at, header = batch
-        copied = CopiedBytes(at, header.size)
+        self._extend_to(header.next_offset)
         if header.producer_id >= 0:
             self._producers.replay(header, batch=source.read(at, header.size) if header.is_control else b"")
         if thin.is_filler(header):
             self.filled_end = header.next_offset
         if self._has_its_epoch(batch):
             self._epoch = header.leader_epoch
-        else:
+
+    def _keep(self, batch: IntactBatch) -> None:
+        source, at, header = batch
+        pieces = self.files.setdefault(source.file, [])
+        copied = CopiedBytes(at, header.size)
+        self._replay(batch)
+        if header.leader_epoch != self._epoch:
             self.changed[source.file] = None
             self.rows.append({"kind": "restored", "offset": header.base_offset, "what": "leader epoch"})
             pieces.append(pack(header._replace(leader_epoch=self._epoch)))
@@ -88,7 +105,26 @@ class LogPatch:
             pieces[-1] = CopiedBytes(last.at, last.size + copied.size)
         else:
             pieces.append(copied)
-        self.end = header.next_offset
+
+    def _copy(self, copy: CopiedBatch) -> None:
+        original = copy.original
+        header = original.header
+        pieces = self.files.setdefault(copy.file, [])
+        self.changed[copy.file] = None
+        self._replay(original.batch)
+        if header.leader_epoch == self._epoch:
+            pieces.append(original)
+        else:
+            pieces.append(pack(header._replace(leader_epoch=self._epoch)) + original.read()[HEADER_BYTES:])
+        self._report_copy(original.node_id, max(header.base_offset, self.start), header.next_offset)
+
+    def _report_copy(self, node_id: NodeId, first: Offset, end: Offset) -> None:
+        """Add a row for copied offsets, or extend the last row if they continue it."""
+        last = self.rows[-1] if self.rows else {}
+        if (last.get("kind"), last.get("from_node"), last.get("last_offset")) == ("copied", node_id, first - 1):
+            first = self.rows.pop()["first_offset"]
+        if first < end:
+            self.rows.append({"kind": "copied", **_offsets(first, end), "from_node": node_id})
 
     def _has_its_epoch(self, batch: IntactBatch) -> bool:
         """Return whether the leader epoch of a batch is plausible; the CRC does not cover it. The epoch is wrong if it
@@ -99,10 +135,16 @@ class LogPatch:
         following = batch.source.intact(batch.at + batch.header.size)
         return following is None or not self._epoch <= following.leader_epoch < epoch
 
-    def _fill(self, lost: DamagedRange, pieces: Pieces) -> None:
-        self.changed[lost.source.file] = None
+    def _fill(self, part: LostOffsets) -> None:
+        lost = part.damage
+        pieces = self.files.setdefault(part.file, [])
+        self.changed[part.file] = None
+        self._extend_to(lost.end)
+        if part.diverging:
+            self._diverge(part)
         first = lost.first
-        for ending in endings(lost, self._producers, self._commit):
+        markers = endings(lost, self._producers, self._commit) if part.may_hold_markers else []
+        for ending in markers:
             if ending.offset is not None:
                 self._lose(lost, first, ending.offset, pieces)
                 place(ending.batch, ending.offset, self._epoch)
@@ -113,7 +155,15 @@ class LogPatch:
                     self._report(lost, ending.offset, first)
             self.rows.append(_row_of(ending))
         self._lose(lost, first, lost.end, pieces)
-        self.end = lost.end
+
+    def _diverge(self, part: LostOffsets) -> None:
+        """Raise the leader epoch, so that the replicas with unconfirmed batches at these offsets truncate them."""
+        lost = part.damage
+        epoch = min(part.epoch_min, self._epoch_max)
+        if self._tier is not None and lost.first < self._tier.end:
+            epoch = min(epoch, self._tier.epoch)
+        self._epoch = max(self._epoch, epoch)
+        self.rows.append({"kind": "unconfirmed", **_offsets(lost.first, lost.end), "nodes": list(part.diverging)})
 
     def _lose(self, lost: DamagedRange, first: Offset, end: Offset, pieces: Pieces) -> None:
         for offset in range(first, end, thin.FILLER_OFFSETS_MAX):
@@ -124,9 +174,13 @@ class LogPatch:
     def _report(self, lost: DamagedRange, first: Offset, end: Offset) -> None:
         first = max(first, self.start)
         if first < end:
-            row: Row = {"kind": "lost", "first_offset": first, "last_offset": end - 1, "offsets": end - first}
+            row: Row = {"kind": "lost", **_offsets(first, end)}
             row |= {"file": lost.source.file, "position": lost.at, "bytes": lost.size}
             self.rows.append(row | {"end_is_estimated": True} if lost.guessed else row)
+
+
+def _offsets(first: Offset, end: Offset) -> Row:
+    return {"first_offset": first, "last_offset": end - 1, "offsets": end - first}
 
 
 def _row_of(ending: Ending) -> Row:
@@ -142,10 +196,12 @@ def _row_of(ending: Ending) -> Row:
 
 
 def content(pieces: Pieces, old: SegmentBytes) -> Iterator[Buffer]:
-    """Yield the bytes of a new segment file, from its new pieces and the ranges copied from the old file."""
+    """Yield the bytes of a new segment file, from its pieces. `old` is the file that it replaces."""
     for piece in pieces:
         if isinstance(piece, bytes):
             yield piece
+        elif isinstance(piece, ReplicaBatch):
+            yield piece.read()
         else:
             end = piece.at + piece.size
             yield from (old.read(at, min(MIB, end - at)) for at in range(piece.at, end, MIB))

@@ -11,7 +11,7 @@ and the next run plans the rest. No file is replaced, shortened or removed befor
     5. recover again, and stop cleanly
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from odradek.core.base.machine import Out
@@ -25,6 +25,8 @@ from odradek.core.log.recovery import Directory, open_log
 from odradek.core.log.store import partition_of
 from odradek.core.log.tier import Tier
 from odradek.core.metadata.metadata_log import METADATA_LOG
+from odradek.core.offline.completion import Completion, DamagedLog, LogPart, purged_end_of
+from odradek.core.offline.other_replicas import OtherReplica
 from odradek.core.offline.overlay import Overlay
 from odradek.core.offline.patching import LogPatch, content
 from odradek.core.offline.ports import Row, StoppedNode, WritableDisk
@@ -44,7 +46,7 @@ from odradek.core.quorum import level
 from odradek.core.quorum.image import TOPIC_RESOURCE
 from odradek.core.quorum.names import METADATA_TOPIC
 from odradek.core.raft.voters import NO_NODE
-from odradek.core.types import FileName, NodeId, Offset
+from odradek.core.types import NO_EPOCH, FileName, NodeId, Offset
 
 INTERRUPTED = "a repair was interrupted: run `odradek log repair` again"
 
@@ -59,6 +61,19 @@ JOURNAL_LOST = (
     " deleted may be readable again"
 )
 
+NOT_COMPARED = (
+    "the replicas on the nodes {} are not in sync, but may have the lost records: name copies of their data"
+    " directories with --from"
+)
+OUTCOME_ELSEWHERE = (
+    "a transaction's marker may be lost, and the replicas on the nodes {} may have it: name copies of their data"
+    " directories with --from; if they are lost for good, name the topic with --topic"
+)
+OUTCOME_MAY_DIFFER = (
+    "the replicas on the nodes {} may have another outcome for the transactions in doubt: start these nodes only with"
+    " empty data directories"
+)
+
 
 class RepairChoice(NamedTuple):
     """The user's options for a repair."""
@@ -69,6 +84,8 @@ class RepairChoice(NamedTuple):
     partition: int | None = None
     commit: bool = False
     """Whether transactions whose marker may have been lost in the damage are committed rather than aborted."""
+    replicas: tuple[OtherReplica, ...] = ()
+    """The files of other nodes, from which lost batches are copied."""
 
 
 class _LogOwner(NamedTuple):
@@ -77,6 +94,7 @@ class _LogOwner(NamedTuple):
     topic: str | None
     partition: int
     epoch: int = EPOCH_MAX
+    """The highest leader epoch that a batch can truly have."""
     copies: tuple[NodeId, ...] = ()
     """The other nodes that have every committed record."""
     behind: tuple[NodeId, ...] = ()
@@ -84,6 +102,8 @@ class _LogOwner(NamedTuple):
     tier: Tier | None = None
     """The description of the partition's records in the object store. It is None unless this replica's log is known to
     agree with these records."""
+    known_epoch: int = NO_EPOCH
+    """The partition's leader epoch in this node's metadata. Unlike `epoch`, it may be lower than that of a batch."""
 
 
 class Repair:
@@ -145,7 +165,8 @@ class Repair:
             if me in (*assignment.isr, *assignment.elr) or assignment.replicas == (me,)
             else None
         )
-        return _LogOwner(image.topics_by_id[partition.topic_id].name, partition.partition, epoch, copies, behind, tier)
+        topic = image.topics_by_id[partition.topic_id].name
+        return _LogOwner(topic, partition.partition, epoch, copies, behind, tier, assignment.leader_epoch)
 
     @property
     def _journal_lost(self) -> bool:
@@ -161,19 +182,35 @@ class Repair:
             self.rows.append({"kind": "skipped", **identity, "copies": list(owner.copies), "why": why})
             return
         extent = extent_of(log)
-        salvaged = salvage(self._survey.disk, log.name, self._survey.segments(log.name), extent)
         if log.name == METADATA_LOG and not self._metadata.complete and self._has_other_voters:
-            self._shorten_metadata(list(salvaged), extent)
+            self._shorten_metadata(list(self._salvage(log)), extent)
             self.rows.append({"kind": "note", **identity, "text": FETCHED_AGAIN.format(self._metadata.last.end)})
             return
-        patch = LogPatch(salvaged, extent[0], owner.epoch, choice.commit, owner.tier)
-        if why := self._obstacle(patch):
+        has_replicas = bool(choice.replicas) and log.name != METADATA_LOG
+        parts = self._completed(log, owner, choice.replicas) if has_replicas else self._salvage(log)
+        patch = LogPatch(parts, extent[0], owner.epoch, choice.commit, owner.tier)
+        why = self._obstacle(patch)
+        if not why and choice.topic is None and (nodes := _may_know_outcome(owner, patch, choice)):
+            why = OUTCOME_ELSEWHERE.format(nodes)
+        if why:
             self.refused += 1
             self.rows.append({"kind": "skipped", **identity, "why": why})
             return
         self.patches[log.name] = patch
         self.rows += [{"kind": row["kind"], **identity, **row} for row in patch.rows]
-        self.rows += [{"kind": "note", **identity, "text": text} for text in self._warnings(owner, patch)]
+        notes = [*self._warnings(owner, patch), *_notes_on_replicas(log.name, owner, patch, choice)]
+        self.rows += [{"kind": "note", **identity, "text": text} for text in notes]
+
+    def _salvage(self, log: Log) -> Iterator[IntactBatch | DamagedRange]:
+        return salvage(self._survey.disk, log.name, self._survey.segments(log.name), extent_of(log))
+
+    def _completed(self, log: Log, owner: _LogOwner, replicas: Sequence[OtherReplica]) -> Iterator[LogPart]:
+        """Return the parts of a damaged log, with the batches that other replicas can supply."""
+        start, durable_end = extent_of(log)
+        if owner.tier is not None:
+            durable_end = max(durable_end, owner.tier.end)
+        damaged = DamagedLog(log.name, start, durable_end, owner.known_epoch, purged_end_of(self._salvage(log)))
+        return Completion(damaged, replicas).parts(self._salvage(log))
 
     @property
     def _has_other_voters(self) -> bool:
@@ -215,8 +252,6 @@ class Repair:
             yield COMPACTED
         if owner.tier and any(row["kind"] == "lost" and row["first_offset"] < owner.tier.end for row in patch.rows):
             yield f"the bucket has the offsets before {owner.tier.end}: they return when local retention has passed"
-        if owner.behind:
-            yield f"the replicas on the nodes {list(owner.behind)} are not in sync, but may have the lost records"
 
     def apply(self, files: WritableDisk) -> str:
         """Repair the logs.  Returns the folder with the old files."""
@@ -238,7 +273,8 @@ class Repair:
 
         sizes = inventory(files)
         for name, patch in self.patches.items():
-            for file in patch.files:
+            # New files come first. After an interruption, the damaged bytes that confirm their batches might be gone.
+            for file in sorted(patch.files, key=lambda file: file in sizes):
                 if file in patch.changed:
                     files.replace(file, content(patch.files[file], SegmentBytes(files, file, sizes.get(file))))
                 else:
@@ -249,6 +285,30 @@ class Repair:
         _describe(files, survey.node, self.patches)
         _checkpoint(files, survey.node, ())
         return folder
+
+
+def _not_compared(nodes: Iterable[NodeId], choice: RepairChoice) -> list[NodeId]:
+    """Return those of the nodes whose files the user has not supplied."""
+    return sorted(set(nodes) - {replica.node_id for replica in choice.replicas})
+
+
+def _may_know_outcome(owner: _LogOwner, patch: LogPatch, choice: RepairChoice) -> list[NodeId]:
+    """Return the nodes that may have the marker of a transaction whose outcome the repair has to choose."""
+    if any(row["kind"] == "in_doubt" for row in patch.rows):
+        return _not_compared((*owner.copies, *owner.behind), choice)
+    return []
+
+
+def _notes_on_replicas(log: str, owner: _LogOwner, patch: LogPatch, choice: RepairChoice) -> Iterator[str]:
+    """Yield the notes on other replicas of a partition. A repair that lists no loss gets them too, because the last
+    records may be missing without a trace."""
+    if nodes := _not_compared(owner.behind, choice):
+        yield NOT_COMPARED.format(nodes)
+    if nodes := _may_know_outcome(owner, patch, choice):
+        yield OUTCOME_MAY_DIFFER.format(nodes)
+    for replica in choice.replicas:
+        if replica.node_id in (*owner.copies, *owner.behind) and log != METADATA_LOG and not replica.files.of(log):
+            yield f"the directory of node {replica.node_id} has no segment in the folder {log}"
 
 
 def _journals(names: Iterable[FileName]) -> list[FileName]:

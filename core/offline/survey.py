@@ -83,6 +83,11 @@ def inventory(disk: OfflineDisk) -> Inventory:
     return Inventory(listing)
 
 
+def segment_sizes(files: Inventory, log: str) -> dict[FileName, int]:
+    """Return the size of each segment file of a log."""
+    return {file: files[file] for file in files.of(log) if file.endswith(".log")}
+
+
 def stored_election(disk: OfflineDisk) -> VoteState:
     """Return the content of the vote file, or the initial state if the file is missing or damaged."""
     try:
@@ -121,7 +126,7 @@ class Survey:
 
     def segments(self, name: str) -> dict[FileName, int]:
         """The sizes of a log's segment files."""
-        return {file: self.files[file] for file in self.files.of(name) if file.endswith(".log")}
+        return segment_sizes(self.files, name)
 
     def metadata(self) -> KnownMetadata:
         try:

@@ -97,10 +97,15 @@ def any_thinned(batches: Buffer) -> bool:
     return False
 
 
+def may_be_purged(header: Header) -> bool:
+    """Whether the header allows that compaction has removed an expired tombstone or marker from the batch."""
+    return header.has_delete_horizon and is_thinned(header)
+
+
 def is_purged(batch: Buffer, header: Header, unpacked_bytes_max: int) -> bool:
     """Whether compaction has removed an expired tombstone or marker from the batch. It is also True if the records
     cannot be read."""
-    if not header.has_delete_horizon or not is_thinned(header):
+    if not may_be_purged(header):
         return False
     try:
         body = bytes(body_of(batch, header, decompressed_bytes_max=unpacked_bytes_max))

@@ -10,7 +10,7 @@ from typing import Final
 
 from odradek.core.errors import Refused
 from odradek.core.records import compress, thin
-from odradek.core.records.batch import HEADER_BYTES, Header, check_crc, parse, scan
+from odradek.core.records.batch import HEADER_BYTES, check_crc, parse, scan
 from odradek.core.types import Offset
 
 RECORDS_MAX: Final = 100_000
@@ -40,7 +40,7 @@ def within_work_budget(batches: memoryview) -> memoryview:
     for at, header in scan(batches):
         if work > RESPONSE_WORK_MAX:
             return batches[:at]
-        if _may_be_purged(header):
+        if thin.may_be_purged(header):
             packed = batches[at + HEADER_BYTES : at + header.size]
             try:
                 work += 5 + header.count + 2 * sum(compress.unpacking(packed, header.compression, UNPACKED_BYTES_MAX))
@@ -49,17 +49,13 @@ def within_work_budget(batches: memoryview) -> memoryview:
     return batches
 
 
-def _may_be_purged(header: Header) -> bool:
-    return header.has_delete_horizon and thin.is_thinned(header)
-
-
 def lacks_deletions(batches: memoryview) -> bool:
     """Whether compaction has removed an expired tombstone or transaction marker from these batches.
 
     A follower that appended them might keep a deleted record, or an open transaction, for ever.
     """
     return any(
-        _may_be_purged(header)
+        thin.may_be_purged(header)
         and check_crc(batches, at)
         and (header.count > RECORDS_MAX or thin.is_purged(batches[at:], header, UNPACKED_BYTES_MAX))
         for at, header in scan(batches)

@@ -14,7 +14,8 @@ from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from odradek.core.offline.ports import Row
+from odradek.core.offline.other_replicas import OtherReplica
+from odradek.core.offline.ports import Row, StoppedNode
 from odradek.core.offline.quorum import QuorumRecovery
 from odradek.core.offline.repair import Repair, RepairChoice
 from odradek.core.offline.survey import Survey
@@ -29,7 +30,7 @@ from odradek.io.tools.jsonlines import row_line
 from odradek.io.tools.offline.decoding import DECODED_TOPICS
 from odradek.io.tools.offline.directory import is_data_directory
 from odradek.io.tools.offline.dump import Dump, NothingToDump, Selection
-from odradek.io.tools.offline.durable import DurableFiles, claimed, require_stopped, survey_of
+from odradek.io.tools.offline.durable import DurableFiles, claimed, owner, require_stopped, survey_of
 from odradek.io.tools.offline.verify import verify as verified
 
 PROG = "odradek log"
@@ -99,7 +100,7 @@ def verify(argv: list[str]) -> int:
     parser.add_argument("-v", "--verbose", action="store_true", help="also list the logs that are intact")
     args = _parsed(parser, argv)
     _require_data_directory(args.directory)
-    roots = [args.directory, *map(Path, further_nodes(args.directory).values())]
+    roots = _node_directories(args.directory)
     return _print((row for root in roots for row in _summed(root, args.verbose)), args.output, 0)
 
 
@@ -110,20 +111,24 @@ def repair(argv: list[str]) -> int:
         f"{PROG} repair",
         "Give up the damaged records of partitions that have no other copy, so that the rest is served again.  All "
         "other records keep their offsets.  The node must be stopped.",
-        "examples:\n  odradek log repair odradek-data\n  odradek log repair odradek-data -t events -p 0 --execute",
+        "examples:\n  odradek log repair odradek-data\n  odradek log repair odradek-data -t events -p 0 --execute\n"
+        "  odradek log repair data1 --from copy-of-data2 --from copy-of-data3 --execute",
     )
     _repair_options(parser)
     parser.add_argument("-t", "--topic", help="only this topic, even if other nodes have a copy of it")
     parser.add_argument("-p", "--partition", type=int_range(0, 2**31 - 1), metavar="N", help="and only this partition")
     text = "how a transaction ends whose marker may be lost (abort)"
     parser.add_argument("--in-doubt", choices=("abort", "commit"), default="abort", help=text)
+    text = "copy lost records from this data directory of another node, which is only read; may be repeated"
+    parser.add_argument("--from", dest="sources", action="append", default=[], type=Path, metavar="DIR", help=text)
     args = _parsed(parser, argv)
     if args.partition is not None and args.topic is None:
         raise Usage("--partition needs --topic")
     _require_data_directory(args.directory)
     choice = RepairChoice(args.topic, args.partition, args.in_doubt == "commit")
-    roots = [args.directory, *map(Path, further_nodes(args.directory).values())]
-    plans = [_repair(root, choice, args) for root in roots]
+    for source in args.sources:
+        _require_data_directory(source)
+    plans = [_repair(root, choice, args) for root in _node_directories(args.directory)]
     if args.topic is not None and not any(plan.selected for plan in plans):
         raise Failed(f"{args.directory} has no such log: `odradek log verify {args.directory} -v` lists its logs")
     if not args.execute and any(plan.patches for plan in plans):
@@ -135,7 +140,7 @@ def repair(argv: list[str]) -> int:
 
 def _repair(root: Path, choice: RepairChoice, args: argparse.Namespace) -> Repair:
     with _surveyed(root, args.execute) as (survey, files):
-        plan = Repair(survey, choice)
+        plan = Repair(survey, choice._replace(replicas=tuple(_other_replicas(survey.node, args.sources))))
         _print(plan.rows, args.output, 0)
         lost = sum(row["offsets"] for row in plan.rows if row["kind"] == "lost")
         total: Row = {"kind": "plan", "directory": str(root), "logs": len(plan.patches), "lost_offsets": lost}
@@ -143,6 +148,29 @@ def _repair(root: Path, choice: RepairChoice, args: argparse.Namespace) -> Repai
             total |= {"kind": "repaired", "kept_in": plan.apply(files) if plan.patches else None}
         _print([total], args.output, 0)
         return plan
+
+
+def _node_directories(directory: Path) -> list[Path]:
+    """Return a data directory, and those of the further nodes that `odradek cluster serve` keeps inside it."""
+    return [directory, *map(Path, further_nodes(str(directory)).values())]
+
+
+def _other_replicas(node: StoppedNode, sources: list[Path]) -> Iterator[OtherReplica]:
+    """Open the directories of `--from` for the repair of `node`. Raises `Unusable` for one of another cluster, and for
+    one that has no node but `node` itself."""
+    for source in sources:
+        roots = _node_directories(source)
+        for root in roots:
+            node_id, identity = owner(root)
+            if identity.cluster_id != node.identity.cluster_id:
+                raise Unusable(
+                    f"--from {root} belongs to the cluster {identity.cluster_id}, but {node.path} to "
+                    f"{node.identity.cluster_id}: name a node of the same cluster"
+                )
+            if node_id != node.node_id:
+                yield OtherReplica(node_id, DurableFiles(root))
+            elif len(roots) == 1:
+                raise Unusable(f"--from {root} belongs to node {node_id}, which is being repaired: name another node")
 
 
 def recover_quorum(argv: list[str]) -> int:

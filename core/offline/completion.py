@@ -1,0 +1,288 @@
+"""This module completes a damaged log with batches from the files of other replicas (`odradek log repair --from`).
+
+Replication compares only offsets and leader epochs (KIP-101). If a repair invented a batch where another replica has
+the original, both would keep theirs, and a transaction could be aborted on one and committed on the other.
+
+But a replica that is out of sync may end with batches that a later leader has replaced. So a batch takes the place of
+lost offsets only if it is *confirmed*: it is known to have been in the damaged log. Each of these confirms a batch:
+
+* The damaged bytes still show its leader epoch, and its CRC or its content.
+* It has the leader epoch of the first intact batch after the damage, so the same leader has written both. If no intact
+  batch follows, the partition's current leader epoch counts instead, provided that the logs agree before the damage.
+* A later batch of the same replica is confirmed. Two logs that share a batch share all earlier ones.
+
+If a replica has unconfirmed batches at offsets that stay lost, these offsets get the leader epoch of what follows them.
+That replica then finds that its log diverges, and truncates it.
+
+Beyond the offsets that are known to have been durable, a damaged log may have lost records without a trace. There it is
+*continued* with the batches of a replica that agrees with it so far, without a confirmation. An election of the longest
+log would give the same result.
+
+Invariant: the result follows the offsets without a gap, and keeps every intact batch of the damaged log.
+"""
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import NamedTuple
+
+from odradek.core.log.epochs import AFTER_ALL_OFFSETS
+from odradek.core.log.inventory import revision_of
+from odradek.core.log.segment import log_file
+from odradek.core.offline import lost_markers
+from odradek.core.offline.other_replicas import OtherReplica, ReplicaBatch, ReplicaReader
+from odradek.core.offline.salvage import DamagedRange, IntactBatch, claimed_batches
+from odradek.core.quorum.log_ends import LogEnd
+from odradek.core.records import thin
+from odradek.core.records.batch import ATTRIBUTES_AT, Header
+from odradek.core.types import NO_EPOCH, FileName, NodeId, Offset
+
+
+class CopiedBatch(NamedTuple):
+    """A batch of another replica that the repaired log gets."""
+
+    original: ReplicaBatch
+    file: FileName
+    """The segment file of the repaired log that it is written to."""
+
+
+class LostOffsets(NamedTuple):
+    """Damaged offsets for which no other replica has a usable batch."""
+
+    damage: DamagedRange
+    file: FileName
+    """The segment file of the repaired log that covers these offsets."""
+    may_hold_markers: bool = True
+    """False if the offsets are known to have held no transaction marker."""
+    epoch_min: int = 0
+    """The lowest leader epoch that these offsets may get, so that the `diverging` replicas truncate their logs."""
+    diverging: tuple[NodeId, ...] = ()
+    """The nodes that have unconfirmed batches at these offsets."""
+
+
+LogPart = IntactBatch | CopiedBatch | LostOffsets
+"""One part of a repaired log."""
+
+
+class DamagedLog(NamedTuple):
+    """What is known about the log that is completed, apart from its batches."""
+
+    name: str
+    start: Offset
+    """The log start offset."""
+    durable_end: Offset
+    """The offset after the records that are known to have been durable, here or in tiered storage."""
+    leader_epoch: int
+    """The partition's leader epoch in this node's metadata."""
+    purged_end: Offset = 0
+    """The offset after the last batch from which compaction may have removed an expired tombstone or marker."""
+
+
+def purged_end_of(salvaged: Iterable[IntactBatch | DamagedRange]) -> Offset:
+    """Find `DamagedLog.purged_end`. The names of the files do not show it: a follower appends compacted batches too."""
+    headers = (item.header for item in salvaged if isinstance(item, IntactBatch))
+    return max((header.next_offset for header in headers if thin.may_be_purged(header)), default=0)
+
+
+class Completion:
+    """A completion merges what is left of a damaged log with the batches of other replicas. It is used once."""
+
+    def __init__(self, log: DamagedLog, replicas: Sequence[OtherReplica]) -> None:
+        self._log = log
+        self._readers = [ReplicaReader(replica, log.name) for replica in replicas]
+        self._end = LogEnd(NO_EPOCH, log.start)
+        """The end of the parts that were yielded so far. It has an epoch only if the last part was a batch."""
+
+    def parts(self, salvaged: Iterable[IntactBatch | DamagedRange]) -> Iterator[LogPart]:
+        """Yield the parts of the repaired log, in the order of their offsets."""
+        damaged: list[DamagedRange] = []
+        for item in salvaged:
+            if isinstance(item, DamagedRange):
+                damaged.append(item)
+                continue
+            if damaged:
+                yield from self._replace(damaged, item.header.leader_epoch, item.header.base_offset)
+                damaged = []
+            self._end = _end_after(item.header)
+            yield item
+        if damaged:
+            yield from self._replace(damaged, self._log.leader_epoch, AFTER_ALL_OFFSETS)
+        yield from self._append_continuation()
+
+    def _read(self, end: Offset) -> list[list[ReplicaBatch]]:
+        """Return the batches of each replica, from the last offset that was yielded so far to the offset `end`."""
+        return [reader.read(max(0, self._end.offset - 1), end) for reader in self._readers]
+
+    def _replace(self, damaged: list[DamagedRange], next_epoch: int, next_offset: Offset) -> Iterator[LogPart]:
+        """Yield the parts for adjacent damaged ranges, after which the log goes on at `next_offset` in `next_epoch`."""
+        self._end = self._end._replace(offset=damaged[0].first)
+        by_replica = self._read(next_offset)
+        is_at_end = next_offset == AFTER_ALL_OFFSETS
+        # This log may itself end with batches that the current leader has replaced. A batch of the current epoch after
+        # them would hide that from replication.
+        may_have_diverged = is_at_end and any(
+            batches and batches[-1].header.leader_epoch >= next_epoch and not _agrees(batches, self._end)
+            for batches in by_replica
+        )
+        candidates = _Candidates(damaged, NO_EPOCH if may_have_diverged else next_epoch)
+        for batches in by_replica:
+            candidates.add(batches)
+        if is_at_end:
+            ends = [self._end, *(_end_after(batch.header) for batch in candidates.confirmed)]
+            candidates.confirmed += self._continuation(by_replica, max(ends, key=lambda end: end.offset))
+        for damage in damaged:
+            yield from self._replace_range(damage, candidates)
+
+    def _replace_range(self, damage: DamagedRange, candidates: "_Candidates") -> Iterator[LogPart]:
+        """Yield the copies for one damaged range, and the offsets that stay lost between and after them."""
+        file = damage.source.file
+        ends_its_file = damage.at + damage.size == damage.source.size
+        is_compacted = revision_of(file) > 0 or damage.first < self._log.purged_end
+        rest = damage  # This is the part of the range that follows the copies so far.
+        # The sizes of the copies show which damaged bytes are left, unless compaction has changed one of the logs.
+        knows_positions = not is_compacted
+        for copy in candidates.copies_for(damage, is_compacted):
+            header = copy.header
+            if rest.first < header.base_offset:
+                gap = rest._replace(size=0, end=header.base_offset, guessed=False)
+                yield from candidates.lost(gap, damage, file)
+                knows_positions = False
+            # Many segments may be missing after this file, so a new file begins wherever the other replica has one.
+            if ends_its_file and copy.batch.at == 0 and (header.base_offset > damage.first or not damage.size):
+                file = log_file(self._log.name, header.base_offset)
+            self._end = _end_after(header)
+            yield CopiedBatch(copy, file)
+            knows_positions = knows_positions and not thin.is_thinned(header)
+            size = max(0, rest.size - header.size) if knows_positions else 0
+            rest = rest._replace(at=damage.at + damage.size - size, size=size, first=header.next_offset)
+        # An estimated end is void if the copies account for all the damaged bytes.
+        is_replaced = rest.first >= rest.end or (rest.guessed and knows_positions and not rest.size)
+        if rest is damage or not is_replaced:
+            yield from candidates.lost(rest, damage, file)
+            if rest.first < rest.end:
+                self._end = LogEnd(NO_EPOCH, rest.end)
+
+    def _append_continuation(self) -> Iterator[CopiedBatch]:
+        """Yield the batches that continue the log after all its files. They get segment files of their own."""
+        file = log_file(self._log.name, self._end.offset)
+        for copy in self._continuation(self._read(AFTER_ALL_OFFSETS), self._end):
+            if copy.batch.at == 0:
+                file = log_file(self._log.name, copy.header.base_offset)
+            yield CopiedBatch(copy, file)
+
+    def _continuation(self, by_replica: list[list[ReplicaBatch]], end: LogEnd) -> list[ReplicaBatch]:
+        """Return the batches with which another replica continues the log after `end`. If several replicas do, the
+        latest leader epoch wins, and then the highest offset."""
+        if end.offset < self._log.durable_end:
+            return []
+        runs = [list(self._following(batches, end)) for batches in by_replica if _agrees(batches, end)]
+        return max(filter(None, runs), key=lambda run: _end_after(run[-1].header), default=[])
+
+    def _following(self, batches: list[ReplicaBatch], end: LogEnd) -> Iterator[ReplicaBatch]:
+        """Yield the batches of one replica after `end`, until one is missing, is of an impossible leader epoch, or has
+        lost records to compaction."""
+        for batch in batches:
+            header = batch.header
+            if header.next_offset <= end.offset:
+                continue
+            follows = (
+                header.base_offset == end.offset and end.last_epoch <= header.leader_epoch <= self._log.leader_epoch
+            )
+            if not follows or thin.is_thinned(header):
+                return
+            end = _end_after(header)
+            yield batch
+
+
+def _end_after(header: Header) -> LogEnd:
+    return LogEnd(header.leader_epoch, header.next_offset)
+
+
+def _agrees(batches: list[ReplicaBatch], end: LogEnd) -> bool:
+    """Whether a replica with these batches has the same log as one that ends at `end`, up to that offset."""
+    return end.offset == 0 or any(_end_after(batch.header) == end for batch in batches)
+
+
+class _Candidates:
+    """The batches that other replicas have at the offsets of some adjacent damaged ranges. `next_epoch` is the leader
+    epoch in which the damaged log goes on after them, or `NO_EPOCH` if that is unknown."""
+
+    def __init__(self, damaged: list[DamagedRange], next_epoch: int) -> None:
+        self._damaged = damaged
+        self._next_epoch = next_epoch
+        self.confirmed: list[ReplicaBatch] = []
+        """The batches that were in the damaged log or continue it, in the order of their offsets. A batch that several
+        nodes have is listed for each of them."""
+        self._unconfirmed: list[ReplicaBatch] = []
+        self._recognized: set[Header] = set()
+        """The headers of the batches that the damaged bytes themselves confirm."""
+
+    def add(self, batches: list[ReplicaBatch]) -> None:
+        """Add the batches of one replica, which are in the order of their offsets."""
+        for damage in self._damaged:
+            self._recognized.update(_recognized_in(damage, batches))
+        confirmed_count = 0
+        for count, batch in enumerate(batches, 1):
+            if batch.header.leader_epoch == self._next_epoch or batch.header in self._recognized:
+                confirmed_count = count
+        self.confirmed += batches[:confirmed_count]
+        self.confirmed.sort(key=lambda batch: batch.header.base_offset)
+        self._unconfirmed += batches[confirmed_count:]
+
+    def copies_for(self, damage: DamagedRange, is_compacted: bool) -> Iterator[ReplicaBatch]:
+        """Yield the batches that can be copied into a damaged range. They do not overlap, but may leave gaps."""
+        first = damage.first
+        for batch in self.confirmed:
+            header = batch.header
+            fits = first <= header.base_offset and (header.next_offset <= damage.end or damage.guessed)
+            if not fits or not header.count or thin.may_be_purged(header):
+                continue
+            # Compaction may have removed a batch here, and later the tombstone or the abort marker that made it void.
+            if not is_compacted or header.is_control or header in self._recognized:
+                first = header.next_offset
+                yield batch
+
+    def lost(self, gap: DamagedRange, damage: DamagedRange, file: FileName) -> Iterator[LostOffsets]:
+        """Describe `gap`, the part of `damage` that gets no copies. A confirmed batch that is not copied
+        still shows that its offsets held no transaction marker."""
+        markerless_end = gap.first
+        for header in (batch.header for batch in self.confirmed):
+            if header.base_offset <= markerless_end and not header.is_control and not thin.may_be_purged(header):
+                markerless_end = min(gap.end, max(markerless_end, header.next_offset))
+        if gap.first < markerless_end == gap.end:
+            yield self._lost(gap, file, may_hold_markers=False)
+            return
+        if gap.first < markerless_end:
+            yield self._lost(gap._replace(end=markerless_end, guessed=False), file, may_hold_markers=False)
+            gap = gap._replace(first=markerless_end, size=0)
+        yield self._lost(gap, file, lost_markers.may_hold_markers(damage))
+
+    def _lost(self, gap: DamagedRange, file: FileName, may_hold_markers: bool) -> LostOffsets:
+        later = (batch.header for batch in self.confirmed if batch.header.base_offset >= gap.end)
+        next_epoch = next((header.leader_epoch for header in later), self._next_epoch)
+        diverging = {
+            batch.node_id
+            for batch in self._unconfirmed
+            if max(gap.first, batch.header.base_offset) < min(gap.end, batch.header.next_offset)
+            and batch.header.leader_epoch < next_epoch
+        }
+        return LostOffsets(gap, file, may_hold_markers, next_epoch if diverging else 0, tuple(sorted(diverging)))
+
+
+def _recognized_in(damage: DamagedRange, batches: list[ReplicaBatch]) -> Iterator[Header]:
+    """Yield the headers of those batches whose remains are in the damaged bytes. A batch is looked for where the
+    batches before it would end, or else where the damaged headers say that it begins."""
+    damaged_end = damage.at + damage.size
+    positions = {damage.first: damage.at}
+    for position, claimed in claimed_batches(damage.source, damage.at, damage.first):
+        if position >= damaged_end:
+            break
+        positions[claimed.base_offset] = position
+    for source, at, header in (batch.batch for batch in batches):
+        position = positions.get(header.base_offset, damaged_end)
+        remains = damage.source.header(position) if position < damaged_end else None
+        if remains is None:
+            continue
+        positions[header.next_offset] = position + header.size
+        size = header.size - ATTRIBUTES_AT
+        has_content = damage.source.read(position + ATTRIBUTES_AT, size) == source.read(at + ATTRIBUTES_AT, size)
+        if remains.leader_epoch == header.leader_epoch and (remains.crc == header.crc or has_content):
+            yield header
