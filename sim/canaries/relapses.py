@@ -129,6 +129,12 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "voters-lost-with-the-first-batch": _without(
         "core.offline.repair", " or (stored_election(self._survey.disk).leader,)", "", "AckedSurvives"
     ),
+    "marker-beside-the-original": _without(
+        "core.offline.repair", "if has_replicas else", "if False else", "RepairedReplicasAgree"
+    ),
+    "repaired-beside-a-longer-log": _without(
+        "core.offline.completion", "if end.offset < self._log.durable_end:", "if True:", "AckedSurvives"
+    ),
     "metadata-filled-with-nothing": _without(
         "core.offline.survey", "end = max(end, damaged_end)", "pass", "AckedSurvives"
     ),

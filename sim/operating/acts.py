@@ -5,6 +5,7 @@ that depends on it.
 """
 
 from collections.abc import Callable, Generator, Iterable
+from itertools import product
 from typing import Any, Final
 
 from odradek.core.node import Node
@@ -12,12 +13,14 @@ from odradek.core.offline.quorum import QuorumRecovery
 from odradek.core.offline.repair import Repair, RepairChoice
 from odradek.core.quorum.image import Image
 from odradek.core.quorum.leaders import UNCLEAN
+from odradek.core.records.batch import Header, check_crc, scan
+from odradek.core.records.thin import is_thinned
 from odradek.core.wire.placement import ElectLeadersRequest
 from odradek.core.wire.quorum import AddRaftVoterRequest, AddRaftVoterRequestListener
 from odradek.sim.checkers.account.evidence import Evidence
-from odradek.sim.checkers.account.stored import log_of
+from odradek.sim.checkers.account.stored import is_damaged, log_of, segments
 from odradek.sim.clients.client import Client, ClientOperation, Program, Sleep
-from odradek.sim.operating.files import SimulatedFiles, survey_of
+from odradek.sim.operating.files import SimulatedFiles, replicas_on, survey_of
 from odradek.sim.plans.plan import QUORUM_PORT
 from odradek.sim.world import Violation
 from odradek.sim.world.faults import Faults
@@ -36,6 +39,31 @@ def _check_truncations_are_listed(host: Host, repair: Repair, sizes_before: dict
         is_shortened = file.endswith(".log") and size < sizes_before.get(file, 0)
         if is_shortened and log_of(file) not in repair.patches and (file, size) not in listed:
             raise Violation("RepairListsLosses", f"a repair on {host.name} cuts {file} to {size} bytes without a row")
+
+
+def _whole_batches(host: Host, log: str) -> set[Header]:
+    """Return the headers of a log's intact batches, without those that compaction has changed."""
+    return {
+        header
+        for _, file in segments(host.disk, log)
+        for at, header in scan(file.cache or b"")
+        if not (is_thinned(header) or header.has_delete_horizon) and check_crc(file.cache or b"", at)
+    }
+
+
+def _check_replicas_agree(host: Host, others: list[Host], batches_before: dict[str, set[Header]]) -> None:
+    """Check that a repair has written no batch where an undamaged replica has another one of the same leader epoch.
+    Replication would never notice that difference."""
+    for log, before in batches_before.items():
+        written = _whole_batches(host, log) - before
+        for other in others:
+            if is_damaged(other.disk, log):
+                continue
+            for ours, theirs in product(sorted(written), sorted(_whole_batches(other, log))):
+                overlaps = theirs.base_offset <= ours.base_offset < theirs.next_offset
+                if overlaps and ours.leader_epoch == theirs.leader_epoch and ours != theirs:
+                    where = f"offset {ours.base_offset} of {log}, in leader epoch {ours.leader_epoch}"
+                    raise Violation("RepairedReplicasAgree", f"{host.name} and {other.name} differ at {where}")
 
 
 def wait_until(condition: Callable[[], object], ms: int) -> Generator[ClientOperation, Any, bool]:
@@ -120,15 +148,19 @@ class Operator:
     # Offline tools -----------------------------------------------------------------------------------------------
 
     def repair(self, host: Host, topic: str | None = None) -> Repair:
-        """Run `odradek log repair --execute` on a stopped node, with `--topic` if one is given."""
+        """Run `odradek log repair --execute` on a stopped node: with `--topic` if one is given, and otherwise with
+        `--from` for each other broker."""
         host.disk.capacity = host.capacity
-        repair = Repair(survey_of(host), RepairChoice(topic))
+        others = [other for other in self.brokers if other is not host] if topic is None else []
+        repair = Repair(survey_of(host), RepairChoice(topic, replicas=replicas_on(others)))
         if repair.patches:
             for evidence in self._all_evidence:
                 evidence.before_recovery(host)
             sizes_before = dict(host.disk.listing())
+            batches_before = {log: _whole_batches(host, log) for log in repair.patches}
             repair.apply(SimulatedFiles(host.disk))
             _check_truncations_are_listed(host, repair, sizes_before)
+            _check_replicas_agree(host, others, batches_before)
         for log in repair.patches:
             self.did("logs repaired", host.name)
             if topic is not None:

@@ -6,6 +6,7 @@ Invariant: as on a real disk, a replacement or a removal is durable when its cal
 import errno
 from collections.abc import Iterable, Sequence
 
+from odradek.core.offline.other_replicas import OtherReplica
 from odradek.core.offline.ports import Row, StoppedNode, WritableDisk
 from odradek.core.offline.survey import Survey
 from odradek.core.types import Buffer, FileName, NodeId, Now
@@ -55,6 +56,11 @@ class SimulatedFiles(WritableDisk):
 def _require_space(was_written: bool) -> None:
     if not was_written:
         raise OSError(errno.ENOSPC, "No space left on device")
+
+
+def replicas_on(hosts: Iterable[Host]) -> tuple[OtherReplica, ...]:
+    """Open the disks of these machines as `odradek log repair --from` does."""
+    return tuple(OtherReplica(NodeId(host.plan.node_id), SimulatedFiles(host.disk)) for host in hosts)
 
 
 def survey_of(host: Host) -> Survey:

@@ -53,5 +53,7 @@ BUGS: Final[tuple[Canary, ...]] = (
         "journaled.synced.position < journaled.proven", "journaled.synced.position == 0"),
     bug("WL22", "LongestLogIsElected", "brokers report no log ends", "cluster.out_of_sync",
         "self._select_partitions(out)", "pass"),
+    bug("WL23", "RepairCopiesFromReplicas", "a repair copies batches that a leader has replaced", "offline.completion",
+        "confirmed_count = 0", "confirmed_count = len(batches)"),
 )
 # fmt: on

@@ -32,7 +32,7 @@ REBUILD_DAMAGE: Final = ("a wrong magic byte", "a negative length", "a length be
 FIRST_PRODUCER: Final = 1_000_000
 
 
-def _new_logs(cluster: StorageCluster, topic: str, count: int, *brokers: int) -> list[LogModel]:
+def new_replicated_logs(cluster: StorageCluster, topic: str, count: int, *brokers: int) -> list[LogModel]:
     """Create a topic whose partitions all have their replicas on these brokers, and are led by the first."""
     request = topic_creation(topic, -1, {"internal.segment.bytes": SEGMENT_BYTES})
     request.topics[0].assignments = tuple(
@@ -48,7 +48,7 @@ def truncation_leaves_no_trace(sandbox: Sandbox) -> None:
     reads its producers again, it copies the whole log. A follower refuses damaged batches."""
     rng = sandbox.rng
     cluster = StorageCluster(sandbox, SETTINGS, nodes=3)
-    logs = _new_logs(cluster, "events", 5, 1, 2)
+    logs = new_replicated_logs(cluster, "events", 5, 1, 2)
     for log, batches in zip(logs, (0, 3, rng.choice((1, 2)), 4, 5), strict=True):
         for _ in range(batches):
             log.append(log.new_batch(**log.next_of(FIRST_PRODUCER + rng.randrange(2))))
@@ -123,9 +123,9 @@ def repair_respects_other_nodes(sandbox: Sandbox) -> None:
     """A repair skips a log of which another node has a copy, unless its topic is named, and points to replicas that
     are out of sync. If metadata records are lost, it repairs no partition until the node has fetched them again."""
     cluster = StorageCluster(sandbox, SETTINGS, nodes=3)
-    [shared] = _new_logs(cluster, "shared", 1, 2, 1)
-    [ahead] = _new_logs(cluster, "ahead", 1, 1, 3)
-    [alone] = _new_logs(cluster, "alone", 1, 1)
+    [shared] = new_replicated_logs(cluster, "shared", 1, 2, 1)
+    [ahead] = new_replicated_logs(cluster, "ahead", 1, 1, 3)
+    [alone] = new_replicated_logs(cluster, "alone", 1, 1)
     for log in (shared, ahead, alone):
         log.fill(4)
     cluster.stop("w3")

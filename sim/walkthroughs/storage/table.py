@@ -13,6 +13,7 @@ from odradek.sim.walkthroughs.storage import (
     quarantine,
     reading,
     recovering,
+    repair_from_replicas,
     repairing,
     replicas,
     scrubbing,
@@ -42,5 +43,6 @@ SCRIPTS: Final[ScriptsByFeature] = {
         replicas.repair_respects_other_nodes,
         elections.longest_log_is_elected,
         scrubbing.scrub_keeps_its_pace,
+        repair_from_replicas.repair_copies_from_replicas,
     ),
 }
