@@ -18,9 +18,11 @@ from operator import attrgetter
 import attrs
 
 from odradek.core.types import MS, Instant
+from odradek.sim.checkers.account.anomalies import Anomalies
 from odradek.sim.checkers.account.created import CreatedTopics
 from odradek.sim.checkers.account.evidence import Evidence
 from odradek.sim.checkers.account.exposure import Exposure
+from odradek.sim.checkers.account.leader_logs import LeaderLogs
 from odradek.sim.checkers.account.ledger import Ledger
 from odradek.sim.checkers.account.truncations import Truncations
 from odradek.sim.checkers.amnesia import LastFrame
@@ -140,6 +142,9 @@ class Run:
         self.exposure = Exposure(self.hosts, self.risks)
         self.watch.others += [evidence, self.created.evidence, self.exposure]
         self._follow_risks()
+        self.leader_logs = LeaderLogs(evidence)
+        if plan.beyond:
+            self.watch.others.append(self.leader_logs)
         self.operator = Operator(self.faults, evidence, self.created.evidence)
         self.faults.on_power_cut += [self.model.power_cut, self.watch.power_cut]
         self.faults.damaged.append(self._damaged)
@@ -446,7 +451,16 @@ class Run:
             return self.owners.may_repeat_generations(finding.detail["group"])
         if finding.error == "committed-offset-regressed":
             return self.risks.affect_group(finding.detail["group"])
-        return finding.error in ALLOWED_BEYOND_BUDGET or (is_at_risk and finding.error in ALLOWED_AT_RISK)
+        if finding.error in ALLOWED_BEYOND_BUDGET:
+            return True
+        return is_at_risk and (finding.error in ALLOWED_AT_RISK or self._is_explained_by_a_loss(finding))
+
+    def _is_explained_by_a_loss(self, finding: Finding) -> bool:
+        """Return whether the account explains a finding by the loss of one of the records that it names."""
+        for partition, key in self.history.keys.items():
+            if str(key) == finding.key:
+                return Anomalies(self.ledger, self.leader_logs).is_explained(partition, finding)
+        return False
 
 
 ALLOWED_BEYOND_BUDGET = ("unseen", "vanished")

@@ -10,6 +10,7 @@ Invariant: a step from one record to the next is reported only if both positions
 
 from bisect import bisect_left
 from itertools import pairwise
+from typing import Any
 
 from odradek.sim.history.book import FAIL, INFO, OK, POLL, SEND, UNKNOWN, Move
 from odradek.sim.history.findings import Findings
@@ -143,8 +144,7 @@ class Walks:
                 continue
             last = sent.get(kid)
             if last is not None and index[vids[0]] != UNKNOWN and index[vids[0]] <= index[last]:
-                description = f"sent {self._describe(vids[0])} after {self._describe(last)} of an earlier operation"
-                self._report("nonmonotonic-send", op, kid, description, index[last], index[vids[0]])
+                self._report_send_order(op, kid, last, vids[0])
             known = [vid for vid in vids if index[vid] != UNKNOWN]
             if known:
                 sent[kid] = known[-1]
@@ -154,8 +154,24 @@ class Walks:
     def _describe(self, vid: int) -> str:
         return f"{self.book.values[vid]!r} (offset {self.view.at[vid]}, index {self.view.index[vid]})"
 
+    def _report_send_order(self, op: int, kid: int, earlier: int, later: int) -> None:
+        """Report that the value `later` is not after `earlier`, which a previous operation sent. The finding has the
+        offset and the value of both."""
+        before, after = self.view.index[earlier], self.view.index[later]
+        offsets = self.view.offsets[kid]
+        self._report(
+            "nonmonotonic-send",
+            op,
+            kid,
+            f"sent {self._describe(later)} after {self._describe(earlier)} of an earlier operation",
+            before,
+            after,
+            earlier=[offsets[before], self.book.values[earlier]],
+            later=[offsets[after], self.book.values[later]],
+        )
+
     def _report(
-        self, error: str, op: int, kid: int, description: str, before: int, after: int, allowed: str = ""
+        self, error: str, op: int, kid: int, description: str, before: int, after: int, allowed: str = "", **detail: Any
     ) -> None:
         book, key = self.book, self.book.key_names[kid]
         if error.endswith("poll-skip") and self.view.removable:
@@ -173,4 +189,5 @@ class Walks:
             allowed=allowed,
             index=[before, after],
             skipped=skipped,
+            **detail,
         )
