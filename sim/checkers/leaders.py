@@ -42,6 +42,8 @@ class Leaders:
         self.decided: list[object] = []
         """The node's checks whether it still leads that already had their result at the last call of `look`, but had
         not been completed. They must be completed by the next call."""
+        self.once_tiered: set[str] = set()
+        """The names of the logs that had tiered storage at some call of `look`."""
 
     def isr_noted(self, fields: Any, now: Instant) -> None:
         """Record that a change of an ISR was requested or refused, and check that the requested ISR is not empty."""
@@ -112,6 +114,9 @@ class Leaders:
                     )
                 self.decided.append(leadership_check)
         lag, lagged, self.lagging = node.broker.config.replica_lag_time_max_ms * MS, self.lagging, {}
+        self.once_tiered.update(
+            replica.log.name for replica in replicas.by_log.values() if replica.log.tier is not None
+        )
         for leader in replicas.by_log.values():
             if type(leader) is not Leader or leader.followers is None or leader.failure is not None:
                 continue
@@ -138,11 +143,17 @@ class Leaders:
             if progress.last_fetch_at > self._last_isr_request(leader) and not followers.proposed_isr:
                 what = f"{self.name} keeps {progress.node} in the ISR of {leader.log.name}, and its disk is full"
                 raise Violation("IsrRequestSound", what)
-        elif progress.copying and progress.end >= leader.high_watermark and _has_epoch(progress, leader, followers):
+        elif (
+            progress.copying and progress.end >= leader.high_watermark and self._has_epoch(progress, leader, followers)
+        ):
             raise Violation("CopyingEnds", f"{self.name} thinks that {progress.node} copies {leader.log.name}")
 
+    def _has_epoch(self, progress: Progress, leader: Leader, followers: Followers) -> bool:
+        """Return whether a follower certainly has a record of the leader's epoch, judging by its log start and end.
 
-def _has_epoch(progress: Progress, leader: Leader, followers: Followers) -> bool:
-    """Whether a follower certainly has a record of the leader's epoch, judging by its log start and end. With tiered
-    storage this is never certain, because even an empty local log has a start offset before its end."""
-    return leader.log.tier is None and progress.end > max(progress.start, followers.epoch_start_offset)
+        With tiered storage this is never certain, because even an empty local log has a start offset before its end.
+        After tiering is switched off, the leader still knows that start offset until the follower reports a new one.
+        """
+        log = leader.log
+        has_tiered_start = log.tier is not None or (log.name in self.once_tiered and progress.start < log.start)
+        return not has_tiered_start and progress.end > max(progress.start, followers.epoch_start_offset)
