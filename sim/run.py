@@ -22,6 +22,7 @@ from odradek.sim.checkers.account.anomalies import Anomalies
 from odradek.sim.checkers.account.created import CreatedTopics
 from odradek.sim.checkers.account.evidence import Evidence
 from odradek.sim.checkers.account.exposure import Exposure
+from odradek.sim.checkers.account.generations import LostGenerations
 from odradek.sim.checkers.account.leader_logs import LeaderLogs
 from odradek.sim.checkers.account.ledger import Ledger
 from odradek.sim.checkers.account.truncations import Truncations
@@ -143,9 +144,8 @@ class Run:
         self.watch.others += [evidence, self.created.evidence, self.exposure]
         self._follow_risks()
         self.leader_logs = LeaderLogs(evidence)
-        if plan.beyond:
-            self.watch.others.append(self.leader_logs)
-        self.operator = Operator(self.faults, evidence, self.created.evidence)
+        offsets_evidence = self._follow_losses()
+        self.operator = Operator(self.faults, evidence, self.created.evidence, offsets_evidence)
         self.faults.on_power_cut += [self.model.power_cut, self.watch.power_cut]
         self.faults.damaged.append(self._damaged)
         self.watch.on_death += [self.owners.crashed]
@@ -218,6 +218,15 @@ class Run:
         self.model.is_exposed = lambda partition: not exposed.isdisjoint(risks.logs[partition])
         self.owners.offsets_partition = risks.offsets_partition
         self.owners.is_at_risk = lambda group, partition: risks.affect_group(group) or risks.affect_partition(partition)
+
+    def _follow_losses(self) -> Evidence:
+        """In a plan beyond the fault budget, add the watchers that can explain a repeated record or generation by a
+        loss. Return the evidence for `__consumer_offsets`."""
+        generations = LostGenerations(self.ledger.evidence, self.owners)
+        if self.plan.beyond:
+            self.watch.others += [self.leader_logs, generations]
+            self.faults.repaired.append(generations.repaired)
+        return generations.evidence
 
     def _damaged(self) -> None:
         """Relax the checkers: from now on a disk may lose or change anything."""

@@ -4,7 +4,7 @@ Invariant: no partition has two owners in one generation. A fetched offset is no
 acknowledged before the fetch was sent, unless a commit of another generation went back on purpose.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from typing import Protocol
 
 from odradek.core.quorum.names import OFFSETS_TOPIC
@@ -29,8 +29,8 @@ class Owners:
         self.world = world
         self.beyond = beyond
         self.incarnations: dict[str, int] = {}
-        """How often each group was removed.  It then begins at generation 1 again, as in Kafka, so generations are
-        compared within one incarnation."""
+        """How often each group was removed, or has lost its newest generations.  It then uses generation numbers again,
+        as in Kafka, so generations are compared within one incarnation."""
         self.given_to: dict[tuple[str, int, int, NamedPartition], str] = {}
         self.generations: dict[tuple[str, int], int] = {}
         self.acked: dict[tuple[str, NamedPartition], tuple[int, int]] = {}
@@ -89,6 +89,30 @@ class Owners:
     def removed(self, group: str) -> None:
         """A coordinator removed a group that had neither members nor offsets."""
         self.incarnations[group] = self.incarnations.get(group, 0) + 1
+
+    def generations_lost(self, group: str, *, kept: int, lost: Container[int], compacted: Container[int]) -> None:
+        """Let a group repeat the generations after `kept`, the newest that its coordinator's log still has, if their
+        absence is explained. The generations up to `kept` keep their owners.
+
+        `lost` are the generations whose records faults or an operator have lost. The newest that a member has seen must
+        be one of them. An older one may instead be in `compacted`: a later record had replaced its own.
+        """
+        incarnation = self.incarnations.get(group, 0)
+        newest = self.generations.get((group, incarnation), -1)
+        if newest <= kept or newest not in lost:
+            return
+        surviving = {}
+        for (other_group, other_incarnation, generation, partition), owner in self.given_to.items():
+            if (other_group, other_incarnation) != (group, incarnation):
+                continue
+            if generation <= kept:
+                surviving[group, incarnation + 1, generation, partition] = owner
+            elif generation not in lost and generation not in compacted:
+                return
+        self.incarnations[group] = incarnation + 1
+        self.generations[group, incarnation + 1] = kept
+        self.given_to |= surviving
+        self.world.count("groups that lost their newest generations")
 
     def given(
         self, group: str, generation: int, member: str, partitions: list[NamedPartition], incarnation: int = 0
