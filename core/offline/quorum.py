@@ -114,7 +114,9 @@ class QuorumRecovery:
         except Refused as refused:
             raise Unusable(f"{refused.message}; remove it from {survey.node.path}, and run this again") from None
         new = SnapshotId(last.end + OFFSET_JUMP, epoch + EPOCH_JUMP)
-        data = snapshots.encode(new, voter_set(self._me), DYNAMIC_VOTERS, _jumped(self._fenced()))
+        image = self._fenced()
+        _reopen_last_uploads(image)
+        data = snapshots.encode(new, voter_set(self._me), DYNAMIC_VOTERS, _jumped(image))
         old = [file for file in survey.files.files if snapshots.snapshot_in(file)]
         folder = files.set_aside((*old, ELECTION_FILE, *survey.segments(METADATA_LOG)), (), survey.node.now)
 
@@ -123,6 +125,19 @@ class QuorumRecovery:
         for file in old:
             files.remove(file)
         return folder
+
+
+def _reopen_last_uploads(image: Image) -> None:
+    """Lower `Tier.number`, the count of the controller's decisions, by one for each tiered partition in `image`.
+
+    The end of this node's metadata log may never have been committed, and the lost voters may have accepted another
+    upload under the same number. An object counts as garbage once its partition has reached the number in its name
+    without including it, so that upload would be deleted, although it may be the only copy of its records. With the
+    lower number it stays, and the leader finds it like any other upload that the metadata lacks.
+
+    Earlier uploads are not in doubt, because a leader begins an upload only when the one before is committed.
+    """
+    image.tiers = {partition: tier._replace(number=max(0, tier.number - 1)) for partition, tier in image.tiers.items()}
 
 
 def _jumped(image: Image) -> Iterator[r.Metadata]:

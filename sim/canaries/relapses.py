@@ -108,6 +108,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "led-before-the-forgotten-uploads": _without(
         "core.features.tiering.service", "and needs_search(log, tier, leader_epoch)", "and False", "AckedSurvives"
     ),
+    "upload-that-only-the-survivor-knew": _without(
+        "core.offline.quorum", "max(0, tier.number - 1)", "tier.number", "AckedSurvives"
+    ),
     "voter-with-a-garbled-epoch": _without(
         "core.metadata.loading", "if header.next_offset == log.end and", "if False and", "StepAllowed"
     ),

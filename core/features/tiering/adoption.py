@@ -4,6 +4,9 @@ That happens when the metadata quorum is rebuilt from a surviving node, after mo
 with a manifest, the object that lists the partition's uploaded segments. The leader lists the partition's folder in the
 bucket, and checks the manifests that are newer than the metadata, newest first.
 
+The survivor may also name a manifest that was never committed, and that the lost quorum has deleted in favour of
+another one. So a different manifest with the same end offset and number counts as newer too.
+
 The manifests that end beyond the leader's log are the subject of an earlier search, in `before_leading.py`.
 
 Invariant: a manifest is adopted only if all objects of its upload are stored, and the leader's log continues it or the
@@ -115,7 +118,8 @@ class Adoption:
                 self._first = name.offset
             if name is not None and name.kind == names.MANIFEST:
                 self.saw_manifest = True
-                if name.number > tier.number and (name.offset, name.number) > newest and name.offset >= lowest_end:
+                is_forgotten = name.number > tier.number and text != tier.manifest
+                if is_forgotten and (name.offset, name.number) >= newest and name.offset >= lowest_end:
                     self._candidates.append((name, size))
         self._candidates = sorted(self._candidates)[-CANDIDATES_MAX:]
         self._after = event.value[-1][0] if len(event.value) == LISTED_MAX else None

@@ -2,6 +2,7 @@
 
 import json
 from copy import deepcopy
+from pathlib import Path
 
 import pytest
 
@@ -73,6 +74,45 @@ def test_forgotten_uploads_are_adopted(tmp_path, before, restarts):
     assert town.read(1) == list(map(value, range(before + 60)))
 
 
+def with_an_uncommitted_upload(uploads: list[int]) -> tuple[TieredCluster, dict[str, bytearray]]:
+    """Return a cluster, and the files of a controller whose last upload, of 10 records, the cluster never committed.
+    The cluster has made other uploads in its place, with these numbers of records."""
+    cluster = TieredCluster(1)
+    cluster.fill(20)
+    common_files, common_objects = deepcopy(cluster.files), dict(cluster.objects)
+    cluster.fill(10)
+    survivor = deepcopy(cluster.files[cluster.controller_id])
+    cluster.files = common_files
+    cluster.objects.update(common_objects)
+    for node in cluster.files:
+        cluster.up(node)
+    assert cluster.run(30_000, lambda: cluster.ready and cluster.leader)
+    for count in uploads:
+        cluster.fill(count)
+    scanned(cluster)
+    return cluster, survivor
+
+
+@pytest.mark.parametrize("uploads", [[10], [20], [5, 20]], ids=["same end", "later end", "later number"])
+def test_committed_uploads_replace_one_that_only_the_survivor_has(tmp_path: Path, uploads: list[int]) -> None:
+    cluster, survivor = with_an_uncommitted_upload(uploads)
+
+    recover(cluster, survivor, tmp_path)
+    scanned(cluster)
+
+    assert cluster.read(1) == list(map(value, range(20 + sum(uploads))))
+
+
+def test_the_last_upload_is_not_adopted_again_if_the_survivor_has_it(tmp_path: Path) -> None:
+    cluster, files = forgetful(after=0)
+
+    recover(cluster, files, tmp_path)
+    scanned(cluster)
+
+    assert not cluster.labs[1].noted(adoption.ADOPTED)
+    assert cluster.read(1) == list(map(value, range(20)))
+
+
 def test_records_that_were_deleted_from_the_bucket_are_not_adopted(tmp_path):
     town, files = forgetful()
     town.delete_before(35)
@@ -95,7 +135,8 @@ def test_nothing_is_deleted_if_the_bucket_does_not_reach_the_log_until_a_person_
     assert (stranded(town), town.labs[1].noted(adoption.STRANDED)) == ([("t", 0)], True)
 
     assert town.delete_before(start).error_code == 0
-    town.fill(20)
+    for _ in range(2):  # The objects are garbage once new uploads have used their numbers.
+        town.fill(10)
     scanned(town)
     assert (stranded(town), kept & set(town.objects)) == ([], set())
     assert town.read(1, start) == list(map(value, range(start, 80)))
