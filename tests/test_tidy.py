@@ -61,7 +61,7 @@ COVERED_ELSEWHERE: dict[str, str] = DECLARATIONS | {
     },
     **{
         f"core/offline/restore/{name}.py": "tests/io/tools/test_from_bucket.py"
-        for name in ("copied_log", "damage", "holes", "lost_logs", "remains", "remote_log", "undescribed")
+        for name in ("copied_log", "damage", "lost_logs", "remains", "remote_log", "undescribed")
     },
     "core/offline/other_replicas.py": "tests/core/offline/test_completion.py",
     "core/offline/overlay.py": "tests/io/tools/offline/test_overlay.py",

@@ -343,6 +343,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "self.copy.end",
         "RestoreGoesPastDamage",
     ),
+    "restore-ignores-a-later-index": _without(
+        "core.offline.restore.holes", "and not transaction.may_have_ended", "and False", "RestoreGoesPastDamage"
+    ),
     "regex-never-resolved": _without(
         "core.features.groups.consumer.regexes", "max(budget.left, 1)", "budget.left", "EveryoneFinishes"
     ),

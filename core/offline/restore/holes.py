@@ -44,11 +44,14 @@ class _OpenTransaction(NamedTuple):
     first_offset: int
     last_batch: Header
     aborted: tuple[Aborted, ...] | None
-    """The aborted transactions that a segment's index lists, for the latest segment that has both a usable index and a
-    batch of this transaction. None if there is no such segment, so that the outcome is unknown."""
+    """The aborted transactions that a segment's index lists, for a segment that has a usable index, and in which this
+    transaction is known to be open. None if there is no such segment, so that the outcome is unknown."""
     indexed_offset: int
-    """The base offset of this transaction's latest batch in a segment with a usable index. It is used to look up the
-    transaction in `aborted`."""
+    """An offset of that segment at which this transaction is open. It is used to look up the transaction in
+    `aborted`."""
+    may_have_ended: bool = False
+    """Whether the transaction has passed a hole without getting a marker. Its own marker may have been there, so it
+    proves nothing if a later index does not list it."""
 
     @property
     def abort_offset(self) -> int | None:
@@ -181,6 +184,8 @@ class JoinedLog:
                 self._report_in_doubt(transactions[producer_id])
         for offset, producer_id in sorted(ending.items()):
             yield self._marker(transactions.pop(producer_id), offset)
+        for producer_id, transaction in transactions.items():
+            transactions[producer_id] = transaction._replace(may_have_ended=True)
 
     def _most_in_need(self, producer_ids: list[int], count: int, hole_end: int) -> list[int]:
         """Choose which producers get a transaction marker in a range of lost offsets that has room for only `count`.
@@ -243,4 +248,8 @@ def _replayed(run: BatchRun, offset: int, transactions: dict[int, _OpenTransacti
             if run.aborted is not None:
                 known = known._replace(aborted=run.aborted, indexed_offset=header.base_offset)
             transactions[header.producer_id] = known._replace(last_batch=header)
+    for producer_id, transaction in transactions.items():
+        # An index also shows the outcome of a transaction that spans its segment without a batch in it.
+        if transaction.aborted is None and not transaction.may_have_ended:
+            transactions[producer_id] = transaction._replace(aborted=run.aborted, indexed_offset=run.end - 1)
     return memoryview(run.data)[skipped_bytes:]
