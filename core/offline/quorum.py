@@ -109,6 +109,8 @@ class QuorumRecovery:
     def apply(self, files: WritableDisk) -> str:
         """Write the snapshot.  Returns the folder with the old snapshots and the old vote."""
         survey, last = self._survey, self._known.last
+        # The new epoch must be beyond the stored one. So a damaged vote file is an error here, whereas
+        # `survey.stored_election` reads it as epoch 0.
         try:
             epoch = max(last.epoch, decode_election(files.read(ELECTION_FILE, 0, 1024)).epoch)
         except Refused as refused:

@@ -82,8 +82,8 @@ class CrashedNode:
         return f"{self.label} with {kind}"
 
     def repairs(self) -> tuple[bytes, bytes]:
-        """Return the logs that a repair of the epoch may leave. It cannot always tell that a batch began an epoch, so
-        it may give that batch the epoch of its predecessor."""
+        """Return the logs that a repair of the epoch may leave. It cannot always detect that a batch began an epoch,
+        so it may give that batch the epoch of its predecessor."""
         earlier_epoch = batches_in(self.preceding)[-1].header.leader_epoch
         return self.intact, self.preceding + with_header(self.last.data, leader_epoch=earlier_epoch)
 
