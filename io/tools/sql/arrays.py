@@ -197,7 +197,7 @@ def _absolute(headers: list[Header], deltas: Numbers, times: Numbers) -> tuple[N
         for header in headers
     ]
     table = np.array(rows, np.int64)
-    if table.max() > BASE_MAX or table.min() < -BASE_MAX:
+    if np.max(table) > BASE_MAX or np.min(table) < -BASE_MAX:
         raise ValueError("a sum may overflow")
     offsets, firsts, lasts, attributes, counts = table.T
     timestamps = firsts.repeat(counts) + times

@@ -8,6 +8,7 @@ numbers. A rejection proves nothing.
 import json
 from typing import Any
 
+import numpy as np
 import re2  # type: ignore[import-untyped]
 from arro3.core import Array
 
@@ -84,7 +85,7 @@ class KnownDocuments:
                 return False
             if not len(starts):
                 return True
-            if not text.min() or (text[starts] != BRACE).any():
+            if not np.min(text) or (text[starts] != BRACE).any():
                 return False
             text[starts] = 0
             try:
