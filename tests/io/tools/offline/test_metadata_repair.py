@@ -1,0 +1,80 @@
+"""These tests check that `odradek log repair` shortens a damaged metadata log which other nodes can complete."""
+
+from pathlib import Path
+
+import pytest
+
+from odradek.core.metadata.metadata_log import METADATA_LOG
+from odradek.core.offline.repair import Repair, RepairChoice
+from odradek.core.quorum.identity import id_text
+from odradek.core.quorum.names import METADATA_TOPIC
+from odradek.core.raft.ballot import ELECTION_FILE
+from odradek.core.records.batch import HEADER_BYTES, place, scan
+from odradek.io.tools.offline.durable import DurableFiles, survey_of
+from tests.io.tools.offline.stored_files import flip
+from tests.support.exchanges import creation
+from tests.support.lab_cluster import LabCluster
+
+SEGMENT = f"{METADATA_LOG}/{0:020}.log"
+
+
+@pytest.fixture
+def root(tmp_path: Path) -> Path:
+    """Return the data directory of a killed broker, whose controller is another node."""
+    cluster = LabCluster(2, {1: "broker", 2: "controller"})
+    assert cluster.run(30_000, lambda: cluster.ready)
+    cluster.request(1, creation("t"))
+    cluster.run(5000)
+    for name, data in cluster.files[1].items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_bytes(data)
+    directory_id = id_text(b"directory of   1")
+    (tmp_path / "meta.properties").write_text(f"version=1\nnode.id=1\ncluster.id=town\ndirectory.id={directory_id}\n")
+    return tmp_path
+
+
+def damage_batch(root: Path, index: int) -> int:
+    """Flip a bit in the records of one batch of the metadata log, and return the batch's base offset."""
+    position, header = list(scan((root / SEGMENT).read_bytes()))[index]
+    flip(root / SEGMENT, position + HEADER_BYTES)
+    return header.base_offset
+
+
+def append_batch_unknown_to_the_journal(root: Path) -> None:
+    """Repeat the last batch of the metadata log at the next offsets, as if the journal had lost its entry for it."""
+    data = (root / SEGMENT).read_bytes()
+    *_, (position, header) = scan(data)
+    batch = bytearray(data[position:])
+    place(batch, header.next_offset, header.leader_epoch)
+    (root / SEGMENT).write_bytes(data + batch)
+
+
+def end_after_repair(root: Path) -> int:
+    """Repair the metadata log, and return its end offset."""
+    repair = Repair(survey_of(root), RepairChoice(METADATA_TOPIC))
+    assert METADATA_LOG in repair.patches, repair.rows
+    repair.apply(DurableFiles(root))
+    return survey_of(root).store.logs[METADATA_LOG].end
+
+
+def test_the_vote_file_shows_another_voter_if_the_records_about_the_voters_are_lost(root: Path) -> None:
+    damage_batch(root, 0)
+
+    assert end_after_repair(root) == 0
+
+
+def test_the_log_is_not_shortened_if_nothing_shows_another_voter(root: Path) -> None:
+    damage_batch(root, 0)
+    (root / ELECTION_FILE).unlink()
+
+    assert Repair(survey_of(root), RepairChoice(METADATA_TOPIC)).refused == 1
+
+
+def test_a_damaged_last_batch_is_removed_and_not_filled_after_damage_to_the_journal(root: Path) -> None:
+    append_batch_unknown_to_the_journal(root)
+    base_offset = damage_batch(root, -1)
+    for journal in (root / "journal").iterdir():
+        flip(journal, journal.stat().st_size // 2)
+    assert survey_of(root).store.directory.damaged
+
+    assert end_after_repair(root) == base_offset
