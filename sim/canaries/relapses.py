@@ -346,6 +346,12 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "restore-ignores-a-later-index": _without(
         "core.offline.restore.holes", "and not transaction.may_have_ended", "and False", "RestoreGoesPastDamage"
     ),
+    "compaction-copies-a-damaged-epoch": _without(
+        "core.maintenance.compaction.streams",
+        "epochs.at(max(first, start))",
+        "epochs.at(first)",
+        "DisturbedPassesLeaveNothing",
+    ),
     "regex-never-resolved": _without(
         "core.features.groups.consumer.regexes", "max(budget.left, 1)", "budget.left", "EveryoneFinishes"
     ),

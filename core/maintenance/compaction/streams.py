@@ -67,11 +67,12 @@ def batches(
 
 def _belongs(header: Header, offset: Offset, start: Offset, epochs: Epochs) -> bool:
     """Return whether the batch has the expected base offset and leader epoch, which its CRC does not cover. Gaps are
-    allowed below the log start offset."""
+    allowed below the log start offset. A batch that contains that offset must have the epoch of the record there."""
     first = header.base_offset
-    if first < start:
+    if header.next_offset <= start:
         return first >= offset
-    return first == max(offset, start) and epochs.at(first) in (header.leader_epoch, NO_EPOCH)
+    is_in_order = first >= offset if first < start else first == max(offset, start)
+    return is_in_order and epochs.at(max(first, start)) in (header.leader_epoch, NO_EPOCH)
 
 
 class Outputs:

@@ -231,6 +231,17 @@ def disturbed_passes_leave_nothing(sandbox: Sandbox) -> None:
         log.check()
         cluster.worker.holds_result = False
         _expect_passes(log, 4)
+    _stop_at_a_damaged_epoch(new_log(cluster, "garbled", 2))
+
+
+def _stop_at_a_damaged_epoch(log: LogModel) -> None:
+    """A pass must not copy a damaged leader epoch, even from a batch whose first record is deleted."""
+    log.fill(3, key=b"key")
+    first_batch = log.batches[0]
+    log.delete_before(1)
+    inflict(log, first_batch, "a future epoch")
+    log.configure(EAGER)
+    _expect_passes(log)
 
 
 def _log_in_a_pass(cluster: StorageCluster, topic: str) -> LogModel:

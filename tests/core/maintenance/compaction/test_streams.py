@@ -12,6 +12,15 @@ def test_damage_in_any_byte_is_found_and_not_copied() -> None:
         assert log.run(epochs=((0, 0),)).damage, at
 
 
+def test_the_epoch_of_a_batch_that_contains_the_log_start_is_checked() -> None:
+    assert not Passes([keyed("a=1 b=1")]).run(start=1, epochs=((0, 1),)).damage
+    assert Passes([keyed("a=1 b=1")]).run(start=1, epochs=((3, 1),)).damage
+
+
+def test_a_batch_before_the_log_start_may_have_an_earlier_epoch() -> None:
+    assert not Passes([keyed("a=1"), keyed("b=1", leader_epoch=3)]).run(start=1, epochs=((3, 1),)).damage
+
+
 def test_a_missing_or_short_input_is_damage() -> None:
     for size in (0, 30, len(keyed("a=1"))):
         log = Passes([keyed("a=1"), keyed("b=1")])
