@@ -1,6 +1,6 @@
 """The consumer protocol's subscription and assignment, which clients send as bytes in JoinGroup and SyncGroup.
 
-Both begin with their version as an int16 (`structs.encode_versioned` and `decode_versioned`).
+Both begin with their version as an int16 (`structs.encode_versioned` and `decode_embedded`).
 """
 
 from __future__ import annotations

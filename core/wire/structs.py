@@ -2,7 +2,8 @@
 
 Their classes are declared with `@record` (or `@message`).
 
-Invariant: decoding ends at the last byte, or the bytes are rejected.
+Invariant: decoding ends at the last byte, or the bytes are rejected. The exceptions are `decode_embedded`, and versions
+above the highest declared one.
 """
 
 from struct import Struct
@@ -50,6 +51,13 @@ def decode_versioned(cls: type[T], buf: Buffer, limits: Limits | None = None) ->
     version = peek_version(buf)
     highest = shape(cls).versions[1]
     return _decode(cls, min(version, highest), memoryview(buf), 2, limits, whole=version <= highest), version
+
+
+def decode_embedded(cls: type[T], buf: Buffer) -> T:
+    """Decode a consumer's subscription or assignment. This is like `decode_versioned`, but ignores bytes after the last
+    field in every version, as Kafka's `ConsumerProtocol` does. Raises `WireError`."""
+    version = min(peek_version(buf), shape(cls).versions[1])
+    return _decode(cls, version, memoryview(buf), 2, None, whole=False)
 
 
 def peek_version(buf: Buffer) -> int:

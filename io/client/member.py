@@ -24,7 +24,7 @@ from odradek.core.wire.membership import (
     SyncGroupRequest,
     SyncGroupRequestAssignment,
 )
-from odradek.core.wire.structs import decode_versioned, encode_versioned
+from odradek.core.wire.structs import decode_embedded, encode_versioned
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.groups import by_topic, commit
 from odradek.io.client.errors import ClientError, ServerError, Unsupported, check
@@ -126,7 +126,7 @@ class GroupMember:
         self.synced = (self._generation, self._id, bytes(response.assignment or b""))
         if not response.assignment or self._role.protocol_type != PROTOCOL_TYPE:
             return ()
-        assignment, _ = decode_versioned(ConsumerProtocolAssignment, bytes(response.assignment))
+        assignment = decode_embedded(ConsumerProtocolAssignment, bytes(response.assignment))
         partitions = [
             TopicPartition(topic.topic, index) for topic in assignment.assigned_partitions for index in topic.partitions
         ]
@@ -135,7 +135,7 @@ class GroupMember:
     def _assign_by_range(self, members: Mapping[str, bytes]) -> dict[str, bytes]:
         subscriptions: dict[str, tuple[str, ...]] = {}
         for member, metadata in members.items():
-            subscription, _ = decode_versioned(ConsumerProtocolSubscription, metadata)
+            subscription = decode_embedded(ConsumerProtocolSubscription, metadata)
             subscriptions[member] = tuple(subscription.topics)
         names = sorted({name for topics in subscriptions.values() for name in topics})
         described = self._client.cluster(names).topics

@@ -352,6 +352,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "epochs.at(first)",
         "DisturbedPassesLeaveNothing",
     ),
+    "subscription-with-trailing-bytes": _without(
+        "core.wire.structs", "None, whole=False", "None, whole=True", "MigrationKeepsOwners"
+    ),
     "regex-never-resolved": _without(
         "core.features.groups.consumer.regexes", "max(budget.left, 1)", "budget.left", "EveryoneFinishes"
     ),

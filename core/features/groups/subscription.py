@@ -11,7 +11,7 @@ from typing import Final
 
 from odradek.core.wire.embedded import ConsumerProtocolAssignment, ConsumerProtocolSubscription
 from odradek.core.wire.primitives import WireError
-from odradek.core.wire.structs import decode_versioned
+from odradek.core.wire.structs import decode_embedded
 
 CONSUMER: Final = "consumer"
 """The protocol type of consumers; Connect uses "connect", Schema Registry "sr"."""
@@ -47,7 +47,7 @@ def subscribed_topics(metadata: bytes) -> tuple[str, ...] | None:
 def assigned_partitions(assignment: bytes) -> dict[tuple[str, int], None]:
     """The topics and partitions of an assignment; none when the bytes are not an assignment."""
     try:
-        topics = decode_versioned(ConsumerProtocolAssignment, assignment)[0].assigned_partitions
+        topics = decode_embedded(ConsumerProtocolAssignment, assignment).assigned_partitions
     except WireError:
         return {}
     return {(topic.topic, partition): None for topic in topics for partition in topic.partitions}
@@ -57,7 +57,7 @@ def owned_partitions(metadata: bytes) -> dict[tuple[str, int], None]:
     """Return the partitions that a consumer still owns while it rejoins. The result is empty if it uses eager
     rebalancing, or if the bytes are not a subscription."""
     try:
-        topics = decode_versioned(ConsumerProtocolSubscription, metadata)[0].owned_partitions
+        topics = decode_embedded(ConsumerProtocolSubscription, metadata).owned_partitions
     except WireError:
         return {}
     return {(topic.topic, partition): None for topic in topics for partition in topic.partitions}

@@ -13,7 +13,7 @@ from odradek.core.types import batched
 from odradek.core.wire.embedded import ConsumerProtocolAssignment
 from odradek.core.wire.groups import DescribeGroupsRequest
 from odradek.core.wire.primitives import WireError
-from odradek.core.wire.structs import decode_versioned
+from odradek.core.wire.structs import decode_embedded
 from odradek.io.client import TopicPartition
 from odradek.io.client.errors import ClientError, ServerError, Unsupported, error_of
 from odradek.io.client.link import Link
@@ -116,7 +116,7 @@ def _assigned(data: bytes) -> tuple[TopicPartition, ...] | None:
     if not data:
         return ()
     try:
-        assignment, _ = decode_versioned(ConsumerProtocolAssignment, bytes(data))
+        assignment = decode_embedded(ConsumerProtocolAssignment, bytes(data))
     except WireError:
         return None
     return _partitions((topic.topic, topic.partitions) for topic in assignment.assigned_partitions)

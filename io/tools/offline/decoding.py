@@ -27,7 +27,7 @@ from odradek.core.records.read import Record, records
 from odradek.core.wire.embedded import ConsumerProtocolAssignment, ConsumerProtocolSubscription
 from odradek.core.wire.primitives import WireError
 from odradek.core.wire.schema import shape, uuid
-from odradek.core.wire.structs import decode_versioned
+from odradek.core.wire.structs import decode_embedded
 from odradek.io.tools.jsonlines import record_content
 from odradek.io.tools.offline.batches import StoredBatch
 
@@ -114,8 +114,8 @@ def _group(value: bytes) -> Row:
     if group.protocol_type == "consumer":
         for member, shown in zip(group.members, fields["members"], strict=True):
             with suppress(WireError):  # Clients choose these bytes.
-                shown["subscription"] = _fields(decode_versioned(ConsumerProtocolSubscription, member.subscription)[0])
-                shown["assignment"] = _fields(decode_versioned(ConsumerProtocolAssignment, member.assignment)[0])
+                shown["subscription"] = _fields(decode_embedded(ConsumerProtocolSubscription, member.subscription))
+                shown["assignment"] = _fields(decode_embedded(ConsumerProtocolAssignment, member.assignment))
     return fields
 
 

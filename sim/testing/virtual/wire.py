@@ -15,7 +15,7 @@ from odradek.core.records.batch import parse
 from odradek.core.wire.embedded import ConsumerProtocolAssignment
 from odradek.core.wire.frames import Request, decode_request, decode_response
 from odradek.core.wire.primitives import WireError
-from odradek.core.wire.structs import decode_versioned
+from odradek.core.wire.structs import decode_embedded
 from odradek.sim.testing.batches import batches_in
 from odradek.sim.testing.observed import (
     ABORTED,
@@ -312,7 +312,7 @@ def _frames(buffer: bytearray) -> Iterator[memoryview]:
 def _assigned(data: bytes) -> list[Partition]:
     """The partitions in the assignment of a consumer; none in that of another protocol."""
     with suppress(WireError, Refused):
-        assignment, _ = decode_versioned(ConsumerProtocolAssignment, data)
+        assignment = decode_embedded(ConsumerProtocolAssignment, data)
         return [(topic.topic, index) for topic in assignment.assigned_partitions for index in topic.partitions]
     return []
 

@@ -154,6 +154,7 @@ def _check_obstacles(sandbox: Sandbox) -> None:
     readable = subscription([TOPIC], user_data=b"echo")
     for group, metadata, assignment, error in (
         ("echoed data", readable, _assignment_with(b"echo"), ""),
+        ("trailing bytes", readable + b"more", _assignment_with(b"") + b"more", ""),
         ("own data", readable, _assignment_with(b"own"), "GROUP_ID_NOT_FOUND"),
         ("bad assignment", readable, b"\0", "GROUP_ID_NOT_FOUND"),
         ("bad subscription", b"\0", b"", "GROUP_ID_NOT_FOUND"),

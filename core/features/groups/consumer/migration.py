@@ -32,7 +32,7 @@ from odradek.core.wire.embedded import (
 )
 from odradek.core.wire.primitives import WireError
 from odradek.core.wire.schema import shape
-from odradek.core.wire.structs import decode_versioned, encode_versioned, peek_version
+from odradek.core.wire.structs import decode_embedded, encode_versioned, peek_version
 
 
 def allows(ctx: ShardContext, direction: str) -> bool:
@@ -50,7 +50,7 @@ def classic_metadata(
 
     `timeouts_ms` are its session timeout and its rebalance timeout.
     """
-    subscription = decode_versioned(ConsumerProtocolSubscription, protocols[chosen])[0]
+    subscription = decode_embedded(ConsumerProtocolSubscription, protocols[chosen])
     if len(subscription.topics) > members.NAMES_MAX:
         raise WireError("too many topics")
     supported = tuple([schema.ClassicProtocol(name=name, metadata=data) for name, data in protocols.items()])
@@ -176,7 +176,7 @@ def _read(
         metadata, subscription = classic_metadata(
             member.client, member.instance_id, timeouts_ms, member.protocols, chosen
         )
-        given = decode_versioned(ConsumerProtocolAssignment, stored.assignment)[0] if stored.assignment else None
+        given = decode_embedded(ConsumerProtocolAssignment, stored.assignment) if stored.assignment else None
     except WireError:
         raise _cannot_upgrade(ctx, old, "the embedded consumer protocol is malformed") from None
     # librdkafka returns the data of a subscription in the assignment; any other data would be lost (KAFKA-18134).

@@ -2,8 +2,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from odradek.core.features.groups.subscription import subscribed_topics
-from odradek.core.wire.embedded import ConsumerProtocolSubscription
+from odradek.core.features.groups.subscription import assigned_partitions, owned_partitions, subscribed_topics
+from odradek.core.wire.embedded import (
+    ConsumerProtocolAssignment,
+    ConsumerProtocolSubscription,
+    ConsumerProtocolTopicPartition,
+)
 from odradek.core.wire.structs import encode_versioned
 
 
@@ -11,6 +15,16 @@ from odradek.core.wire.structs import encode_versioned
 def test_topics_are_read_from_every_version(version: int) -> None:
     data = encode_versioned(ConsumerProtocolSubscription(topics=("a", "bé")), version)
     assert subscribed_topics(data) == ("a", "bé")
+
+
+@pytest.mark.parametrize("version", [1, 2, 3])
+def test_bytes_after_the_last_field_are_ignored(version: int) -> None:
+    partitions = (ConsumerProtocolTopicPartition(topic="a", partitions=(2,)),)
+    subscription = encode_versioned(ConsumerProtocolSubscription(owned_partitions=partitions), version)
+    assignment = encode_versioned(ConsumerProtocolAssignment(assigned_partitions=partitions), version)
+
+    assert list(owned_partitions(subscription + b"more")) == [("a", 2)]
+    assert list(assigned_partitions(assignment + b"more")) == [("a", 2)]
 
 
 def test_an_empty_subscription_is_not_an_unreadable_one() -> None:
