@@ -1,9 +1,10 @@
 """This module completes a damaged log with batches from the files of other replicas (`odradek log repair --from`).
 
-Replication compares only offsets and leader epochs (KIP-101). If a repair invented a batch where another replica has
-the original, both would keep theirs, and a transaction could be aborted on one and committed on the other.
+A repair covers lost offsets with empty batches, and with markers for the transactions that may have ended there. But
+replication compares only offsets and leader epochs (KIP-101). So a replica that has the original batches would keep
+them, and a transaction could be aborted on one replica and committed on the other. Copying the originals avoids that.
 
-But a replica that is out of sync may end with batches that a later leader has replaced. So a batch takes the place of
+A replica that is out of sync may end with batches that a later leader has replaced. So a batch takes the place of
 lost offsets only if it is *confirmed*: it is known to have been in the damaged log. Each of these confirms a batch:
 
 * The damaged bytes still show its leader epoch, and its CRC or its content.
@@ -11,12 +12,16 @@ lost offsets only if it is *confirmed*: it is known to have been in the damaged 
   batch follows, the partition's current leader epoch counts instead, provided that the logs agree before the damage.
 * A later batch of the same replica is confirmed. Two logs that share a batch share all earlier ones.
 
-If a replica has unconfirmed batches at offsets that stay lost, these offsets get the leader epoch of what follows them.
-That replica then finds that its log diverges, and truncates it.
+If a replica has unconfirmed batches at offsets that stay lost, the empty batches there get the leader epoch in which
+the log goes on. That replica then finds that its log diverges, and truncates it. This is left out at the end of a log
+that may itself diverge from the current leader's.
 
 Beyond the offsets that are known to have been durable, a damaged log may have lost records without a trace. There it is
-*continued* with the batches of a replica that agrees with it so far, without a confirmation. An election of the longest
-log would give the same result.
+*continued* with the batches of a replica that agrees with it so far, without a confirmation. The result is the same as
+if that replica had been elected.
+
+Compaction limits what can be copied. It has removed records from a *thinned* batch, and an expired tombstone or marker
+from a *purged* one. A segment file that it has written has a *revision* above 0 in its name.
 
 Invariant: the result follows the offsets without a gap, and keeps every intact batch of the damaged log.
 """
@@ -77,7 +82,7 @@ class DamagedLog(NamedTuple):
 
 
 def purged_end_of(salvaged: Iterable[IntactBatch | DamagedRange]) -> Offset:
-    """Find `DamagedLog.purged_end`. The names of the files do not show it: a follower appends compacted batches too."""
+    """Find `DamagedLog.purged_end`. A file without a revision has purged batches too, if they were fetched."""
     headers = (item.header for item in salvaged if isinstance(item, IntactBatch))
     return max((header.next_offset for header in headers if thin.may_be_purged(header)), default=0)
 
@@ -99,19 +104,19 @@ class Completion:
                 damaged.append(item)
                 continue
             if damaged:
-                yield from self._replace(damaged, item.header.leader_epoch, item.header.base_offset)
+                yield from self._complete(damaged, item.header.leader_epoch, item.header.base_offset)
                 damaged = []
             self._end = _end_after(item.header)
             yield item
         if damaged:
-            yield from self._replace(damaged, self._log.leader_epoch, AFTER_ALL_OFFSETS)
+            yield from self._complete(damaged, self._log.leader_epoch, AFTER_ALL_OFFSETS)
         yield from self._append_continuation()
 
     def _read(self, end: Offset) -> list[list[ReplicaBatch]]:
         """Return the batches of each replica, from the last offset that was yielded so far to the offset `end`."""
         return [reader.read(max(0, self._end.offset - 1), end) for reader in self._readers]
 
-    def _replace(self, damaged: list[DamagedRange], next_epoch: int, next_offset: Offset) -> Iterator[LogPart]:
+    def _complete(self, damaged: list[DamagedRange], next_epoch: int, next_offset: Offset) -> Iterator[LogPart]:
         """Yield the parts for adjacent damaged ranges, after which the log goes on at `next_offset` in `next_epoch`."""
         self._end = self._end._replace(offset=damaged[0].first)
         by_replica = self._read(next_offset)
@@ -126,13 +131,17 @@ class Completion:
         for batches in by_replica:
             candidates.add(batches)
         if is_at_end:
-            ends = [self._end, *(_end_after(batch.header) for batch in candidates.confirmed)]
-            candidates.confirmed += self._continuation(by_replica, max(ends, key=lambda end: end.offset))
+            ends = [self._end, *(_end_after(batch.header) for batch in candidates.accepted)]
+            candidates.accepted += self._continuation(by_replica, max(ends, key=lambda end: end.offset))
         for damage in damaged:
-            yield from self._replace_range(damage, candidates)
+            yield from self._complete_range(damage, candidates)
 
-    def _replace_range(self, damage: DamagedRange, candidates: "_Candidates") -> Iterator[LogPart]:
-        """Yield the copies for one damaged range, and the offsets that stay lost between and after them."""
+    def _complete_range(self, damage: DamagedRange, candidates: "_Candidates") -> Iterator[LogPart]:
+        """Yield the copies for one damaged range, and the offsets that stay lost between and after them.
+
+        A range has the offsets from `first` to before `end`, and the `size` bytes from the position `at` on. A part of
+        it whose bytes cannot be located gets the size 0, so that nothing is concluded from them.
+        """
         file = damage.source.file
         ends_its_file = damage.at + damage.size == damage.source.size
         is_compacted = revision_of(file) > 0 or damage.first < self._log.purged_end
@@ -146,6 +155,7 @@ class Completion:
                 yield from candidates.lost(gap, damage, file)
                 knows_positions = False
             # Many segments may be missing after this file, so a new file begins wherever the other replica has one.
+            # Damaged bytes must first be replaced in their own file, or that file would not be rewritten.
             if ends_its_file and copy.batch.at == 0 and (header.base_offset > damage.first or not damage.size):
                 file = log_file(self._log.name, header.base_offset)
             self._end = _end_after(header)
@@ -155,7 +165,8 @@ class Completion:
             rest = rest._replace(at=damage.at + damage.size - size, size=size, first=header.next_offset)
         # An estimated end is void if the copies account for all the damaged bytes.
         is_replaced = rest.first >= rest.end or (rest.guessed and knows_positions and not rest.size)
-        if rest is damage or not is_replaced:
+        has_copies = rest.first > damage.first
+        if not (has_copies and is_replaced):
             yield from candidates.lost(rest, damage, file)
             if rest.first < rest.end:
                 self._end = LogEnd(NO_EPOCH, rest.end)
@@ -197,7 +208,8 @@ def _end_after(header: Header) -> LogEnd:
 
 
 def _agrees(batches: list[ReplicaBatch], end: LogEnd) -> bool:
-    """Whether a replica with these batches has the same log as one that ends at `end`, up to that offset."""
+    """Whether a replica with these batches has the same log as one that ends at `end`, up to that offset. An empty
+    log has no leader epoch to compare, so it agrees with others only if it ends at offset 0."""
     return end.offset == 0 or any(_end_after(batch.header) == end for batch in batches)
 
 
@@ -208,8 +220,8 @@ class _Candidates:
     def __init__(self, damaged: list[DamagedRange], next_epoch: int) -> None:
         self._damaged = damaged
         self._next_epoch = next_epoch
-        self.confirmed: list[ReplicaBatch] = []
-        """The batches that were in the damaged log or continue it, in the order of their offsets. A batch that several
+        self.accepted: list[ReplicaBatch] = []
+        """The batches that are confirmed or continue the log, in the order of their offsets. A batch that several
         nodes have is listed for each of them."""
         self._unconfirmed: list[ReplicaBatch] = []
         self._recognized: set[Header] = set()
@@ -223,14 +235,14 @@ class _Candidates:
         for count, batch in enumerate(batches, 1):
             if batch.header.leader_epoch == self._next_epoch or batch.header in self._recognized:
                 confirmed_count = count
-        self.confirmed += batches[:confirmed_count]
-        self.confirmed.sort(key=lambda batch: batch.header.base_offset)
+        self.accepted += batches[:confirmed_count]
+        self.accepted.sort(key=lambda batch: batch.header.base_offset)
         self._unconfirmed += batches[confirmed_count:]
 
     def copies_for(self, damage: DamagedRange, is_compacted: bool) -> Iterator[ReplicaBatch]:
         """Yield the batches that can be copied into a damaged range. They do not overlap, but may leave gaps."""
         first = damage.first
-        for batch in self.confirmed:
+        for batch in self.accepted:
             header = batch.header
             fits = first <= header.base_offset and (header.next_offset <= damage.end or damage.guessed)
             if not fits or not header.count or thin.may_be_purged(header):
@@ -244,7 +256,7 @@ class _Candidates:
         """Describe `gap`, the part of `damage` that gets no copies. A confirmed batch that is not copied
         still shows that its offsets held no transaction marker."""
         markerless_end = gap.first
-        for header in (batch.header for batch in self.confirmed):
+        for header in (batch.header for batch in self.accepted):
             if header.base_offset <= markerless_end and not header.is_control and not thin.may_be_purged(header):
                 markerless_end = min(gap.end, max(markerless_end, header.next_offset))
         if gap.first < markerless_end == gap.end:
@@ -256,7 +268,7 @@ class _Candidates:
         yield self._lost(gap, file, lost_markers.may_hold_markers(damage))
 
     def _lost(self, gap: DamagedRange, file: FileName, may_hold_markers: bool) -> LostOffsets:
-        later = (batch.header for batch in self.confirmed if batch.header.base_offset >= gap.end)
+        later = (batch.header for batch in self.accepted if batch.header.base_offset >= gap.end)
         next_epoch = next((header.leader_epoch for header in later), self._next_epoch)
         diverging = {
             batch.node_id
@@ -283,6 +295,6 @@ def _recognized_in(damage: DamagedRange, batches: list[ReplicaBatch]) -> Iterato
             continue
         positions[header.next_offset] = position + header.size
         size = header.size - ATTRIBUTES_AT
-        has_content = damage.source.read(position + ATTRIBUTES_AT, size) == source.read(at + ATTRIBUTES_AT, size)
-        if remains.leader_epoch == header.leader_epoch and (remains.crc == header.crc or has_content):
+        same_content = damage.source.read(position + ATTRIBUTES_AT, size) == source.read(at + ATTRIBUTES_AT, size)
+        if remains.leader_epoch == header.leader_epoch and (remains.crc == header.crc or same_content):
             yield header

@@ -1,10 +1,12 @@
 """This module finds the generations of classic groups whose records in `__consumer_offsets` are lost.
 
-A coordinator that loads a log without these records uses the same generation numbers again. The module collects the
-same evidence for `__consumer_offsets` as the account does for other topics, and reports such generations to `Owners`.
+A coordinator that loads a log without these records uses the same generation numbers again. The module compares the
+disks before and after each fault, as is done for the records of producers. It reports the lost generations to `Owners`,
+which checks that a partition has one owner in each generation.
 
 Invariant: a record counts as lost only if faults that struck its own copies, or an operator's act, explain why a new
-leader lacks it. It counts at one election only, so it cannot explain a later loss of the same generation number.
+leader lacks it. The log must also have been repaired, or be one whose leader may lack committed records. A record
+counts at one election only, so it cannot explain a later loss of the same generation number.
 """
 
 from collections import defaultdict
@@ -36,7 +38,7 @@ class LostGenerations:
         self._lost_earlier: set[StoredRecord] = set()
         """The records that were lost at an earlier election."""
         self._compacted: set[StoredRecord] = set()
-        """The records that a replica has deleted while it had a later record with the same key."""
+        """The records that a replica lacked when its process ended, while it had a later record with the same key."""
 
     def began(self, host: Host) -> None:
         self.evidence.began(host)
@@ -70,8 +72,8 @@ class LostGenerations:
         lost = partition.copies.explained.keys() - self._lost_earlier
         if partition.log not in self._repaired_logs and partition.log not in self._planned.risks.incomplete:
             # Damage alone is no reason, because a node that can notice it must quarantine the log. Damaged records
-            # that are still inside the log count after its repair.
-            self._lost_earlier.update(record for record in lost if record.offset >= log.first_offset)
+            # that are still inside the log count after its repair; those that were cut off never count.
+            self._lost_earlier.update(record for record in lost if record.offset >= log.end_at_election)
             return
         self._lost_earlier |= lost
         compacted = _generations(self._compacted)

@@ -1,7 +1,7 @@
 """This module records what was in the log of each leader, to decide whether two records were ever in the same log.
 
 When a partition loses committed records, its log continues from an earlier offset, or with the uncommitted records of
-a deposed leader. Clients may then see one value at two offsets, or a later value at a lower offset. The broker is right
+a deposed leader. Clients may then see one value at two offsets, or a later value at a lower offset. That is permitted
 only if the two records were never in the same log. Followers copy their leader, so two records share a log only if the
 leader that appended the one with the higher offset had the other.
 
@@ -29,10 +29,10 @@ class LeaderLog:
     """This is the log of one process while it leads a partition in one leader epoch."""
 
     elected_at: Instant
-    first_offset: int
+    end_at_election: int
     """The log end offset at the election."""
     inherited: Records
-    """The records before `first_offset` that were intact on the leader's disk at the election."""
+    """The records before `end_at_election` that were intact on the leader's disk at the election."""
     appended: dict[StoredRecord, Instant] = attrs.field(factory=dict)
     """The records that this leader has appended, each with the time."""
 
@@ -43,13 +43,17 @@ class LeaderLog:
         """
         if record in self.appended or record in self.inherited:
             return False
-        if written_at > self.elected_at or record.offset >= self.first_offset:
+        if written_at > self.elected_at or record.offset >= self.end_at_election:
             return True
         return any(other.offset == record.offset for other in self.inherited)
 
 
 class LeaderLogs:
-    """This `Watcher` follows the leaders of the partitions of `evidence`, which must see each step before it does."""
+    """This class follows the leaders of the partitions of `evidence`.
+
+    The simulator calls `began` when a node's process starts, `stepped` after each of its steps, and `dies` before it
+    ends. It must call the same methods of `evidence` first.
+    """
 
     def __init__(self, evidence: Evidence) -> None:
         self.evidence = evidence
@@ -65,6 +69,7 @@ class LeaderLogs:
     def dies(self, host: Host, power: bool) -> None: ...
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
+        """Record the elections and the appends of the replicas that this step has changed."""
         for replica in self.evidence.marks[host.name].changes.replicas:
             partition = self.evidence.by_log.get(replica.log.name)
             if partition is None or type(replica) is not Leader or replica.log.quarantined:
@@ -80,7 +85,7 @@ class LeaderLogs:
     def _elected(self, host: Host, partition: Partition, leader: Leader) -> LeaderLog:
         end = leader.log.end
         inherited = frozenset(record for record in intact(host.disk, partition.log) if record.offset < end)
-        log = LeaderLog(elected_at=host.world.now, first_offset=end, inherited=inherited)
+        log = LeaderLog(elected_at=host.world.now, end_at_election=end, inherited=inherited)
         self._by_node[host.name][partition.name, leader.epoch] = log
         self.by_partition[partition.name].append(log)
         if leader.epoch == partition.leader_epoch:
@@ -95,5 +100,6 @@ class LeaderLogs:
         """Return whether it is certain that no log had both records. Both must be among those of `appended`."""
         lower, higher = sorted((first, second), key=lambda record: record.offset)
         logs = self.by_partition[name]
+        assert any(higher in log.appended for log in logs), higher
         written_at = min(log.appended[lower] for log in logs if lower in log.appended)
         return all(log.lacks(lower, written_at) for log in logs if higher in log.appended)

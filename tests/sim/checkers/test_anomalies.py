@@ -21,9 +21,11 @@ def record(offset, text):
     return StoredRecord(offset, 1000, None, Payload(text, 0).bytes)
 
 
-def leader(elected_at, first_offset, appended, inherited=()):
+def leader(elected_at, end_at_election, appended, inherited=()):
     times = dict.fromkeys(appended, elected_at + 1)
-    return LeaderLog(elected_at=elected_at, first_offset=first_offset, inherited=frozenset(inherited), appended=times)
+    return LeaderLog(
+        elected_at=elected_at, end_at_election=end_at_election, inherited=frozenset(inherited), appended=times
+    )
 
 
 def send(offset, text):

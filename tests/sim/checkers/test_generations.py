@@ -40,7 +40,7 @@ class Group:
 
     def elect(self, lost, kept=()):
         self.partition.copies.give_up(lost, Cause(1, "damage", "n1"))
-        self.watcher.elected(self.partition, LeaderLog(elected_at=2, first_offset=3, inherited=frozenset(kept)))
+        self.watcher.elected(self.partition, LeaderLog(elected_at=2, end_at_election=3, inherited=frozenset(kept)))
 
     def assert_has_owner(self, generation):
         with pytest.raises(Violation, match=r"^NoDoubleOwnership"):
