@@ -4,7 +4,7 @@ import os
 from pathlib import Path
 from random import Random
 
-from confluent_kafka import Consumer, Producer
+from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
 PATIENCE_S = 60
@@ -41,6 +41,18 @@ def fill(servers):
     consumer.subscribe(["odd"])
     consumer.commit(consumer.poll(PATIENCE_S), asynchronous=False)
     consumer.close()
+
+
+def consumed(broker, topic):
+    """Offsets and values up to the end, as librdkafka reads committed records."""
+    settings = {"bootstrap.servers": broker.bootstrap_servers, "group.id": "g", "enable.partition.eof": True}
+    consumer, found = Consumer(settings | {"check.crcs": True, "enable.auto.commit": False}), {}
+    consumer.assign([TopicPartition(topic, 0, 0)])
+    while (message := consumer.poll(PATIENCE_S)).error() is None:
+        found[message.offset()] = message.value()
+    consumer.close()
+    assert message.error().code() == KafkaError._PARTITION_EOF
+    return found
 
 
 def files(log, root, topic):

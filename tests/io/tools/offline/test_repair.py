@@ -8,7 +8,7 @@ from pathlib import Path
 from random import Random
 
 import pytest
-from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
+from confluent_kafka import Producer
 
 from odradek.core.log.marker import MARKER, OPEN
 from odradek.core.log.tail_files import LEFT_OVER
@@ -18,7 +18,7 @@ from odradek.core.records.build import Record, build
 from odradek.io.base.system import system
 from odradek.io.main import main
 from odradek.io.testing import Broker
-from tests.io.tools.offline.stored_files import COUNT, PATIENCE_S, contents, files, flip
+from tests.io.tools.offline.stored_files import COUNT, PATIENCE_S, consumed, contents, files, flip
 
 
 @pytest.fixture(autouse=True)
@@ -53,18 +53,6 @@ def extent(log, root, topic):
 
 def lost_in(rows):
     return {n for row in rows if row["kind"] == "lost" for n in range(row["first_offset"], row["last_offset"] + 1)}
-
-
-def consumed(broker, topic):
-    """Offsets and values up to the end, as librdkafka reads committed records."""
-    settings = {"bootstrap.servers": broker.bootstrap_servers, "group.id": "g", "enable.partition.eof": True}
-    consumer, found = Consumer(settings | {"check.crcs": True, "enable.auto.commit": False}), {}
-    consumer.assign([TopicPartition(topic, 0, 0)])
-    while (message := consumer.poll(PATIENCE_S)).error() is None:
-        found[message.offset()] = message.value()
-    consumer.close()
-    assert message.error().code() == KafkaError._PARTITION_EOF
-    return found
 
 
 def broker_on(root):

@@ -4,8 +4,12 @@ import re
 import shutil
 
 import pytest
+from confluent_kafka import Producer
+from confluent_kafka.admin import AdminClient, NewTopic
 
-from tests.io.tools.offline.stored_files import contents, files, flip
+from odradek.core.records.batch import scan
+from odradek.io.testing import Cluster
+from tests.io.tools.offline.stored_files import PATIENCE_S, consumed, contents, files, flip
 
 
 @pytest.fixture
@@ -31,6 +35,39 @@ def test_damaged_and_missing_segments_get_their_bytes_back(log, copy, other):
     assert {path: path.read_bytes() for path in files(log, copy, "plain")} == intact
     assert contents(other) == other_before
     log("verify", copy)
+
+
+def commit_two_transactions(servers):
+    admin = AdminClient({"bootstrap.servers": servers})
+    topic = NewTopic("orders", 1, replica_assignment=[[1, 2]], config={"min.insync.replicas": "1"})
+    admin.create_topics([topic])["orders"].result(PATIENCE_S)
+    producer = Producer({"bootstrap.servers": servers, "transactional.id": "orders"})
+    producer.init_transactions(PATIENCE_S)
+    for value in (b"first", b"second"):
+        producer.begin_transaction()
+        producer.produce("orders", value)
+        producer.commit_transaction(PATIENCE_S)
+
+
+@pytest.mark.extended
+def test_a_transaction_stays_committed_if_only_a_replica_outside_the_isr_has_its_marker(log):
+    config = {"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1"}
+    with Cluster(config=config) as cluster:
+        leader, follower, _ = cluster.nodes
+        commit_two_transactions(cluster.bootstrap_servers)
+        follower.stop()
+        leader.stop()
+        [segment] = files(log, leader.data_dir, "orders")
+        data = segment.read_bytes()
+        at, marker = next((at, header) for at, header in scan(data) if header.is_control)
+        segment.write_bytes(data[:at] + bytes(marker.size) + data[at + marker.size :])
+
+        [skipped] = log("repair", leader.data_dir, "--execute", code=1, kind="skipped")
+        log("repair", leader.data_dir, "--from", follower.data_dir, "--execute")
+        leader.start()
+
+        assert "nodes [2] may have it" in skipped["why"]
+        assert consumed(leader, "orders")[0] == b"first"
 
 
 def test_a_directory_of_another_cluster_is_refused(log, copy, other):
