@@ -224,6 +224,8 @@ class BrokerRegistration:
 
     def _registered(self, epoch: int, now: Now, out: Out) -> None:
         self._broker.epoch = epoch
+        # A broker that registers again already fetches, and leaders refuse the epoch of its former registration.
+        self._broker.replicas.context.epoch = epoch
         self.state = RegistrationState.FENCED
         out.note("registered", broker_epoch=epoch)
         registered = self._broker.metadata.image.brokers.get(NodeId(self.request.broker_id))

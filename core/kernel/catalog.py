@@ -179,7 +179,6 @@ class Catalog:
 
     def open_all(self, now: Now, out: Out) -> None:
         """Apply the whole image: after a start, or when a snapshot replaced it."""
-        self._context.epoch = self._broker.epoch
         self.reconfigure_broker()
         self._warn_of_unusable_settings(out)
         for topic_id in [

@@ -132,6 +132,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "voters-lost-with-the-first-batch": _without(
         "core.offline.repair", " or (stored_election(self._survey.disk).leader,)", "", "AckedSurvives"
     ),
+    "fetched-with-the-former-epoch": _without(
+        "core.cluster.registration", "self._broker.replicas.context.epoch = epoch", "pass", "StepAllowed"
+    ),
     "marker-beside-the-original": _without(
         "core.offline.repair", "if has_replicas else", "if False else", "RepairedReplicasAgree"
     ),
