@@ -226,6 +226,8 @@ class PartitionWalk:
             return  # A replica has not heard of the loss, and still serves the lost records.
         if any(0 < replica.seen["epoch"] < now.ctl["epoch"] and replica.seen["isr"] for replica in living):
             return  # A former leader may still commit records with its own followers.
+        if any(self.roles[node].shown is ABSENT for node in now.eligible):
+            return  # Recovered metadata relies on a replica that was removed since, and that will come back empty.
         self.lost_end = max([self.lost_end, *self.committed.ends[-1:]])
         ended = [
             (replica, replica.shown)
