@@ -31,6 +31,11 @@ from odradek.core.raft.ports import SnapshotId
 from odradek.core.raft.voters import ReplicaKey, Voter, VoterSet, voter_set
 from odradek.core.types import NodeId
 
+OTHER_ONLY_VOTER = (
+    "node {} is the only voter: if you recover the quorum here, never start that node with its old data, because it"
+    " would elect itself and serve as a second cluster"
+)
+
 
 class QuorumRecovery:
     """The plan for the recovery of the quorum from one data directory. Raises `Unusable` or OSError.
@@ -63,6 +68,8 @@ class QuorumRecovery:
         if not known.complete:
             self.rows.append({"kind": "lost", "first_offset": known.last.end, "why": "the metadata log is damaged"})
         lost = self._lost = frozenset(voter_ids) - {survey.node.node_id}
+        if len(voter_ids) == len(lost) == 1:
+            self.rows.append({"kind": "note", "text": OTHER_ONLY_VOTER.format(*lost)})
         for topic, number, partition in known.image.partitions():
             whole = (*partition.isr, *partition.elr)
             if lost.issuperset(whole or partition.last_known_elr or partition.replicas):

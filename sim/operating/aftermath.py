@@ -102,15 +102,19 @@ def _recover_quorum(operator: Operator) -> Host:
     """Recover the quorum on the controller with the most metadata, and return that controller. If no controller has
     any readable metadata, nothing can be recovered, and the account learns that all topics are lost."""
     operator.stop(operator.hosts)
-    positions = {host: survey_of(host).metadata().last for host in operator.controllers}
-    survivor = max(positions, key=lambda host: (positions[host].epoch, positions[host].end))
-    if not positions[survivor].end:
+    known = {host: survey_of(host).metadata() for host in operator.controllers}
+    only_voters = [host for host in known if known[host].voter_ids == (host.plan.node_id,)]
+    survivor = max(known, key=lambda host: (known[host].last.epoch, known[host].last.end, host in only_voters))
+    if not known[survivor].last.end:
         # The very first record is damaged, so no tool can find out what the logs belong to.
         operator.announce_metadata(survivor, Image(""))
         return survivor
     operator.recover_quorum(survivor)
     operator.repair(survivor, METADATA_TOPIC)
     operator.repair(survivor)
+    for host in only_voters:
+        if host is not survivor:  # It would elect itself, and serve as a second cluster.
+            operator.replace_disk(host)
     return survivor
 
 

@@ -24,6 +24,7 @@ def recover(town, node, root):
     recovery.apply(DurableFiles(root))
     found = (path for path in root.rglob("*") if path.is_file() and "damaged" not in path.relative_to(root).parts)
     town.files[node] = {path.relative_to(root).as_posix(): bytearray(path.read_bytes()) for path in found}
+    return recovery.rows
 
 
 def partitions(town):
@@ -89,3 +90,20 @@ def test_the_other_survivors_start_as_they_are_and_serve_all_records(tmp_path, r
     for node in survivors:
         replicas = town.labs[node].node.broker.replicas.by_partition.values()
         assert [replica.log.end for replica in replicas] == [1] * len(brokers)
+
+
+def test_a_recovery_beside_the_only_voter_warns_of_a_second_cluster(tmp_path):
+    cluster = LabCluster(boot_id=system.boot_id())
+    assert cluster.run(20_000, lambda: cluster.ready)
+    for node in (1, 2, 3):
+        cluster.kill(node)
+    assert [row["kind"] for row in recover(cluster, 1, tmp_path / "first")] == ["metadata"]
+    cluster.dynamic = True
+    for node in (1, 2):
+        cluster.up(node)
+    assert cluster.run(20_000, lambda: cluster.ready)
+    cluster.kill(2)
+
+    [_, note] = recover(cluster, 2, tmp_path / "second")
+
+    assert note["text"].startswith("node 1 is the only voter")
