@@ -348,7 +348,7 @@ class MetadataLog:
         if type(token) is ElectionStored:
             self.raft.not_stored(token, now, out)
         elif type(token) is SnapshotStored:
-            self.snapshots.not_stored()
+            self.snapshots.not_stored(token)
             out.note("metadata snapshot not stored, the disk is full", end=token.id.end)
             if token.fetched:
                 self.raft.not_installed(token.id, "the disk is full", now, out)
@@ -468,8 +468,8 @@ class MetadataLog:
         its log as the clean-shutdown marker describes it. Its next start finds the snapshot and begins with it."""
         assert self.raft is not None
         arrived = self.snapshots.arrived
-        if self.log.closed or arrived is None or arrived[0] != snapshot:
-            return  # Another leader sent it again, or a newer one: that one counts.
+        if self.log.closed or arrived is None:
+            return
         content = arrived[1]
         self.raft.installed(snapshot, content.voters, content.level, now, out)
 

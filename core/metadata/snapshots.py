@@ -134,7 +134,7 @@ class Snapshots:
     much.
     """
 
-    __slots__ = ("_received", "arrived", "bytes", "latest", "storing")
+    __slots__ = ("_received", "_unstored", "arrived", "bytes", "latest", "storing")
 
     def __init__(self) -> None:
         self.latest: SnapshotId | None = None
@@ -144,8 +144,10 @@ class Snapshots:
         """Whether a snapshot file is being written."""
         self._received = bytearray()
         """The bytes received so far of the snapshot that is being fetched."""
+        self._unstored: list[tuple[SnapshotId, SnapshotContent]] = []
+        """The fetched snapshots that are being written. There are several if the leader changes during a write."""
         self.arrived: tuple[SnapshotId, SnapshotContent] | None = None
-        """The id and content of the last fetched snapshot, until it is loaded into the image."""
+        """The id and content of the fetched snapshot that became durable last, until it is loaded into the image."""
 
     def found(self, snapshot: SnapshotId, size: int) -> None:
         """Record the snapshot that was found on disk at startup as the latest one."""
@@ -174,7 +176,7 @@ class Snapshots:
         decoded = decode(data)
         if decoded[0] != snapshot_id:
             raise Refused(ErrorCode.CORRUPT_MESSAGE, f"the fetched snapshot contains {decoded[0]}, not {snapshot_id}")
-        self.arrived = decoded
+        self._unstored.append(decoded)
         self._store(snapshot_id, data, True, out)
 
     def _store(self, snapshot: SnapshotId, data: bytes, fetched: bool, out: Out) -> None:
@@ -184,6 +186,8 @@ class Snapshots:
     def stored(self, token: SnapshotStored, out: Out) -> None:
         """The snapshot is durable: delete the older one."""
         self.storing = False
+        if token.fetched:
+            self.arrived = self._pop_unstored(token.id)
         older = self.latest
         if older is None or older.end < token.id.end:
             self.latest, self.bytes = token.id, token.size
@@ -192,6 +196,12 @@ class Snapshots:
         if older is not None:
             out.do(Remove(file_of(older), SnapshotRemoved(older)))
 
-    def not_stored(self) -> None:
+    def not_stored(self, token: SnapshotStored) -> None:
         """Record that the write of a snapshot has failed because the disk is full."""
         self.storing = False
+        if token.fetched:
+            self._pop_unstored(token.id)
+
+    def _pop_unstored(self, snapshot: SnapshotId) -> tuple[SnapshotId, SnapshotContent] | None:
+        ids = [snapshot_id for snapshot_id, _ in self._unstored]
+        return self._unstored.pop(ids.index(snapshot)) if snapshot in ids else None

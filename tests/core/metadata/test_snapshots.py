@@ -84,6 +84,17 @@ def test_a_fetched_one_is_put_together_checked_and_stored() -> None:
     snapshots.receive(NEW, 20, memoryview(data)[20:], NOW, out)
     snapshots.install(NEW, NOW, out)
     assert stored(out) == SnapshotStored(NEW, len(data), True)
+    snapshots.stored(stored(out), out)
+    assert snapshots.arrived == (NEW, SnapshotContent(VOTERS, 1, TOPICS))
+
+
+def test_a_fetched_one_arrives_although_an_older_one_was_fetched_during_its_write() -> None:
+    snapshots = Snapshots()
+    outs = {NEW: Out(), OLD: Out()}
+    for snapshot, out in outs.items():
+        snapshots.receive(snapshot, 0, memoryview(encode(snapshot, VOTERS, 1, TOPICS)), NOW, out)
+        snapshots.install(snapshot, NOW, out)
+    snapshots.stored(stored(outs[NEW]), Out())
     assert snapshots.arrived == (NEW, SnapshotContent(VOTERS, 1, TOPICS))
 
 
@@ -99,5 +110,5 @@ def test_no_room_leaves_the_latest_where_it_is() -> None:
     snapshots, out = Snapshots(), Out()
     snapshots.found(OLD, 100)
     snapshots.take(NEW, encode(NEW, VOTERS, 1, TOPICS), out)
-    snapshots.not_stored()
+    snapshots.not_stored(stored(out))
     assert (snapshots.latest, snapshots.storing) == (OLD, False)
