@@ -111,11 +111,15 @@ class Replay:
         (self._paused or self.read_next)(now, out)
 
     def read_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
-        """Report to the sink that the disk could not read a part of the log."""
+        """Report to the sink that the disk could not read a part of the log. An index is not needed, so the replay
+        continues without it."""
         if self._stopped:
             return
         if self._probe is not None:
             self._log.unreadable(self._probe, why, now, out)
+            if self._probe.is_index:
+                (self._paused or self.read_next)(now, out)
+                return
         self._sink.broke(why, now, out)
 
     def _hand_over(self, data: bytes, now: Now) -> None:

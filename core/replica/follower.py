@@ -396,6 +396,12 @@ class Follower:
 
     # Cutting -----------------------------------------------------------------------------------------------------
 
+    @property
+    def is_truncating(self) -> bool:
+        """Whether the truncation to `cut_to` is still wanted. While it waits for the disk, a new leader epoch may
+        begin, or the log may prove damaged and be emptied."""
+        return self.failure is None and self.cut_to is not None
+
     def _diverged(self, leader_epoch_end: EpochEndOffset, now: Now, out: Out) -> None:
         """Truncate a diverging log to the last offset at which both logs may agree, and fetch again.
 
@@ -457,14 +463,17 @@ class Follower:
 
     def read_done(self, ticket: int, data: bytes, now: Now, out: Out) -> None:
         """Continue a pending truncation with the bytes that were read from the log to find its batch boundaries."""
-        if self._probe is not None and self.failure is None:
+        if self._probe is not None and self.is_truncating:
             self.log.learn(self._probe, data, now, out)
             self._cut(now, out)
 
     def read_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
-        """Pass a failed read to the log, which rebuilds its index or quarantines itself."""
-        if self._probe is not None and self.failure is None:
+        """Pass a failed read to the log, which rebuilds its index or quarantines itself. In the first case, the pending
+        truncation continues without the index."""
+        if self._probe is not None and self.is_truncating:
             self.log.unreadable(self._probe, why, now, out)
+            if not self.log.quarantined:
+                self._cut(now, out)
 
     # Readers -----------------------------------------------------------------------------------------------------
 

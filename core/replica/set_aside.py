@@ -218,7 +218,7 @@ class SetAside:
             self._begin(now, out)
 
     def _begin(self, now: Now, out: Out) -> None:
-        while self._followers and self._followers[0].failure is not None:
+        while self._followers and not self._followers[0].is_truncating:
             self._followers.popleft()
         if not self._followers:
             return
@@ -243,7 +243,7 @@ class SetAside:
         read or stored, finish the file instead."""
         follower, free = self._followers[0], self._free_bytes(loss)
         found: Slice | Probe | None = None
-        if follower.failure is None and free > 0 and loss.kept_end < loss.end:
+        if follower.is_truncating and free > 0 and loss.kept_end < loss.end:
             try:
                 found = follower.log.read(loss.kept_end, min(READ_BYTES, free), loss.end)
             except Refused:
@@ -258,7 +258,9 @@ class SetAside:
 
     def _probed(self, loss: Loss, probe: Probe, data: Any, now: Now, out: Out) -> None:
         follower = self._followers[0]
-        if isinstance(data, EffectFailed) or follower.failure is not None:
+        if isinstance(data, EffectFailed) and probe.is_index:
+            data = b""  # The log then treats the index as damaged, and finds the batches without it.
+        if isinstance(data, EffectFailed) or not follower.is_truncating:
             self._finish(loss, out)
         else:
             follower.log.learn(probe, data, now, out)
@@ -282,7 +284,7 @@ class SetAside:
         out.do(Sync(loss.file, self._write_token(partial(self._synced, loss)), behind=True))
 
     def _synced(self, loss: Loss, result: Any, now: Now, out: Out) -> None:
-        abandoned = self._followers[0].failure is not None  # The follower of the next epoch begins again.
+        abandoned = not self._followers[0].is_truncating  # The follower of the next epoch begins again.
         if abandoned or not loss.size or self._free_bytes(loss._replace(size=0)) <= 0:
             out.do(Remove(loss.file, Dropped("", loss.file)))
             loss = loss._replace(file="", size=0, kept_end=loss.first)
@@ -296,7 +298,7 @@ class SetAside:
 
     def _release(self, result: Any, now: Now, out: Out) -> None:
         follower = self._followers[0]
-        if follower.failure is None:
+        if follower.is_truncating:
             follower.records_kept(now, out)
             self._broker.replicas.following.moved(follower, now, out)
         self._followers.popleft()

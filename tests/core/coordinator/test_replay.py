@@ -88,6 +88,17 @@ def test_a_read_that_fails_breaks_the_replay() -> None:
     assert sink.ends == ["broke"]
 
 
+def test_a_replay_goes_on_without_an_unreadable_index() -> None:
+    lab, replay, sink = bench(200, segment_bytes="1024", index_interval_bytes="200")
+    segment = lab.node.broker.topics["t"].leaders[0].log.segments[0]
+    segment.forget_index()
+    replay.next = 2
+    lab.fail = lambda effect: "EIO" if isinstance(effect, ef.Read) and effect.file == segment.index_file else None
+    run(lab, replay)
+    assert lab.noted("index file unreadable, it is rebuilt when needed")
+    assert (len(sink.values), sink.ends) == (18, ["finished"])
+
+
 @pytest.mark.parametrize("at", [8, 16, 20, 65])
 def test_rot_breaks_the_replay(at: int) -> None:
     lab, replay, sink = bench()

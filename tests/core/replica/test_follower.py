@@ -252,6 +252,41 @@ def test_a_log_that_cannot_be_read_where_it_is_to_be_cut_is_quarantined() -> Non
     assert "EIO" in place.log.quarantined
 
 
+def begin_truncation(place: Place, to: Offset) -> Read:
+    """Report a divergence at `to`, and return the read with which the follower looks for that offset."""
+    requested = place.follower.position(0)
+    assert requested is not None
+    out = Out()
+    diverged = PartitionData(diverging_epoch=EpochEndOffset(epoch=1, end_offset=to), high_watermark=0)
+    place.follower.on_response(requested, diverged, place.now, out)
+    (read,) = [effect for effect in out.effects if isinstance(effect, Read)]
+    return read
+
+
+def test_a_truncation_goes_on_without_an_unreadable_index() -> None:
+    place, to = unknown()
+    segment = place.log.segment_of(to)
+    assert segment is not None
+    segment.index_loaded = False
+    assert begin_truncation(place, to).file == segment.index_file
+    out = Out()
+    place.follower.read_failed(0, "EIO", place.now, out)
+    place.do(out)
+    place.run()
+    assert place.at == (to, 1)
+
+
+def test_a_read_for_a_truncation_is_ignored_once_the_log_is_copied_again() -> None:
+    place, to = unknown()
+    read = begin_truncation(place, to)
+    data = place.world.disk.read(read.file, read.at, read.size)
+    place.log.quarantine("rot", Out())
+    place.follower.recopy(place.now, Out())
+    out = Out()
+    place.follower.read_done(0, data, place.now, out)
+    assert (out.effects, place.log.end) == ([], 0)
+
+
 def test_a_follower_with_a_damaged_log_says_that_it_has_nothing_until_it_may_begin_anew() -> None:
     place = Place(epochs=(1, 1))
     place.log.quarantine("rot", Out())

@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from odradek.core.effects import Read
 from odradek.core.log.losses import LOSSES_FILE, SET_ASIDE_FOLDER, UNKNOWN_END
 from odradek.core.records.batch import scan
 from odradek.core.requests.node_state import _state
@@ -51,7 +52,7 @@ def kill(cluster, node):
     cluster.run(3_000)
 
 
-def one_holder(**settings):
+def one_holder(value=b"record", **settings):
     """Node 1 is the controller.  Broker 2 has five records, 3 and 4 have the first two, and all three are down."""
     cluster = LabCluster(4, {1: "controller", 2: "broker", 3: "broker", 4: "broker"}, boot_id="boot", **settings)
     assert cluster.run(20_000, lambda: cluster.ready)
@@ -62,7 +63,7 @@ def one_holder(**settings):
         if offset == 2:
             kill(cluster, 3)
             kill(cluster, 4)
-        cluster.request(2, production("t", batch(b"record")), 9)
+        cluster.request(2, production("t", batch(value)), 9)
     assert log(cluster, 2).committed == 5
     kill(cluster, 2)
     return cluster
@@ -116,6 +117,21 @@ def test_cut_records_are_kept_and_reported_until_they_are_dismissed():
     kill(cluster, 2)
     start(cluster, 2)
     assert (findings(cluster, 2), kept_offsets(cluster, 2)) == ([], [2, 3, 4])
+
+
+def test_records_are_kept_and_cut_although_their_index_is_unreadable():
+    cluster = one_holder(bytes(170), log_segment_bytes="1024", log_index_interval_bytes="600")
+    start(cluster, 2)
+    cluster.labs[2].stop()
+    cluster.run(3_000)
+    kill(cluster, 2)
+    start(cluster, 3)
+    elect_uncleanly(cluster, 3)
+    lab = cluster.up(2)
+    lab.fail = lambda effect: "EIO" if isinstance(effect, Read) and effect.file.endswith(".index") else None
+    cluster.run(10_000)
+    assert lab.noted("index file unusable, it is rebuilt when needed")
+    assert (kept_offsets(cluster, 2), log(cluster, 2).end) == ([2, 3, 4], 2)
 
 
 def test_the_files_are_bounded_in_bytes_and_time_and_the_report_outlives_them():
