@@ -102,6 +102,27 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "emptied-before-it-led": _without(
         "sim.checkers.refinement.tied", " or walk.has_lost_unsynced_records(log)", "", "StepAllowed"
     ),
+    "truncation-without-an-index": _without(
+        "core.replica.follower", "if not self.log.quarantined:", "if False:", "TruncationSurvivesBadReads"
+    ),
+    "set-aside-without-an-index": _without(
+        "core.replica.set_aside", " and probe.is_index:", " and False:", "TruncationSurvivesBadReads"
+    ),
+    "truncation-of-an-emptied-log": _without(
+        "core.replica.follower",
+        "self.failure is None and self.cut_to is not None",
+        "self.failure is None",
+        "AssertionError",
+    ),
+    "replay-without-an-index": _without(
+        "core.coordinator.replay", "if self._probe.is_index:", "if False:", "CoordinatorTrustsNoDamage"
+    ),
+    "older-snapshot-during-a-write": _without(
+        "core.metadata.metadata_log",
+        "        content = arrived[1]",
+        "        content = arrived[1]\n        if self.snapshots._unstored: return",
+        "SlowSnapshotsLoseNothing",
+    ),
     "compacted-group-log-shortened": _without(
         "sim.checkers.refinement.tied", "if log.end < shard.high_watermark and", "if False and", "StateEqualsReplay"
     ),

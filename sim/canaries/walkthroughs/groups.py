@@ -79,5 +79,9 @@ BUGS: Final[tuple[Canary, ...]] = (
         GROUPS + "streams.creation", " or now.mono < self.not_before", ""),
     bug("WG35", "StreamsAssignmentIsComputedInSlices", "a large target is never finished",
         GROUPS + "streams.rules", "targets.keep_computing(ctx, group)", "pass"),
+    bug("WG36", "CoordinatorTrustsNoDamage", "a batch with a wrong CRC is loaded",
+        "coordinator.replay", "if not check_crc(batch):", "if False:"),
+    bug("WG37", "WaitingGroupRequestsEnd", "a new member waits for ever",
+        "features.groups.classic.rebalance", "if not member.is_new and (", "if ("),
 )
 # fmt: on

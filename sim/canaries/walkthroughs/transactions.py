@@ -32,5 +32,7 @@ BUGS: Final[tuple[Canary, ...]] = (
         SCHEMAS + "registry", "keyword == \"message\" and ", ""),
     bug("WX11", "SchemaIdsAreValidated", "misses are not limited",
         SCHEMAS + "lookups", "if result.failure or result.rejection:", "if False:"),
+    bug("WX12", "MarkersAreWrittenOnce", "a delayed marker is written",
+        "features.transactions.marker_handlers", "leader.epoch >= 2", "False"),
 )
 # fmt: on

@@ -3,7 +3,15 @@
 from typing import Final
 
 from odradek.sim.walkthroughs.sandbox import ScriptsByFeature
-from odradek.sim.walkthroughs.transactions import coordinator, ids, markers, producers, refusals, schemas
+from odradek.sim.walkthroughs.transactions import (
+    coordinator,
+    ids,
+    marker_requests,
+    markers,
+    producers,
+    refusals,
+    schemas,
+)
 
 SCRIPTS: Final[ScriptsByFeature] = {
     "transactions": (
@@ -14,6 +22,7 @@ SCRIPTS: Final[ScriptsByFeature] = {
         producers.producers_follow_model,
         refusals.invalid_transactions_are_refused,
         refusals.unstored_changes_are_undone,
+        marker_requests.markers_are_written_once,
     ),
     "schemas": (schemas.schema_ids_are_validated,),
 }

@@ -1,0 +1,167 @@
+"""These walkthroughs check what a real controller refuses, and what its snapshots keep about partitions."""
+
+from typing import Any, Final
+
+from odradek.core.errors import ErrorCode
+from odradek.core.quorum.brokers import EMPTY_DIRECTORY
+from odradek.core.quorum.image import BROKER_RESOURCE
+from odradek.core.wire import acls, placement, scram
+from odradek.sim.clients.contents import filled
+from odradek.sim.clients.operators import alteration
+from odradek.sim.walkthroughs.client import topic_creation
+from odradek.sim.walkthroughs.cluster import Settings
+from odradek.sim.walkthroughs.replication.peers import ONLY_CONTROLLER, SOON_MS, Caller, RealNode, in_turn
+from odradek.sim.walkthroughs.replication.scripted_brokers import ScriptedBroker, assigned_topic
+from odradek.sim.walkthroughs.sandbox import Sandbox
+
+TOPIC: Final = "orders"
+REFUSED: Final = ErrorCode.POLICY_VIOLATION
+MIN_ISR: Final = "min.insync.replicas"
+CHANGES_MAX: Final = 10_000
+"""The most ACLs that one request changes."""
+CREDENTIALS_MAX: Final = 1000
+"""The most credentials that one request changes."""
+
+
+class ControlledCluster:
+    """A real controller with the scripted brokers 2 to 5."""
+
+    def __init__(self, sandbox: Sandbox, settings: Settings, limits: dict[str, int] | None = None) -> None:
+        self.node = RealNode(sandbox, {**ONLY_CONTROLLER, **settings}, limits)
+        self.brokers = {node: ScriptedBroker(self.node, node).join() for node in range(2, 6)}
+        self.admin = Caller(self.node)
+
+    def leaders(self) -> list[int]:
+        return [partition.leader for partition in self.node.image.topics[TOPIC].partitions]
+
+    def set_isr(self, index: int, *isr: int) -> None:
+        leader = self.brokers[self.leaders()[index]]
+        leader.caller.expect(leader.isr_change(TOPIC, index, {node: self.brokers[node].epoch for node in isr}, 3))
+
+
+def _reassignment(replicas: tuple[int, ...] | None) -> Any:
+    return filled(placement.AlterPartitionReassignmentsRequest, 0, name=TOPIC, replicas=replicas, timeout_ms=0)
+
+
+def _rules_cannot_be_bypassed(sandbox: Sandbox) -> None:
+    """Neither a lower default nor a reassignment takes a topic further from a rule for topics."""
+    cluster = ControlledCluster(sandbox, {})
+    expect = cluster.admin.expect
+    expect(assigned_topic(TOPIC, [(2, 3)]))
+    rules = {"topic.policy.min.insync.replicas": "3", "topic.policy.name.pattern": "shop.+"}
+    expect(alteration(BROKER_RESOURCE, "", rules))
+    for value in ("1", "2", "4", "3"):
+        expect(alteration(BROKER_RESOURCE, "", {MIN_ISR: value}))
+    expect(alteration(BROKER_RESOURCE, "", {MIN_ISR: "2"}), REFUSED)
+    expect(_reassignment((2,)), REFUSED)
+    expect(_reassignment((2, 4)))
+    expect(assigned_topic("_other", [(2, 3, 4)]), REFUSED)
+    expect(assigned_topic("_schemas", [(2, 3, 4)]))
+
+
+def _topic_requests_are_bounded(sandbox: Sandbox) -> None:
+    """A request with too many settings, partitions or elections changes nothing."""
+    cluster = ControlledCluster(sandbox, {}, {"configs_per_resource": 2, "partitions_per_request": 2})
+    expect = cluster.admin.expect
+    settings = {"retention.ms": 1000, "retention.bytes": 1000}
+    expect(assigned_topic(TOPIC, [(2, 3)], {**settings, MIN_ISR: 1}), ErrorCode.INVALID_CONFIG)
+    expect(topic_creation(TOPIC, 3, {}), REFUSED)
+    expect(assigned_topic(TOPIC, [(2, 3)] * 2, settings))
+    expect(assigned_topic("other", [(2, 3)]))
+    for node in (3, 2):
+        cluster.brokers[node].heartbeat(want_fence=True)
+    cluster.brokers[3].heartbeat()
+    expect(placement.ElectLeadersRequest(election_type=1, topic_partitions=None, timeout_ms=0), REFUSED)
+    sandbox.expect("the leaders after too many elections", cluster.leaders(), [-1, -1])
+    expect(filled(placement.ElectLeadersRequest, 2, election_type=1, topic=TOPIC, partitions=(0, 1), timeout_ms=0))
+    sandbox.expect("the leaders after two elections", cluster.leaders(), [3, 3])
+
+
+def _cancellation_may_be_unclean(sandbox: Sandbox) -> None:
+    """If only a new replica is in sync, a reassignment can be cancelled only where unclean elections are allowed."""
+    cluster = ControlledCluster(sandbox, {})
+    cluster.admin.expect(assigned_topic(TOPIC, [(2,)], {"unclean.leader.election.enable": "true"}))
+    cluster.admin.expect(_reassignment((3, 4)))
+    cluster.set_isr(0, 2, 3)
+    cluster.brokers[2].heartbeat(want_fence=True)
+    cluster.brokers[2].heartbeat()
+    sandbox.expect("the leader before the cancellation", cluster.leaders(), [3])
+    cluster.admin.expect(_reassignment(None))
+    sandbox.expect("the leader after the cancellation", cluster.leaders(), [2])
+
+
+def _snapshot_keeps_who_may_lead(sandbox: Sandbox) -> None:
+    """A controller that starts from a snapshot still knows which replicas are eligible, and which have lost their
+    logs. So it waits for the same replica as before."""
+    cluster = ControlledCluster(sandbox, {}, {"metadata_snapshot_bytes": 1})
+    node = cluster.node
+    cluster.admin.expect(assigned_topic(TOPIC, [(2, 3, 4)], {MIN_ISR: 2}))
+    for broker in (4, 3, 2):
+        cluster.brokers[broker].heartbeat(want_fence=True)
+    cluster.brokers[4].register(previous_broker_epoch=EMPTY_DIRECTORY)
+    cluster.brokers[4].heartbeat()
+    before = list(node.image.topics[TOPIC].partitions)
+    snapshots = len(node.logged("metadata snapshot"))
+
+    def grow_log() -> bool:
+        cluster.brokers[5].join()
+        return len(node.logged("metadata snapshot")) > snapshots
+
+    sandbox.require(any(grow_log() for _ in range(30)), "the controller takes no snapshot")
+    sandbox.sleep(SOON_MS)
+    node.crash()
+    sandbox.eventually("whether the controller has loaded its metadata", lambda: TOPIC in node.image.topics)
+    sandbox.expect("the partitions after a crash", list(node.image.topics[TOPIC].partitions), before)
+    cluster.brokers[3].heartbeat()
+    sandbox.expect("the leader when an eligible replica returns", cluster.leaders(), [3])
+
+
+def controller_guards_partitions(sandbox: Sandbox) -> None:
+    """The controller keeps the rules for topics and elections in rare requests, and across snapshots."""
+    in_turn(
+        sandbox,
+        _rules_cannot_be_bypassed,
+        _topic_requests_are_bounded,
+        _cancellation_may_be_unclean,
+        _snapshot_keeps_who_may_lead,
+    )
+
+
+def _acl(user: int) -> acls.AclCreation:
+    """Build the ACL that allows a user to read `TOPIC`."""
+    return acls.AclCreation(
+        resource_type=2, resource_name=TOPIC, principal=f"User:{user}", host="*", operation=3, permission_type=3
+    )
+
+
+def large_access_changes_are_refused(sandbox: Sandbox) -> None:
+    """A request that would change too many ACLs changes none. One that would change too many credentials changes the
+    first ones, and says which."""
+    settings = {
+        "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "super.users": "User:ANONYMOUS",
+    }
+    cluster = ControlledCluster(sandbox, settings)
+    expect = cluster.admin.expect
+    expect(acls.CreateAclsRequest(creations=tuple(map(_acl, range(CHANGES_MAX // 20 + 1)))))
+    for principal, filters in ((None, 20), ("User:nobody", 2000)):
+        acl_filter = acls.DeleteAclsFilter(
+            resource_type_filter=1,
+            resource_name_filter=None,
+            pattern_type_filter=1,
+            principal_filter=principal,
+            host_filter=None,
+            operation=1,
+            permission_type=1,
+        )
+        expect(acls.DeleteAclsRequest(filters=(acl_filter,) * filters), REFUSED)
+    sandbox.expect("the ACLs after refused deletions", len(cluster.node.image.access.acls), CHANGES_MAX // 20 + 1)
+    users = tuple(
+        scram.ScramCredentialUpsertion(
+            name=str(user), mechanism=1, iterations=4096, salt=b"salt", salted_password=bytes(32)
+        )
+        for user in range(CREDENTIALS_MAX + 1)
+    )
+    results = cluster.admin.call(scram.AlterUserScramCredentialsRequest(upsertions=users)).results
+    sandbox.expect("the errors by user", [result.error_code for result in results], [0] * CREDENTIALS_MAX + [REFUSED])
+    sandbox.expect("the stored credentials", len(cluster.node.image.credentials.users), CREDENTIALS_MAX)

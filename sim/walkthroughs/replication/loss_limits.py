@@ -1,0 +1,123 @@
+"""This walkthrough makes a real follower lose records when its list of losses, or its disk, is full or broken."""
+
+from typing import Final
+
+from odradek.core.events import SpaceMeasured
+from odradek.core.log.losses import LOSSES_FILE, SET_ASIDE_FOLDER, Loss, LossList, decode
+from odradek.sim.walkthroughs.replication.disk_faults import delay_file, make_unreadable
+from odradek.sim.walkthroughs.replication.losses import BATCH_BYTES, LossyTopic
+from odradek.sim.walkthroughs.replication.peers import NODE, SOON_MS, in_turn
+from odradek.sim.walkthroughs.sandbox import Sandbox
+
+LISTED_MAX: Final = 1000
+SLOW_MS: Final = 2000
+
+
+def _saved_files(topic: LossyTopic) -> list[str]:
+    return [name for name, _ in topic.node.host.disk.listing() if name.startswith(SET_ASIDE_FOLDER)]
+
+
+def _elect_shorter_log(topic: LossyTopic) -> tuple[int, int, bytes]:
+    """Elect a leader that lacks the last two batches of partition 0, and return their offsets and bytes. The follower
+    learns of the divergence with the next call of `serve`."""
+    log = topic.logs[0]
+    topic.append(0, 3)
+    end = topic.committed[0] = log.end
+    topic.synchronize()
+    first = topic.committed[0] = end - 4
+    lost = log.read(first)
+    log.truncate(first)
+    topic.elect(unclean=True)
+    topic.serve()
+    return first, end, lost
+
+
+def _full_list_counts_losses(sandbox: Sandbox) -> None:
+    """A loss that does not fit into the list is counted, and leaves no file. The list forgets deleted partitions."""
+    topic = LossyTopic(sandbox, batches_max=99)
+    disk = topic.node.host.disk
+    stored = LossList()
+    stored.by_number = {number: Loss(number, "old", 0, 0, 1, 0) for number in range(1, LISTED_MAX)}
+    stored.last_number = LISTED_MAX
+    stored.reported_epochs = {f"deleted-{number}": 1 for number in range(20)}
+    disk.replace(LOSSES_FILE, stored.encode())
+    topic.crash()
+    for _ in range(2):
+        _elect_shorter_log(topic)
+        topic.synchronize()
+    topic.elect(NODE, unclean=True)
+    losses, unlisted = topic.losses()
+    sandbox.expect("the listed and the unlisted losses", (len(losses), unlisted), (LISTED_MAX, 3))
+    sandbox.expect("the files of a full list", _saved_files(topic), [losses[-1].file])
+    written = decode(disk.read(LOSSES_FILE, 0, 1 << 20) or b"")
+    sandbox.expect("the partitions whose elections are remembered", written and len(written.reported_epochs), 2)
+
+
+def _list_is_read_first(sandbox: Sandbox) -> None:
+    """A loss waits until the list is read. An unreadable list counts as a loss, and its files stay. A file without any
+    list is from an interrupted copy, and is removed."""
+    topic = LossyTopic(sandbox, batches_max=99)
+    host = topic.node.host
+    host.disk.replace(f"{SET_ASIDE_FOLDER}interrupted.log", b"the beginning of a copy")
+    topic.crash()
+    topic.compare("a crash in the first copy")
+    topic.lose({0: 2})
+    first, end, lost = _elect_shorter_log(topic)
+    topic.node.stop()
+    host.start()
+    delay_file(host, LOSSES_FILE, SLOW_MS)
+    topic.serve()
+    sandbox.sleep(SLOW_MS)
+    topic.synchronize()
+    topic.listed.append((0, first, end, lost))
+    topic.files.append(lost)
+    topic.compare("a loss while the list is read")
+    make_unreadable(host, LOSSES_FILE)
+    topic.crash()
+    topic.listed.clear()
+    topic.unlisted = 1
+    topic.compare("a failed read of the list")
+
+
+def _copy_leaves_free_space(sandbox: Sandbox) -> None:
+    """A copy takes whole batches, and at most half of the free space. If the disk fills up nevertheless, all copies are
+    deleted, and the follower goes on."""
+    topic = LossyTopic(sandbox, batches_max=2)
+    host = topic.node.host
+    for free_bytes, batches in ((0, 0), (BATCH_BYTES, 0), (3 * BATCH_BYTES, 1)):
+        host.post(SpaceMeasured(total=1 << 30, usable=free_bytes))
+        topic.batches_max = batches
+        topic.lose({0: 3})
+    first, end, _ = _elect_shorter_log(topic)
+    delay_file(host, LOSSES_FILE, 3 * SOON_MS)
+    host.disk.capacity = 0
+    topic.serve()
+    host.disk.capacity = host.capacity
+    topic.synchronize()
+    topic.listed.append((0, first, end, b""))
+    topic.drop_files()
+    topic.compare("a copy that did not fit")
+
+
+def _failed_copy_keeps_the_log(sandbox: Sandbox) -> None:
+    """An I/O error in a copy stops the node before it truncates anything. Its next process saves the records."""
+    topic = LossyTopic(sandbox, batches_max=99)
+    host = topic.node.host
+    first, end, lost = _elect_shorter_log(topic)
+    sandbox.sleep(SLOW_MS)
+    topic.node.may_halt = True
+    host.timed_disk.armed["write_eio"] = 1
+    topic.serve()
+    sandbox.eventually("whether a node with a failed disk runs", lambda: host.running, False)
+    sandbox.expect("the reports of a truncation", topic.node.logged("records that may have been committed"), [])
+    sandbox.sleep(SOON_MS)
+    topic.node.start()
+    topic.synchronize()
+    topic.listed.append((0, first, end, lost))
+    topic.files.append(lost)
+    topic.compare("a failed copy")
+
+
+def losses_are_reported_despite_faults(sandbox: Sandbox) -> None:
+    """A follower reports each loss, whatever happens to its list of losses and to the copy of the records."""
+    in_turn(sandbox, _full_list_counts_losses, _list_is_read_first, _copy_leaves_free_space, _failed_copy_keeps_the_log)

@@ -1,0 +1,321 @@
+"""These walkthroughs give a real voter of the metadata quorum a disk that is slow, full or damaged."""
+
+from contextlib import suppress
+from functools import partial
+from typing import Final
+
+from odradek.core.errors import Broken, ErrorCode
+from odradek.core.metadata import snapshots
+from odradek.core.quorum import level, records
+from odradek.core.raft.ballot import ELECTION_FILE
+from odradek.core.raft.control import KRaftVersionRecord, build_control
+from odradek.core.raft.ports import SnapshotId
+from odradek.core.raft.voting import REFUSES_STATIC_QUORUM
+from odradek.core.records.build import Record, build
+from odradek.core.security.records import AccessControlEntryRecord
+from odradek.core.wire import fetch, quorum
+from odradek.sim.plans.plan import QUORUM_PORT
+from odradek.sim.walkthroughs.replication.disk_faults import delay_file, make_unreadable
+from odradek.sim.walkthroughs.replication.peers import HOST, NODE, ONLY_CONTROLLER, SOON_MS, Caller, RealNode, in_turn
+from odradek.sim.walkthroughs.replication.quorum_follower import FETCH_MS, LEADER, OTHERS, ModelledFollower
+from odradek.sim.walkthroughs.replication.scripted_quorum import (
+    BACKOFF_MS,
+    ELECTION_TIMEOUT,
+    FETCH_TIMEOUT,
+    NO_DIRECTORY,
+    PATIENT,
+    ScriptedLog,
+    ScriptedQuorum,
+    batch_of,
+    cast_vote,
+    directory_of,
+    fetch_response,
+    message,
+    metadata_batch,
+    metadata_fetch,
+    result_of,
+    voters_with,
+)
+from odradek.sim.walkthroughs.sandbox import Sandbox
+
+SLOW_MS: Final = 500
+
+
+class SnapshotFollower(ModelledFollower):
+    """A real follower whose leaders have a log in which each record creates a topic, and snapshots of that log."""
+
+    def __init__(self, sandbox: Sandbox) -> None:
+        super().__init__(sandbox)
+        self.host = self.node.host
+        self.first_epoch = self.epoch
+        self.history = [self.new_topic() for _ in range(9)]
+
+    def file_of(self, end: int) -> str:
+        return snapshots.file_of(SnapshotId(end, self.first_epoch))
+
+    def send_snapshot(self, end: int, write_ms: int = 0) -> None:
+        """Send the snapshot that ends at this offset. The follower's disk takes `write_ms` to store it."""
+        snapshot = SnapshotId(end, self.first_epoch)
+        data = snapshots.encode(snapshot, voters_with(self.directory_id, OTHERS), 1, self.history[:end])
+        delay_file(self.host, self.file_of(end), write_ms)
+        self.offer(snapshot)
+        self.send_chunk(snapshot, data, 0, len(data))
+        self.sandbox.sleep(SOON_MS)
+
+    def expect_snapshot(self, end: int) -> None:
+        self.log = ScriptedLog(end, self.first_epoch)
+        self.high_watermark = end
+        self.topics = {offset: topic.name for offset, topic in enumerate(self.history[:end])}
+        self.compare(f"the snapshot that ends at {end}", 0, FETCH_MS // 2)
+        files = [name for name, _ in self.host.disk.listing() if name.endswith(".checkpoint")]
+        self.sandbox.expect("the snapshots on the disk", files, [self.file_of(end)])
+
+    def send_records(self, end: int, high_watermark: int) -> None:
+        start = self.log.end
+        for offset in range(start, end):
+            self.log.extend(metadata_batch(offset, self.first_epoch, self.history[offset]))
+            self.topics[offset] = self.history[offset].name
+        self.high_watermark = high_watermark
+        self.respond(records=self.log.read(start), high_watermark=high_watermark)
+        self.compare("records", 0)
+
+
+def _two_snapshots_meet(second_end: int, second_write_ms: int, sandbox: Sandbox) -> None:
+    """While a follower stores a snapshot, a new leader sends another. The later of the two counts."""
+    follower = SnapshotFollower(sandbox)
+    follower.send_snapshot(5, SLOW_MS)
+    follower.begin_epoch()
+    follower.send_snapshot(second_end, second_write_ms)
+    sandbox.sleep(2 * SLOW_MS)
+    if follower.leader.waiting(fetch.FetchRequest):
+        follower.respond()  # This fetch may be from before the second write ended.
+    follower.expect_snapshot(max(5, second_end))
+    follower.send_records(9, high_watermark=8)
+    follower.restart()
+
+
+def _records_overtake_a_snapshot(high_watermark: int, sandbox: Sandbox) -> None:
+    """While a follower stores a snapshot, a new leader sends records beyond it. The follower has acknowledged those, so
+    it must keep them."""
+    follower = SnapshotFollower(sandbox)
+    follower.send_snapshot(5, SLOW_MS)
+    follower.begin_epoch()
+    follower.send_records(7, high_watermark)
+    sandbox.sleep(SLOW_MS)
+    follower.send_records(9, high_watermark=9)
+
+
+def _snapshot_ends_a_download(sandbox: Sandbox) -> None:
+    """A follower that has stored a snapshot ignores the chunk that it has meanwhile requested from a new leader."""
+    follower = SnapshotFollower(sandbox)
+    follower.send_snapshot(5, SLOW_MS)
+    follower.begin_epoch()
+    older = SnapshotId(3, follower.first_epoch)
+    follower.offer(older)
+    sandbox.sleep(SLOW_MS)
+    follower.send_chunk(older, bytes(20), 0, 10)
+    follower.expect_snapshot(5)
+
+
+def _snapshot_revokes_a_right(sandbox: Sandbox) -> None:
+    """An ACL that was deleted while the follower was behind is gone after the snapshot."""
+    follower = SnapshotFollower(sandbox)
+    right_to_read = AccessControlEntryRecord(
+        id=bytes(range(16)),
+        resource_type=2,
+        resource_name="orders",
+        pattern_type=3,
+        principal="User:a",
+        host="*",
+        operation=3,
+        permission_type=3,
+    )
+    follower.respond(records=metadata_batch(0, follower.epoch, right_to_read), high_watermark=1)
+    sandbox.eventually("the number of ACLs", lambda: len(follower.node.image.access.acls), 1)
+    follower.send_snapshot(5)
+    follower.expect_snapshot(5)
+    sandbox.expect("the number of ACLs after a snapshot", len(follower.node.image.access.acls), 0)
+
+
+def _stop_meets_a_snapshot(sandbox: Sandbox) -> None:
+    """A node that stops while it stores a snapshot begins with that snapshot."""
+    follower = SnapshotFollower(sandbox)
+    follower.send_records(2, high_watermark=1)
+    follower.send_snapshot(5, SLOW_MS)
+    delay_file(follower.host, "clean", 2 * SLOW_MS)
+    follower.node.restart()
+    follower.log = ScriptedLog(5, follower.first_epoch)
+    follower.topics = {offset: topic.name for offset, topic in enumerate(follower.history[:5])}
+    follower.send_records(7, high_watermark=7)
+
+
+def slow_snapshots_lose_nothing(sandbox: Sandbox) -> None:
+    """A follower of the quorum ends with the right log and metadata, whatever happens while it stores a snapshot."""
+    seconds = ((3, SLOW_MS), (3, 0), (5, SLOW_MS), (7, SLOW_MS), (7, 0))
+    in_turn(
+        sandbox,
+        *(partial(_two_snapshots_meet, end, write_ms) for end, write_ms in seconds),
+        *(partial(_records_overtake_a_snapshot, high_watermark) for high_watermark in (2, 5)),
+        _snapshot_ends_a_download,
+        _snapshot_revokes_a_right,
+        _stop_meets_a_snapshot,
+    )
+
+
+def _log_file(voter: ScriptedQuorum) -> str:
+    return voter.node.running[HOST].broker.metadata.log.segments[-1].file
+
+
+def _fill_disk_for(voter: ScriptedQuorum, ms: int) -> None:
+    host = voter.node.host
+    host.disk.capacity = 0
+    voter.sandbox.sleep(ms)
+    host.disk.capacity = host.capacity
+
+
+def _record_at(offset: int, sandbox: Sandbox) -> bytes:
+    """Build a batch of epoch 1. It has the present time, so that the next batch goes into the same segment."""
+    return batch_of([records.encode(records.NoOpRecord())], offset, 1, sandbox.now_ms)
+
+
+def _voter_with_a_record(sandbox: Sandbox) -> ScriptedQuorum:
+    """Start a follower that has one record, and runs for election when its leader is silent for 200 ms."""
+    voter = ScriptedQuorum(sandbox, OTHERS, {FETCH_TIMEOUT: 200, ELECTION_TIMEOUT: 5000}, {"full_retry_ms": 100})
+    voter.announce(LEADER, 1)
+    sandbox.sleep(SOON_MS)
+    leader = voter.peers[LEADER]
+    while leader.waiting(fetch.FetchRequest):
+        leader.take(fetch.FetchRequest).respond(fetch_response(LEADER, 1, records=_record_at(0, sandbox)))
+    sandbox.sleep(SOON_MS)
+    for peer in voter.peers.values():
+        if peer is not leader:
+            peer.disconnect()
+    return voter
+
+
+def _candidate_loses_its_records(sandbox: Sandbox) -> None:
+    """A candidate whose last record did not fit on its disk must not lead with the votes for the longer log."""
+    voter = _voter_with_a_record(sandbox)
+    delay_file(voter.node.host, _log_file(voter), SLOW_MS)
+    voter.peers[LEADER].take(fetch.FetchRequest).respond(fetch_response(LEADER, 1, records=_record_at(1, sandbox)))
+    cast_vote(voter.peers[2].take(quorum.VoteRequest))
+    request = voter.peers[2].take(quorum.VoteRequest)
+    sandbox.expect("the end of the candidate's log", result_of(request.body).last_offset, 2)
+    _fill_disk_for(voter, SLOW_MS)
+    sandbox.sleep(SLOW_MS)
+    cast_vote(request)
+    voter.expect_role("Unattached", "a vote for records that it has lost")
+
+
+def _leader_loses_its_first_record(sandbox: Sandbox) -> None:
+    """A leader can commit nothing without the first record of its epoch. If that does not fit, it resigns."""
+    voter = _voter_with_a_record(sandbox)
+    delay_file(voter.node.host, _log_file(voter), SLOW_MS)
+    for _ in range(2):
+        cast_vote(voter.peers[2].take(quorum.VoteRequest))
+    voter.expect_role("Leader", "its election")
+    refusal = quorum.BeginQuorumEpochResponse(error_code=ErrorCode.UNKNOWN_SERVER_ERROR)
+    voter.peers[2].take(quorum.BeginQuorumEpochRequest).respond(refusal)
+    voter.node.host.disk.capacity = 0
+    for _ in range(SLOW_MS // 100):  # These fetches keep the leader from resigning for the lack of a majority.
+        voter.caller.call(metadata_fetch(2, 2, 1, 1))
+        sandbox.sleep(100)
+    voter.expect_role("Resigned", "the loss of its first record")
+
+
+def _committed_records_stay(sandbox: Sandbox) -> None:
+    """A follower refuses a feature level that it does not know, and skips such control records. It halts
+    if its leader lacks committed records."""
+    follower = SnapshotFollower(sandbox)
+    follower.send_records(4, high_watermark=3)
+    too_new = records.FeatureLevelRecord(name=level.FEATURE, feature_level=level.NEWEST + 1)
+    follower.respond(records=metadata_batch(4, follower.epoch, too_new))
+    follower.compare("the feature level of a later release", BACKOFF_MS)
+    voters_key = bytes((0, 0, 0, 6))
+    unknown = [Record(4, 0, None, b""), Record(5, 0, voters_key, None), Record(6, 0, voters_key[1:], b"")]
+    follower.log.extend(bytes(build(unknown, base_offset=4, leader_epoch=follower.epoch, control=True)))
+    follower.respond(records=follower.log.read(4))
+    follower.compare("control records of an unknown form", 0)
+    follower.respond(diverging_epoch=fetch.EpochEndOffset(epoch=follower.epoch, end_offset=2))
+    with suppress(Broken):  # This exception ends the process of a real node.
+        sandbox.sleep(SOON_MS)
+        sandbox.fail("a follower goes on although its leader has lost committed records")
+    follower.host.kill()
+    sandbox.sleep(SOON_MS)
+    follower.node.start()
+    follower.high_watermark = 0
+    follower.compare("a halt", 0)
+
+
+def _truncation_takes_back_the_version(sandbox: Sandbox) -> None:
+    """A `kraft.version` that was truncated does not count: the voters of a static quorum still cannot change."""
+    voter = ScriptedQuorum(sandbox, OTHERS, {FETCH_TIMEOUT: SLOW_MS}, elects=True, is_static=True)
+    leader = voter.peers[LEADER]
+    sandbox.sleep(SOON_MS)
+    voter.announce(LEADER, 1)
+    del leader.handlers[fetch.FetchRequest]
+    version = bytes(build_control((KRaftVersionRecord(k_raft_version=1),), 1, 1, sandbox.now_ms))
+    leader.take(fetch.FetchRequest).respond(fetch_response(LEADER, 1, records=_record_at(0, sandbox) + version))
+    shared = fetch.EpochEndOffset(epoch=1, end_offset=1)
+    leader.take(fetch.FetchRequest).respond(fetch_response(LEADER, 1, diverging_epoch=shared))
+    sandbox.eventually("the role of a voter whose leader is silent", lambda: voter.role, "Leader", 2 * SLOW_MS)
+    sandbox.sleep(SOON_MS)
+    voter.caller.expect(metadata_fetch(2, 2, 2, 2))
+    removal = message(quorum.RemoveRaftVoterRequest, voter_id=2, voter_directory_id=directory_of(2))
+    voter.caller.expect(removal, ErrorCode.UNSUPPORTED_VERSION)
+
+
+def _unreadable_files_stop_the_start(sandbox: Sandbox) -> None:
+    """A voter does not start if it cannot read its vote or its snapshot, and loses nothing by the attempt. If the file
+    of its vote is missing, it takes the epoch from its log."""
+    follower = SnapshotFollower(sandbox)
+    follower.send_snapshot(3)
+    follower.expect_snapshot(3)
+    follower.send_records(6, high_watermark=3)
+    files = (ELECTION_FILE, follower.file_of(3))
+    follower.node.stop()
+    follower.node.may_halt = True
+    for file in files:
+        make_unreadable(follower.host, file)
+        follower.node.start()
+        sandbox.require(follower.host.halted, f"a node does not halt although it cannot read {file}")
+        follower.host.disk.unreadable.clear()
+    follower.node.start()
+    follower.compare("the repair of the disk", 0)
+    follower.node.stop()
+    follower.host.disk.remove(ELECTION_FILE)
+    follower.node.start()
+    sandbox.expect(
+        "the epoch of a voter without its vote file",
+        follower.node.logged("quorum started")[-1]["epoch"],
+        follower.epoch,
+    )
+    sandbox.require(follower.host.running, "a voter does not start without its vote file")
+
+
+def _empty_node_is_no_static_voter(sandbox: Sandbox) -> None:
+    """A new node that only has the id of a lost voter gives no vote to a static quorum, and warns of that once."""
+    voters = {"controller.quorum.voters": None, "controller.quorum.bootstrap.servers": f"peer0:{QUORUM_PORT}"}
+    node = RealNode(sandbox, {**ONLY_CONTROLLER, **PATIENT, **voters})
+    caller = Caller(node)
+    vote = partial(
+        message, quorum.VoteRequest, voter_id=NODE, replica_id=2, replica_epoch=3, last_offset=9, last_offset_epoch=2
+    )
+    for pre_vote in (True, False):
+        caller.expect(vote(voter_directory_id=NO_DIRECTORY, pre_vote=pre_vote), ErrorCode.INVALID_VOTER_KEY)
+    sandbox.expect("the warnings about a static quorum", len(node.logged(REFUSES_STATIC_QUORUM)), 1)
+    response = caller.expect(vote(voter_directory_id=node.host.identity.directory_id))
+    sandbox.require(result_of(response).vote_granted, "a new node refuses a candidate that names its directory")
+
+
+def voter_claims_only_what_it_has(sandbox: Sandbox) -> None:
+    """A voter neither votes nor leads with records that its disk lacks, and never gives up committed ones."""
+    in_turn(
+        sandbox,
+        _candidate_loses_its_records,
+        _leader_loses_its_first_record,
+        _committed_records_stay,
+        _truncation_takes_back_the_version,
+        _unreadable_files_stop_the_start,
+        _empty_node_is_no_static_voter,
+    )
