@@ -14,6 +14,7 @@ Invariant: the change is one new snapshot, so it is made wholly or not at all.
 """
 
 from collections.abc import Iterator
+from typing import Final
 
 from odradek.core.config.node import CONTROLLER_ROLE
 from odradek.core.configs import BrokerConfig
@@ -35,6 +36,9 @@ OTHER_ONLY_VOTER = (
     "node {} is the only voter: if you recover the quorum here, never start that node with its old data, because it"
     " would elect itself and serve as a second cluster"
 )
+UNCOMMITTED_DECISIONS_MAX: Final = 8
+"""How many decisions about one tiered partition are assumed to be uncommitted at most. A broker sends a proposal only
+when its last request has been committed or has failed, and a controller that cannot commit soon resigns."""
 
 
 class QuorumRecovery:
@@ -137,16 +141,20 @@ class QuorumRecovery:
 
 
 def _reopen_last_uploads(image: Image) -> None:
-    """Lower `Tier.number`, the count of the controller's decisions, by one for each tiered partition in `image`.
+    """Lower `Tier.number`, the count of the controller's decisions, for each tiered partition in `image`.
 
     The end of this node's metadata log may never have been committed, and the lost voters may have accepted another
     upload under the same number. An object counts as garbage once its partition has reached the number in its name
     without including it, so that upload would be deleted, although it may be the only copy of its records. With the
     lower number it stays, and the leader finds it like any other upload that the metadata lacks.
 
-    Earlier uploads are not in doubt, because a leader begins an upload only when the one before is committed.
+    Earlier uploads are not in doubt, because a leader begins an upload only when the one before is committed. But a
+    deletion of all uploaded records takes a number too, and does not wait for the upload before it. So a partition
+    without a manifest may have several numbers that are in doubt.
     """
-    image.tiers = {partition: tier._replace(number=max(0, tier.number - 1)) for partition, tier in image.tiers.items()}
+    for partition, tier in image.tiers.items():
+        in_doubt = 1 if tier.manifest else UNCOMMITTED_DECISIONS_MAX
+        image.tiers[partition] = tier._replace(number=max(0, tier.number - in_doubt))
 
 
 def _jumped(image: Image) -> Iterator[r.Metadata]:

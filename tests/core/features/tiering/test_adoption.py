@@ -74,13 +74,18 @@ def test_forgotten_uploads_are_adopted(tmp_path, before, restarts):
     assert town.read(1) == list(map(value, range(before + 60)))
 
 
-def with_an_uncommitted_upload(uploads: list[int]) -> tuple[TieredCluster, dict[str, bytearray]]:
+def with_an_uncommitted_upload(
+    uploads: list[int], deletions: tuple[int, ...] = ()
+) -> tuple[TieredCluster, dict[str, bytearray]]:
     """Return a cluster, and the files of a controller whose last upload, of 10 records, the cluster never committed.
-    The cluster has made other uploads in its place, with these numbers of records."""
+    The cluster has made other uploads in its place, with these numbers of records. After its upload, that controller
+    has also deleted the records before each offset in `deletions`."""
     cluster = TieredCluster(1)
     cluster.fill(20)
     common_files, common_objects = deepcopy(cluster.files), dict(cluster.objects)
     cluster.fill(10)
+    for offset in deletions:
+        cluster.delete_before(offset)
     survivor = deepcopy(cluster.files[cluster.controller_id])
     cluster.files = common_files
     cluster.objects.update(common_objects)
@@ -101,6 +106,15 @@ def test_committed_uploads_replace_one_that_only_the_survivor_has(tmp_path: Path
     scanned(cluster)
 
     assert cluster.read(1) == list(map(value, range(20 + sum(uploads))))
+
+
+def test_a_committed_upload_is_adopted_if_only_the_survivor_has_emptied_the_tier(tmp_path: Path) -> None:
+    cluster, survivor = with_an_uncommitted_upload([30], deletions=(30,))
+
+    recover(cluster, survivor, tmp_path)
+    scanned(cluster)
+
+    assert cluster.read(1, 30) == list(map(value, range(30, 50)))
 
 
 def test_the_last_upload_is_not_adopted_again_if_the_survivor_has_it(tmp_path: Path) -> None:
