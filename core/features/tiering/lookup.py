@@ -64,7 +64,9 @@ class TieredLookup:
         if self._candidate is not None:
             return self._candidate
         if self._found is not None and self._found.offset < log.earliest:
-            self._at, self._found = 0, None  # It was deleted meanwhile.
+            # The match was deleted meanwhile. The next best may be in the store too, so the whole search begins again.
+            self._at = 0
+            self._found = self._local = None
         if self._local is not None and self._local_start != log.start and log.tier is not None:
             self._local = None  # Records have left the disk during the search.
         if self._local is None:
