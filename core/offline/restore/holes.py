@@ -110,7 +110,7 @@ class JoinedLog:
         damage: PartitionDamage,
         end_markers: Sequence[bytearray] = (),
     ) -> None:
-        self._read_runs = read_runs
+        self._read_stored_runs = read_runs
         self._start = start
         self._end = end
         self._damage = damage
@@ -139,13 +139,21 @@ class JoinedLog:
             self._marker(transaction, offset) for offset, transaction in enumerate(transactions.values(), self._end)
         ]
 
+    def _read_runs(self, offset: int) -> Iterator[BatchRun]:
+        """Yield the runs that reach beyond `offset`, without any batches after the end of the log. An upload that was
+        never accepted may have such batches, but their offsets are needed for the markers of open transactions."""
+        for run in self._read_stored_runs(offset):
+            if run.end <= self._end:
+                yield run
+            elif run.first < self._end:
+                size = sum(header.size for _, header in scan(run.data) if header.base_offset < self._end)
+                yield run._replace(end=self._end, data=run.data[:size])
+
     def _from_start(self, transactions: dict[int, _OpenTransaction]) -> Iterator[Buffer]:
         """Yield the batches of the whole log, with transaction markers in place of lost offsets where needed. Meanwhile
         `transactions` tracks the open transactions by producer id."""
         offset = self._start
         for run in self._read_runs(offset):
-            if run.first >= self._end:
-                break
             if run.first > offset:
                 yield from self._pass_hole(offset, run.first, transactions)
                 offset = run.first
@@ -154,7 +162,7 @@ class JoinedLog:
             if run.data:
                 yield _replayed(run, offset, transactions)
             else:
-                self._damage.add_lost(offset, min(run.end, self._end))
+                self._damage.add_lost(offset, run.end)
             offset = run.end
         if offset < self._end:
             yield from self._pass_hole(offset, self._end, transactions)

@@ -1,4 +1,4 @@
-"""These tests check how a restore ends a transaction whose own segment has lost its index."""
+"""These tests check how a restore ends the transactions of a log that has lost an index or its manifest."""
 
 import pytest
 
@@ -35,3 +35,12 @@ def test_a_later_index_shows_the_outcome_although_its_segment_has_no_batch_of_th
 def test_an_index_after_a_hole_does_not_commit_a_transaction_that_may_have_ended_in_the_hole() -> None:
     # The lost offset 2 has space for the marker of only one of the two transactions.
     assert final_outcomes(run_at(0, 7), run_at(1, 8), run_at(3, aborted=())) == ([False], [0, 1])
+
+
+@pytest.mark.parametrize("offset", [0, 1])
+def test_batches_after_the_end_of_the_log_do_not_take_the_offsets_of_its_final_markers(offset: int) -> None:
+    batches = [run_at(base, 7).data for base in range(3)]
+    runs = [BatchRun(0, 3, b"".join(batches)), run_at(3)]
+    log = JoinedLog(lambda offset: runs, 0, 2, PartitionDamage(DamageReport(), "t", 0))
+
+    assert b"".join(log.batches(offset)) == b"".join(batches[:2])
