@@ -130,7 +130,16 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.features.tiering.service", "and needs_search(log, tier, leader_epoch)", "and False", "AckedSurvives"
     ),
     "upload-that-only-the-survivor-knew": _without(
-        "core.offline.quorum", "max(0, tier.number - 1)", "tier.number", "AckedSurvives"
+        "core.offline.quorum", "max(0, tier.number - in_doubt)", "tier.number", "AckedSurvives"
+    ),
+    "restore-beyond-the-uploaded-end": _without(
+        "core.offline.restore.holes", "data=run.data[:size]", "data=run.data", "RestoreIgnoresLeftovers"
+    ),
+    "emptied-only-on-the-survivor": _without(
+        "core.offline.quorum", "else UNCOMMITTED_DECISIONS_MAX", "else 1", "RecoveriesKeepCommittedUploads"
+    ),
+    "largest-timestamp-deleted-meanwhile": _without(
+        "core.features.tiering.lookup", "self._found = self._local =", "self._found =", "SearchesFollowTheirLog"
     ),
     "voter-with-a-garbled-epoch": _without(
         "core.metadata.loading", "if header.next_offset == log.end and", "if False and", "StepAllowed"

@@ -57,7 +57,7 @@ class ClusterWithController(TieredCluster):
         return unsettled(self.hosts.values(), [name for name, host in self.hosts.items() if host.node is None])
 
 
-def _recover_quorum(cluster: SandboxCluster, older_files: Any) -> None:
+def recover_quorum(cluster: SandboxCluster, older_files: Any) -> None:
     """Stop the controller, and run `odradek log recover-quorum` on an older state of its disk."""
     host = cluster.hosts[CONTROLLER]
     host.kill()
@@ -65,7 +65,7 @@ def _recover_quorum(cluster: SandboxCluster, older_files: Any) -> None:
     QuorumRecovery(survey_of(host), host.config()).apply(SimulatedFiles(host.disk))
 
 
-def _start_after_recovery(cluster: SandboxCluster) -> None:
+def start_after_recovery(cluster: SandboxCluster) -> None:
     """Start the controller. The only broker may restart too."""
     if cluster.sandbox.happens():
         cluster.hosts["w2"].kill()
@@ -73,7 +73,7 @@ def _start_after_recovery(cluster: SandboxCluster) -> None:
     cluster.start()
 
 
-def _objects_of(client: TieredClient, topic: str, suffix: str = "") -> list[str]:
+def objects_of(client: TieredClient, topic: str, suffix: str = "") -> list[str]:
     topic_id = client.cluster.image.topics[topic].topic_id.hex()
     return sorted(text for text in client.bucket.objects if topic_id in text and text.endswith(suffix))
 
@@ -82,11 +82,11 @@ def _spoil_newest_uploads(client: TieredClient, earlier_upload: dict[str, bytes]
     """Make the newest upload of four topics unusable, each in another way. The topic "short" gets back the objects of
     `earlier_upload`, which ends before its local log begins."""
     objects = client.bucket.objects
-    del objects[_objects_of(client, "gap", ".log")[-1]]
-    del objects[_objects_of(client, "short", names.MANIFEST)[-1]]
+    del objects[objects_of(client, "gap", ".log")[-1]]
+    del objects[objects_of(client, "short", names.MANIFEST)[-1]]
     objects |= earlier_upload
-    objects[_objects_of(client, "empty", names.MANIFEST)[-1]] = b""
-    for text in _objects_of(client, "unindexed", names.INDEX):
+    objects[objects_of(client, "empty", names.MANIFEST)[-1]] = b""
+    for text in objects_of(client, "unindexed", names.INDEX):
         del objects[text]
 
 
@@ -123,17 +123,17 @@ def recovered_quorum_finds_uploads(sandbox: Sandbox) -> None:
     older_files = deepcopy(cluster.hosts[CONTROLLER].disk.files)
     client.configure("forgotten", {ENABLE: "true"})
     fill(adopted + held, 4, count=2)
-    earlier_upload = {text: objects[text] for text in _objects_of(client, "short")}
+    earlier_upload = {text: objects[text] for text in objects_of(client, "short")}
     fill(adopted + held, 6, count=2)
     client.delete_records(("trimmed", 0), 4)
     sandbox.sleep(1500)
     client.check_no_leftovers()
     _spoil_newest_uploads(client, earlier_upload)
-    tiers_before, kept = tiers(), [_objects_of(client, name) for name in held]
+    tiers_before, kept = tiers(), [objects_of(client, name) for name in held]
 
     client.bucket.fail_first(1)
-    _recover_quorum(cluster, older_files)
-    _start_after_recovery(cluster)
+    recover_quorum(cluster, older_files)
+    start_after_recovery(cluster)
     sandbox.eventually("the logged adoptions", lambda: len(cluster.logged("uploads that the recovered")), len(adopted))
     sandbox.eventually("the uploads in the metadata", tiers, tiers_before)
     for name in ("forgotten", "plain"):
@@ -144,7 +144,7 @@ def recovered_quorum_finds_uploads(sandbox: Sandbox) -> None:
     fill(["plain", "unchanged"], 6)
     sandbox.eventually("a kept folder is logged", lambda: bool(cluster.logged("a folder of the bucket is kept")))
     sandbox.expect("the held partitions", sorted(client.health("stranded")), [[name, 0] for name in sorted(held)])
-    sandbox.expect("the objects of the held partitions", [_objects_of(client, name) for name in held], kept)
+    sandbox.expect("the objects of the held partitions", [objects_of(client, name) for name in held], kept)
     for line, count in (("the bucket does not reach", len(held) - 1), ("the recovered quorum has forgotten", 1)):
         starts = [fields["local_start"] for fields in cluster.logged(line)]
         sandbox.expect(f"the local starts in the lines {line!r}", starts, [6] * count)
@@ -174,7 +174,7 @@ def recovered_leader_searches_first(sandbox: Sandbox) -> None:
     del client.records[-2:]  # The active segment is not uploaded, and is lost with the leader.
     client.await_local_start(len(client.records))
     cluster.hosts[leader].kill()
-    _recover_quorum(cluster, older_files)
+    recover_quorum(cluster, older_files)
 
     bucket.fail("list")
     sandbox.sleep(50)
