@@ -57,5 +57,15 @@ BUGS: Final[tuple[Canary, ...]] = (
         GROUPS + "share.heartbeats", " or missed or ", " or "),
     bug("WQ24", "ShareOffsetsFollowModel", "the empty group id is accepted",
         SHARES + "offset_handlers", "Refused(ErrorCode.INVALID_GROUP_ID)", "Refused(ErrorCode.NONE)"),
+    bug("WQ25", "QueueReadsTheBucket", "a download wakes no fetch", SHARES + "reading",
+        "awaited.wait(self)", "pass"),
+    bug("WQ26", "QueueChangesDuringReads", "a damaged value is copied into a letter", SHARES + "reading",
+        "not (log.quarantined or checked.is_stale(log, read))", "True"),
+    bug("WQ27", "ShareFetchLeavesRecordsOut", "a later abort hides a committed record", SHARES + "reading",
+        " and ahead[-1][0] <= header.base_offset", ""),
+    bug("WQ28", "LettersWaitForTheirTopic", "a rejected record can be accepted", SHARES + "in_flight",
+        "spans[index].state == ACQUIRED", "True"),
+    bug("WQ29", "ShareStateReplaysUpdates", "an update of an older snapshot is applied", SHARES + "states",
+        " or before.snapshot_epoch != value.snapshot_epoch", ""),
 )
 # fmt: on

@@ -3,7 +3,7 @@
 Invariant: when a walkthrough is over and its sessions are closed, the nodes keep nothing of them in memory.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from odradek.core.errors import ErrorCode
@@ -83,9 +83,10 @@ class QueueClient(SandboxClient):
         *,
         partitions: int = 0,
         limits: dict[str, int] | None = None,
+        cluster_type: Callable[..., SandboxCluster] = SandboxCluster,
     ) -> None:
         settings = {"group.share.min.record.lock.duration.ms": 1000, **(of_brokers or {})}
-        super().__init__(SandboxCluster(sandbox, settings, nodes=nodes, limits=limits))
+        super().__init__(cluster_type(sandbox, settings, nodes=nodes, limits=limits))
         if partitions:
             self.create_topic(TOPIC, partitions)
             self.succeed(offsets_reset(GROUP, {(TOPIC, index): 0 for index in range(partitions)}), GROUP_COORDINATOR)

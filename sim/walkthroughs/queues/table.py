@@ -7,8 +7,11 @@ from odradek.sim.walkthroughs.queues import (
     delivery,
     letters,
     membership,
+    reads,
     retries,
+    selection,
     sessions,
+    state_log,
     stored_state,
     waiting,
 )
@@ -38,5 +41,10 @@ SCRIPTS: Final[ScriptsByFeature] = {
         waiting.share_fetch_waits_as_requested,
         waiting.wide_sessions_deliver_everything,
         waiting.share_coordinator_outage_is_reported,
+        reads.queue_reads_the_bucket,
+        reads.queue_changes_during_reads,
+        selection.share_fetch_leaves_records_out,
+        selection.letters_wait_for_their_topic,
+        state_log.share_state_replays_updates,
     ),
 }
