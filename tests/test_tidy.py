@@ -146,7 +146,6 @@ COVERED_ELSEWHERE: dict[str, str] = DECLARATIONS | {
             "groups",
             "joining",
             "positions",
-            "settings",
             "state",
         )
     },

@@ -79,10 +79,17 @@ def is_same(value: str | None, other: str) -> bool:
     """Whether two values of a setting mean the same, although brokers spell numbers and lists differently."""
     if value is None:
         return False
+    if _elements(value) == _elements(other):
+        return True
     try:
-        return value == other or ("." in value + other and float(value) == float(other))
+        return "." in value + other and float(value) == float(other)
     except ValueError:
-        return sorted(value.replace(" ", "").split(",")) == sorted(other.replace(" ", "").split(","))
+        return False
+
+
+def _elements(value: str) -> list[str]:
+    """Return the sorted elements of a setting that is a list. Any other value is its only element."""
+    return sorted(value.replace(" ", "").split(","))
 
 
 def tiering(source: TopicValues) -> dict[str, str]:
