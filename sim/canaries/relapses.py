@@ -81,6 +81,12 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "self.config_of(topic.name) != topic.config",
         "SettingsFollowTheirPrecedence",
     ),
+    "list-in-another-spelling": _without(
+        "core.features.mirroring.client.settings",
+        "_elements(value) == _elements(other)",
+        "value == other",
+        "MirrorReadsForeignSettings",
+    ),
     "largest-timestamp-deleted": _without(
         "core.log.lookup",
         "self._target_in(header)",

@@ -46,11 +46,13 @@ class Proxy:
     def connect(self, process: MirrorProcess, to: str) -> MirrorLane:
         return ProxyLane(process, to, self)
 
+    def change(self, kind: str, change: Callable[[Any], Any]) -> None:
+        """Replace each response to one kind of request with what `change` returns for it."""
+        self.rewrite = lambda request, response: change(response) if kind_of(request) == kind else response
+
     def change_partitions(self, kind: str, **fields: Any) -> None:
         """Give each partition in the responses to one kind of request these values."""
-        self.rewrite = lambda request, response: (
-            with_partitions(response, partial(with_fields, **fields)) if kind_of(request) == kind else response
-        )
+        self.change(kind, partial(with_partitions, change=partial(with_fields, **fields)))
 
     def has_seen(self, kind: str) -> bool:
         return kind in self.counts()

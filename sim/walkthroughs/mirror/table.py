@@ -2,7 +2,19 @@
 
 from typing import Final
 
-from odradek.sim.walkthroughs.mirror import changes, copying, differences, failures, links, promotion, traffic
+from odradek.sim.walkthroughs.mirror import (
+    changes,
+    copying,
+    differences,
+    failures,
+    limits,
+    links,
+    promotion,
+    races,
+    sealing,
+    sources,
+    traffic,
+)
 from odradek.sim.walkthroughs.sandbox import ScriptsByFeature
 
 SCRIPTS: Final[ScriptsByFeature] = {
@@ -39,5 +51,15 @@ SCRIPTS: Final[ScriptsByFeature] = {
         traffic.mirror_notices_a_rollback,
         changes.mirror_requests_follow_model,
         differences.topic_differences_are_judged,
+        sources.mirror_reads_foreign_settings,
+        sources.copy_obeys_topic_rules,
+        sources.mirror_heeds_the_metadata,
+        races.mirror_copies_only_real_offsets,
+        races.promotion_sees_late_changes,
+        races.comparison_survives_deletions,
+        limits.mirror_requests_need_rights,
+        limits.mirror_splits_its_backlog,
+        sealing.promotion_outlasts_a_broker,
+        sealing.promotion_outlasts_a_full_disk,
     ),
 }
