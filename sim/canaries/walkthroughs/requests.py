@@ -45,5 +45,15 @@ BUGS: Final[tuple[Canary, ...]] = (
         "if tag <= last:", "if tag < last:"),
     bug("WR20", "OldRecordsAreReadBeforeSending", "nothing is read ahead", "requests.fetch",
         "self._read_ahead()", "pass"),
+    bug("WR21", "UnusualRecordsSurviveCompaction", "compaction changes the log append time",
+        "records.thin", "if header.attributes & LOG_APPEND_BIT", "if False"),
+    bug("WR22", "SchemaChecksHaveNoLoopholes", "a null header turns the check off",
+        "records.fields", "size < 0 or name_size", "name_size"),
+    bug("WR23", "PointlessWaitsEndAtOnce", "a request waits for the commit of a deleted topic",
+        "requests.committing", "self.reached(index, out)", "pass"),
+    bug("WR24", "OffsetsDescribeTheBucket", "the last uploaded offset is one too high",
+        "requests.offsets", "tier.end - 1", "tier.end"),
+    bug("WR25", "OneRecordWakesEveryGroup", "a deferred wake-up is dropped",
+        "kernel.broker", "RETURN_WORK, action)", "RETURN_WORK, lambda now, out: None)"),
 )
 # fmt: on

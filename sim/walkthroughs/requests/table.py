@@ -8,12 +8,17 @@ from odradek.sim.walkthroughs.requests import (
     describing,
     disk_reads,
     fetching,
+    interrupted,
     long_requests,
+    many_waiters,
     offsets,
     overload,
     producing,
     protocol,
     replicated,
+    schema_limits,
+    tiered_offsets,
+    unusual_records,
     validation,
 )
 from odradek.sim.walkthroughs.sandbox import ScriptsByFeature
@@ -40,5 +45,10 @@ SCRIPTS: Final[ScriptsByFeature] = {
         replicated.requests_wait_for_other_brokers,
         validation.malformed_records_are_rejected,
         validation.topic_settings_judge_records,
+        unusual_records.unusual_records_survive_compaction,
+        schema_limits.schema_checks_have_no_loopholes,
+        interrupted.pointless_waits_end_at_once,
+        tiered_offsets.offsets_describe_the_bucket,
+        many_waiters.one_record_wakes_every_group,
     ),
 }

@@ -1,0 +1,30 @@
+"""This walkthrough lets one event end the waits of more requests than a node resumes in one step."""
+
+from typing import Final
+
+from odradek.sim.walkthroughs.client import SandboxClient
+from odradek.sim.walkthroughs.members import ShareMember
+from odradek.sim.walkthroughs.peer import nearby_node
+from odradek.sim.walkthroughs.sandbox import Sandbox
+
+JOBS: Final = ("jobs", 0)
+GROUPS: Final = 12
+FACTS_PER_STEP: Final = 50
+"""A node resumes at most a tenth of this number of waiters in one step, and the others in later steps."""
+
+
+def one_record_wakes_every_group(sandbox: Sandbox) -> None:
+    """Many share groups wait for the same partition. Each gets a new record at once, and only once."""
+    cluster = nearby_node(sandbox, facts_per_step=FACTS_PER_STEP)
+    client = SandboxClient(cluster)
+    client.create_topic(JOBS[0])
+    members = [ShareMember(cluster, f"group-{number}", f"worker-{number}", JOBS).join() for number in range(GROUPS)]
+    for offset in range(2):
+        for member in members:
+            member.send(member.fetch_request(wait_ms=5000), JOBS)
+        sandbox.sleep(200)
+        with sandbox.takes("the delivery of a record to all groups", 0):
+            client.produce(JOBS)
+            sandbox.expect("the deliveries", [member.receive_records() for member in members], [{offset: 1}] * GROUPS)
+        for member in members:
+            member.acknowledge({offset: "accept"})
