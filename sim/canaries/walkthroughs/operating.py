@@ -31,5 +31,9 @@ BUGS: Final[tuple[Canary, ...]] = (
         "metrics.survey", "if table.role and", "if False and"),
     bug("WO12", "NodeStopsAtAnyPoint", "a node that is stopping answers from outdated metadata",
         "node", " or self.broker.outdated", ""),
+    bug("WO13", "GroupsBeginWithEnoughBrokers", "the end of a shortage of brokers is logged for each request",
+        "requests.metadata", "del reported[name]", "pass"),
+    bug("WO14", "StartsKeepUnknownLogs", "flush.messages=1 acknowledges before the sync",
+        "kernel.machine_settings", "topic.flush_messages == 1", "False"),
 )
 # fmt: on

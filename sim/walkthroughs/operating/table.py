@@ -6,7 +6,9 @@ from odradek.sim.walkthroughs.operating import (
     changes,
     client_metrics,
     connection_limits,
+    data_directory,
     life,
+    missing_brokers,
     monitoring,
     precedence,
     starting,
@@ -27,5 +29,7 @@ SCRIPTS: Final[ScriptsByFeature] = {
         precedence.settings_follow_their_precedence,
         precedence.brokers_share_their_defaults,
         starting.settings_are_checked_at_the_start,
+        missing_brokers.groups_begin_with_enough_brokers,
+        data_directory.starts_keep_unknown_logs,
     ),
 }

@@ -1,0 +1,38 @@
+"""This walkthrough uses groups in a cluster that is too small for their topic (`docs/operating/problems.md`)."""
+
+from typing import Final
+
+from odradek.core.wire.membership import FindCoordinatorRequest
+from odradek.core.wire.registry import NAMES
+from odradek.sim.walkthroughs.client import SandboxClient
+from odradek.sim.walkthroughs.cluster import SandboxCluster
+from odradek.sim.walkthroughs.connections import errors_in
+from odradek.sim.walkthroughs.peer import Peer
+from odradek.sim.walkthroughs.sandbox import MARGIN_MS, Sandbox
+
+RETRIES_MS: Final = 3000
+"""The time for which clients get a retriable error, because further brokers may be about to start."""
+REQUEST: Final = FindCoordinatorRequest(coordinator_keys=("readers",))
+
+
+def groups_begin_with_enough_brokers(sandbox: Sandbox) -> None:
+    """While a cluster has fewer brokers than the offsets topic needs, consumers get an error that names the setting.
+    When a further broker joins, groups work without a restart, and the node logs that once."""
+    cluster = SandboxCluster(sandbox, nodes=3)
+    cluster.stop("w3")
+    cluster.settle()
+    SandboxClient(cluster).change(NAMES["UnregisterBroker"].request(broker_id=3))
+    consumer = Peer(cluster)
+    for pause_ms, error in (
+        (0, "COORDINATOR_NOT_AVAILABLE"),
+        (RETRIES_MS - MARGIN_MS, "COORDINATOR_NOT_AVAILABLE"),
+        (MARGIN_MS, "INVALID_REQUEST"),
+    ):
+        sandbox.sleep(pause_ms)
+        message = consumer.expect(REQUEST, error).coordinators[0].error_message
+        sandbox.require("offsets.topic.replication.factor" in message, f"{message!r} does not name the setting")
+    cluster.start()
+    sandbox.eventually("the error of FindCoordinator", lambda: errors_in(consumer.request(REQUEST)), "")
+    consumer.expect(REQUEST)
+    reports = sum(count for text, count in sandbox.notes.items() if text.endswith("can be used now"))
+    sandbox.expect("the reports that groups can be used", reports, 1)
