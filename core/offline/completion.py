@@ -11,6 +11,7 @@ lost offsets only if it is *confirmed*: it is known to have been in the damaged 
 * It has the leader epoch of the first intact batch after the damage, so the same leader has written both. If no intact
   batch follows, the partition's current leader epoch counts instead, provided that the logs agree before the damage.
 * A later batch of the same replica is confirmed. Two logs that share a batch share all earlier ones.
+* Another replica has a confirmed batch of the same leader epoch, at the same offset or a later one.
 
 If a replica has unconfirmed batches at offsets that stay lost, the empty batches there get the leader epoch in which
 the log goes on. That replica then finds that its log diverges, and truncates it. This is left out at the end of a log
@@ -27,6 +28,7 @@ Invariant: the result follows the offsets without a gap, and keeps every intact 
 """
 
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import product
 from typing import NamedTuple
 
 from odradek.core.log.epochs import AFTER_ALL_OFFSETS
@@ -123,13 +125,13 @@ class Completion:
         is_at_end = next_offset == AFTER_ALL_OFFSETS
         # This log may itself end with batches that the current leader has replaced. A batch of the current epoch after
         # them would hide that from replication.
-        may_have_diverged = is_at_end and any(
+        ends_after_own_batches = is_at_end and self._end.offset > self._log.start
+        may_have_diverged = ends_after_own_batches and any(
             batches and batches[-1].header.leader_epoch >= next_epoch and not _agrees(batches, self._end)
             for batches in by_replica
         )
         candidates = _Candidates(damaged, NO_EPOCH if may_have_diverged else next_epoch)
-        for batches in by_replica:
-            candidates.add(batches)
+        candidates.add(by_replica)
         if is_at_end:
             ends = [self._end, *(_end_after(batch.header) for batch in candidates.accepted)]
             candidates.accepted += self._continuation(by_replica, max(ends, key=lambda end: end.offset))
@@ -227,17 +229,27 @@ class _Candidates:
         self._recognized: set[Header] = set()
         """The headers of the batches that the damaged bytes themselves confirm."""
 
-    def add(self, batches: list[ReplicaBatch]) -> None:
-        """Add the batches of one replica, which are in the order of their offsets."""
-        for damage in self._damaged:
+    def add(self, by_replica: list[list[ReplicaBatch]]) -> None:
+        """Add the batches of each replica, which are in the order of their offsets."""
+        for damage, batches in product(self._damaged, by_replica):
             self._recognized.update(_recognized_in(damage, batches))
+        unconfirmed = by_replica
+        for _ in by_replica:  # What one round confirms in one replica can confirm more of another in the next round.
+            unconfirmed = [self._confirm(batches) for batches in unconfirmed]
+        self._unconfirmed = [batch for batches in unconfirmed for batch in batches]
+
+    def _confirm(self, batches: list[ReplicaBatch]) -> list[ReplicaBatch]:
+        """Add the confirmed batches of one replica to `accepted`, and return the rest."""
+        epoch_ends = {batch.header.leader_epoch: batch.header.next_offset for batch in self.accepted}
+        epoch_ends[self._next_epoch] = AFTER_ALL_OFFSETS
         confirmed_count = 0
         for count, batch in enumerate(batches, 1):
-            if batch.header.leader_epoch == self._next_epoch or batch.header in self._recognized:
+            header = batch.header
+            if header.base_offset < epoch_ends.get(header.leader_epoch, 0) or header in self._recognized:
                 confirmed_count = count
         self.accepted += batches[:confirmed_count]
         self.accepted.sort(key=lambda batch: batch.header.base_offset)
-        self._unconfirmed += batches[confirmed_count:]
+        return batches[confirmed_count:]
 
     def copies_for(self, damage: DamagedRange, is_compacted: bool) -> Iterator[ReplicaBatch]:
         """Yield the batches that can be copied into a damaged range. They do not overlap, but may leave gaps."""

@@ -62,15 +62,15 @@ def segmented(batches, count):
 class Repaired:
     """The repair of a log whose other replicas are on the nodes 2, 3 and so on."""
 
-    def __init__(self, damaged, *others, durable_end=None, file=SEGMENT):
+    def __init__(self, damaged, *others, durable_end=None, file=SEGMENT, start=0):
         durable_end = len(damaged) if durable_end is None else durable_end
         self.own = damaged if isinstance(damaged, Files) else Files({file: b"".join(damaged)})
         self.others = [segmented(other, 3) for other in others]
         replicas = [OtherReplica(node, files) for node, files in enumerate(self.others, 2)]
-        salvaged = list(salvage(self.own, "log", dict(self.own.perform(None)), (0, durable_end)))
-        log = DamagedLog("log", 0, durable_end, LEADER_EPOCH, purged_end_of(salvaged))
+        salvaged = list(salvage(self.own, "log", dict(self.own.perform(None)), (start, durable_end)))
+        log = DamagedLog("log", start, durable_end, LEADER_EPOCH, purged_end_of(salvaged))
         parts = Completion(log, replicas).parts(salvaged)
-        self.patch = LogPatch(parts, 0, LEADER_EPOCH, False, None)
+        self.patch = LogPatch(parts, start, LEADER_EPOCH, False, None)
 
     @property
     def files(self):
@@ -116,6 +116,20 @@ def test_two_damaged_replicas_complete_each_other():
     repaired = Repaired(zeroed(log, 2, 3), zeroed(log, 2), zeroed(log, 3))
 
     assert (repaired.batches, [row["from_node"] for row in repaired.patch.rows]) == (log, [3, 2])
+
+
+@pytest.mark.parametrize("order", [1, -1])
+def test_a_batch_of_one_replica_confirms_the_marker_that_only_another_has(order):
+    log = [*committed_transaction(), batch(4, 3)]
+    others = [log[:3], zeroed(log, 2)]
+
+    assert Repaired(zeroed(log, 2, 3), *others[::order]).batches == log
+
+
+def test_a_log_without_an_intact_batch_is_copied_from_its_start():
+    log = log_of(0, 0, 0, 0, LEADER_EPOCH)
+
+    assert Repaired(Files(), log, start=3, durable_end=5).batches == log[3:]
 
 
 def test_the_log_is_continued_by_the_replica_with_the_latest_epoch():
