@@ -56,6 +56,10 @@ EFFECTS = {
 }
 COMPACTED = "the topic is compacted: a key whose last value or tombstone is lost has an older value again, or none"
 FETCHED_AGAIN = "the node fetches the metadata from offset {} again: start it only while the other voters have a leader"
+NO_OTHER_VOTER = (
+    "no other voter is known from which the node could fetch the metadata again: keep its directory, and name the topic"
+    " with --topic"
+)
 JOURNAL_LOST = (
     "the commit journal is damaged: the last records may be missing without a trace, and records that DeleteRecords"
     " deleted may be readable again"
@@ -179,6 +183,8 @@ class Repair:
         if owner.copies and choice.topic is None:
             how = "empty this node's directory" if log.name == METADATA_LOG else "start the node"
             why = f"other nodes have a copy: {how}; if they are lost for good, name the topic with --topic"
+            if log.name == METADATA_LOG and not self._has_other_voters:
+                why = NO_OTHER_VOTER
             self.rows.append({"kind": "skipped", **identity, "copies": list(owner.copies), "why": why})
             return
         extent = extent_of(log)

@@ -19,9 +19,9 @@ SEGMENT = f"{METADATA_LOG}/{0:020}.log"
 
 
 @pytest.fixture
-def root(tmp_path: Path) -> Path:
-    """Return the data directory of a killed broker, whose controller is another node."""
-    cluster = LabCluster(2, {1: "broker", 2: "controller"})
+def root(tmp_path: Path, request: pytest.FixtureRequest) -> Path:
+    """Return the data directory of the killed node 1. By default it is a broker, whose controller is another node."""
+    cluster = LabCluster(2, getattr(request, "param", {1: "broker", 2: "controller"}))
     assert cluster.run(30_000, lambda: cluster.ready)
     cluster.request(1, creation("t"))
     cluster.run(5000)
@@ -68,6 +68,13 @@ def test_the_log_is_not_shortened_if_nothing_shows_another_voter(root: Path) -> 
     (root / ELECTION_FILE).unlink()
 
     assert Repair(survey_of(root), RepairChoice(METADATA_TOPIC)).refused == 1
+
+
+@pytest.mark.parametrize("root", [{1: "broker,controller", 2: "broker"}], indirect=True)
+def test_the_only_voter_is_not_told_to_empty_its_directory(root: Path) -> None:
+    damage_batch(root, -1)
+
+    assert "keep its directory" in Repair(survey_of(root), RepairChoice()).rows[-1]["why"]
 
 
 def test_a_damaged_last_batch_is_removed_and_not_filled_after_damage_to_the_journal(root: Path) -> None:
