@@ -135,6 +135,18 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "led-before-the-forgotten-uploads": _without(
         "core.features.tiering.service", "and needs_search(log, tier, leader_epoch)", "and False", "AckedSurvives"
     ),
+    "confirmed-by-the-third-replica": _without(
+        "core.offline.completion",
+        "epoch_ends[self._next_epoch] = AFTER_ALL_OFFSETS",
+        "epoch_ends = {self._next_epoch: AFTER_ALL_OFFSETS}",
+        "RepairConfirmsItsCopies",
+    ),
+    "diverged-without-a-batch": _without(
+        "core.offline.completion", " and self._end.offset > self._log.start", "", "RepairContinuesTheLog"
+    ),
+    "only-voter-told-to-empty": _without(
+        "core.offline.repair", "why = NO_OTHER_VOTER", "pass", "SurvivorRebuildsTheQuorum"
+    ),
     "upload-that-only-the-survivor-knew": _without(
         "core.offline.quorum", "max(0, tier.number - in_doubt)", "tier.number", "AckedSurvives"
     ),

@@ -11,6 +11,7 @@ from odradek.sim.walkthroughs.cluster import SandboxCluster, Settings
 from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.walkthroughs.storage.bookkeeping import false_claims
 from odradek.sim.walkthroughs.storage.devices import ScriptedDisk, ScriptedWorker
+from odradek.sim.world.bucket import SimulatedBucket
 from odradek.sim.world.host import Host
 
 CHECK_MS: Final = 200
@@ -61,8 +62,10 @@ class StorageCluster(SandboxCluster):
         limits: dict[str, int] | None = None,
         nodes: int = 1,
         name: str = "w",
+        bucket: SimulatedBucket | None = None,
     ) -> None:
-        super().__init__(sandbox, {**SETTINGS, **(settings or {})}, name=name, nodes=nodes, limits=limits)
+        settings = {**SETTINGS, **(settings or {})}
+        super().__init__(sandbox, settings, name=name, nodes=nodes, limits=limits, bucket=bucket)
         self.host = self.hosts[f"{name}1"]
         self.client = SandboxClient(self)
         self.damaged: set[str] = set()
