@@ -43,6 +43,14 @@ def clean_marker(journal_id: int, states: list[tuple[str, bytes]]) -> bytes:
     return body + _CRC.pack(crc32c(body))
 
 
+def shows_clean_shutdown(data: bytes, journal_id: int) -> bool:
+    """Return whether the marker begins as that of a clean shutdown with this journal, even if its rest is damaged.
+
+    The file is replaced atomically, and only after all logs are synced. So its beginning proves that they are complete.
+    """
+    return len(data) >= _HEAD.size and _HEAD.unpack_from(data)[:2] == (_MAGIC, journal_id)
+
+
 def read_marker(data: bytes) -> tuple[int, dict[str, bytes]] | None:
     """Decode the clean-shutdown marker into the journal id and the encoded state of each log, by name. Returns None
     unless the last run ended cleanly and the marker is intact."""

@@ -23,7 +23,7 @@ from odradek.core.log.fullness import RESERVE
 from odradek.core.log.inventory import FILE_NAME, Inventory, base_of, revision_of
 from odradek.core.log.log import Log, LogDirectory
 from odradek.core.log.losses import LOSSES_FILE, SET_ASIDE_FOLDER
-from odradek.core.log.marker import MARKER, OPEN, open_marker, read_marker
+from odradek.core.log.marker import MARKER, OPEN, open_marker, read_marker, shows_clean_shutdown
 from odradek.core.log.producer_table import decode as decode_producers
 from odradek.core.log.replay import LogPicture, Pictures
 from odradek.core.log.revisions import leftovers
@@ -133,7 +133,8 @@ def open_directory(boot_id: str, limits: Limits, out: Out) -> Opening:
         marker = None if isinstance(data, Fault) else read_marker(data)
         if marker is not None and marker[0] == directory.journal_id:
             states = marker[1]
-        directory.whole = states is not None or (bool(boot_id) and data == open_marker(boot_id))
+        was_clean = not isinstance(data, Fault) and shows_clean_shutdown(data, directory.journal_id)
+        directory.whole = was_clean or (bool(boot_id) and data == open_marker(boot_id))
     elif directory.names:
         directory.whole = False
     # Before anything is loaded: a crash while loading must not look like a clean shutdown to the next run

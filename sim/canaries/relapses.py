@@ -183,6 +183,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "fetched-with-the-former-epoch": _without(
         "core.cluster.registration", "self._broker.replicas.context.epoch = epoch", "pass", "StepAllowed"
     ),
+    "ineligible-after-a-misread-marker": _without(
+        "core.log.recovery", "whole = was_clean or", "whole = states is not None or", "AckedSurvives"
+    ),
     "marker-beside-the-original": _without(
         "core.offline.repair", "if has_replicas else", "if False else", "RepairedReplicasAgree"
     ),

@@ -1,8 +1,8 @@
-"""A marker is accepted whole or not at all."""
+"""The states in a marker are accepted whole or not at all."""
 
 import pytest
 
-from odradek.core.log.marker import OPEN, clean_marker, open_marker, read_marker
+from odradek.core.log.marker import OPEN, clean_marker, open_marker, read_marker, shows_clean_shutdown
 
 STATES = [("a", b"first"), ("b-0", b"")]
 
@@ -33,3 +33,12 @@ def test_an_open_directory_names_the_boot_while_its_logs_lack_nothing() -> None:
     assert open_marker("") == OPEN
     assert len({OPEN, open_marker("a"), open_marker("b")}) == 3
     assert read_marker(open_marker("a")) is None
+
+
+def test_a_marker_with_damaged_states_still_shows_a_clean_shutdown() -> None:
+    assert shows_clean_shutdown(clean_marker(7, STATES).replace(b"first", b"wrong"), 7)
+
+
+@pytest.mark.parametrize("data", [clean_marker(6, STATES), open_marker("a long id of a boot"), OPEN, b""])
+def test_no_other_content_shows_a_clean_shutdown(data: bytes) -> None:
+    assert not shows_clean_shutdown(data, 7)
