@@ -217,7 +217,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.log.write_back", "if self._is_cache_intact:", "if True:", "AckedSurvives"
     ),
     "last-copy-behind-lost-metadata": _without(
-        "core.offline.repair", "if log.name == METADATA_LOG and not", "if False and not", "AckedSurvives"
+        "core.offline.repair", "METADATA_LOG and not self._metadata.complete", "METADATA_LOG and False", "AckedSurvives"
     ),
     "led-beside-its-own-files": _without(
         "core.kernel.catalog",

@@ -177,7 +177,7 @@ def _check_other_brokers(migration: Migration, proxy: Proxy) -> None:
 
 def comparison_survives_deletions(sandbox: Sandbox) -> None:
     """Another last batch ends a promotion before its timeout. But records that either cluster deletes during or before
-    a comparison are no divergence, and neither is a source that cannot tell the end of a leader epoch."""
+    a comparison are no divergence, and neither is a source that cannot report the end of a leader epoch."""
     proxy = Proxy()
     migration = Migration(sandbox, target={"nodes": 1}, lane_type=proxy.connect)
     source, target = migration.source, migration.target

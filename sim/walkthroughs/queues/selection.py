@@ -130,7 +130,7 @@ def letters_wait_for_their_topic(sandbox: Sandbox) -> None:
     their letters."""
     of_brokers = {"errors.deadletterqueue.auto.create.topics.enable": "true"}
     client = QueueClient(sandbox, {NAME: LETTERS[0], COPY: "true"}, of_brokers, 1, partitions=1)
-    client.create_topic("dlq_jobs")  # Kafka's metrics cannot tell this name from that of the dead-letter topic.
+    client.create_topic("dlq_jobs")  # Kafka's metrics confuse this name with that of the dead-letter topic.
     records = client.produce(JOBS, 3)
     session = SessionClient(client, "rejected")  # The leader marks rejected records with this word.
     session.acknowledge(session.fetch(), REJECT)

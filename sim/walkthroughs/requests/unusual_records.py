@@ -19,7 +19,7 @@ PASSES_MS: Final = 4000
 
 
 def unusual_records_survive_compaction(sandbox: Sandbox) -> None:
-    """Compaction tells long keys apart, and keeps every field of the newest record of each. It keeps a batch that it
+    """Compaction distinguishes long keys, and keeps every field of the newest record of each. It keeps a batch that it
     cannot read unchanged, together with the tombstones after it."""
     client = SandboxClient(SandboxCluster(sandbox, nodes=1))
     for timestamp_type in ("CreateTime", "LogAppendTime"):

@@ -132,7 +132,7 @@ def _files_with_uncommitted_decisions(client: RecoveryClient, deletions: dict[st
 
 def recoveries_keep_committed_uploads(sandbox: Sandbox) -> None:
     """The survivor may have decisions about a tier that were never committed, and the quorum may be recovered twice.
-    Every uploaded record that nobody has deleted is served afterwards, also when the janitor has scanned the bucket."""
+    Every uploaded record that was not deleted is served afterwards, also when the janitor has scanned the bucket."""
     client = RecoveryClient(sandbox, SCAN_MS)
     cluster = client.cluster
     deletions = {"replaced": [], "emptied": [4], "emptied-twice": [4, 5]}
