@@ -181,7 +181,10 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.offline.repair", " or (stored_election(self._survey.disk).leader,)", "", "AckedSurvives"
     ),
     "fetched-with-the-former-epoch": _without(
-        "core.cluster.registration", "self._broker.replicas.context.epoch = epoch", "pass", "StepAllowed"
+        "core.cluster.registration",
+        "self._broker.replicas.context.epoch = epoch",
+        "if not self._broker.ready: self._broker.replicas.context.epoch = epoch",
+        "StepAllowed",
     ),
     "ineligible-after-a-misread-marker": _without(
         "core.log.recovery", "whole = was_clean or", "whole = states is not None or", "AckedSurvives"
