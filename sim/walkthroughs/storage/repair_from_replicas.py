@@ -46,6 +46,7 @@ def repair_copies_from_replicas(sandbox: Sandbox) -> None:
     writer = transactional.new_transactional_producer()
     transactional.append(transactional.new_batch(**transactional.next_of(writer)))
     transactional.end_transaction(writer, commit=True)
+    sandbox.sleep(500)  # A new coordinator would write the marker again unless the transaction is stored as complete.
     for log in (*logs, transactional):
         log.fill(SHARED_BATCHES)
     _continue_alone(cluster, logs)
