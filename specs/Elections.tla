@@ -32,20 +32,21 @@ Whole(p, isr, all, lost) == IF isr # {} THEN isr ELSE Eligible(p, isr, all, lost
 
 (* The possible leaders among live.  The leader of p stays if it can.  If no replica is complete, the partition waits for
    its last leader.  Without Sync, a live replica that has reported a longer log then takes its place; the reports are not
-   modelled. *)
+   modelled.  The election may also wait for a replica that is not live, because its broker is starting. *)
 Leaders(p, isr, all, lost, live) ==
     LET whole == Whole(p, isr, all, lost)
         able  == whole \intersect live
         last  == IF whole = {} THEN p.last \intersect all \intersect live ELSE {}
+        waits == IF ~Unclean /\ all \ live # {} THEN {None} ELSE {}
     IN  CASE p.leader \in able                     -> {p.leader}
           [] able # {}                             -> able
-          [] last # {}                             -> IF Sync THEN last ELSE all \intersect live
+          [] last # {}                             -> IF Sync THEN last ELSE (all \intersect live) \union waits
           [] Unclean /\ all \intersect live # {}   -> all \intersect live
           [] OTHER                                 -> {None}
 
 (* The possible leaders when an operator requests an unclean election (KIP-460): any live replica, if there is no better one. *)
 ForcedLeaders(p, all, live) ==
-    LET usual == Leaders(p, p.isr, all, {}, live) IN IF usual = {None} THEN all \intersect live ELSE usual
+    LET usual == Leaders(p, p.isr, all, {}, live) IN IF usual = {None} THEN all \intersect live ELSE usual \ {None}
 
 LastLeaders(p) == IF p.last # {} THEN p.last ELSE {p.leader}
 

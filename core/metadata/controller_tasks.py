@@ -2,6 +2,7 @@
 
 * It fences brokers whose sessions expire.  A killed broker is detected sooner: its connections close, and it either
   does not fetch metadata again in time, or its address refuses connections (`process_probe`).
+* It limits how long elections wait for brokers that are starting (`quorum.log_ends`).
 * It periodically moves leadership back to the preferred replicas.
 * It tracks how much of the metadata each broker knows, so that a response or a controlled shutdown can wait until all
   live brokers know a decision.
@@ -35,6 +36,8 @@ REFETCH_DIVISOR: Final = 2
 """After its connection has closed, a node must fetch metadata again within the heartbeat interval divided by this
 number."""
 
+SLOW_START: Final = "elections no longer wait for brokers that have registered and are not ready yet"
+
 
 class PropagationWait(NamedTuple):
     """This is a wait for committed metadata to reach all live brokers."""
@@ -61,6 +64,7 @@ class ControllerTasks:
         "_liveness",
         "_metadata",
         "_propagation_waits",
+        "_starting_deadline",
         "_term_start_offset",
     )
 
@@ -87,6 +91,8 @@ class ControllerTasks:
         self._fetch_deadlines: dict[NodeId, Instant] = {}
         """The time by which each node must fetch metadata again, if its connection has closed or was not opened yet.
         This detects a killed process early: the kernel closes its connections at once, and no fetch follows."""
+        self._starting_deadline: Instant | None = None
+        """The time at which elections stop waiting for the brokers that are starting."""
         for node in metadata.image.live_brokers():
             if node != config.node_id:
                 self._miss(node, config.broker_heartbeat_interval_ms, now)
@@ -95,14 +101,16 @@ class ControllerTasks:
     def _schedule(self) -> None:
         """Set the timer to the next time at which something is due."""
         dues = [self._balance_at, *(wait.due for wait in self._propagation_waits), *self._fetch_deadlines.values()]
-        session = self._liveness.deadline
-        self._broker.timers.set(self, min(dues) if session is None else min(session, *dues))
+        dues += [due for due in (self._liveness.deadline, self._starting_deadline) if due is not None]
+        self._broker.timers.set(self, min(dues))
 
     def expire(self, now: Now, out: Out) -> None:
         """End the waits that have timed out, fence brokers, and balance leaders, as far as each is due."""
         self._expire_propagation_waits(now, out)
         try:
             self._fence(now, out)
+            if self._starting_deadline is not None and self._starting_deadline <= now.mono:
+                self._elect_without_starting_brokers(now, out)
             if self._balance_at <= now.mono:
                 self._balance(now, out)
         except Refused as refused:
@@ -125,7 +133,10 @@ class ControllerTasks:
 
     def start_sessions(self, now: Now) -> None:
         """Give a session to every other broker that is not fenced: at the beginning of the term, and after a decision
-        was lost that may have fenced one."""
+        was lost that may have fenced one. Elections may also have been waiting for brokers that are still starting."""
+        assert self._metadata.controller is not None
+        for node in self._metadata.controller.image.last_served_epochs:
+            self.broker_is_starting(node, now)
         for registration in self._metadata.image.brokers.values():
             if (
                 registration.node_id != self._broker.config.node_id
@@ -195,12 +206,46 @@ class ControllerTasks:
                 self._fenced_below[node] = metadata.log.end + len(decision.records)
                 metadata.propose(decision.records, None, now, out)
 
+    # Elections ---------------------------------------------------------------------------------------------------
+
+    def broker_is_starting(self, node: NodeId, now: Now) -> None:
+        """Let elections wait for a broker that has registered and is still fenced.
+
+        All starting brokers share the deadline of the first. So brokers that keep restarting cannot prolong the wait.
+        """
+        controller = self._metadata.controller
+        assert controller is not None
+        if not controller.starting_brokers:
+            self._starting_deadline = now.mono + self._broker.config.broker_session_timeout_ms * MS
+        controller.starting_brokers |= {node}
+        self._schedule()
+
+    def broker_has_started(self, node: NodeId) -> None:
+        """Stop waiting for a broker, because it is unfenced. The deadline stays, in case that decision is lost."""
+        assert self._metadata.controller is not None
+        self._metadata.controller.starting_brokers -= {node}
+
+    def _elect_without_starting_brokers(self, now: Now, out: Out) -> None:
+        """Hold the elections that still wait, because the starting brokers have taken too long."""
+        controller = self._metadata.controller
+        assert controller is not None
+        if controller.starting_brokers:
+            out.note(SLOW_START, brokers=sorted(controller.starting_brokers))
+        controller.starting_brokers = frozenset()
+        self._starting_deadline = None
+        self._elect(now, out, preferred=False)
+
     def _balance(self, now: Now, out: Out) -> None:
         """Move leadership back to the preferred replicas."""
-        config, metadata = self._broker.config, self._metadata
+        config = self._broker.config
         self._balance_at = now.mono + config.leader_imbalance_check_interval_seconds * 1000 * MS
+        self._elect(now, out, config.auto_leader_rebalance_enable)
+
+    def _elect(self, now: Now, out: Out, preferred: bool) -> None:
+        """Elect leaders for the partitions that have none and, with `preferred`, the preferred replicas elsewhere."""
+        metadata = self._metadata
         assert metadata.controller is not None
-        decision = metadata.controller.balance_leaders(config.auto_leader_rebalance_enable)
+        decision = metadata.controller.balance_leaders(preferred)
         if decision.records:
             out.note("leaders elected", partitions=len(decision.records))
             metadata.propose(decision.records, None, now, out)

@@ -72,7 +72,7 @@ def register(
     same = old is not None and old.incarnation == request.incarnation_id
     _check(view, request, old, alive and not same)
 
-    changes = PartitionChanges(view)
+    changes = PartitionChanges(view._replace(starting_brokers=view.starting_brokers | {node_id}))
     if old is not None and same:
         # The response was lost, or the process registers new values: it is still the same process.
         broker_epoch, fenced, leaving = old.epoch, old.fenced, old.in_controlled_shutdown

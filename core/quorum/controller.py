@@ -70,7 +70,18 @@ class Controller:
     voters.
     """
 
-    __slots__ = ("_config", "_layers", "_limits", "_rng", "_static", "_voters", "image", "labels", "log_ends")
+    __slots__ = (
+        "_config",
+        "_layers",
+        "_limits",
+        "_rng",
+        "_static",
+        "_voters",
+        "image",
+        "labels",
+        "log_ends",
+        "starting_brokers",
+    )
 
     def __init__(
         self,
@@ -90,6 +101,8 @@ class Controller:
         that a checker can compare the two."""
         self.log_ends: LogEnds | None = None
         """Where the logs of out-of-sync replicas end. The caller sets and updates this; decisions only read it."""
+        self.starting_brokers: frozenset[NodeId] = frozenset()
+        """The brokers for whose log ends an election may wait (see `log_ends`). The caller updates this too."""
         self._static = config
         self._config = config
         self._layers: tuple[dict[str, str], dict[str, str]] = ({}, {})
@@ -301,4 +314,6 @@ class Controller:
     def _view(self) -> View:
         if self.labels:
             self.labels.clear()  # The last decision was written to the log, or never will be.
-        return View(self.image, self.config(), self._limits, self._rng, self.labels, self.log_ends)
+        return View(
+            self.image, self.config(), self._limits, self._rng, self.labels, self.log_ends, self.starting_brokers
+        )

@@ -8,7 +8,12 @@ ISR. A live replica whose log extends the last leader's is elected instead. The 
 With any durability, all replicas may have lost their disks or reported damage. An unclean election then compares their
 logs too, because one of them may have been repaired, and have far more records than the others have copied again.
 
-Invariant: no election waits for a report. A replica takes another one's place only if both have reported.
+After a power cut, the brokers of a cluster start at about the same time, and the first one that is ready need not have
+the longest log. So the election waits for each replica whose broker is *starting*: it has registered, and is still
+fenced. The heartbeat that unfences a broker has its report. `ControllerTasks` ends the wait after
+`broker.session.timeout.ms`. An election never waits for a broker that is down, nor if it may be unclean.
+
+Invariant: a replica takes another one's place only if both have reported.
 """
 
 from collections.abc import Callable, Iterable

@@ -100,7 +100,8 @@ class PartitionChanges:
         longest_log = None
         if self._view.log_ends is not None and (not settings.synced or is_undecidable(old)):
             longest_log = partial(self._view.log_ends.longest, self._view.image, TopicPartition(topic.topic_id, number))
-        new = settled(old, wanted, settings.min_insync, live, election, lost, longest_log)
+        starting = () if longest_log is None or settings.synced else self._view.starting_brokers
+        new = settled(old, wanted, settings.min_insync, live, election, lost, longest_log, starting)
         if new != old:
             first = topic.partitions[number]
             elected = new.leader_epoch > first.leader_epoch
@@ -193,6 +194,7 @@ def settled(
     election: Electable,
     lost: NodeId | None,
     longest_log: LongestLog | None = None,
+    starting: Container[NodeId] = (),
 ) -> PartitionImage:
     """Return the new state of the partition `old` after its ISR, replicas or leader recovery state are changed to those
     of `wanted`.
@@ -200,7 +202,7 @@ def settled(
     A reassignment is completed if its new replicas are in sync. If the ISR falls below `min_insync`, the replicas that
     leave it become eligible leader replicas (ELR), except for the broker `lost`, whose log may lack records. The leader
     is chosen from the brokers in `live`. A change of the leader, or the removal of a replica, begins a new leader
-    epoch.
+    epoch. If no replica is sure to have all committed records, the election waits for the replicas in `starting`.
     """
     isr, replicas, adding, removing = _reassigned(wanted)
     enough = min(min_insync, len(replicas))
@@ -214,7 +216,7 @@ def settled(
     last = wanted.last_known_elr or (old.leader,)
     new = PartitionImage(replicas, isr, NO_LEADER, 0, 0, (), (), elr, last, False, catching_up, empty)
     new = new._replace(last_known_elr=_last_resort(new))
-    leader, clean = _elected(old.leader, new, live, election, longest_log)
+    leader, clean = _elected(old.leader, new, live, election, longest_log, starting)
 
     returned = new.last_known_elr == (leader,) and not (isr or elr or catching_up)
     recovering = wanted.recovering
@@ -283,7 +285,12 @@ def is_undecidable(partition: PartitionImage) -> bool:
 
 
 def _elected(
-    before: NodeId, new: PartitionImage, live: Container[NodeId], election: Electable, longest_log: LongestLog | None
+    before: NodeId,
+    new: PartitionImage,
+    live: Container[NodeId],
+    election: Electable,
+    longest_log: LongestLog | None,
+    starting: Container[NodeId],
 ) -> tuple[NodeId, bool]:
     """Return the leader of `new`, and whether it has every record that was ever committed. `before` is the current
     leader."""
@@ -297,7 +304,10 @@ def _elected(
     if not whole and back and not is_undecidable(new):
         if longest_log is None:
             return back[0], False
-        return longest_log(back[0], [node for node in running if node not in new.catching_up]), False
+        with_log = [node for node in replicas if node not in new.catching_up]
+        if election is not Electable.UNCLEAN and any(node in starting and node not in live for node in with_log):
+            return NO_LEADER, True  # That replica may have the longest log, and will report it soon.
+        return longest_log(back[0], [node for node in with_log if node in live]), False
     if election is Electable.UNCLEAN and running:
         best = min(running, key=lambda node: _unclean_rank(new, node))
         if longest_log is not None and is_undecidable(new):

@@ -50,6 +50,10 @@ def register(broker: Broker, call: Call, now: Now, out: Out) -> None:
             raise Refused(ErrorCode.DUPLICATE_BROKER_REGISTRATION, f"A later process of broker {node} is registered.")
         decision = controller.register(body, metadata.log.end, controller_tasks.alive(node), is_local)
         controller_tasks.renew_session(node, decision.reply.broker_epoch, call.session.conn, now)
+        if is_local:
+            controller_tasks.broker_has_started(node)
+        elif restarts:
+            controller_tasks.broker_is_starting(node, now)
         out.note("broker registers", broker=body.broker_id, broker_epoch=decision.reply.broker_epoch)
         levels = controller.bootstrap(body).records
         users = _first_users(broker, controller.image, levels, out)
@@ -97,6 +101,8 @@ def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
         controller.log_ends.receive(controller.image, body)
         decision = controller.heartbeat(body, controller_tasks.handover_known(node, body.broker_epoch))
         controller_tasks.renew_session(node, body.broker_epoch, call.session.conn, now)
+        if not decision.reply.is_fenced:
+            controller_tasks.broker_has_started(node)
         if not controller_tasks.knows_its_fencing(node, body.current_metadata_offset + 1):
             decision.reply.is_caught_up = False
             out.note("broker may not have read that it was fenced", level="debug", broker=node)

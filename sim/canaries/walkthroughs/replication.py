@@ -65,5 +65,7 @@ BUGS: Final[tuple[Canary, ...]] = (
         "quorum.acls", "if len(deleted) > RECORDS_MAX:", "if False:"),
     bug("WC29", "LeaderCopesWithItsDisk", "a damaged leader stays in the ISR",
         "replica.leader", "self._propose_isr(others, followers, now, out)", "pass"),
+    bug("WC30", "ElectionWaitsForStartingBrokers", "each registration prolongs the wait",
+        "metadata.controller_tasks", "if not controller.starting_brokers:", "if True:"),
 )
 # fmt: on

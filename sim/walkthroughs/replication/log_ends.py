@@ -1,9 +1,12 @@
-"""This walkthrough lets scripted brokers report the ends of their logs to a real controller, after all have crashed."""
+"""These walkthroughs let scripted brokers report the ends of their logs to a real controller, after a crash."""
 
 from typing import Final, NamedTuple
 
 from odradek.core.errors import ErrorCode
+from odradek.core.quorum.image import NO_LEADER
+from odradek.core.quorum.leaders import UNCLEAN
 from odradek.core.wire.brokers import BrokerHeartbeatRequest, ReportedLogEnd
+from odradek.core.wire.placement import ElectLeadersRequest
 from odradek.sim.walkthroughs.replication.peers import ONLY_CONTROLLER, RealNode
 from odradek.sim.walkthroughs.replication.scripted_brokers import CAUGHT_UP, ScriptedBroker, assigned_topic
 from odradek.sim.walkthroughs.sandbox import Sandbox
@@ -13,6 +16,8 @@ LAST_LEADER: Final = 2
 RESTARTED: Final = 5
 """This broker has the longest logs in the reports of one process. Its next process reports nothing."""
 REPLICAS: Final = (LAST_LEADER, 3, 4, RESTARTED)
+SESSION_MS: Final = 4000
+LONGEST_ON_BROKER_3: Final = {2: (0, 10), 3: (0, 20), 4: (0, 5)}
 
 
 class Case(NamedTuple):
@@ -78,6 +83,39 @@ def only_current_log_ends_count(sandbox: Sandbox) -> None:
         _report(broker, cases)
         broker.heartbeat(ErrorCode.STALE_BROKER_EPOCH, broker_epoch=broker.epoch - 1)
     brokers[RESTARTED].join()
-    sandbox.expect("the leaders while the last one is away", leaders(), [-1] * len(cases))
+    sandbox.expect("the leaders while the last one is away", leaders(), [NO_LEADER] * len(cases))
     _report(brokers[LAST_LEADER], cases)
     sandbox.expect("the elected replicas", leaders(), [case.elected for case in cases])
+
+
+def election_waits_for_starting_brokers(sandbox: Sandbox) -> None:
+    """If no replica is complete, the election waits for a broker that has registered and is not ready yet, because it
+    may have the longest log. It does not wait longer than `broker.session.timeout.ms`, even if that broker keeps
+    registering, and not at all if an operator requests an unclean election."""
+    timeouts = {"broker.session.timeout.ms": SESSION_MS, "broker.heartbeat.interval.ms": SESSION_MS // 4}
+    controller = RealNode(sandbox, {**ONLY_CONTROLLER, **timeouts, "durability": "interval"})
+    last_leader, slow, third = brokers = [ScriptedBroker(controller, node).join() for node in LONGEST_ON_BROKER_3]
+    cases = [Case(LONGEST_ON_BROKER_3, slow.node)]
+    last_leader.caller.expect(assigned_topic(TOPIC, [tuple(LONGEST_ON_BROKER_3)]))
+
+    def leader() -> int:
+        return controller.image.topics[TOPIC].partitions[0].leader
+
+    for broker in reversed(brokers):
+        broker.register(previous_broker_epoch=-1)  # A broker registers like this after a power cut.
+    for broker in sandbox.rng.sample([last_leader, third], 2):
+        _report(broker, cases)
+    sandbox.expect("the leader while a broker is starting", leader(), NO_LEADER)
+    ending = sandbox.rng.choice(("ready", "too slow", "operator"))
+    if ending == "ready":
+        _report(slow, cases)
+    elif ending == "operator":
+        third.caller.expect(ElectLeadersRequest(election_type=UNCLEAN, topic_partitions=None))
+    else:
+        for _ in range(4):
+            sandbox.expect("the leader before the deadline", leader(), NO_LEADER)
+            slow.register(previous_broker_epoch=-1)
+            sandbox.sleep(SESSION_MS // 4 + 50)
+            _report(last_leader, cases)
+            _report(third, cases)
+    sandbox.expect(f"the leader in the case {ending!r}", leader(), slow.node if ending == "ready" else last_leader.node)

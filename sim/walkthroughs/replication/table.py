@@ -55,5 +55,6 @@ SCRIPTS: Final[ScriptsByFeature] = {
         controller_rules.controller_guards_partitions,
         controller_rules.large_access_changes_are_refused,
         leader_disks.leader_copes_with_its_disk,
+        log_ends.election_waits_for_starting_brokers,
     ),
 }

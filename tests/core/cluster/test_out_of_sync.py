@@ -6,6 +6,8 @@ import pytest
 
 from odradek.core.base.notes import UNCLEAN_ELECTION
 from odradek.core.cluster.out_of_sync import REPORT_IS_INCOMPLETE
+from odradek.core.metadata.controller_tasks import SLOW_START
+from odradek.core.quorum.image import NO_LEADER
 from odradek.core.quorum.log_ends import REPORTED_LOGS_MAX
 from odradek.core.wire.topics import (
     CreatableReplicaAssignment,
@@ -18,17 +20,7 @@ from tests.support.exchanges import batch, production
 from tests.support.lab_cluster import LabCluster
 
 
-@pytest.mark.parametrize(
-    ("kept", "partitions", "leader", "end"),
-    [
-        (0, 1, 3, 2),
-        (1, 1, 3, 2),
-        (2, 1, 2, 2),
-        (3, 1, 2, 3),
-        pytest.param(1, REPORTED_LOGS_MAX + 1, 3, 2, marks=pytest.mark.extended),
-    ],
-)
-def test_the_longer_log_leads_after_the_last_leader_has_lost_power(kept, partitions, leader, end):
+def after_the_power_cut(kept, partitions=1):
     """Broker 3 copies two of three records.  The power cut leaves the leader, broker 2, with `kept` of them."""
     cluster = LabCluster(3, {1: "controller", 2: "broker", 3: "broker"})
     assert cluster.run(20_000, lambda: cluster.ready)
@@ -46,6 +38,21 @@ def test_the_longer_log_leads_after_the_last_leader_has_lost_power(kept, partiti
         disks.append(deepcopy(cluster.files[2]))
     kill(cluster, 2)
     cluster.files[2] = disks[kept]
+    return cluster
+
+
+@pytest.mark.parametrize(
+    ("kept", "partitions", "leader", "end"),
+    [
+        (0, 1, 3, 2),
+        (1, 1, 3, 2),
+        (2, 1, 2, 2),
+        (3, 1, 2, 3),
+        pytest.param(1, REPORTED_LOGS_MAX + 1, 3, 2, marks=pytest.mark.extended),
+    ],
+)
+def test_the_longer_log_leads_after_the_last_leader_has_lost_power(kept, partitions, leader, end):
+    cluster = after_the_power_cut(kept, partitions)
 
     start(cluster, 3)
     start(cluster, 2)
@@ -57,3 +64,37 @@ def test_the_longer_log_leads_after_the_last_leader_has_lost_power(kept, partiti
     assert (elections[0]["leader"], elections[0]["waited_for"]) == (leader, [2])
     warnings = [note for note in cluster.labs[3].notes if note.text == REPORT_IS_INCOMPLETE]
     assert len(warnings) == (partitions > REPORTED_LOGS_MAX)
+
+
+def with_a_starting_broker():
+    """Broker 3 has the longer log. It has registered, and was killed before it was ready. Broker 2 is ready."""
+    cluster = after_the_power_cut(kept=1)
+    image = cluster.labs[1].node.broker.metadata.image
+    cluster.up(3)
+    assert cluster.run(5_000, lambda: 3 in image.last_served_epochs)
+    cluster.kill(3)
+    cluster.up(2)
+    assert cluster.run(5_000, lambda: cluster.ready)
+    assert partition(cluster).leader == NO_LEADER
+    return cluster
+
+
+def test_the_election_waits_for_the_longer_log_of_a_broker_that_is_starting():
+    cluster = with_a_starting_broker()
+
+    start(cluster, 3)
+
+    assert partition(cluster).leader == 3
+
+
+@pytest.mark.parametrize("controller_restarts", [False, True])
+def test_the_wait_for_a_starting_broker_ends_after_the_session_timeout(controller_restarts):
+    cluster = with_a_starting_broker()
+    if controller_restarts:
+        cluster.kill(1)
+        cluster.up(1)
+
+    cluster.run(cluster.labs[1].node.broker.config.broker_session_timeout_ms + 3_000)
+
+    assert partition(cluster).leader == 2
+    assert cluster.labs[1].noted(SLOW_START)
