@@ -12,8 +12,12 @@ The manifests that end beyond the leader's log are the subject of an earlier sea
 Invariant: a manifest is adopted only if all objects of its upload are stored, and the leader's log continues it or the
 leader has not begun to lead.
 
-It is unknown which manifests the lost voters had decided, and that does not matter: every upload holds only committed
-records, and builds on a manifest that was decided.
+It is unknown which manifests the lost voters had decided. That seldom matters, because every upload holds only
+committed records, and builds on a manifest that was decided.
+
+The exception is an upload that was never decided, and whose offsets were given to new records after an unclean
+election. Leader epochs never fall along a log. So a manifest is ignored if its last record has an earlier epoch than
+the last uploaded record in the metadata. If none of the new records was uploaded, this case cannot be detected.
 """
 
 from __future__ import annotations
@@ -38,6 +42,7 @@ LISTED_MAX: Final = 250
 CANDIDATES_MAX: Final = 64
 
 ADOPTED: Final = "uploads that the recovered quorum lacks were found in the bucket"
+ABANDONED: Final = "an upload in the bucket is ignored: an unclean election has replaced its records"
 STRANDED: Final = "the bucket does not reach the local start: the partition neither uploads nor deletes objects"
 
 
@@ -92,7 +97,7 @@ class Adoption:
             return
         while self._candidates and self.found is None:
             try:
-                self.found = self._checked(*self._candidates[-1])
+                self.found = self._checked(*self._candidates[-1], out)
             except Awaited as awaited:
                 if not awaited.download.broken:
                     awaited.wait(self._searcher)
@@ -128,7 +133,7 @@ class Adoption:
             self._after = max(self._after, f"{self._folder}{lowest_end:020}")
         self._searcher.visit(now, out)
 
-    def _checked(self, name: ObjectName, size: int) -> Tier | None:
+    def _checked(self, name: ObjectName, size: int, out: Out) -> Tier | None:
         """Return the `Tier` (the metadata of the partition's uploaded records) that adopting this manifest would give,
         or None if those records do not fit the leader's log. Raises `Awaited` until all objects of the
         manifest's upload are known to be stored."""
@@ -142,6 +147,9 @@ class Adoption:
             return None
         start = max(old.start, root[0].base, self._first)
         tier = tier._replace(start=start, epoch=root[-1].epoch, max_time=max(top.max_time for top in root))
+        if tier.epoch < old.epoch:
+            out.note(ABANDONED, level="warning", log=log.name, manifest=name.text, end=tier.end, known_end=old.end)
+            return None
         if start >= tier.end or not (self._beyond_log or continues(log, tier)):
             return None
         size, segments = tiering.live_size(tier)

@@ -91,5 +91,7 @@ BUGS: Final[tuple[Canary, ...]] = (
         "config.retention_bytes < 0)", "config.retention_bytes <= 0)"),
     bug("WT41", "RestartedBrokerDeletesWithCare", "objects are deleted before a dispute can be seen",
         TIERING + "describer", " and self.rivals.has_full_listing", ""),
+    bug("WT42", "ReplacedUploadsAreNotAdopted", "an upload of an earlier epoch is adopted", TIERING + "adoption",
+        "if tier.epoch < old.epoch:", "if False:"),
 )
 # fmt: on

@@ -193,6 +193,37 @@ def recovered_leader_searches_first(sandbox: Sandbox) -> None:
     client.check_records()
 
 
+def replaced_uploads_are_not_adopted(sandbox: Sandbox) -> None:
+    """The bucket may have uploads that the quorum never committed, and whose offsets got new records after the only
+    replica had lost its disk. A leader that searches the bucket after a recovery must not go back to those uploads."""
+    client = TieredClient(sandbox, LITTLE_ON_DISK, None, 2, FREQUENT_SCANS, ClusterWithController)
+    cluster, objects = client.cluster, client.bucket.objects
+    controller, broker = cluster.hosts.values()
+    sandbox.sleep(TASKS_MS)
+    files_without_uploads = deepcopy(controller.disk.files)
+    client.fill(6)
+    client.await_upload(10)
+    never_committed = dict(objects)
+
+    broker.wipe()
+    controller.kill()
+    controller.disk.files = files_without_uploads
+    cluster.start()
+    client.records.clear()
+    client.fill(2)
+    client.await_upload(2)
+
+    objects |= never_committed
+    recover_quorum(cluster, controller.disk.files)
+    start_after_recovery(cluster)
+    sandbox.eventually(
+        "the ignored upload is logged", lambda: bool(cluster.logged("an upload in the bucket is ignored"))
+    )
+    client.fill(2)
+    client.await_upload(6)
+    client.check_records()
+
+
 def short_replica_waits_for_the_bucket(sandbox: Sandbox) -> None:
     """A replica whose log ends before the uploaded records keeps that log while it cannot read the bucket: it stays out
     of the ISR, and does not serve when it is elected. Later it serves all records, and recognizes retries."""

@@ -61,5 +61,6 @@ SCRIPTS: Final[ScriptsByFeature] = {
         partial_outages.local_records_need_no_index,
         partial_outages.reports_end_with_their_topics,
         partial_outages.restarted_broker_deletes_with_care,
+        recovery.replaced_uploads_are_not_adopted,
     ),
 }

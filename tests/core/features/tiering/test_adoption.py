@@ -212,3 +212,28 @@ def test_all_replicas_serve_adopted_records_and_know_their_producer(tmp_path):
 
     assert [town.log(node).tier.producer_max for node in (1, 2)] == [7, 7]
     assert town.read(1) == town.read(2) == list(map(value, range(30)))
+
+
+def test_an_upload_whose_records_an_unclean_election_has_replaced_is_not_adopted(tmp_path):
+    cluster = TieredCluster(1)
+    cluster.fill(1)
+    before_the_upload = deepcopy(cluster.files[cluster.controller_id])
+    cluster.fill(40)
+    never_committed = dict(cluster.objects)
+    cluster.kill(1)
+    cluster.kill(cluster.controller_id)
+    cluster.files |= {1: {}, cluster.controller_id: before_the_upload}
+    cluster.up(cluster.controller_id)
+    cluster.up(1)
+    assert cluster.run(60_000, lambda: cluster.leader)
+    new_values = [value(1000 + number) for number in range(12)]
+    for new_value in new_values:
+        assert cluster.produce(batch(new_value)).error_code == 0
+    cluster.settle()
+    cluster.objects.update(never_committed)
+
+    recover(cluster, deepcopy(cluster.files[cluster.controller_id]), tmp_path)
+    scanned(cluster)
+
+    assert cluster.read(1) == new_values
+    assert cluster.labs[1].noted(adoption.ABANDONED)
