@@ -267,6 +267,8 @@ class FetchCall:
         if not is_client and is_out_of_reach(log, partition.fetch_offset, partition.last_fetched_epoch):
             data.log_start_offset = log.start
             raise Refused(ErrorCode.OFFSET_MOVED_TO_TIERED_STORAGE)
+        if not is_client and self.view.begins_too_late(self.broker, replica, partition):
+            raise Refused(ErrorCode.OFFSET_OUT_OF_RANGE)
         if partition.fetch_offset >= end:
             return 0
         bytes_left = min(self.body.max_bytes, self.broker.limits.fetch_bytes_max) - taken
@@ -504,8 +506,9 @@ class FetchCall:
         self.broker.unpark(self.call)
         topics: ByTopic = {}
         refused = []
+        updates_session = self.session.id and not (self.rounds and self._is_overtaken())
         for key, wanted, data in results:
-            if self.session.id:
+            if updates_session:
                 included = self._must_include(wanted, data)
                 if data.records != NO_RECORDS:
                     self.session.served(key)
@@ -528,6 +531,14 @@ class FetchCall:
             session = self.call.session
             response.node_endpoints = name_leaders(self.broker, session, refused, LeaderIdAndEpoch, NodeEndpoint)
         self.broker.reply(self.call, response, out)
+
+    def _is_overtaken(self) -> bool:
+        """Whether the next fetch of the session has arrived while this one was reading from files.
+
+        That fetch may have changed positions, and a follower ignores what this response says about those partitions. So
+        the session must not count this response as received, or it would leave them out of the next one.
+        """
+        return self.session.epoch > self.body.session_epoch + 1
 
     def _read_ahead(self) -> None:
         limits = self.broker.limits

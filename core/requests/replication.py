@@ -21,7 +21,7 @@ from odradek.core.replica.leader import Leader
 from odradek.core.requests import wide_fetch
 from odradek.core.requests.fetch import NO_RECORDS, FetchCall
 from odradek.core.requests.fetch_views import Replica
-from odradek.core.types import Instant, NodeId, Now, Offset, TopicPartition
+from odradek.core.types import NO_EPOCH, Instant, NodeId, Now, Offset, TopicPartition
 from odradek.core.wire.fetch import (
     FetchableTopicResponse,
     FetchPartition,
@@ -73,6 +73,20 @@ class ReplicaView:
             if lost and self._may_be_elected(broker, leader):
                 raise Refused(ErrorCode.REPLICA_NOT_AVAILABLE)
         return leader
+
+    def begins_too_late(self, broker: Broker, replica: Replica, requested: FetchPartition) -> bool:
+        """Whether the follower's log is empty, and begins after this leader's. OFFSET_OUT_OF_RANGE makes it begin anew.
+
+        Such a follower has taken the log start offset of an earlier leader. That offset may lie inside one of this
+        leader's batches, which the follower could never append. And after an unclean election, the offsets before it
+        may have new records, which the follower would lack although it is in sync.
+
+        A follower that may be elected must keep its offsets. One of a tiered partition begins after the uploads.
+        """
+        if requested.last_fetched_epoch != NO_EPOCH or requested.log_start_offset <= replica.log.start:
+            return False
+        assert isinstance(replica, Leader), "only a leader serves followers"
+        return replica.log.tier is None and not self._may_be_elected(broker, replica)
 
     def _may_be_elected(self, broker: Broker, leader: Leader) -> bool:
         """Return whether the fetching follower could be elected: it is in the committed or the proposed ISR, or is an
@@ -184,7 +198,8 @@ def _report_fetch_offsets(broker: Broker, session: FetchSession, view: ReplicaVi
     for key, wanted in list(session.dirty.items()):
         try:
             leader = broker.leader_by_key(key)
-            leader.fetched(view.node, view.epoch, wanted.partition, clock, now, out)
+            if not view.begins_too_late(broker, leader, wanted.partition):
+                leader.fetched(view.node, view.epoch, wanted.partition, clock, now, out)
         except Refused:
             continue
 

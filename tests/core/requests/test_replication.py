@@ -217,6 +217,23 @@ def test_a_partition_that_is_named_again_is_told_the_high_watermark_again() -> N
     assert fetched(again).high_watermark == 0
 
 
+def test_a_fetch_that_is_overtaken_while_it_reads_does_not_answer_for_the_next_one() -> None:
+    pair = Pair(ME)
+    produce(pair.client, "t", batch(b"a"))
+    session_id = pair.replica.request(pair.asking(0, session=(0, 0))).session_id
+    pair.lab.sleep(5000)  # The record must now be checked again before it is sent.
+    pair.lab.hold = lambda effect: isinstance(effect, Read)
+    pair.replica.send(pair.asking(0, session=(session_id, 1)))
+    assert pair.lab.held, "it reads the file"
+    pair.replica.send(pair.asking(1, session=(session_id, 2), wait_ms=500))
+    pair.lab.hold = lambda effect: False
+    pair.lab.release()
+    pair.lab.sleep(500)
+
+    pair.replica.take()
+    assert fetched(pair.replica.take()).high_watermark == 1
+
+
 def test_a_throttled_replica_gets_no_more_than_its_share_until_it_is_in_sync() -> None:
     pair = Pair(ME)
     alter(pair.client, 2, "t", leader_replication_throttled_replicas="0:0")
@@ -264,3 +281,23 @@ def test_a_replica_that_has_lost_its_log_is_refused_while_it_may_be_an_eligible_
     assert fetched(pair.replica.request(lost)).error_code == ErrorCode.REPLICA_NOT_AVAILABLE
     pair.in_metadata(elr=())
     assert fetched(pair.replica.request(lost)).error_code == ErrorCode.NONE
+
+
+def test_an_empty_replica_that_begins_after_the_leader_is_sent_back_and_does_not_count() -> None:
+    pair = Pair(ME)
+    pair.in_metadata(elr=())
+    produce(pair.client, "t", batch(b"a", b"b"))
+
+    response = pair.fetch(2, log_start_offset=2)
+
+    assert (response.error_code, response.log_start_offset) == (ErrorCode.OFFSET_OUT_OF_RANGE, 0)
+    assert not pair.leader.followers.in_maximal_isr(OTHER)
+
+
+@pytest.mark.parametrize(("isr", "elr"), [((ME, OTHER), ()), ((ME,), (OTHER,))])
+def test_an_empty_replica_that_may_be_elected_keeps_its_later_start(isr, elr) -> None:
+    pair = Pair(*isr)
+    pair.in_metadata(elr)
+    produce(pair.client, "t", batch(b"a", b"b"), acks=1)
+
+    assert pair.fetch(2, log_start_offset=2).error_code == ErrorCode.NONE
