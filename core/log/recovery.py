@@ -10,7 +10,7 @@ The functions are generators that yield disk effects, and receive their results 
 from __future__ import annotations
 
 from collections.abc import Generator
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import JOURNAL_DAMAGED, RECOVERING, TORN_FRAME, TORN_TAIL
@@ -39,6 +39,8 @@ from odradek.core.types import FileName, Now, Offset
 
 Opening = Generator[list[Effect], Values, "Directory"]
 LogOpening = Generator[list[Effect], Values, Log]
+
+MARKER_IS_DAMAGED: Final = "the clean-shutdown marker is damaged: the logs are complete, and are read again"
 
 
 class DroppedTail(NamedTuple):
@@ -90,6 +92,11 @@ class Directory:
         """By log, what this recovery has removed from its end."""
 
     @property
+    def may_lack_records(self) -> bool:
+        """Whether a damaged journal may have had the only copy of acknowledged records, as after a power cut."""
+        return bool(self.damaged) and not self.whole
+
+    @property
     def knows_log_starts(self) -> bool:
         """Whether the commit journals or the clean-shutdown marker record where each log starts."""
         return self.clean is not None or (bool(self.journals) and not self.has_gaps)
@@ -134,6 +141,8 @@ def open_directory(boot_id: str, limits: Limits, out: Out) -> Opening:
         if marker is not None and marker[0] == directory.journal_id:
             states = marker[1]
         was_clean = not isinstance(data, Fault) and shows_clean_shutdown(data, directory.journal_id)
+        if was_clean and states is None:
+            out.note(MARKER_IS_DAMAGED, level="warning", file=MARKER)
         directory.whole = was_clean or (bool(boot_id) and data == open_marker(boot_id))
     elif directory.names:
         directory.whole = False
@@ -472,7 +481,7 @@ class Scanner:
     def _unproven(self) -> str:
         """Return why the log must be quarantined if the journal is damaged, or an empty string. After a power cut, the
         lost frame may have been the only copy of acknowledged records of any log."""
-        if not self.directory.damaged or self.directory.whole:
+        if not self.directory.may_lack_records:
             return ""
         return f"{self.directory.damaged} is damaged, so records may be missing: see `odradek log repair`"
 

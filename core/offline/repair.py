@@ -64,6 +64,11 @@ JOURNAL_LOST = (
     "the commit journal is damaged: the last records may be missing without a trace, and records that DeleteRecords"
     " deleted may be readable again"
 )
+JOURNAL_REPLACED = (
+    "the repair also replaces the damaged commit journal: in any log, records that DeleteRecords deleted may be"
+    " readable again"
+)
+NO_WAY_BACK = "the first release cannot read a log with lost offsets: do not start it on this directory again"
 
 NOT_COMPARED = (
     "the replicas on the nodes {} are not in sync, but may have the lost records: name copies of their data"
@@ -155,7 +160,7 @@ class Repair:
     def _owner_of(self, name: str) -> _LogOwner:
         image, me = self._metadata.image, self._survey.node.node_id
         if name == METADATA_LOG:
-            nodes = sorted({*image.brokers, *image.controllers, *map(NodeId, self._metadata.voter_ids)} - {me})
+            nodes = sorted({*image.brokers, *image.controllers, *self._other_voters} - {me})
             return _LogOwner(METADATA_TOPIC, 0, self._survey.metadata_epoch_max, tuple(nodes))
         partition = partition_of(name)
         assignment = None if partition is None else image.partition(partition)
@@ -175,7 +180,7 @@ class Repair:
     @property
     def _journal_lost(self) -> bool:
         directory = self._survey.store.directory
-        return directory is not None and bool(directory.damaged) and not directory.whole
+        return directory is not None and directory.may_lack_records
 
     def _plan(self, log: Log, owner: _LogOwner, choice: RepairChoice) -> None:
         identity: Row = {"topic": owner.topic, "partition": owner.partition}
@@ -183,19 +188,19 @@ class Repair:
         if owner.copies and choice.topic is None:
             how = "empty this node's directory" if log.name == METADATA_LOG else "start the node"
             why = f"other nodes have a copy: {how}; if they are lost for good, name the topic with --topic"
-            if log.name == METADATA_LOG and not self._has_other_voters:
+            if log.name == METADATA_LOG and not self._other_voters:
                 why = NO_OTHER_VOTER
             self.rows.append({"kind": "skipped", **identity, "copies": list(owner.copies), "why": why})
             return
         extent = extent_of(log)
-        if log.name == METADATA_LOG and not self._metadata.complete and self._has_other_voters:
+        if log.name == METADATA_LOG and not self._metadata.complete and self._other_voters:
             self._shorten_metadata(list(self._salvage(log)), extent)
             self.rows.append({"kind": "note", **identity, "text": FETCHED_AGAIN.format(self._metadata.last.end)})
             return
         has_replicas = bool(choice.replicas) and log.name != METADATA_LOG
         parts = self._completed(log, owner, choice.replicas) if has_replicas else self._salvage(log)
         patch = LogPatch(parts, extent[0], owner.epoch, choice.commit, owner.tier)
-        why = self._obstacle(patch)
+        why = self._obstacle(log.name, patch)
         if not why and choice.topic is None and (nodes := _may_know_outcome(owner, patch, choice)):
             why = OUTCOME_ELSEWHERE.format(nodes)
         if why:
@@ -219,11 +224,11 @@ class Repair:
         return Completion(damaged, replicas).parts(self._salvage(log))
 
     @property
-    def _has_other_voters(self) -> bool:
-        """Whether another node is known to be a voter of the quorum. If the damage has taken every record that names
+    def _other_voters(self) -> list[NodeId]:
+        """The other nodes that are known to be voters of the quorum. If the damage has taken every record that names
         the voters, the vote file may still name the leader that this node has followed."""
         voters = self._metadata.voter_ids or (stored_election(self._survey.disk).leader,)
-        return any(voter not in (self._survey.node.node_id, NO_NODE) for voter in voters)
+        return [NodeId(voter) for voter in voters if voter not in (self._survey.node.node_id, NO_NODE)]
 
     def _shorten_metadata(self, salvaged: list[IntactBatch | DamagedRange], extent: tuple[Offset, Offset]) -> None:
         """Plan to end the metadata log before its first lost record. The quorum has the rest, so the node keeps its
@@ -235,21 +240,31 @@ class Repair:
             patch.changed[kept[-1].source.file] = None
         self._former_metadata_end = max(extent[1], self._metadata.last.end + 1)
 
-    def _obstacle(self, patch: LogPatch) -> str:
-        if not self._metadata.complete and self._has_other_voters:
+    def _obstacle(self, name: str, patch: LogPatch) -> str:
+        """Return why the log `name` must not be repaired with this patch, or an empty string if it may."""
+        if not self._metadata.complete and self._other_voters:
             return (
                 f"records of the metadata are lost: repair with --topic {METADATA_TOPIC}, let the node fetch them, and "
                 "then repair again; without a quorum, see `odradek log recover-quorum`"
             )
         if not self._metadata.complete:
             return "records of the metadata are lost: see `odradek log recover-quorum`, and then repair again"
-        if patch.fills and not level.reached(self._metadata.image, level.COMPACTION):
+        # A node cannot start without its metadata log, so the cluster could never be upgraded before that repair.
+        if self._excludes_first_release(patch) and name != METADATA_LOG:
             return "the first release cannot read a log with lost offsets: run `odradek cluster upgrade` first"
         return ""
 
+    def _excludes_first_release(self, patch: LogPatch) -> bool:
+        """Whether the feature level still allows a return to the first release, which cannot read the repaired log."""
+        return bool(patch.fills) and not level.reached(self._metadata.image, level.COMPACTION)
+
     def _warnings(self, owner: _LogOwner, patch: LogPatch) -> Iterator[str]:
+        if self._excludes_first_release(patch):
+            yield NO_WAY_BACK
         if self._journal_lost:
             yield JOURNAL_LOST
+        elif self._survey.store.directory is not None and self._survey.store.directory.damaged:
+            yield JOURNAL_REPLACED  # The node will not find that damage any more, and so cannot report it.
         if not any(row["kind"] == "lost" for row in patch.rows) or owner.topic is None:
             return
         if owner.topic in EFFECTS:

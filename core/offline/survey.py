@@ -63,10 +63,22 @@ def recovered(disk: OfflineDisk, node: StoppedNode) -> Store:
     store, out = Store(LIMITS, node.rng, lambda file: True), Out()
     store.begin(now, out, node.boot_id)
     drain(store, disk, now, out)
-    for name in store.strays:
+    for name in logs_to_open(store):
         store.open(name, LogConfig(), now, out)
         drain(store, disk, now, out)
     return store
+
+
+def logs_to_open(store: Store) -> tuple[str, ...]:
+    """Return the names of the logs in a directory whose journal has been replayed.
+
+    If a damaged journal may have lost records, the metadata log is among them even if it has no files. A node opens
+    that log in any case, and then refuses to start, so the tools must see it too.
+    """
+    assert store.directory is not None
+    if store.directory.may_lack_records and METADATA_LOG not in store.strays:
+        return (METADATA_LOG, *store.strays)
+    return store.strays
 
 
 def drain(store: Store, disk: OfflineDisk, now: Now, out: Out) -> None:

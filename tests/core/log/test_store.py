@@ -8,6 +8,8 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.events import Failed
 from odradek.core.limits import Limits
 from odradek.core.log.facts import DirectoryFailed, DirectoryOpened, DirectoryReady, LogOpened, LogQuarantined
+from odradek.core.log.marker import MARKER
+from odradek.core.log.recovery import MARKER_IS_DAMAGED
 from odradek.core.log.store import TOKENS, BootStep, Store, log_name
 from odradek.core.log.tokens import ProducersRead
 from odradek.core.records.batch import place
@@ -78,6 +80,17 @@ def test_a_directory_that_cannot_be_listed_is_dead() -> None:
     store.failed(effect.then, "EIO", World().now, out)
     assert [type(fact) for fact in out.facts] == [DirectoryFailed]
     assert "cannot be listed" in store.dead
+
+
+def test_a_damaged_marker_of_a_clean_shutdown_is_logged_and_the_logs_stay_whole() -> None:
+    world = filled(2)
+    world.close()
+    world.disk.files[MARKER].cache[-1] ^= 1
+
+    recovered = world.reborn(boots=1)
+
+    assert MARKER_IS_DAMAGED in texts(recovered)
+    assert recovered.store.directory.whole
 
 
 def test_logs_are_whole_after_a_kill_and_not_after_a_power_cut() -> None:

@@ -1,11 +1,15 @@
 """These tests check that `odradek log repair` shortens a damaged metadata log which other nodes can complete."""
 
+import shutil
 from pathlib import Path
 
 import pytest
 
+from odradek.core.configs import parse_broker
+from odradek.core.log.journal import frame, journal_file
 from odradek.core.metadata.metadata_log import METADATA_LOG
-from odradek.core.offline.repair import Repair, RepairChoice
+from odradek.core.offline.quorum import QuorumRecovery
+from odradek.core.offline.repair import NO_WAY_BACK, Repair, RepairChoice
 from odradek.core.quorum.identity import id_text
 from odradek.core.quorum.names import METADATA_TOPIC
 from odradek.core.raft.ballot import ELECTION_FILE
@@ -13,7 +17,7 @@ from odradek.core.records.batch import HEADER_BYTES, place, scan
 from odradek.io.tools.offline.durable import DurableFiles, survey_of
 from tests.io.tools.offline.stored_files import flip
 from tests.support.exchanges import creation
-from tests.support.lab_cluster import LabCluster
+from tests.support.lab_cluster import LabCluster, settings
 
 SEGMENT = f"{METADATA_LOG}/{0:020}.log"
 
@@ -85,3 +89,42 @@ def test_a_damaged_last_batch_is_removed_and_not_filled_after_damage_to_the_jour
     assert survey_of(root).store.directory.damaged
 
     assert end_after_repair(root) == base_offset
+
+
+def lose_metadata_files_and_damage_the_journal(root: Path) -> None:
+    """Leave a directory whose only copy of the metadata was in a journal frame that is damaged."""
+    for folder in (*root.glob("*-0"), root / "journal"):
+        shutil.rmtree(folder)
+    (root / "journal").mkdir()
+    (root / journal_file(1, salt=7)).write_bytes(
+        b"".join(chunk for number in (1, 2) for chunk in frame(7, number, [], durable=number - 1).chunks)
+    )
+    flip(root / journal_file(1, salt=7), 0)
+    directory = survey_of(root).store.directory
+    assert (directory.may_lack_records, directory.names) == (True, ())
+
+
+def test_a_damaged_journal_is_repaired_even_if_no_log_has_a_file(root: Path) -> None:
+    lose_metadata_files_and_damage_the_journal(root)
+
+    assert end_after_repair(root) == 0
+    assert not survey_of(root).store.directory.damaged
+
+
+def test_a_node_without_metadata_is_sent_to_the_leader_in_its_vote_file(root: Path) -> None:
+    lose_metadata_files_and_damage_the_journal(root)
+
+    assert Repair(survey_of(root), RepairChoice()).rows[-1]["copies"] == [2]
+
+
+@pytest.mark.parametrize("root", [{1: "broker,controller", 2: "broker"}], indirect=True)
+def test_the_metadata_log_is_repaired_although_the_feature_levels_are_lost(root: Path) -> None:
+    damage_batch(root, 1)
+    config = parse_broker(settings(1, {1: "broker,controller", 2: "broker"}, dynamic=True))
+    QuorumRecovery(survey_of(root), config).apply(DurableFiles(root))
+    assert not survey_of(root).metadata().image.features
+
+    repair = Repair(survey_of(root), RepairChoice(METADATA_TOPIC))
+
+    assert METADATA_LOG in repair.patches
+    assert NO_WAY_BACK in [row.get("text") for row in repair.rows]

@@ -12,6 +12,7 @@ from confluent_kafka import Producer
 
 from odradek.core.log.marker import MARKER, OPEN
 from odradek.core.log.tail_files import LEFT_OVER
+from odradek.core.offline.repair import JOURNAL_REPLACED
 from odradek.core.offline.salvage import BLOCK_BYTES, IntactBatch, salvage
 from odradek.core.quorum import level
 from odradek.core.records.build import Record, build
@@ -230,6 +231,15 @@ def test_a_node_whose_journal_is_damaged_after_a_power_cut_stops_until_it_is_rep
 
     assert (lost_in(rows), extent(log, root, "plain")) == (set(), (0, COUNT))
     assert (Path(rows[-1]["kept_in"]) / "journal" / journal.name).exists()
+
+
+def test_a_repair_after_a_kill_reports_the_damaged_journal_that_it_replaces(log, stored, tmp_path):
+    root = shutil.copytree(stored["killed"], tmp_path / "copy")
+    segment, journal = files(log, root, "plain")[0], max(root.glob("journal/*"))
+    flip(segment, 100)
+    flip(journal, journal.read_bytes().index(b"OJF1", 4) + 10)
+
+    assert JOURNAL_REPLACED in [row["text"] for row in log("repair", root, kind="note")]
 
 
 def test_lost_metadata_needs_a_recovery_of_the_quorum_first(log, copy):
