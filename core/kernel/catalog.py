@@ -60,6 +60,8 @@ NOT_ABOUT_BROKERS: Final = AccessRecord | CredentialRecord | ProducerIdsRecord
 """Records that cannot affect an ISR. After any other record that is neither about a topic nor a feature's own, every
 leader checks its ISR."""
 
+PARTITION_FORGOTTEN: Final = "the recovered quorum lacks a partition: it is not served, and its log stays on the disk"
+
 CONFIGS_MAX: Final = 64
 """The largest number of distinct topic configurations that are cached."""
 
@@ -240,6 +242,7 @@ class Catalog:
             internal = topic_image.name in INTERNAL_TOPICS
             topic = Topic(topic_image.name, topic_image.topic_id, internal, config, broker.limits)
         self.compacts |= topic.rules.keys_required
+        self._drop_forgotten_partitions(topic, len(topic_image.partitions), out)
         topic.leaders += [None] * (len(topic_image.partitions) - len(topic.leaders))
         log_settings = self._log_config(config, topic_image.name)
         for index in range(len(topic_image.partitions)) if changed is None else sorted(changed):
@@ -262,6 +265,18 @@ class Catalog:
             self._throttle(topic)
         broker.topics[topic.name] = topic
         broker.topics_by_id[topic.id] = topic
+
+    def _drop_forgotten_partitions(self, topic: Topic, count: int, out: Out) -> None:
+        """Stop serving the partitions of a topic from the index `count` on.
+
+        A topic loses partitions only if the quorum was recovered from metadata that is older than their creation. Their
+        logs stay on the disk, because nothing has deleted those records.
+        """
+        while len(topic.leaders) > count:
+            topic.leaders.pop()
+            index = len(topic.leaders)
+            self._drop(TopicPartition(topic.id, index), ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, out)
+            out.note(PARTITION_FORGOTTEN, level="warning", topic=topic.name, partition=index)
 
     def _assign(
         self,

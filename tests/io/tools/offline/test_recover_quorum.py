@@ -1,14 +1,18 @@
 """After `log recover-quorum` the survivor serves what it had, whatever the operator does next."""
 
+from copy import deepcopy
+
 import pytest
 
 from odradek.core.configs import parse_broker
+from odradek.core.kernel.catalog import PARTITION_FORGOTTEN
 from odradek.core.offline.quorum import QuorumRecovery
 from odradek.core.quorum.identity import id_text
-from odradek.core.wire.topics import CreatableTopic, CreateTopicsRequest
+from odradek.core.wire.metadata import MetadataRequest
+from odradek.core.wire.topics import CreatableTopic, CreatePartitionsRequest, CreatePartitionsTopic, CreateTopicsRequest
 from odradek.io.base.system import system
 from odradek.io.tools.offline.durable import DurableFiles, survey_of
-from tests.support.exchanges import batch, production
+from tests.support.exchanges import batch, creation, production
 from tests.support.lab_cluster import BOTH, LabCluster, settings
 
 
@@ -107,3 +111,24 @@ def test_a_recovery_beside_the_only_voter_warns_of_a_second_cluster(tmp_path):
     [_, note] = recover(cluster, 2, tmp_path / "second")
 
     assert note["text"].startswith("node 1 is the only voter")
+
+
+def test_a_running_broker_stops_serving_a_partition_that_the_recovered_quorum_lacks(tmp_path):
+    cluster = LabCluster(3, {1: "controller", 2: "broker", 3: "controller"})
+    assert cluster.run(20_000, lambda: cluster.ready)
+    cluster.request(2, creation("t"))
+    older_files = deepcopy(cluster.files[1])
+    growth = CreatePartitionsTopic(name="t", count=2, assignments=None)
+    cluster.request(2, CreatePartitionsRequest(topics=(growth,), timeout_ms=5_000))
+    cluster.request(2, production("t", batch(b"record"), 1), 9)
+    for controller in (1, 3):
+        cluster.kill(controller)
+    cluster.files[1] = older_files
+
+    recover(cluster, 1, tmp_path)
+    cluster.dynamic = True
+    cluster.up(1)
+    assert cluster.run(30_000, lambda: cluster.labs[2].noted(PARTITION_FORGOTTEN))
+
+    assert len(cluster.request(2, MetadataRequest(topics=None)).topics[0].partitions) == 1
+    assert [log.end for name, log in cluster.labs[2].node.store.logs.items() if name.endswith("-1")] == [1]
