@@ -5,8 +5,9 @@ disks before and after each fault, as is done for the records of producers. It r
 which checks that a partition has one owner in each generation.
 
 Invariant: a record counts as lost only if faults that struck its own copies, or an operator's act, explain why a new
-leader lacks it. The log must also have been repaired, or be one whose leader may lack committed records. A record
-counts at one election only, so it cannot explain a later loss of the same generation number.
+leader lacks it. That leader's replica must also have been repaired since it was last elected, unless the log is one
+whose leader may lack committed records. A record counts at one election only, so it cannot explain a later loss of
+the same generation number.
 """
 
 from collections import defaultdict
@@ -34,7 +35,8 @@ class LostGenerations:
         self.leader_logs.on_election = self.elected
         self._planned = planned
         self._owners = owners
-        self._repaired_logs: set[str] = set()
+        self._repaired_replicas: set[tuple[str, str]] = set()
+        """The node and the log of each replica that was repaired, and has not been elected since."""
         self._lost_earlier: set[StoredRecord] = set()
         """The records that were lost at an earlier election."""
         self._compacted: set[StoredRecord] = set()
@@ -64,13 +66,15 @@ class LostGenerations:
         self.leader_logs.stepped(host, event, effects)
 
     def repaired(self, host: Host, log: str) -> None:
-        """Record that the operator has repaired a log, and so lets it lead without its damaged records."""
-        self._repaired_logs.add(log)
+        """Record that the operator has repaired a replica, and so lets it lead without its damaged records."""
+        self._repaired_replicas.add((host.name, log))
 
     def elected(self, partition: Partition, log: LeaderLog) -> None:
         """Report the lost generations of each group that is stored in a partition with a new leader."""
         lost = partition.copies.explained.keys() - self._lost_earlier
-        if partition.log not in self._repaired_logs and partition.log not in self._planned.risks.incomplete:
+        was_repaired = (partition.leader, partition.log) in self._repaired_replicas
+        self._repaired_replicas.discard((partition.leader, partition.log))
+        if not was_repaired and partition.log not in self._planned.risks.incomplete:
             # Damage alone is no reason, because a node that can notice it must quarantine the log. Damaged records
             # that are still inside the log count after its repair; those that were cut off never count.
             self._lost_earlier.update(record for record in lost if record.offset >= log.end_at_election)

@@ -24,14 +24,15 @@ def stored(generation, group="g"):
 class Group:
     """This is a group in which the member "a" has owned a partition in the generations 1 and 2."""
 
-    def __init__(self, is_repaired=True):
+    def __init__(self, repaired_on="n1"):
         world = World("1")
         self.owners = Owners(world, beyond=True)
         self.partition = Partition((OFFSETS_TOPIC, 0), {})
         self.watcher = LostGenerations(Evidence(world, (), {}, {}), self.owners)
         self.watcher.leader_logs.by_partition[self.partition.name].append(Fake(appended=[stored(1), stored(2)]))
-        if is_repaired:
-            self.watcher.repaired(Fake(), self.partition.log)
+        self.partition.leader = "n1"
+        if repaired_on is not None:
+            self.watcher.repaired(Fake(name=repaired_on), self.partition.log)
         self.assign(1, "a")
         self.assign(2, "a")
 
@@ -91,8 +92,17 @@ def test_a_generation_is_compacted_only_if_a_later_record_of_its_group_has_repla
     group.assert_has_owner(1)
 
 
-def test_damage_without_a_repair_lets_no_generation_repeat():
-    group = Group(is_repaired=False)
+@pytest.mark.parametrize("repaired_on", [None, "n2"])
+def test_damage_without_a_repair_of_the_new_leader_lets_no_generation_repeat(repaired_on):
+    group = Group(repaired_on)
+    group.elect(lost=[stored(1), stored(2)])
+
+    group.assert_has_owner(1)
+
+
+def test_a_repair_explains_nothing_after_the_next_election_of_its_replica():
+    group = Group()
+    group.elect(lost=[], kept=[stored(1), stored(2)])
     group.elect(lost=[stored(1), stored(2)])
 
     group.assert_has_owner(1)
