@@ -57,6 +57,7 @@ from odradek.sim.history.judge import judge
 from odradek.sim.history.terms import Terms
 from odradek.sim.operating.acts import Operator
 from odradek.sim.operating.aftermath import repair_and_read
+from odradek.sim.operating.service import return_to_service
 from odradek.sim.plans.plan import ClientPlan, Plan
 from odradek.sim.report.canon import canonical_text
 from odradek.sim.workloads.table import WORKLOADS
@@ -324,6 +325,10 @@ class Run:
         self._check_history()
         for ledger in self.ledgers:  # They come last, because the other checkers name a more specific rule.
             ledger.check()
+        if self.faults.beyond:
+            client = self._client(_plain_plan("prober", self.world.now // MS))
+            client.ledgers = ()  # The account is closed.
+            self._run_to_its_end(client, return_to_service(client, self.operator))
 
     def _read_back(self) -> None:
         """Run the final readers, and account for every acknowledged record. After damage, the operator comes first."""
@@ -349,14 +354,18 @@ class Run:
             self._audit(partial(auditor.read, patience_ms=FINAL_MS), auditor)
 
     def _audit(self, program: Callable[[Client], Program], auditor: Auditor) -> None:
-        """Run a program that reads with the auditor, and close the account. The program bounds its own waits."""
+        """Run a program that reads with the auditor, and close the account."""
         client = self._client(_plain_plan("auditor", self.world.now // MS))
-        client.begin(program(client))
+        self._run_to_its_end(client, program(client))
+        auditor.ledger.close(auditor.unreadable)
+
+    def _run_to_its_end(self, client: Client, program: Program) -> None:
+        """Run a program that bounds its own waits."""
+        client.begin(program)
         while not client.done:
             if self.world.happenings > ACTIONS_MAX:
                 raise Stuck(f"{self.world.happenings} actions without finishing: {client.activity}")
             self.world.pop()
-        auditor.ledger.close(auditor.unreadable)
 
     def close(self) -> None:
         """Free the state of the checkers. It is most of a run's memory, and the cyclic garbage collector would take ten

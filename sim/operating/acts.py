@@ -89,6 +89,8 @@ class Operator:
         self.controllers = [host for host in self.hosts if host.plan.is_controller]
         self.survivor: Host | None = None
         """The node on which the quorum was last recovered."""
+        self.has_lost_all_metadata = False
+        """Whether no controller has any readable metadata. The manual then advises to restore a backup."""
 
     def did(self, act: str, subject: str) -> None:
         """Count an act, and make it a step of the run."""
@@ -156,6 +158,8 @@ class Operator:
         if repair.patches:
             for evidence in self._all_evidence:
                 evidence.before_recovery(host)
+            for observe in self.faults.before_repair:
+                observe(host)
             sizes_before = dict(host.disk.listing())
             batches_before = {log: _whole_batches(host, log) for log in repair.patches}
             repair.apply(SimulatedFiles(host.disk))

@@ -27,28 +27,33 @@ ELECTION_MS: Final = 15_000
 def repair_and_read(client: Client, operator: Operator, auditor: Auditor) -> Program:
     """Repair what is in quarantine, and read the records, until no partition is left or the rounds are used up."""
     for number in range(1, ROUNDS_MAX + 1):
-        yield from _repair_metadata(operator)
+        yield from repair_metadata(operator)
         if all(partition.forgotten for partition in auditor.ledger.evidence.partitions.values()):
             return  # The metadata that is left has none of the topics, so there is nothing to read.
-        for host in operator.brokers:
-            if _needs_repair(host):
-                operator.stop([host])
-                operator.repair(host)
-        operator.start(operator.hosts)
-        image = operator.metadata()
-        if image is not None and any(
-            state.leader == NO_LEADER and is_undecidable(state) for _, _, state in image.partitions()
-        ):
-            # Every replica of a partition has lost its log or reported damage. A broker that was just repaired must run
-            # again before the election, or its log is not compared.
-            yield from wait_until(lambda: all(host.ready for host in operator.brokers), ELECTION_MS)
-            yield from operator.elect_uncleanly(client)
+        yield from repair_partitions(client, operator)
         yield from auditor.read(client, number * PATIENCE_MS)
         if not auditor.unreadable:
             if auditor.ledger.is_complete():
                 return
             # Leaders may still have to notice recent damage, or find the uploads that a recovered quorum lacks.
             yield Sleep(PATIENCE_MS)
+
+
+def repair_partitions(client: Client, operator: Operator) -> Program:
+    """Repair the logs that no other broker can replace, start all nodes, and request the necessary elections."""
+    for host in operator.brokers:
+        if _needs_repair(host):
+            operator.stop([host])
+            operator.repair(host)
+    operator.start(operator.hosts)
+    image = operator.metadata()
+    if image is not None and any(
+        state.leader == NO_LEADER and is_undecidable(state) for _, _, state in image.partitions()
+    ):
+        # Every replica of a partition has lost its log or reported damage. A broker that was just repaired must run
+        # again before the election, or its log is not compared.
+        yield from wait_until(lambda: all(host.ready for host in operator.brokers), ELECTION_MS)
+        yield from operator.elect_uncleanly(client)
 
 
 def _needs_repair(host: Host) -> bool:
@@ -72,7 +77,7 @@ def _has_damaged_metadata(host: Host) -> bool:
     return log is not None and bool(log.quarantined)
 
 
-def _repair_metadata(operator: Operator) -> Program:
+def repair_metadata(operator: Operator) -> Program:
     """Deal with the nodes that are down or refuse to start, because their metadata log cannot be used."""
     halting = [
         host
@@ -108,6 +113,7 @@ def _recover_quorum(operator: Operator) -> Host:
     if not known[survivor].last.end:
         # The very first record is damaged, so no tool can find out what the logs belong to.
         operator.announce_metadata(survivor, Image(""))
+        operator.has_lost_all_metadata = True
         return survivor
     operator.recover_quorum(survivor)
     operator.repair(survivor, METADATA_TOPIC)

@@ -82,6 +82,8 @@ class Faults:
         """Called for each machine that lost its disk."""
         self.quorum_recovered: list[Callable[[Host], None]] = []
         """Called for a stopped node that an operator has made the only voter."""
+        self.before_repair: list[Callable[[Host], object]] = []
+        """Called for a stopped node before an operator's repair replaces its damaged files and its journals."""
         self.repaired: list[Callable[[Host, str], None]] = []
         """Called for each log of a stopped node that an operator has repaired, with the name of the log."""
         self.partitioned_until: Instant = -STABLE_MS * MS

@@ -33,7 +33,8 @@ class Damage:
         """By machine: the folders that have had a damaged file. The folder of a log has the name of the log."""
 
     def inspect(self, host: Host) -> set[str]:
-        """Record the damage that a disk has now, before recovery truncates it away. Returns all folders so far."""
+        """Record the damage that a disk has now, before a recovery or a repair removes it. Returns all folders so
+        far."""
         folders = self._folders.setdefault(host.name, set())
         corrupted = [name for name, file in host.disk.files.items() if file.corruptions]
         folders.update([name.partition("/")[0] for name in (*corrupted, *host.disk.unreadable)])

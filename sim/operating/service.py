@@ -1,0 +1,143 @@
+"""This module checks that a damaged cluster serves again when the operator has followed the manual.
+
+The account of records shows that the old records can be read, or why they are lost. It says nothing about the future: a
+node may refuse to start for good, a replica may never rejoin its ISR, and a repaired partition may accept no record. So
+after the account is closed, the operator goes on with `docs/operating/damage.md`, and a client tries the cluster.
+
+Invariant (ServiceReturns): after at most `ROUNDS_MAX` rounds of the operator, every node serves, no log is in
+quarantine, and every replica is in sync. A client can then create a topic, write a record to each partition and read it
+back, and commit an offset.
+"""
+
+from collections.abc import Generator
+from typing import Any, Final
+
+from odradek.core.errors import ErrorCode
+from odradek.core.quorum.names import INTERNAL_TOPICS
+from odradek.core.types import MS
+from odradek.sim.checkers.model import NamedPartition, Payload
+from odradek.sim.checkers.pending_work import pauses_until_work_ends
+from odradek.sim.checkers.settled import unsettled
+from odradek.sim.clients import messages
+from odradek.sim.clients.admins import setup
+from odradek.sim.clients.client import Client, ClientOperation, Program, Sleep
+from odradek.sim.clients.messages import FetchLimits, FetchPosition, Membership
+from odradek.sim.operating.acts import Operator, wait_until
+from odradek.sim.operating.aftermath import PATIENCE_MS, ROUNDS_MAX, repair_metadata, repair_partitions
+from odradek.sim.plans.plan import TopicPlan
+from odradek.sim.world import Violation
+from odradek.sim.world.host import EPOCH_WALL_MS
+
+NEW_TOPIC: Final = TopicPlan(name="back-in-service", partitions=1, config={})
+GROUP: Final = "back-in-service"
+LIMITS: Final = FetchLimits(max_wait_ms=100, min_bytes=1, part_bytes=1 << 16)
+
+IN_SERVICE: Final = "damaged clusters that served again"
+WITHOUT_METADATA: Final = "damaged clusters that only a backup could restore"
+"""This counter and `IN_SERVICE` count the two ways in which the check can end without a failure."""
+
+
+def return_to_service(client: Client, operator: Operator) -> Program:
+    """Let the operator repair the cluster until it serves. Raises Violation if it never does.
+
+    Damage shows only when its bytes are read, as when a follower copies a log. So one round may not be enough.
+    """
+    obstacle = ""
+    for number in range(1, ROUNDS_MAX + 1):
+        yield from repair_metadata(operator)
+        if operator.has_lost_all_metadata:
+            client.world.count(WITHOUT_METADATA)
+            return
+        yield from repair_partitions(client, operator)
+        yield from wait_until(lambda: not _obstacle(operator), number * PATIENCE_MS)
+        obstacle = _obstacle(operator) or (yield from _try_requests(client, operator, number * PATIENCE_MS))
+        if not obstacle:
+            yield from map(Sleep, pauses_until_work_ends(operator.hosts))
+            client.world.count(IN_SERVICE)
+            return
+    raise Violation("ServiceReturns", f"after {ROUNDS_MAX} rounds of repairs, {obstacle}")
+
+
+def _obstacle(operator: Operator) -> str:
+    """Return the first reason why the cluster is not healthy, or an empty string if it is."""
+    for host in operator.brokers:
+        if host.node is not None and host.ready:
+            for replica in host.node.broker.replicas.by_log.values():
+                if replica.log.quarantined:
+                    return f"{replica.log.name} is in quarantine on {host.name}"
+    return unsettled(operator.hosts, ())
+
+
+def _try_requests(client: Client, operator: Operator, patience_ms: int) -> Generator[ClientOperation, Any, str]:
+    """Use the cluster as a client does. Return the first task that did not succeed within `patience_ms`, or an empty
+    string if all did."""
+    if not (yield from _finishes(setup(client, (NEW_TOPIC,)), client, patience_ms)):
+        return "no topic can be created"
+    image = operator.metadata()
+    if image is None:
+        return "there is no active controller"
+    partitions = [(topic.name, index) for topic, index, _ in image.partitions() if topic.name not in INTERNAL_TOPICS]
+    for topic, index in partitions:
+        if not (yield from _finishes(_write_and_read(client, (topic, index)), client, patience_ms)):
+            return f"{topic}-{index} does not serve a new record: {client.activity}"
+    if not (yield from _finishes(_commit_offset(client), client, patience_ms)):
+        return f"no offset can be committed: {client.activity}"
+    return ""
+
+
+def _finishes(program: Program, client: Client, ms: int) -> Generator[ClientOperation, Any, bool]:
+    """Run a program that may retry for ever, and return whether it has finished. It begins no operation after `ms`."""
+    deadline = client.world.now + ms * MS
+    result = None
+    while True:
+        try:
+            operation = program.send(result)
+        except StopIteration:
+            return True
+        if client.world.now > deadline:
+            return False
+        result = yield operation
+
+
+def _write_and_read(client: Client, partition: NamedPartition) -> Program:
+    """Write a record with `acks=all`, and fetch it from the offset that was acknowledged. Retry until that works."""
+    payload = Payload(f"{client.name}-{client.world.now}", 0)
+    batch = messages.batch([payload], [EPOCH_WALL_MS + client.world.now // MS], key=b"probe")
+    while True:
+        node = yield from client.leader(partition)
+        request = messages.produce(partition, batch, acks=-1)
+        response = yield from client.request(request, version=messages.BY_NAME, at=node)
+        result = None if response is None else messages.produced(response)
+        client.activity = f"Produce gets {'no response' if result is None else ErrorCode(result.error_code).name}"
+        if result is not None and result.error_code == ErrorCode.NONE:
+            client.activity = f"Fetch does not return offset {result.base_offset}"
+            if (yield from _text_at(client, node, partition, result.base_offset)) == payload.text:
+                return
+        client.metadata.forget(partition)
+        yield client.pause()
+
+
+def _text_at(
+    client: Client, node: str, partition: NamedPartition, offset: int
+) -> Generator[ClientOperation, Any, str | None]:
+    """Return the text of the record at an offset, or None if the node does not serve it."""
+    request = messages.fetch([(partition, FetchPosition(offset))], LIMITS)
+    response = yield from client.request(request, version=messages.BY_NAME, at=node)
+    if response is None or not response.responses:
+        return None
+    records = messages.texts(response.responses[0].partitions[0].records or b"", offset)
+    return next((text for record_offset, _, _, text in records if record_offset == offset), None)
+
+
+def _commit_offset(client: Client) -> Program:
+    """Commit an offset of the new topic, without being a member of the group. Retry until that works."""
+    request = messages.commit(Membership(GROUP, "", -1), {(NEW_TOPIC.name, 0): 0})
+    while True:
+        node = yield from client.coordinator(GROUP)
+        response = yield from client.request(request, version=9, at=node)
+        code = None if response is None else ErrorCode(response.topics[0].partitions[0].error_code)
+        if code is ErrorCode.NONE:
+            return
+        client.activity = f"OffsetCommit gets {'no response' if code is None else code.name}"
+        client.coordinators.pop(GROUP, None)
+        yield client.pause()
