@@ -144,7 +144,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "diverged-without-a-batch": _without(
         "core.offline.completion", " and self._end.offset > self._log.start", "", "RepairContinuesTheLog"
     ),
-    "only-voter-told-to-empty": _without(
+    "repair-advises-emptying-the-only-voter": _without(
         "core.offline.repair", "why = NO_OTHER_VOTER", "pass", "SurvivorRebuildsTheQuorum"
     ),
     "upload-that-only-the-survivor-knew": _without(
@@ -473,6 +473,27 @@ RELAPSES: Final[dict[str, Relapse]] = {
     ),
     "caught-up-while-behind": _without(
         "core.raft.leader", "self.leader_end_time.wall", "self.last_fetch_wall", "QuorumCommitsWithAMajority"
+    ),
+    "elected-beside-a-starting-broker": _without(
+        "core.quorum.partitions", "node in starting and node not in live", "False", "ElectionWaitsForStartingBrokers"
+    ),
+    "adopted-after-an-unclean-election": _without(
+        "core.features.tiering.adoption", "if tier.epoch < old.epoch:", "if False:", "ReplacedUploadsAreNotAdopted"
+    ),
+    "damaged-journal-without-any-log": _without(
+        "core.offline.survey", "if store.directory.may_lack_records and", "if False and", "ServiceReturns"
+    ),
+    "repair-waits-for-an-upgrade": _without(
+        "core.offline.repair", "(patch) and name != METADATA_LOG:", "(patch):", "ServiceReturns"
+    ),
+    "answered-by-the-overtaken-fetch": _without(
+        "core.requests.fetch", "self.rounds and self._is_overtaken()", "False", "ServiceReturns"
+    ),
+    "empty-inside-a-batch": _without(
+        "core.requests.replication", "return replica.log.tier is None and", "return False and", "ServiceReturns"
+    ),
+    "partition-that-the-quorum-forgot": _without(
+        "core.kernel.catalog", "while len(topic.leaders) > count:", "while False:", "IndexError"
     ),
     "woken-again-and-again": _without(
         "core.log.commit",
