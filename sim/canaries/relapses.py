@@ -41,6 +41,9 @@ def _unannounced(module: str, old: str, new: str, *rules: str) -> Relapse:
     return _without(module, old, new, *rules)._replace(later_fixes=(edit,))
 
 
+ELECTS_AT_ONCE: Final = Edit("odradek.core.quorum.partitions", "node in starting and node not in live", "False")
+"""With this edit, an election does not wait for the log ends of the brokers that are starting."""
+
 RELAPSES: Final[dict[str, Relapse]] = {
     "added-again-after-a-recovery": _without(
         "core.quorum.topics", "if recoveries <= 0:", "if True:", "OneLeaderPerEpoch"
@@ -188,7 +191,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
     ),
     "ineligible-after-a-misread-marker": _without(
         "core.log.recovery", "whole = was_clean or", "whole = states is not None or", "AckedSurvives"
-    ),
+    )._replace(later_fixes=(ELECTS_AT_ONCE,)),
     "marker-beside-the-original": _without(
         "core.offline.repair", "if has_replicas else", "if False else", "RepairedReplicasAgree"
     ),
@@ -196,7 +199,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.offline.completion", "if end.offset < self._log.durable_end:", "if True:", "AckedSurvives"
     ),
     "metadata-filled-with-nothing": _without(
-        "core.offline.survey", "end = max(end, damaged_end)", "pass", "AckedSurvives"
+        "core.offline.survey", "end = max(end, damaged_end)", "pass", "AckedSurvives", "ServiceReturns"
     ),
     "manifest-before-its-segment": _without(
         "core.features.tiering.upload", "if self._puts:", "if False:", "RestoreComplete"
@@ -326,7 +329,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
     )._replace(later_fixes=(Edit("odradek.core.quorum.partitions", "if longest_log is None:", "if True:"),)),
     "killed-before-reading-its-epoch": _without(
         "core.quorum.brokers", "image.last_served_epochs.get(old.node_id, old.epoch)", "old.epoch", "AckedSurvives"
-    ),
+    )._replace(later_fixes=(ELECTS_AT_ONCE,)),
     "tail-lost-while-rewritten": _without("core.log.write_back", "if tail:", "if False:", "AckedSurvives"),
     "frames-behind-a-misplaced-one": _without(
         "core.log.journal", "if damaged else ascending", "if False else ascending", "DeletedStaysDeleted"
@@ -474,9 +477,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "caught-up-while-behind": _without(
         "core.raft.leader", "self.leader_end_time.wall", "self.last_fetch_wall", "QuorumCommitsWithAMajority"
     ),
-    "elected-beside-a-starting-broker": _without(
-        "core.quorum.partitions", "node in starting and node not in live", "False", "ElectionWaitsForStartingBrokers"
-    ),
+    "elected-beside-a-starting-broker": Relapse(ELECTS_AT_ONCE, ("ElectionWaitsForStartingBrokers",)),
     "adopted-after-an-unclean-election": _without(
         "core.features.tiering.adoption", "if tier.epoch < old.epoch:", "if False:", "ReplacedUploadsAreNotAdopted"
     ),

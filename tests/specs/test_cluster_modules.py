@@ -17,7 +17,7 @@ from odradek.specs.tla.parse import parse_file
 HOME = Path(specs.__path__[0])
 
 COUNTS = {
-    "Controller": (11_128, 1839, 11),
+    "Controller": (11_194, 1839, 11),
     "Controller_damage": (43_182, 5553, 7),
     "Controller_ease": (1705, 314, 9),
     "Controller_failover": (6755, 1063, 11),
@@ -25,12 +25,12 @@ COUNTS = {
     "Controller_leave": (925, 255, 13),
     "Controller_reassign": (5392, 885, 7),
     "Controller_recover": (419, 182, 9),
-    "Controller_replace": (56_395, 3608, 9),
-    "Controller_return": (20_994, 3010, 12),
+    "Controller_replace": (76_567, 4196, 9),
+    "Controller_return": (22_323, 3082, 12),
     "Elr": (38_577, 3726, 21),
     "Elr_force": (3054, 386, 12),
     "Elr_full": (556, 62, 9),
-    "Elr_kill": (14_549, 2076, 13),
+    "Elr_kill": (14_668, 2091, 13),
     "Elr_replace": (38_147, 4315, 18),
     "Elr_rot": (10_971, 1350, 20),
     "Elr_sync": (2467, 459, 15),
