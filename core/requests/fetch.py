@@ -267,7 +267,7 @@ class FetchCall:
         if not is_client and is_out_of_reach(log, partition.fetch_offset, partition.last_fetched_epoch):
             data.log_start_offset = log.start
             raise Refused(ErrorCode.OFFSET_MOVED_TO_TIERED_STORAGE)
-        if not is_client and self.view.begins_too_late(self.broker, replica, partition):
+        if not is_client and self.view.must_reset_empty_log(self.broker, replica, partition):
             raise Refused(ErrorCode.OFFSET_OUT_OF_RANGE)
         if partition.fetch_offset >= end:
             return 0

@@ -29,7 +29,7 @@ class FetchView(Protocol):
     def find(self, broker: Broker, key: Key, requested: FetchPartition) -> Replica:
         """Return the replica of a requested partition. Raises Refused if this reader may not read it."""
 
-    def begins_too_late(self, broker: Broker, replica: Replica, requested: FetchPartition) -> bool:
+    def must_reset_empty_log(self, broker: Broker, replica: Replica, requested: FetchPartition) -> bool:
         """Whether the reader must go back to the log start offset, although the log has the offset that it requests."""
 
     def preferred_replica(self, replica: Replica, offset: Offset) -> int:
@@ -84,8 +84,8 @@ class ClientView:
             raise Refused(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         return replica
 
-    def begins_too_late(self, broker: Broker, replica: Replica, requested: FetchPartition) -> bool:
-        """Return False: a client may begin wherever it likes."""
+    def must_reset_empty_log(self, broker: Broker, replica: Replica, requested: FetchPartition) -> bool:
+        """Return False: a client has no log."""
         return False
 
     def preferred_replica(self, replica: Replica, offset: Offset) -> int:

@@ -491,7 +491,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.requests.fetch", "self.rounds and self._is_overtaken()", "False", "ServiceReturns"
     ),
     "empty-inside-a-batch": _without(
-        "core.requests.replication", "return replica.log.tier is None and", "return False and", "ServiceReturns"
+        "core.requests.replication", "return self.node not in elr", "return False", "ServiceReturns"
     ),
     "partition-that-the-quorum-forgot": _without(
         "core.kernel.catalog", "while len(topic.leaders) > count:", "while False:", "IndexError"

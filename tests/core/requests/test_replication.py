@@ -301,3 +301,11 @@ def test_an_empty_replica_that_may_be_elected_keeps_its_later_start(isr, elr) ->
     produce(pair.client, "t", batch(b"a", b"b"), acks=1)
 
     assert pair.fetch(2, log_start_offset=2).error_code == ErrorCode.NONE
+
+
+def test_an_empty_replica_with_a_later_start_waits_until_the_leader_knows_the_elr() -> None:
+    pair = Pair(ME)
+    produce(pair.client, "t", batch(b"a", b"b"))
+
+    assert pair.fetch(2, log_start_offset=2).error_code == ErrorCode.REPLICA_NOT_AVAILABLE
+    assert not pair.leader.followers.in_maximal_isr(OTHER)
