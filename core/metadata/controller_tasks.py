@@ -2,7 +2,8 @@
 
 * It fences brokers whose sessions expire.  A killed broker is detected sooner: its connections close, and it either
   does not fetch metadata again in time, or its address refuses connections (`process_probe`).
-* It limits how long elections wait for brokers that are starting (`quorum.log_ends`).
+* It limits how long elections wait for brokers that are starting. If a power cut has struck all replicas of a
+  partition, such a broker may have the longest log, and has not reported its end yet (`quorum.log_ends`).
 * It periodically moves leadership back to the preferred replicas.
 * It tracks how much of the metadata each broker knows, so that a response or a controlled shutdown can wait until all
   live brokers know a decision.
@@ -36,7 +37,7 @@ REFETCH_DIVISOR: Final = 2
 """After its connection has closed, a node must fetch metadata again within the heartbeat interval divided by this
 number."""
 
-SLOW_START: Final = "elections no longer wait for brokers that have registered and are not ready yet"
+STARTING_TIMED_OUT: Final = "elections no longer wait for brokers that have registered and are not ready yet"
 
 
 class PropagationWait(NamedTuple):
@@ -133,8 +134,9 @@ class ControllerTasks:
 
     def start_sessions(self, now: Now) -> None:
         """Give a session to every other broker that is not fenced: at the beginning of the term, and after a decision
-        was lost that may have fenced one. Elections may also have been waiting for brokers that are still starting."""
+        was lost that may have fenced one. Also let elections wait for every broker that is still starting."""
         assert self._metadata.controller is not None
+        # The keys of this table are the brokers that have registered again, and were not unfenced since.
         for node in self._metadata.controller.image.last_served_epochs:
             self.broker_is_starting(node, now)
         for registration in self._metadata.image.brokers.values():
@@ -212,6 +214,7 @@ class ControllerTasks:
         """Let elections wait for a broker that has registered and is still fenced.
 
         All starting brokers share the deadline of the first. So brokers that keep restarting cannot prolong the wait.
+        A broker that dies while it is starting is waited for until that deadline.
         """
         controller = self._metadata.controller
         assert controller is not None
@@ -221,7 +224,8 @@ class ControllerTasks:
         self._schedule()
 
     def broker_has_started(self, node: NodeId) -> None:
-        """Stop waiting for a broker, because it is unfenced. The deadline stays, in case that decision is lost."""
+        """Stop waiting for a broker, because it is unfenced. The deadline stays, so that the elections take place even
+        if the unfencing is never committed."""
         assert self._metadata.controller is not None
         self._metadata.controller.starting_brokers -= {node}
 
@@ -230,7 +234,7 @@ class ControllerTasks:
         controller = self._metadata.controller
         assert controller is not None
         if controller.starting_brokers:
-            out.note(SLOW_START, brokers=sorted(controller.starting_brokers))
+            out.note(STARTING_TIMED_OUT, brokers=sorted(controller.starting_brokers))
         controller.starting_brokers = frozenset()
         self._starting_deadline = None
         self._elect(now, out, preferred=False)
@@ -310,5 +314,5 @@ class ControllerTasks:
         if late:
             self._propagation_waits = deque(wait for wait in self._propagation_waits if wait.due > now.mono)
             out.note("not every broker knows the metadata yet", waiting=len(late))
-            for spread in late:
-                spread.waiter.committed(now, out)
+            for wait in late:
+                wait.waiter.committed(now, out)

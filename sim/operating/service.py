@@ -1,12 +1,13 @@
 """This module checks that a damaged cluster serves again when the operator has followed the manual.
 
-The account of records shows that the old records can be read, or why they are lost. It says nothing about the future: a
-node may refuse to start for good, a replica may never rejoin its ISR, and a repaired partition may accept no record. So
-after the account is closed, the operator goes on with `docs/operating/damage.md`, and a client tries the cluster.
+Another check, the account of records, shows that each acknowledged record can be read, or why it is lost. It says
+nothing about the future: a node may refuse to start for good, a replica may never rejoin its ISR, and a repaired
+partition may accept no record. So after that check, the operator goes on with `docs/operating/damage.md`, and a client
+tries the cluster.
 
 Invariant (ServiceReturns): after at most `ROUNDS_MAX` rounds of the operator, every node serves, no log is in
 quarantine, and every replica is in sync. A client can then create a topic, write a record to each partition and read it
-back, and commit an offset.
+back, and commit an offset. The only exception is a cluster that has lost every copy of its metadata.
 """
 
 from collections.abc import Generator
@@ -42,23 +43,27 @@ def return_to_service(client: Client, operator: Operator) -> Program:
 
     Damage shows only when its bytes are read, as when a follower copies a log. So one round may not be enough.
     """
-    obstacle = ""
-    for number in range(1, ROUNDS_MAX + 1):
+    problem = ""
+    for round_number in range(1, ROUNDS_MAX + 1):
+        patience_ms = round_number * PATIENCE_MS
         yield from repair_metadata(operator)
         if operator.has_lost_all_metadata:
             client.world.count(WITHOUT_METADATA)
             return
         yield from repair_partitions(client, operator)
-        yield from wait_until(lambda: not _obstacle(operator), number * PATIENCE_MS)
-        obstacle = _obstacle(operator) or (yield from _try_requests(client, operator, number * PATIENCE_MS))
-        if not obstacle:
+        yield from wait_until(lambda: not _health_problem(operator), patience_ms)
+        problem = _health_problem(operator) or (yield from _try_requests(client, operator, patience_ms))
+        # The requests may have revealed more damage.
+        problem = problem or _health_problem(operator)
+        if not problem:
+            # Background work, such as the load of a coordinator or an upload, must end too. This raises if it does not.
             yield from map(Sleep, pauses_until_work_ends(operator.hosts))
             client.world.count(IN_SERVICE)
             return
-    raise Violation("ServiceReturns", f"after {ROUNDS_MAX} rounds of repairs, {obstacle}")
+    raise Violation("ServiceReturns", f"after {ROUNDS_MAX} rounds of repairs, {problem}")
 
 
-def _obstacle(operator: Operator) -> str:
+def _health_problem(operator: Operator) -> str:
     """Return the first reason why the cluster is not healthy, or an empty string if it is."""
     for host in operator.brokers:
         if host.node is not None and host.ready:
@@ -71,23 +76,25 @@ def _obstacle(operator: Operator) -> str:
 def _try_requests(client: Client, operator: Operator, patience_ms: int) -> Generator[ClientOperation, Any, str]:
     """Use the cluster as a client does. Return the first task that did not succeed within `patience_ms`, or an empty
     string if all did."""
-    if not (yield from _finishes(setup(client, (NEW_TOPIC,)), client, patience_ms)):
+    if not (yield from _run_with_timeout(setup(client, (NEW_TOPIC,)), client, patience_ms)):
         return "no topic can be created"
     image = operator.metadata()
     if image is None:
         return "there is no active controller"
     partitions = [(topic.name, index) for topic, index, _ in image.partitions() if topic.name not in INTERNAL_TOPICS]
     for topic, index in partitions:
-        if not (yield from _finishes(_write_and_read(client, (topic, index)), client, patience_ms)):
+        if not (yield from _run_with_timeout(_write_and_read(client, (topic, index)), client, patience_ms)):
             return f"{topic}-{index} does not serve a new record: {client.activity}"
-    if not (yield from _finishes(_commit_offset(client), client, patience_ms)):
+    if not (yield from _run_with_timeout(_commit_offset(client), client, patience_ms)):
         return f"no offset can be committed: {client.activity}"
     return ""
 
 
-def _finishes(program: Program, client: Client, ms: int) -> Generator[ClientOperation, Any, bool]:
-    """Run a program that may retry for ever, and return whether it has finished. It begins no operation after `ms`."""
-    deadline = client.world.now + ms * MS
+def _run_with_timeout(program: Program, client: Client, timeout_ms: int) -> Generator[ClientOperation, Any, bool]:
+    """Run a program that may retry for ever, and return whether it has finished. After the timeout, it begins no
+    further operation. `client.activity` then says what it was doing."""
+    client.activity = "no request was sent"
+    deadline = client.world.now + timeout_ms * MS
     result = None
     while True:
         try:

@@ -6,7 +6,7 @@ import pytest
 
 from odradek.core.base.notes import UNCLEAN_ELECTION
 from odradek.core.cluster.out_of_sync import REPORT_IS_INCOMPLETE
-from odradek.core.metadata.controller_tasks import SLOW_START
+from odradek.core.metadata.controller_tasks import STARTING_TIMED_OUT
 from odradek.core.quorum.image import NO_LEADER
 from odradek.core.quorum.log_ends import REPORTED_LOGS_MAX
 from odradek.core.wire.topics import (
@@ -97,4 +97,4 @@ def test_the_wait_for_a_starting_broker_ends_after_the_session_timeout(controlle
     cluster.run(cluster.labs[1].node.broker.config.broker_session_timeout_ms + 3_000)
 
     assert partition(cluster).leader == 2
-    assert cluster.labs[1].noted(SLOW_START)
+    assert cluster.labs[1].noted(STARTING_TIMED_OUT)
