@@ -328,7 +328,7 @@ class Run:
         if self.faults.beyond:
             client = self._client(_plain_plan("prober", self.world.now // MS))
             client.ledgers = ()  # The account is closed.
-            self._run_to_its_end(client, return_to_service(client, self.operator))
+            self._run_to_its_end(client, return_to_service(client, self.operator, self.model))
 
     def _read_back(self) -> None:
         """Run the final readers, and account for every acknowledged record. After damage, the operator comes first."""

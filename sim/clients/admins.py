@@ -18,7 +18,6 @@ from odradek.core.wire.configs import (
 )
 from odradek.core.wire.groups import DescribeGroupsRequest, ListGroupsRequest
 from odradek.core.wire.metadata import MetadataRequest, MetadataRequestTopic
-from odradek.core.wire.offsets import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
 from odradek.core.wire.topics import (
     CreatableTopic,
     CreatableTopicConfig,
@@ -203,10 +202,7 @@ class Admin:
         target = chosen(self.client.rng, partitions)
         kept = self.model.partitions[target]
         offset = between(self.client.rng, 0, max([0, *kept.seen]))
-        part = DeleteRecordsPartition(partition_index=target[1], offset=offset)
-        request = DeleteRecordsRequest(
-            topics=(DeleteRecordsTopic(name=target[0], partitions=(part,)),), timeout_ms=5000
-        )
+        request = messages.delete_records(target, offset)
         forgiven = kept.forgiven
         self.model.deletions[target] = max(offset, self.model.deletions.get(target, 0))
         node = yield from self.client.leader(target)

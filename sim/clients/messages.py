@@ -21,7 +21,14 @@ from odradek.core.wire.commits import (
     OffsetFetchRequestTopics,
 )
 from odradek.core.wire.fetch import FetchPartition, FetchRequest, FetchTopic, ForgottenTopic
-from odradek.core.wire.offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
+from odradek.core.wire.offsets import (
+    DeleteRecordsPartition,
+    DeleteRecordsRequest,
+    DeleteRecordsTopic,
+    ListOffsetsPartition,
+    ListOffsetsRequest,
+    ListOffsetsTopic,
+)
 from odradek.core.wire.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from odradek.core.wire.schema import maker
 from odradek.sim.checkers.model import NamedPartition, Payload, text_of
@@ -179,6 +186,13 @@ def list_offsets(partitions: Iterable[NamedPartition], timestamp: int) -> ListOf
         for topic, index in partitions
     )
     return ListOffsetsRequest(replica_id=-1, topics=topics)
+
+
+def delete_records(partition: NamedPartition, before: int) -> DeleteRecordsRequest:
+    """Build the request that deletes the records of a partition before an offset."""
+    topic, index = partition
+    part = DeleteRecordsPartition(partition_index=index, offset=before)
+    return DeleteRecordsRequest(topics=(DeleteRecordsTopic(name=topic, partitions=(part,)),), timeout_ms=5000)
 
 
 def listed(response: Any) -> list[tuple[NamedPartition, int, int]]:

@@ -14,9 +14,10 @@ from collections.abc import Generator
 from typing import Any, Final
 
 from odradek.core.errors import ErrorCode
+from odradek.core.features.tiering.feature import TIERING
 from odradek.core.quorum.names import INTERNAL_TOPICS
 from odradek.core.types import MS
-from odradek.sim.checkers.model import NamedPartition, Payload
+from odradek.sim.checkers.model import Model, NamedPartition, Payload
 from odradek.sim.checkers.pending_work import pauses_until_work_ends
 from odradek.sim.checkers.settled import unsettled
 from odradek.sim.clients import messages
@@ -38,7 +39,7 @@ WITHOUT_METADATA: Final = "damaged clusters that only a backup could restore"
 """This counter and `IN_SERVICE` count the two ways in which the check can end without a failure."""
 
 
-def return_to_service(client: Client, operator: Operator) -> Program:
+def return_to_service(client: Client, operator: Operator, model: Model) -> Program:
     """Let the operator repair the cluster until it serves. Raises Violation if it never does.
 
     Damage shows only when its bytes are read, as when a follower copies a log. So one round may not be enough.
@@ -51,6 +52,7 @@ def return_to_service(client: Client, operator: Operator) -> Program:
             client.world.count(WITHOUT_METADATA)
             return
         yield from repair_partitions(client, operator)
+        yield from _release_held_partitions(client, operator, model)
         yield from wait_until(lambda: not _health_problem(operator), patience_ms)
         problem = _health_problem(operator) or (yield from _try_requests(client, operator, patience_ms))
         # The requests may have revealed more damage.
@@ -61,6 +63,25 @@ def return_to_service(client: Client, operator: Operator) -> Program:
             client.world.count(IN_SERVICE)
             return
     raise Violation("ServiceReturns", f"after {ROUNDS_MAX} rounds of repairs, {problem}")
+
+
+def _release_held_partitions(client: Client, operator: Operator, model: Model) -> Program:
+    """Delete the old records of each tiered partition for which `odradek cluster health` reports `bucket-held`.
+
+    A recovered quorum has forgotten their uploads. Followers keep their copies, and stay out of the ISR, until the
+    operator gives up the records before the leader's local start (`docs/operating/tiered-storage.md`).
+    """
+    for host in operator.brokers:
+        if host.node is None or (tiering := TIERING.if_loaded(host.node.broker)) is None:
+            continue
+        replicas = host.node.broker.replicas.by_partition
+        for leader in [replicas[held.partition] for held in tiering.stranded if held.is_stranded]:
+            partition, local_start = (leader.name, leader.partition.partition), leader.log.start
+            # The checkers of deleted segments must know that a client has requested this.
+            model.deletions[partition] = max(local_start, model.deletions.get(partition, 0))
+            if (yield from client.reached(host.name)):
+                operator.did("held partitions released", host.name)
+                yield from client.request(messages.delete_records(partition, local_start), at=host.name)
 
 
 def _health_problem(operator: Operator) -> str:

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from odradek.core.quorum.image import TOPIC_RESOURCE
 from odradek.core.records.build import Record, build
-from odradek.core.wire import commits, configs, offsets, placement, share_offsets, topics
+from odradek.core.wire import commits, configs, placement, share_offsets, topics
 from odradek.core.wire.groups import ListGroupsRequest
 from odradek.core.wire.producers import InitProducerIdRequest
 from odradek.core.wire.transactions import EndTxnRequest
@@ -32,11 +32,6 @@ def topic_creation(name: str, partitions: int, settings: Settings, replicas: int
 
 def topic_growth(name: str, count: int) -> Any:
     return filled(topics.CreatePartitionsRequest, 0, name=name, count=count, assignments=None, timeout_ms=5000)
-
-
-def records_deletion(partition: NamedPartition, before: int) -> Any:
-    name, index = partition
-    return filled(offsets.DeleteRecordsRequest, 0, name=name, partition_index=index, offset=before, timeout_ms=5000)
 
 
 def offset_commit(group: str, partition: NamedPartition, offset: int, member: str = "", epoch: int = -1) -> Any:
@@ -115,7 +110,7 @@ class SandboxClient(Connections):
         return int(self.succeed(InitProducerIdRequest(transactional_id=None), version=DIALECT.init).producer_id)
 
     def delete_records(self, partition: NamedPartition, before: int) -> None:
-        self.succeed(records_deletion(partition, before), partition)
+        self.succeed(messages.delete_records(partition, before), partition)
 
     def offset(self, partition: NamedPartition, timestamp: int = messages.LATEST, *, committed: bool = False) -> int:
         """Return the result of ListOffsets: by default the high watermark, with `committed` the last stable offset."""

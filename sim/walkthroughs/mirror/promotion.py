@@ -12,7 +12,7 @@ from odradek.core.wire.configs import AlterConfigsRequest
 from odradek.sim.clients import messages
 from odradek.sim.clients.contents import filled
 from odradek.sim.clients.operators import alteration
-from odradek.sim.walkthroughs.client import OpenTransaction, SandboxClient, records_deletion, topic_growth
+from odradek.sim.walkthroughs.client import OpenTransaction, SandboxClient, topic_growth
 from odradek.sim.walkthroughs.cluster import SandboxCluster
 from odradek.sim.walkthroughs.connections import errors_in
 from odradek.sim.walkthroughs.members import ConsumerMember
@@ -45,7 +45,7 @@ def copy_refuses_changes(sandbox: Sandbox) -> None:
     target.refused(
         violation, messages.produce(ORDERS, bytes(build(target.new_records(1))), -1), ORDERS, messages.BY_NAME
     )
-    target.refused(violation, records_deletion(ORDERS, 2), ORDERS)
+    target.refused(violation, messages.delete_records(ORDERS, 2), ORDERS)
     target.refused(violation, topic_growth(TOPIC, 2))
     for name, value in GUARDED.items():
         target.refused(violation, alteration(TOPIC_RESOURCE, TOPIC, {name: sandbox.rng.choice((value, None))}))

@@ -5,8 +5,8 @@ from typing import Final
 from odradek.core.errors import ErrorCode
 from odradek.core.types import MS
 from odradek.core.wire.placement import AlterPartitionRequest
+from odradek.sim.clients import messages
 from odradek.sim.plans.plan import PORT
-from odradek.sim.walkthroughs.client import records_deletion
 from odradek.sim.walkthroughs.replication.disk_faults import make_unreadable
 from odradek.sim.walkthroughs.replication.partition_leader import CONSUMER, PARTITION, LedPartition
 from odradek.sim.walkthroughs.replication.peers import HOST, NODE, SOON_MS, Caller, expect_error, in_turn
@@ -60,7 +60,7 @@ def _last_replica_stays_in_the_isr(sandbox: Sandbox) -> None:
 def _deletion_waits_for_the_own_disk(sandbox: Sandbox) -> None:
     """DeleteRecords outlasts its timeout by up to a second if only the leader's own disk is missing."""
     partition = _replicated_partition(sandbox)
-    request = records_deletion(PARTITION, partition.log.end)
+    request = messages.delete_records(PARTITION, partition.log.end)
     request.timeout_ms = 200
     partition.node.host.timed_disk.hung_until = sandbox.world.now + 600 * MS
     admin = Caller(partition.node, PORT)

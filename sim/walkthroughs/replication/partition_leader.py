@@ -10,7 +10,6 @@ from odradek.core.wire.fetch import EpochEndOffset, FetchRequest, ReplicaState
 from odradek.core.wire.placement import AlterPartitionRequest, AlterPartitionResponse
 from odradek.sim.clients import messages
 from odradek.sim.plans.plan import PORT
-from odradek.sim.walkthroughs.client import records_deletion
 from odradek.sim.walkthroughs.connections import errors_in
 from odradek.sim.walkthroughs.replication.peers import (
     NEVER_MS,
@@ -420,7 +419,7 @@ def _leader_waits_for_its_replicas(sandbox: Sandbox) -> None:
 
     admin = Caller(led.node, PORT)
     for start in (1, 2, 3):
-        admin.send(records_deletion(PARTITION, start))
+        admin.send(messages.delete_records(PARTITION, start))
         sandbox.sleep(200)
         led.catch_up(0, log_start_offset=start)
         led.catch_up(2, log_start_offset=start - 1)

@@ -6,7 +6,7 @@ from odradek.core.records.build import build
 from odradek.core.wire.produce import ProduceRequest
 from odradek.core.wire.topics import CreatableReplicaAssignment, DeleteTopicsRequest
 from odradek.sim.clients import messages
-from odradek.sim.walkthroughs.client import OpenTransaction, SandboxClient, records_deletion, topic_creation
+from odradek.sim.walkthroughs.client import OpenTransaction, SandboxClient, topic_creation
 from odradek.sim.walkthroughs.cluster import SandboxCluster
 from odradek.sim.walkthroughs.connections import errors_in
 from odradek.sim.walkthroughs.peer import Peer, error_of
@@ -86,7 +86,7 @@ def _check_deleted_topics(admin: SandboxClient, follower: int) -> None:
     both = _begin(cluster, _produce(admin, -1, "deleted", "kept"), messages.BY_NAME)
     waiting = {
         "Produce": _begin(cluster, _produce(admin, -1, "deleted"), messages.BY_NAME),
-        "DeleteRecords": _begin(cluster, records_deletion(("deleted", 0), 1)),
+        "DeleteRecords": _begin(cluster, messages.delete_records(("deleted", 0), 1)),
         "ListOffsets": _begin(cluster, _end_offset("deleted", committed=False)),
         "ListOffsets with read_committed": _begin(cluster, _end_offset("open", committed=True)),
     }

@@ -6,12 +6,12 @@ from typing import Any, Final, NamedTuple
 from odradek.core import events
 from odradek.core.wire import mirrors, scram, tokens, topics
 from odradek.core.wire.registry import NAMES
+from odradek.sim.clients import messages
 from odradek.sim.clients.contents import filled
 from odradek.sim.walkthroughs.client import (
     OFFSETS_BY_NAME,
     SandboxClient,
     offset_commit,
-    records_deletion,
     topic_creation,
     topic_growth,
 )
@@ -171,8 +171,8 @@ def _check_partitions(auditor: Auditor) -> None:
     count = auditor.sandbox.rng.randint(1, 9)
     SandboxClient(auditor.cluster).produce(PARTITION, count)
     start = "log_start_offset"
-    check(records_deletion(PARTITION, -1), Line("partition orders-0", {start: 0}, {start: count}))
-    check(records_deletion(("orders", 2), 1), Line("partition orders-2", None, {start: 1}, MISSING))
+    check(messages.delete_records(PARTITION, -1), Line("partition orders-0", {start: 0}, {start: count}))
+    check(messages.delete_records(("orders", 2), 1), Line("partition orders-2", None, {start: 1}, MISSING))
     for index, replicas, line in (
         (0, (1,), Line("partition orders-0", {"replicas": [1]}, {"replicas": [1]})),
         (2, (1,) * 100, Line("partition orders-2", None, {"replicas": [1] * 100}, MISSING)),
@@ -353,11 +353,14 @@ def _check_closed_connections(auditor: Auditor) -> None:
     """A change gets exactly one line, also if its client does not wait for the response."""
     cluster = auditor.cluster
     SandboxClient(cluster).produce(PARTITION, 2)
-    for request, resource in ((topic_growth("orders", 2), "orders"), (records_deletion(PARTITION, 1), "orders-0")):
+    for request, resource in (
+        (topic_growth("orders", 2), "orders"),
+        (messages.delete_records(PARTITION, 1), "orders-0"),
+    ):
         _send_and_close(cluster, request)
         auditor.sandbox.sleep(6000)
         auditor.expect_fields("resource", (resource,))
-    _send_and_close(cluster, records_deletion(PARTITION, 2))
+    _send_and_close(cluster, messages.delete_records(PARTITION, 2))
     cluster.restart()
     auditor.expect_fields("resource", ("orders-0",))
 

@@ -5,7 +5,7 @@ from typing import Final
 from odradek.core.base.notes import SEGMENTS_DELETED
 from odradek.core.effects import Append
 from odradek.core.errors import ErrorCode
-from odradek.sim.walkthroughs.client import records_deletion
+from odradek.sim.clients import messages
 from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.walkthroughs.storage.cluster import CHECK_MS, HOUR_MS, Ending, StorageCluster, tiny_limits
 from odradek.sim.walkthroughs.storage.model import (
@@ -88,7 +88,7 @@ def _delete_at_random(log: LogModel) -> None:
     border = rng.choice(log.segments[:2])[-1].header.next_offset
     log.delete_before(min(border + rng.choice((-1, 0, 1)), log.end - 1))
     log.delete_before(rng.randint(0, log.start))
-    log.cluster.client.refused(ErrorCode.OFFSET_OUT_OF_RANGE, records_deletion(log.partition, log.end + 1))
+    log.cluster.client.refused(ErrorCode.OFFSET_OUT_OF_RANGE, messages.delete_records(log.partition, log.end + 1))
     for offset in (log.start - 1, log.end + 1):
         log.sandbox.expect(f"a fetch from offset {offset}", log.fetch(offset).error_code, ErrorCode.OFFSET_OUT_OF_RANGE)
 

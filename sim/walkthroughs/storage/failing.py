@@ -4,7 +4,7 @@ from typing import Final
 
 from odradek.core.effects import Append, List, Read, Remove, Replace, Sync, Truncate
 from odradek.core.errors import ErrorCode
-from odradek.sim.walkthroughs.client import records_deletion
+from odradek.sim.clients import messages
 from odradek.sim.walkthroughs.connections import errors_in
 from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.walkthroughs.storage.cluster import HOUR_MS, Ending, StorageCluster, tiny_limits
@@ -152,7 +152,7 @@ def _run_out_of_space(logs: list[LogModel], calls: Calls) -> None:
     append_together([(log, log.new_batch()) for log in logs])
     with device.failing(JOURNAL_WRITES, "ENOSPC"):
         logs[0].requested_start = logs[0].end - 1
-        cluster.client.send(records_deletion(logs[0].partition, logs[0].end - 1))
+        cluster.client.send(messages.delete_records(logs[0].partition, logs[0].end - 1))
         sandbox.sleep(120)
     sandbox.expect("the error of a deletion that waits for space", errors_in(cluster.client.receive()), "")
     logs[0].move_start(logs[0].end - 1)

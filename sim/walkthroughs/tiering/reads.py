@@ -13,7 +13,7 @@ from odradek.core.wire.offsets import OffsetForLeaderEpochRequest
 from odradek.core.wire.tiers import DescribedTier
 from odradek.sim.clients import messages
 from odradek.sim.clients.contents import filled
-from odradek.sim.walkthroughs.client import records_deletion, share_reset
+from odradek.sim.walkthroughs.client import share_reset
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR, Connections
 from odradek.sim.walkthroughs.members import ShareMember
 from odradek.sim.walkthroughs.mirror.batches import PlacedTopic
@@ -157,7 +157,7 @@ def remote_reads_follow_model(sandbox: Sandbox) -> None:
     logged = [(line["first_offset"], line["last_offset"] + 1) for line in client.cluster.logged("retention or Delete")]
     sandbox.expect("the logged deletions", logged, list(pairwise([0, *starts])))
     sandbox.expect("the log lines about a damaged cache", client.cluster.logged("a cached copy"), [])
-    client.refused(ErrorCode.OFFSET_OUT_OF_RANGE, records_deletion(EVENTS, topic.end + 1), EVENTS)
+    client.refused(ErrorCode.OFFSET_OUT_OF_RANGE, messages.delete_records(EVENTS, topic.end + 1), EVENTS)
     client.delete_records(EVENTS, 0)
     client.delete_records(EVENTS, client.tier().end)
     client.await_empty_bucket()

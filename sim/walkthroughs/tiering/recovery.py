@@ -14,7 +14,6 @@ from odradek.sim.checkers.settled import unsettled
 from odradek.sim.clients import messages
 from odradek.sim.operating.files import SimulatedFiles, survey_of
 from odradek.sim.plans.plan import PORT, QUORUM_PORT
-from odradek.sim.walkthroughs.client import records_deletion
 from odradek.sim.walkthroughs.cluster import SandboxCluster, Settings
 from odradek.sim.walkthroughs.connections import errors_in
 from odradek.sim.walkthroughs.sandbox import Sandbox
@@ -139,7 +138,7 @@ def recovered_quorum_finds_uploads(sandbox: Sandbox) -> None:
     for name in ("forgotten", "plain"):
         client.configure(name, {ENABLE: "true"})
     fill(held, None)
-    client.once(records_deletion(("forgotten", 0), 5), ("forgotten", 0))
+    client.once(messages.delete_records(("forgotten", 0), 5), ("forgotten", 0))
     fill(adopted, 10)
     fill(["plain", "unchanged"], 6)
     sandbox.eventually("a kept folder is logged", lambda: bool(cluster.logged("a folder of the bucket is kept")))

@@ -10,9 +10,9 @@ from odradek.core.quorum.image import TOPIC_RESOURCE
 from odradek.core.records.build import Record
 from odradek.core.types import TopicPartition
 from odradek.core.wire.tiers import AlterTiersRequest, TierProposal
+from odradek.sim.clients import messages
 from odradek.sim.clients.channel import Channel
 from odradek.sim.clients.operators import alteration
-from odradek.sim.walkthroughs.client import records_deletion
 from odradek.sim.walkthroughs.cluster import Settings
 from odradek.sim.walkthroughs.connections import ControllerConnections
 from odradek.sim.walkthroughs.sandbox import Sandbox
@@ -235,7 +235,7 @@ def _check_holds_end(client: RecoveryClient) -> None:
     sandbox.eventually("the held partitions", lambda: _held(client), held)
     logged = sorted(line["topic"] for line in client.cluster.logged("the recovered quorum has forgotten"))
     sandbox.expect("the topics whose forgotten tiers are logged", logged, ["deleted", "expired", "paged"])
-    client.once(records_deletion(("gap-switched", 0), 1), ("gap-switched", 0))  # This leaves a part of the gap.
+    client.once(messages.delete_records(("gap-switched", 0), 1), ("gap-switched", 0))  # This leaves a part of the gap.
     _check_ignored_proposals(client)
     sandbox.expect("the held partitions after requests that give up too little", _held(client), held)
     for name in ("deleted", "gap-deleted"):

@@ -13,9 +13,6 @@ from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients import messages, txn_messages
 from odradek.sim.clients.contents import filled
 from odradek.sim.clients.txn_messages import ProducerIdentity
-from odradek.sim.walkthroughs.client import (
-    records_deletion,
-)
 from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.walkthroughs.transactions.client import (
     ORDERS,
@@ -150,7 +147,7 @@ class PartitionModel:
         return min((producer.txn_start for producer in self.transactional if producer.txn_start >= 0), default=self.end)
 
     def delete_records(self) -> None:
-        self.client.expect(ErrorCode.OFFSET_OUT_OF_RANGE, records_deletion(ORDERS, self.stable + 1), ORDERS)
+        self.client.expect(ErrorCode.OFFSET_OUT_OF_RANGE, messages.delete_records(ORDERS, self.stable + 1), ORDERS)
         self.start = self.rng.randint(self.start, self.stable)
         self.client.delete_records(ORDERS, self.start)
 
