@@ -100,7 +100,7 @@ class PartitionChanges:
         longest_log = None
         if self._view.log_ends is not None and (not settings.synced or is_undecidable(old)):
             longest_log = partial(self._view.log_ends.longest, self._view.image, TopicPartition(topic.topic_id, number))
-        starting = () if longest_log is None or settings.synced else self._view.starting_brokers
+        starting = () if settings.synced or settings.unclean else self._view.starting_brokers
         new = settled(old, wanted, settings.min_insync, live, election, lost, longest_log, starting)
         if new != old:
             first = topic.partitions[number]

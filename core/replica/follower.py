@@ -335,20 +335,16 @@ class Follower:
 
     def _is_elsewhere(self, start: Offset) -> bool:
         """Whether this log has to be reset to the leader's log start offset `start`: it ends before `start`, or it is
-        empty and would then begin at another offset."""
+        empty and begins at another offset."""
         log = self.log
-        return log.end < start or (start >= 0 and log.start == log.end != self._first_to_copy(start))
-
-    def _first_to_copy(self, leader_start: Offset) -> Offset:
-        """Return the offset at which this log begins after a reset. A follower does not copy uploaded records."""
-        return leader_start if self.log.tier is None else max(leader_start, self.log.tier.end)
+        return log.end < start or log.start == log.end != start >= 0
 
     def _back_off(self, now: Now) -> None:
         self.backoff_until = now.mono + self.context.config.backoff_ns(self._errors)
         self._errors += 1
 
     def _begin_at(self, start: Offset, now: Now, out: Out) -> None:
-        start = self._first_to_copy(start)
+        start = start if self.log.tier is None else max(start, self.log.tier.end)
         out.note("log of a replica reset", log=self.log.name, end=self.log.end, start=start)
         self.log.reset(start, now, out)
         self.must_be_emptied = False

@@ -21,7 +21,7 @@ from odradek.core.replica.leader import Leader
 from odradek.core.requests import wide_fetch
 from odradek.core.requests.fetch import NO_RECORDS, FetchCall
 from odradek.core.requests.fetch_views import Replica
-from odradek.core.types import NO_EPOCH, Instant, NodeId, Now, Offset, TopicPartition
+from odradek.core.types import Instant, NodeId, Now, Offset, TopicPartition
 from odradek.core.wire.fetch import (
     FetchableTopicResponse,
     FetchPartition,
@@ -74,34 +74,14 @@ class ReplicaView:
                 raise Refused(ErrorCode.REPLICA_NOT_AVAILABLE)
         return leader
 
-    def must_reset_empty_log(self, broker: Broker, replica: Replica, requested: FetchPartition) -> bool:
-        """Return whether the follower's log is empty, and starts at a higher offset than this leader's. The caller then
-        responds with OFFSET_OUT_OF_RANGE, on which the follower restarts at this leader's log start offset.
-
-        Such a follower has taken the log start offset of an earlier leader. That offset may lie inside one of this
-        leader's batches, which the follower could never append. And after an unclean election, the offsets before it
-        may have new records, which the follower would lack although it is in sync.
-
-        The result is False for a tiered partition, whose followers rightly start where the uploaded records end. It is
-        also False for a follower that may be elected, because after a reset it would lead with too short a log. Raises
-        REPLICA_NOT_AVAILABLE while it is not known whether the follower may be elected.
-        """
-        is_empty = requested.last_fetched_epoch == NO_EPOCH
-        if not is_empty or requested.log_start_offset <= replica.log.start or replica.log.tier is not None:
-            return False
-        if _followers(replica).in_maximal_isr(self.node):
-            return False
-        assert isinstance(replica, Leader), "only a leader serves followers"
-        elr = _current_elr(broker, replica)
-        if elr is None:
-            raise Refused(ErrorCode.REPLICA_NOT_AVAILABLE)
-        return self.node not in elr
-
     def _may_be_elected(self, broker: Broker, leader: Leader) -> bool:
         """Return whether the fetching follower could be elected: it is in the committed or the proposed ISR, or is an
-        eligible leader replica (ELR, KIP-966). The result is also True while the ELR is not known."""
-        elr = _current_elr(broker, leader)
-        return elr is None or self.node in elr or _followers(leader).in_maximal_isr(self.node)
+        eligible leader replica (ELR, KIP-966). An AlterPartition response does not name the ELR, so after an ISR change
+        the result is True until this node's metadata has that change too."""
+        state = broker.metadata.image.partition(leader.partition)
+        if state is None or state.partition_epoch < leader.partition_epoch:
+            return True
+        return self.node in state.elr or _followers(leader).in_maximal_isr(self.node)
 
     def preferred_replica(self, replica: Replica, offset: Offset) -> int:
         """Return -1: a follower fetches only from the leader."""
@@ -115,7 +95,7 @@ class ReplicaView:
             return follower.end
         throttle = replica.throttle
         if throttle is not None and throttle.is_over(self.fetched_at):
-            assert isinstance(replica, Leader), "only a leader serves followers"
+            assert isinstance(replica, Leader), "followers have none"
             if self.node not in replica.isr:
                 return follower.end
         return replica.log.written
@@ -146,15 +126,8 @@ class ReplicaView:
         return replica.log.written <= offset == follower.end and follower.session is session
 
 
-def _current_elr(broker: Broker, leader: Leader) -> tuple[NodeId, ...] | None:
-    """Return the eligible leader replicas of a partition. An AlterPartition response does not name them, so after an
-    ISR change the result is None until this node's metadata has that change too."""
-    state = broker.metadata.image.partition(leader.partition)
-    return None if state is None or state.partition_epoch < leader.partition_epoch else state.elr
-
-
 def _followers(replica: Replica) -> Followers:
-    assert isinstance(replica, Leader), "only a leader serves followers"
+    assert isinstance(replica, Leader), "followers have none"
     assert replica.followers is not None, "an admitted replica is a follower"
     return replica.followers
 
@@ -211,14 +184,13 @@ def _report_fetch_offsets(broker: Broker, session: FetchSession, view: ReplicaVi
     for key, wanted in list(session.dirty.items()):
         try:
             leader = broker.leader_by_key(key)
-            if not view.must_reset_empty_log(broker, leader, wanted.partition):
-                leader.fetched(view.node, view.epoch, wanted.partition, clock, now, out)
+            leader.fetched(view.node, view.epoch, wanted.partition, clock, now, out)
         except Refused:
             continue
 
 
 def _refuse(broker: Broker, call: Call, out: Out) -> None:
-    """Respond with CLUSTER_AUTHORIZATION_FAILED to a fetch whose replica id is not that of another broker."""
+    """Respond with CLUSTER_AUTHORIZATION_FAILED to a client that fetches as a replica without being authorized to."""
     out.note("fetch as a replica refused", conn=call.session.conn)
     code = ErrorCode.CLUSTER_AUTHORIZATION_FAILED
     body: FetchRequest = call.body
