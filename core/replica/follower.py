@@ -106,8 +106,8 @@ class Follower:
         self._leader_start: Offset = log.start
         """The leader's log start offset, from which a damaged log would be replicated again."""
         self._start_to_follow: Offset = 0
-        """The leader's log start offset, from its last response in which the two logs had not diverged. This follower
-        deletes its records before that offset."""
+        """The leader's log start offset, from its last response in which the two logs had not diverged, or this
+        log's own if that was higher. This follower deletes its records before that offset."""
         self.listeners: dict[ReadListener, None] = {}
         self._reads = reads
         self._errors = 0
@@ -210,6 +210,7 @@ class Follower:
             return
         if requested.last_fetched_epoch == NO_EPOCH:
             self._copying = True
+        start = self.log.start  # It goes back for a moment if the first batch straddles it.
         if data.records:
             if not self._append(data, now, out):
                 return
@@ -221,8 +222,8 @@ class Follower:
         # The high watermark of a new leader may lie before what it has compacted; its first own record does not.
         if self.log.end >= data.high_watermark and self.log.latest_epoch == self.epoch:
             self._copying = False
-        self._start_to_follow = data.log_start_offset
-        if data.log_start_offset > self.log.start:
+        self._start_to_follow = max(start, data.log_start_offset)
+        if self._start_to_follow > self.log.start:
             self.follow_start(now, out)
         self.moved(out)
 
@@ -266,12 +267,13 @@ class Follower:
             if not self._copying and compacted.lacks_deletions(buffer):
                 self._copy_again(data.log_start_offset, now, out)
                 return False
+        # An empty log may have got its start offset from an earlier leader, which had deleted more than this one.
+        is_all_deleted = log.end <= data.log_start_offset or (log.start == log.end and log.tier is None)
         try:
-            if log.end <= data.log_start_offset and len(buffer) >= HEADER_BYTES:
+            if is_all_deleted and len(buffer) >= HEADER_BYTES:
                 first = parse(buffer).base_offset
                 if first < log.end:
-                    # The leader's log begins in the middle of this batch (DeleteRecords), and everything in ours is
-                    # deleted.
+                    # DeleteRecords has moved the log start offset into the middle of this batch.
                     if log.segments:
                         self._begin_at(log.end, now, out)
                         return False

@@ -95,7 +95,7 @@ class ReplicaView:
             return follower.end
         throttle = replica.throttle
         if throttle is not None and throttle.is_over(self.fetched_at):
-            assert isinstance(replica, Leader), "followers have none"
+            assert isinstance(replica, Leader), "only a leader serves followers"
             if self.node not in replica.isr:
                 return follower.end
         return replica.log.written
@@ -127,7 +127,7 @@ class ReplicaView:
 
 
 def _followers(replica: Replica) -> Followers:
-    assert isinstance(replica, Leader), "followers have none"
+    assert isinstance(replica, Leader), "only a leader serves followers"
     assert replica.followers is not None, "an admitted replica is a follower"
     return replica.followers
 
@@ -190,7 +190,7 @@ def _report_fetch_offsets(broker: Broker, session: FetchSession, view: ReplicaVi
 
 
 def _refuse(broker: Broker, call: Call, out: Out) -> None:
-    """Respond with CLUSTER_AUTHORIZATION_FAILED to a client that fetches as a replica without being authorized to."""
+    """Respond with CLUSTER_AUTHORIZATION_FAILED to a fetch whose replica id is not that of another broker."""
     out.note("fetch as a replica refused", conn=call.session.conn)
     code = ErrorCode.CLUSTER_AUTHORIZATION_FAILED
     body: FetchRequest = call.body

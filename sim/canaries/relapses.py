@@ -491,7 +491,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.requests.fetch", "self.rounds and self._is_overtaken()", "False", "ServiceReturns"
     ),
     "empty-inside-a-batch": _without(
-        "core.requests.replication", "return self.node not in elr", "return False", "ServiceReturns"
+        "core.replica.follower", " or (log.start == log.end and log.tier is None)", "", "ServiceReturns"
     ),
     "partition-that-the-quorum-forgot": _without(
         "core.kernel.catalog", "while len(topic.leaders) > count:", "while False:", "IndexError"

@@ -174,6 +174,17 @@ def test_a_batch_in_whose_middle_the_leaders_log_begins_is_taken_whole() -> None
     assert (place.log.start, place.log.end, place.follower.high_watermark) == (5, 6, 6)
 
 
+def test_an_empty_log_keeps_its_start_and_takes_the_batch_around_it_from_a_leader_that_starts_earlier() -> None:
+    replica = Place()
+    replica.log.reset(5, replica.now, Out())
+    replica.run()
+
+    replica.answer(records=records(4), log_start_offset=0, high_watermark=6)
+    replica.run()
+
+    assert (replica.log.start, replica.log.end, replica.follower.high_watermark) == (5, 6, 6)
+
+
 def test_a_log_that_was_emptied_for_a_batch_that_is_refused_stands_where_it_stood() -> None:
     place = Place()
     place.log.reset(5, place.now, Out())
