@@ -413,7 +413,7 @@ class Scanner:
         else:
             self.log = log = Log(self.name, self.config, self.log_directory, self.now, start)
             # The first segment may begin before the log start: the segment that holds the start is kept whole.
-            log.end = log.written = min(bases[0], start) if bases else start
+            log.end = log.written = min([start, *self._without_deleted(bases, start)[:1]])
         self.durable_end = log.end
         if self.config.tiered and start > 0 and (known is None or known.end < min([start, *bases[:1]])):
             log.producers.clear(log.end)  # Batches that no state describes are in the store only.
@@ -434,6 +434,18 @@ class Scanner:
                 break
         self._finish()
         return log
+
+    def _without_deleted(self, bases: list[Offset], start: Offset) -> list[Offset]:
+        """Return `bases` without the segments that retention had deleted before the journal began.
+
+        The journal does not name such a segment, but its file stays for `file.delete.delay.ms`. If later files are
+        removed first, a gap follows it, and so it must not become a part of the log again. A file holds only deleted
+        records if it lies before a segment that the journal names, and that begins at or before the log start.
+        """
+        first_named = min(self.picture.files, default=None)
+        if first_named is None or first_named > start or self.directory.damaged:
+            return bases
+        return [base for base in bases if base >= first_named]
 
     def _revision(self, base: Offset) -> int:
         return self.picture.revisions.get(base, 0)

@@ -9,6 +9,7 @@ import pytest
 from odradek.core.base.machine import Out
 from odradek.core.effects import Sync
 from odradek.core.log import journal
+from odradek.core.log.config import Durability
 from odradek.core.records.batch import place
 from tests.core.log.disk_model import File
 from tests.core.log.log_world import CONFIG, TINY, World, batch, run_but
@@ -158,6 +159,49 @@ def test_deleted_segments_that_waited_for_their_delay_are_removed_at_the_next_st
 
     assert [name for name in world.disk.names() if name.startswith("t/")] == [f"t/{2:020}.log"]
     assert [one.base_offset for one in world.headers("t")] == [2]
+
+
+def with_a_deleted_file_that_no_journal_names() -> World:
+    """The log starts at 4. The file at 0 was deleted before the journal began, and the file at 2 after that. The
+    batch at 4 is not synced, so that the journal's last state of the log is not usable."""
+    world = World(7).boot()
+    log = world.create("t", segment_bytes=100, file_delete_delay_ms=60_000, durability=Durability.REPLICATED)
+    world.create("other")
+    for _ in range(2):
+        world.append("t", batch(2))
+        world.run()
+    cut(world, 2)
+    journals = {name for name in world.disk.names() if name.startswith("journal/")}
+    for _ in range(100):
+        world.append("other", batch(2))
+        world.run()
+    assert journals.isdisjoint(world.disk.names())
+    world.append("t", batch(2))
+    world.run()
+    cut(world, 4)
+    assert log.bases == [4]
+    assert f"t/{0:020}.log" in world.disk.names()
+    return world
+
+
+def test_a_deleted_segment_does_not_return_to_a_log_that_a_power_cut_has_emptied() -> None:
+    world = with_a_deleted_file_that_no_journal_names()
+    world.disk.power()
+    world.disk.files.pop(f"t/{4:020}.log", None)
+
+    world = world.reborn(boots=1)
+    world.append("t", batch(2))
+    world.run()
+
+    assert [name for name in world.disk.names() if name.startswith("t/")] == [f"t/{4:020}.log"]
+    assert [header.base_offset for header in world.headers("t")] == [4]
+
+
+def test_a_deleted_segment_does_not_return_in_front_of_the_segments_that_a_kill_has_left() -> None:
+    world = with_a_deleted_file_that_no_journal_names().kill()
+
+    assert [name for name in world.disk.names() if name.startswith("t/")] == [f"t/{4:020}.log"]
+    assert (world.log("t").bases, world.log("t").end) == ([4], 6)
 
 
 def damage_frame_with(world: World, needle: bytes) -> None:
