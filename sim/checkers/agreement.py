@@ -106,9 +106,9 @@ class Agreement:
         """Called when a node begins to lead a partition in a new epoch."""
         self.on_loss: Callable[[NamedPartition], None] = lambda partition: None
         """Called when a replica of a log in `at_risk` begins to lead, and lacks committed records."""
-        self.roles: dict[str, tuple[int, int]] = {}
-        """By node: the offset up to which it had applied the metadata, and its number of replicas, when its leaders
-        were last checked. The check is skipped while both stay the same."""
+        self.roles: dict[str, tuple[int, list[Leader]]] = {}
+        """By node: the offset up to which it had applied the metadata, and its leaders of replicated partitions, when
+        they were last checked. The check is skipped while both stay the same."""
         self.under_min_isr: dict[str, list[tuple[Leader, int, int]]] = {}
         """By node: each leader that is under min ISR, with its partition epoch and its high watermark at that time."""
         self.lossy_logs: dict[str, None] = {}
@@ -165,18 +165,18 @@ class Agreement:
         self.lost_up_to[log_name] = max(self.lost_up_to.get(log_name, 0), self.high_watermarks.get(log_name, 0), *ends)
 
     def _successions(self, name: str, life: int, node: Node) -> None:
-        """Check the leaders of a node if its roles may have changed, which happens only with the metadata or when the
-        logs are opened."""
+        """Check the leaders of a node if they or its metadata have changed. A replica can begin to lead long after the
+        metadata has elected it, for example if it must search the bucket first."""
         if not node.broker.ready:
             return
-        by_log = node.broker.replicas.by_log
-        roles = (node.broker.metadata.applied, len(by_log))
+        replicas = node.broker.replicas.by_log.values()
+        leaders = [replica for replica in replicas if isinstance(replica, Leader) and len(replica.replicas) > 1]
+        roles = (node.broker.metadata.applied, leaders)
         if self.roles.get(name) == roles:
             return
         self.roles[name] = roles
         if node.broker.metadata.controller is not None:
             check_fenced(node.broker.metadata.image)
-        leaders = [replica for replica in by_log.values() if isinstance(replica, Leader) and len(replica.replicas) > 1]
         self.under_min_isr[name] = [
             (candidate, candidate.partition_epoch, candidate.high_watermark)
             for candidate in leaders

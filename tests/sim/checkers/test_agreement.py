@@ -179,3 +179,15 @@ def test_a_fenced_broker_is_in_no_isr_but_its_own():
     check_fenced(image(2))
     with pytest.raises(Violation, match=r"^FencedNotInMultiIsr"):
         check_fenced(image(1, 2))
+
+
+@pytest.mark.interpreted
+def test_a_replica_that_begins_to_lead_without_a_change_of_the_metadata_is_checked_too(agreement):
+    marks = agreement.marks["n1"] = Marks()
+    marks.high_watermarks["t-0"] = 8
+    searching_the_bucket = leading(4, end=7)
+    searching_the_bucket.broker.replicas.by_log["t-0"] = SimpleNamespace()
+    agreement._successions("n2", 1, searching_the_bucket)
+
+    with pytest.raises(Violation, match=r"^CandidateCompleteness"):
+        agreement._successions("n2", 1, leading(4, end=7))
