@@ -52,7 +52,7 @@ def register(broker: Broker, call: Call, now: Now, out: Out) -> None:
         controller_tasks.renew_session(node, decision.reply.broker_epoch, call.session.conn, now)
         if is_local:
             controller_tasks.broker_has_started(node)
-        elif restarts:
+        elif restarts or _returns_without_known_directories(controller.image, node):
             controller_tasks.broker_is_starting(node, now)
         out.note("broker registers", broker=body.broker_id, broker_epoch=decision.reply.broker_epoch)
         levels = controller.bootstrap(body).records
@@ -60,6 +60,13 @@ def register(broker: Broker, call: Call, now: Now, out: Out) -> None:
         return Decision((*levels, *users, *decision.records), decision.reply)
 
     respond(broker, call, decide, now, out)
+
+
+def _returns_without_known_directories(image: Image, node: NodeId) -> bool:
+    """Return whether a broker has replicas, and no registration that names its data directories. It was unregistered,
+    or an earlier release has registered it. It may still have its logs, as after any other restart."""
+    old = image.brokers.get(node)
+    return node in image.replica_counts and (old is None or not old.log_dirs)
 
 
 def _first_users(broker: Broker, image: Image, levels: tuple[Metadata, ...], out: Out) -> tuple[Metadata, ...]:

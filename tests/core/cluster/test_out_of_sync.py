@@ -98,3 +98,18 @@ def test_the_wait_for_a_starting_broker_ends_after_the_session_timeout(controlle
 
     assert partition(cluster).leader == 2
     assert cluster.labs[1].noted(STARTING_TIMED_OUT)
+
+
+def test_the_wait_also_ends_for_a_broker_whose_earlier_registration_names_no_directory():
+    cluster = after_the_power_cut(kept=1)
+    controller = cluster.labs[1].node.broker.metadata.controller
+    controller.image.brokers[3] = controller.image.brokers[3]._replace(log_dirs=())
+    cluster.up(3)
+    assert cluster.run(5_000, lambda: controller.image.brokers[3].log_dirs)
+    cluster.kill(3)
+    assert controller.starting_brokers == {3}
+
+    cluster.run(cluster.labs[1].node.broker.config.broker_session_timeout_ms + 3_000)
+
+    assert not controller.starting_brokers
+    assert cluster.labs[1].noted(STARTING_TIMED_OUT)
