@@ -17,6 +17,9 @@ from odradek.sim.world.disk_timing import TimedDisk
 from odradek.sim.world.randomness import skewed
 
 STEP_MS_MAX: Final = 150
+KILLED: Final = "killed"
+"""The reason with which a job fails if its worker is killed."""
+
 KILLED_SHARE: Final = 0.02
 """The probability that the worker is killed at each step of a job."""
 
@@ -46,7 +49,7 @@ class SimulatedWorker:
             if life != timed_disk.life or self.frozen:
                 return
             if self.rng.random() < (0.5 if self.stopped else KILLED_SHARE):
-                timed_disk.deliver(Failed(effect.then, "killed"))
+                timed_disk.deliver(Failed(effect.then, KILLED))
             else:
                 step()
 

@@ -1,7 +1,8 @@
 """This walkthrough compacts records of unusual shapes (`docs/using/compaction.md`): valid ones that few clients write,
 and malformed ones that a topic has stored with `record.validation.enable=false`."""
 
-from typing import Final
+from collections.abc import Mapping
+from typing import Any, Final
 
 from odradek.core.records.batch import GZIP, NONE
 from odradek.core.records.build import Record
@@ -11,11 +12,14 @@ from odradek.sim.walkthroughs.client import SandboxClient
 from odradek.sim.walkthroughs.cluster import SandboxCluster
 from odradek.sim.walkthroughs.requests.batches import batch_of, changed, compressed, padded, record_bytes, sized, varint
 from odradek.sim.walkthroughs.sandbox import Sandbox
+from odradek.sim.world.worker import KILLED
 
 COMPACTED: Final = {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": 0, "delete.retention.ms": 0}
 SEGMENT_MS: Final = 1000
 PASSES_MS: Final = 4000
 """The time in which every log is compacted, and compacted again for its expired tombstones."""
+
+PASS_FAILED: Final = "compaction failed"
 
 
 def unusual_records_survive_compaction(sandbox: Sandbox) -> None:
@@ -40,7 +44,17 @@ def _compact(client: SandboxClient, name: str) -> None:
     for index in range(client.topics()[name]):
         client.produce((name, index))
     client.configure(name, COMPACTED)
+    checked = len(client.cluster.logged(PASS_FAILED))
     client.sandbox.sleep(PASSES_MS)
+    # The simulator sometimes kills the worker. The broker then pauses, and each further failure doubles the pause.
+    while pauses_ms := _pauses_after_kills(client.cluster.logged(PASS_FAILED)[checked:]):
+        checked = len(client.cluster.logged(PASS_FAILED))
+        client.sandbox.sleep(max(pauses_ms) + PASSES_MS)
+
+
+def _pauses_after_kills(failures: list[Mapping[str, Any]]) -> list[int]:
+    """Return the pause in milliseconds that the broker has logged for each pass whose worker was killed."""
+    return [failure["after_ms"] for failure in failures if failure["why"] == KILLED]
 
 
 def _check_valid_records(client: SandboxClient, partition: NamedPartition) -> None:
