@@ -24,7 +24,7 @@ def records(at: Offset, epoch: int = 4, count: int = 2, fill: int = 0) -> bytear
     return data
 
 
-class Place:
+class FollowerBench:
     """A follower of epoch 4 over a log on a modelled disk."""
 
     def __init__(self, durability: Durability = Durability.SYNC, epochs: tuple[int, ...] = ()) -> None:
@@ -80,102 +80,102 @@ class Place:
         self.poked += 1
 
 
-def unknown() -> tuple[Place, Offset]:
+def unknown() -> tuple[FollowerBench, Offset]:
     """A long log, and an offset in it of which the log does not remember where it lies."""
-    place = Place(epochs=(1,) * 20)
-    return place, next(to for to in range(2, 40, 2) if place.log.locate(to) is not None)
+    bench = FollowerBench(epochs=(1,) * 20)
+    return bench, next(to for to in range(2, 40, 2) if bench.log.locate(to) is not None)
 
 
 def test_it_asks_on_from_its_end_and_only_once_that_is_safe() -> None:
-    place = Place()
-    assert place.at == (0, -1)
-    place.answer(records=records(0), high_watermark=0)
-    assert place.at is None
-    place.world.run()
-    assert place.at == (2, 4)
+    bench = FollowerBench()
+    assert bench.at == (0, -1)
+    bench.answer(records=records(0), high_watermark=0)
+    assert bench.at is None
+    bench.world.run()
+    assert bench.at == (2, 4)
 
 
 def test_what_it_reads_out_is_committed_and_written_here() -> None:
-    place = Place(Durability.REPLICATED)
-    place.follower.listen(place)
-    place.answer(records=records(0), high_watermark=9)
-    assert (place.follower.high_watermark, place.poked) == (0, 0)
-    place.run()
-    assert (place.follower.high_watermark, place.poked) == (2, 1)
-    place.follower.unlisten(place)
-    place.answer(records=records(2), high_watermark=3)
-    place.run()
-    assert (place.follower.high_watermark, place.poked) == (3, 1)
-    place.answer(high_watermark=1)
-    assert place.follower.high_watermark == 3
+    bench = FollowerBench(Durability.REPLICATED)
+    bench.follower.listen(bench)
+    bench.answer(records=records(0), high_watermark=9)
+    assert (bench.follower.high_watermark, bench.poked) == (0, 0)
+    bench.run()
+    assert (bench.follower.high_watermark, bench.poked) == (2, 1)
+    bench.follower.unlisten(bench)
+    bench.answer(records=records(2), high_watermark=3)
+    bench.run()
+    assert (bench.follower.high_watermark, bench.poked) == (3, 1)
+    bench.answer(high_watermark=1)
+    assert bench.follower.high_watermark == 3
 
 
 def test_where_the_logs_part_it_is_cut_before_the_high_watermark_is_believed() -> None:
-    place = Place(epochs=(1, 1, 3))
-    assert place.at == (6, 3)
-    place.answer(diverging_epoch=EpochEndOffset(epoch=2, end_offset=4), high_watermark=9)
-    assert (place.log.end, place.follower.high_watermark) == (4, 4)
-    place.run()
-    assert (place.at, place.follower.high_watermark) == ((4, 1), 4)
-    place.answer(diverging_epoch=EpochEndOffset(epoch=1, end_offset=2))
-    place.run()
-    assert place.at == (2, 1)
+    bench = FollowerBench(epochs=(1, 1, 3))
+    assert bench.at == (6, 3)
+    bench.answer(diverging_epoch=EpochEndOffset(epoch=2, end_offset=4), high_watermark=9)
+    assert (bench.log.end, bench.follower.high_watermark) == (4, 4)
+    bench.run()
+    assert (bench.at, bench.follower.high_watermark) == ((4, 1), 4)
+    bench.answer(diverging_epoch=EpochEndOffset(epoch=1, end_offset=2))
+    bench.run()
+    assert bench.at == (2, 1)
 
 
 def test_a_cut_looks_first_where_the_offset_lies() -> None:
-    place, to = unknown()
-    place.answer(diverging_epoch=EpochEndOffset(epoch=1, end_offset=to))
-    place.run()
-    assert (place.log.end, place.reads > 0) == (to, True)
+    bench, to = unknown()
+    bench.answer(diverging_epoch=EpochEndOffset(epoch=1, end_offset=to))
+    bench.run()
+    assert (bench.log.end, bench.reads > 0) == (to, True)
 
 
 def test_an_epoch_without_records_is_given_up_when_the_leader_does_not_know_it() -> None:
-    place = Place(epochs=(1,))
-    place.log.begin_epoch(3)
-    assert place.at == (2, 3)
-    place.answer(diverging_epoch=EpochEndOffset(epoch=1, end_offset=5))
-    assert place.at == (2, 1)
+    bench = FollowerBench(epochs=(1,))
+    bench.log.begin_epoch(3)
+    assert bench.at == (2, 3)
+    bench.answer(diverging_epoch=EpochEndOffset(epoch=1, end_offset=5))
+    assert bench.at == (2, 1)
 
 
 def test_an_answer_that_was_asked_for_with_another_log_changes_nothing() -> None:
-    place = Place()
-    asked = place.follower.position(0)
+    bench = FollowerBench()
+    asked = bench.follower.position(0)
     assert asked is not None
-    place.answer(records=records(0))
-    place.run()
+    bench.answer(records=records(0))
+    bench.run()
     out = Out()
-    place.follower.on_response(asked, PartitionData(records=records(0, fill=1), high_watermark=2), place.now, out)
-    assert (place.log.end, place.follower.high_watermark) == (2, 0)
+    bench.follower.on_response(asked, PartitionData(records=records(0, fill=1), high_watermark=2), bench.now, out)
+    assert (bench.log.end, bench.follower.high_watermark) == (2, 0)
 
 
 @pytest.mark.parametrize("start", [0, 20])
 def test_a_log_that_the_leaders_does_not_follow_begins_anew(start: Offset) -> None:
-    place = Place(epochs=(1, 1) if start else ())
+    bench = FollowerBench(epochs=(1, 1) if start else ())
     if not start:
-        place.log.reset(9, place.now, Out())
-        place.run()
-    place.answer(error_code=ErrorCode.OFFSET_OUT_OF_RANGE, log_start_offset=start)
-    place.run()
-    assert (place.at, place.log.start, place.follower.high_watermark) == ((start, -1), start, start)
+        bench.log.reset(9, bench.now, Out())
+        bench.run()
+    bench.answer(error_code=ErrorCode.OFFSET_OUT_OF_RANGE, log_start_offset=start)
+    bench.run()
+    assert (bench.at, bench.log.start, bench.follower.high_watermark) == ((start, -1), start, start)
 
 
 def test_the_start_follows_the_leaders() -> None:
-    place = Place(epochs=(1, 1))
-    place.answer(log_start_offset=3, high_watermark=4)
-    assert place.log.start == 3
+    bench = FollowerBench(epochs=(1, 1))
+    bench.answer(log_start_offset=3, high_watermark=4)
+    assert bench.log.start == 3
 
 
 def test_a_batch_in_whose_middle_the_leaders_log_begins_is_taken_whole() -> None:
-    place = Place()
-    place.log.reset(5, place.now, Out())
-    place.run()
-    place.answer(records=records(4), log_start_offset=5, high_watermark=6)
-    place.run()
-    assert (place.log.start, place.log.end, place.follower.high_watermark) == (5, 6, 6)
+    bench = FollowerBench()
+    bench.log.reset(5, bench.now, Out())
+    bench.run()
+    bench.answer(records=records(4), log_start_offset=5, high_watermark=6)
+    bench.run()
+    assert (bench.log.start, bench.log.end, bench.follower.high_watermark) == (5, 6, 6)
 
 
 def test_an_empty_log_keeps_its_start_and_takes_the_batch_around_it_from_a_leader_that_starts_earlier() -> None:
-    replica = Place()
+    replica = FollowerBench()
     replica.log.reset(5, replica.now, Out())
     replica.run()
 
@@ -186,199 +186,199 @@ def test_an_empty_log_keeps_its_start_and_takes_the_batch_around_it_from_a_leade
 
 
 def test_a_log_that_was_emptied_for_a_batch_that_is_refused_stands_where_it_stood() -> None:
-    place = Place()
-    place.log.reset(5, place.now, Out())
-    place.run()
-    place.answer(log_start_offset=5, high_watermark=5)
-    place.answer(records=records(4)[:-1], log_start_offset=5, high_watermark=6)
-    place.run()
-    assert (place.log.start, place.log.end, place.follower.high_watermark) == (5, 5, 5)
+    bench = FollowerBench()
+    bench.log.reset(5, bench.now, Out())
+    bench.run()
+    bench.answer(log_start_offset=5, high_watermark=5)
+    bench.answer(records=records(4)[:-1], log_start_offset=5, high_watermark=6)
+    bench.run()
+    assert (bench.log.start, bench.log.end, bench.follower.high_watermark) == (5, 5, 5)
 
 
 def test_a_log_that_was_emptied_for_a_batch_that_a_full_disk_undoes_stands_where_it_stood() -> None:
-    place = Place()
-    place.log.reset(5, place.now, Out())
-    place.run()
-    place.answer(log_start_offset=5, high_watermark=5)
-    place.log.reset(4, place.now, Out())
-    place.run()
-    place.follower.undone(place.now, Out())
-    place.run()
-    assert (place.log.start, place.log.end, place.follower.high_watermark) == (5, 5, 5)
+    bench = FollowerBench()
+    bench.log.reset(5, bench.now, Out())
+    bench.run()
+    bench.answer(log_start_offset=5, high_watermark=5)
+    bench.log.reset(4, bench.now, Out())
+    bench.run()
+    bench.follower.undone(bench.now, Out())
+    bench.run()
+    assert (bench.log.start, bench.log.end, bench.follower.high_watermark) == (5, 5, 5)
 
 
 def test_what_the_leader_has_deleted_goes_before_the_batch_in_whose_middle_it_begins() -> None:
-    place = Place(epochs=(1, 1))
-    place.answer(records=records(3), log_start_offset=4, high_watermark=5)
-    assert (place.log.end, place.follower.high_watermark) == (4, 4)
-    place.run()
-    assert place.at == (4, -1)
-    place.answer(records=records(3), log_start_offset=4, high_watermark=5)
-    place.run()
-    assert (place.log.start, place.log.end, place.follower.high_watermark) == (4, 5, 5)
+    bench = FollowerBench(epochs=(1, 1))
+    bench.answer(records=records(3), log_start_offset=4, high_watermark=5)
+    assert (bench.log.end, bench.follower.high_watermark) == (4, 4)
+    bench.run()
+    assert bench.at == (4, -1)
+    bench.answer(records=records(3), log_start_offset=4, high_watermark=5)
+    bench.run()
+    assert (bench.log.start, bench.log.end, bench.follower.high_watermark) == (4, 5, 5)
 
 
 def test_after_errors_it_rests_longer_and_longer() -> None:
-    place = Place()
+    bench = FollowerBench()
     rests = []
     for _ in range(4):
-        place.answer(error_code=ErrorCode.NOT_LEADER_OR_FOLLOWER)
-        assert place.at is None
-        rests.append((place.follower.backoff_until - place.now.mono) // MS)
-        place.world.pass_time(rests[-1])
+        bench.answer(error_code=ErrorCode.NOT_LEADER_OR_FOLLOWER)
+        assert bench.at is None
+        rests.append((bench.follower.backoff_until - bench.now.mono) // MS)
+        bench.world.pass_time(rests[-1])
     assert rests == [20, 40, 80, 160]
-    place.answer(records=records(0)[:-1])
-    assert place.log.end == 0
-    place.world.pass_time(CONFIG.backoff_ms)
-    place.answer()
-    place.answer(error_code=ErrorCode.NOT_LEADER_OR_FOLLOWER)
-    assert (place.follower.backoff_until - place.now.mono) // MS == 20
+    bench.answer(records=records(0)[:-1])
+    assert bench.log.end == 0
+    bench.world.pass_time(CONFIG.backoff_ms)
+    bench.answer()
+    bench.answer(error_code=ErrorCode.NOT_LEADER_OR_FOLLOWER)
+    assert (bench.follower.backoff_until - bench.now.mono) // MS == 20
 
 
 def test_a_fenced_follower_asks_for_nothing_more() -> None:
-    place = Place()
-    place.answer(error_code=ErrorCode.FENCED_LEADER_EPOCH)
-    place.world.pass_time(10 * CONFIG.backoff_ms)
-    assert place.at is None
+    bench = FollowerBench()
+    bench.answer(error_code=ErrorCode.FENCED_LEADER_EPOCH)
+    bench.world.pass_time(10 * CONFIG.backoff_ms)
+    assert bench.at is None
 
 
 def test_a_follower_that_fails_tells_its_readers_and_takes_no_answer() -> None:
-    place = Place()
-    asked = place.follower.position(0)
+    bench = FollowerBench()
+    asked = bench.follower.position(0)
     assert asked is not None
-    place.follower.listen(place)
-    place.follower.fail(ErrorCode.KAFKA_STORAGE_ERROR, Out())
-    place.follower.on_response(asked, PartitionData(records=records(0), high_watermark=0), place.now, Out())
-    assert (place.poked, place.log.end, place.at) == (1, 0, None)
+    bench.follower.listen(bench)
+    bench.follower.fail(ErrorCode.KAFKA_STORAGE_ERROR, Out())
+    bench.follower.on_response(asked, PartitionData(records=records(0), high_watermark=0), bench.now, Out())
+    assert (bench.poked, bench.log.end, bench.at) == (1, 0, None)
 
 
 def test_a_log_that_cannot_be_read_where_it_is_to_be_cut_is_quarantined() -> None:
-    place, to = unknown()
-    asked = place.follower.position(0)
+    bench, to = unknown()
+    asked = bench.follower.position(0)
     assert asked is not None
     parted = PartitionData(diverging_epoch=EpochEndOffset(epoch=1, end_offset=to), high_watermark=0)
-    place.follower.on_response(asked, parted, place.now, Out())
-    assert place.at is None
-    place.follower.read_failed(0, "EIO", place.now, Out())
-    assert "EIO" in place.log.quarantined
+    bench.follower.on_response(asked, parted, bench.now, Out())
+    assert bench.at is None
+    bench.follower.read_failed(0, "EIO", bench.now, Out())
+    assert "EIO" in bench.log.quarantined
 
 
-def begin_truncation(place: Place, to: Offset) -> Read:
+def begin_truncation(bench: FollowerBench, to: Offset) -> Read:
     """Report a divergence at `to`, and return the read with which the follower looks for that offset."""
-    requested = place.follower.position(0)
+    requested = bench.follower.position(0)
     assert requested is not None
     out = Out()
     diverged = PartitionData(diverging_epoch=EpochEndOffset(epoch=1, end_offset=to), high_watermark=0)
-    place.follower.on_response(requested, diverged, place.now, out)
+    bench.follower.on_response(requested, diverged, bench.now, out)
     (read,) = [effect for effect in out.effects if isinstance(effect, Read)]
     return read
 
 
 def test_a_truncation_goes_on_without_an_unreadable_index() -> None:
-    place, to = unknown()
-    segment = place.log.segment_of(to)
+    bench, to = unknown()
+    segment = bench.log.segment_of(to)
     assert segment is not None
     segment.index_loaded = False
-    assert begin_truncation(place, to).file == segment.index_file
+    assert begin_truncation(bench, to).file == segment.index_file
     out = Out()
-    place.follower.read_failed(0, "EIO", place.now, out)
-    place.do(out)
-    place.run()
-    assert place.at == (to, 1)
+    bench.follower.read_failed(0, "EIO", bench.now, out)
+    bench.do(out)
+    bench.run()
+    assert bench.at == (to, 1)
 
 
 def test_a_read_for_a_truncation_is_ignored_once_the_log_is_copied_again() -> None:
-    place, to = unknown()
-    read = begin_truncation(place, to)
-    data = place.world.disk.read(read.file, read.at, read.size)
-    place.log.quarantine("rot", Out())
-    place.follower.recopy(place.now, Out())
+    bench, to = unknown()
+    read = begin_truncation(bench, to)
+    data = bench.world.disk.read(read.file, read.at, read.size)
+    bench.log.quarantine("rot", Out())
+    bench.follower.recopy(bench.now, Out())
     out = Out()
-    place.follower.read_done(0, data, place.now, out)
-    assert (out.effects, place.log.end) == ([], 0)
+    bench.follower.read_done(0, data, bench.now, out)
+    assert (out.effects, bench.log.end) == ([], 0)
 
 
 def test_a_follower_with_a_damaged_log_says_that_it_has_nothing_until_it_may_begin_anew() -> None:
-    place = Place(epochs=(1, 1))
-    place.log.quarantine("rot", Out())
-    place.follower.fail(ErrorCode.KAFKA_STORAGE_ERROR, Out())
-    assert (place.at, place.follower.failure) == ((0, -1), ErrorCode.KAFKA_STORAGE_ERROR)
-    place.answer(records=records(2), log_start_offset=2, high_watermark=4)
-    assert (place.at, place.log.end, place.follower.high_watermark) == (None, 4, 4)
-    place.world.pass_time(20)
-    assert place.at == (2, -1)
+    bench = FollowerBench(epochs=(1, 1))
+    bench.log.quarantine("rot", Out())
+    bench.follower.fail(ErrorCode.KAFKA_STORAGE_ERROR, Out())
+    assert (bench.at, bench.follower.failure) == ((0, -1), ErrorCode.KAFKA_STORAGE_ERROR)
+    bench.answer(records=records(2), log_start_offset=2, high_watermark=4)
+    assert (bench.at, bench.log.end, bench.follower.high_watermark) == (None, 4, 4)
+    bench.world.pass_time(20)
+    assert bench.at == (2, -1)
     out = Out()
-    place.follower.recopy(place.now, out)
-    place.do(out)
-    place.world.run()
-    assert (place.at, place.log.quarantined, place.follower.failure, place.follower.high_watermark) == (
+    bench.follower.recopy(bench.now, out)
+    bench.do(out)
+    bench.world.run()
+    assert (bench.at, bench.log.quarantined, bench.follower.failure, bench.follower.high_watermark) == (
         (2, -1),
         "",
         None,
         2,
     )
-    place.answer(records=records(2), log_start_offset=2, high_watermark=4)
-    place.run()
-    assert (place.log.end, place.follower.high_watermark) == (4, 4)
+    bench.answer(records=records(2), log_start_offset=2, high_watermark=4)
+    bench.run()
+    assert (bench.log.end, bench.follower.high_watermark) == (4, 4)
 
 
 def test_a_damaged_follower_of_an_old_epoch_asks_for_nothing_more() -> None:
-    place = Place(epochs=(1, 1))
-    place.log.quarantine("rot", Out())
-    place.answer(error_code=ErrorCode.FENCED_LEADER_EPOCH)
-    place.world.pass_time(CONFIG.backoff_ms)
-    assert place.at is None
+    bench = FollowerBench(epochs=(1, 1))
+    bench.log.quarantine("rot", Out())
+    bench.answer(error_code=ErrorCode.FENCED_LEADER_EPOCH)
+    bench.world.pass_time(CONFIG.backoff_ms)
+    assert bench.at is None
 
 
 def test_a_throttled_follower_waits_for_its_turn_while_it_misses_something() -> None:
-    place = Place()
-    place.follower.throttle = throttle = Throttle()
+    bench = FollowerBench()
+    bench.follower.throttle = throttle = Throttle()
     throttle.limit(100)
-    place.answer(records=records(0), high_watermark=9)
-    place.run()
-    assert place.at is None
-    place.world.pass_time((throttle.free_at - place.now.mono) // MS + 1)
-    assert place.at == (2, 4)
-    place.answer(records=records(2), high_watermark=4)
-    place.run()
-    assert place.at == (4, 4), "who has all that is committed is not held up"
-    assert throttle.is_over(place.now.mono)
+    bench.answer(records=records(0), high_watermark=9)
+    bench.run()
+    assert bench.at is None
+    bench.world.pass_time((throttle.free_at - bench.now.mono) // MS + 1)
+    assert bench.at == (2, 4)
+    bench.answer(records=records(2), high_watermark=4)
+    bench.run()
+    assert bench.at == (4, 4), "who has all that is committed is not held up"
+    assert throttle.is_over(bench.now.mono)
 
 
 def test_an_answer_changes_nothing_once_the_directory_is_being_closed() -> None:
-    place = Place()
-    place.answer(records=records(0), high_watermark=2)
-    place.run()
-    log = place.follower.log
+    bench = FollowerBench()
+    bench.answer(records=records(0), high_watermark=2)
+    bench.run()
+    log = bench.follower.log
     before = log.end, log.start, log.generation
     log.directory.refusal = "the node is stopping"
     for data in ({"diverging_epoch": EpochEndOffset(epoch=0, end_offset=0)}, {"log_start_offset": 1}):
-        out = place.answer(**data)
+        out = bench.answer(**data)
         assert (log.end, log.start, log.generation, out.effects) == (*before, [])
 
 
 def test_a_batch_of_an_epoch_that_has_not_begun_is_refused() -> None:
-    place = Place()
+    bench = FollowerBench()
     bad = records(0)
     bad[13] ^= 1
-    place.answer(records=bad)
-    assert place.log.end == 0
+    bench.answer(records=bad)
+    assert bench.log.end == 0
 
 
 def test_damaged_records_are_noted_once_and_fetched_after_growing_pauses() -> None:
-    place = Place()
+    bench = FollowerBench()
     bad = records(0)
     bad[-1] ^= 1
-    place.answer(error_code=ErrorCode.NOT_LEADER_OR_FOLLOWER)
+    bench.answer(error_code=ErrorCode.NOT_LEADER_OR_FOLLOWER)
     notes, rests = [], []
     for _ in range(3):
-        place.world.pass_time(2_000)
-        out = place.answer(records=bad)
+        bench.world.pass_time(2_000)
+        out = bench.answer(records=bad)
         notes += [effect for effect in out.effects if isinstance(effect, Note)]
-        rests.append(place.follower.backoff_until - place.now.mono)
+        rests.append(bench.follower.backoff_until - bench.now.mono)
     assert [note.text for note in notes] == ["records of the leader not appended"]
     assert rests == sorted(set(rests))
-    place.world.pass_time(2_000)
-    place.answer(records=records(0))
-    place.run()
-    assert place.at == (2, 4)
+    bench.world.pass_time(2_000)
+    bench.answer(records=records(0))
+    bench.run()
+    assert bench.at == (2, 4)
