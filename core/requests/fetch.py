@@ -267,6 +267,8 @@ class FetchCall:
         if not is_client and is_out_of_reach(log, partition.fetch_offset, partition.last_fetched_epoch):
             data.log_start_offset = log.start
             raise Refused(ErrorCode.OFFSET_MOVED_TO_TIERED_STORAGE)
+        if not is_client and self.view.must_reset_empty_log(self.broker, replica, partition):
+            raise Refused(ErrorCode.OFFSET_OUT_OF_RANGE)
         if partition.fetch_offset >= end:
             return 0
         bytes_left = min(self.body.max_bytes, self.broker.limits.fetch_bytes_max) - taken

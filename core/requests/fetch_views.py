@@ -29,6 +29,9 @@ class FetchView(Protocol):
     def find(self, broker: Broker, key: Key, requested: FetchPartition) -> Replica:
         """Return the replica of a requested partition. Raises Refused if this reader may not read it."""
 
+    def must_reset_empty_log(self, broker: Broker, replica: Replica, requested: FetchPartition) -> bool:
+        """Return whether the reader must go back to the log start offset, although the log has the requested offset."""
+
     def preferred_replica(self, replica: Replica, offset: Offset) -> int:
         """Return the preferred read replica, from which the reader should fetch instead, or -1 for none."""
 
@@ -80,6 +83,10 @@ class ClientView:
         if ahead:
             raise Refused(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         return replica
+
+    def must_reset_empty_log(self, broker: Broker, replica: Replica, requested: FetchPartition) -> bool:
+        """Return False, because a client has no log."""
+        return False
 
     def preferred_replica(self, replica: Replica, offset: Offset) -> int:
         """Return the preferred read replica for the client's rack, or -1. Only a leader knows the other replicas."""

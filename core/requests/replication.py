@@ -21,7 +21,7 @@ from odradek.core.replica.leader import Leader
 from odradek.core.requests import wide_fetch
 from odradek.core.requests.fetch import NO_RECORDS, FetchCall
 from odradek.core.requests.fetch_views import Replica
-from odradek.core.types import Instant, NodeId, Now, Offset, TopicPartition
+from odradek.core.types import NO_EPOCH, Instant, NodeId, Now, Offset, TopicPartition
 from odradek.core.wire.fetch import (
     FetchableTopicResponse,
     FetchPartition,
@@ -74,14 +74,35 @@ class ReplicaView:
                 raise Refused(ErrorCode.REPLICA_NOT_AVAILABLE)
         return leader
 
+    def must_reset_empty_log(self, broker: Broker, replica: Replica, requested: FetchPartition) -> bool:
+        """Return whether the follower must begin again at this leader's log start offset. The caller then responds with
+        OFFSET_OUT_OF_RANGE, and does not count the fetch as progress.
+
+        An empty follower may have taken a higher log start offset from an earlier leader. After an unclean election,
+        the offsets below it may belong to new records. An empty log has no leader epoch that would show this. The
+        follower would join the ISR without those records, and delete them everywhere if it were elected.
+
+        The result is False for a tiered partition, whose followers rightly begin where the uploaded records end. It is
+        also False for a follower that may be elected, which has been in sync since that election. Raises
+        REPLICA_NOT_AVAILABLE while it is not known whether the follower may be elected.
+        """
+        is_empty = requested.last_fetched_epoch == NO_EPOCH
+        if not is_empty or requested.log_start_offset <= replica.log.start or replica.log.tier is not None:
+            return False
+        state = broker.metadata.image.partition(replica.partition)
+        if state is None or state.unclean_epoch == NO_EPOCH or _followers(replica).in_maximal_isr(self.node):
+            return False
+        assert isinstance(replica, Leader), "only a leader serves followers"
+        elr = _current_elr(broker, replica)
+        if elr is None:
+            raise Refused(ErrorCode.REPLICA_NOT_AVAILABLE)
+        return self.node not in elr
+
     def _may_be_elected(self, broker: Broker, leader: Leader) -> bool:
         """Return whether the fetching follower could be elected: it is in the committed or the proposed ISR, or is an
-        eligible leader replica (ELR, KIP-966). An AlterPartition response does not name the ELR, so after an ISR change
-        the result is True until this node's metadata has that change too."""
-        state = broker.metadata.image.partition(leader.partition)
-        if state is None or state.partition_epoch < leader.partition_epoch:
-            return True
-        return self.node in state.elr or _followers(leader).in_maximal_isr(self.node)
+        eligible leader replica (ELR, KIP-966). The result is also True while the ELR is not known."""
+        elr = _current_elr(broker, leader)
+        return elr is None or self.node in elr or _followers(leader).in_maximal_isr(self.node)
 
     def preferred_replica(self, replica: Replica, offset: Offset) -> int:
         """Return -1: a follower fetches only from the leader."""
@@ -124,6 +145,13 @@ class ReplicaView:
         waited; then this session must report the offset again."""
         follower = _followers(replica).by_node[self.node]
         return replica.log.written <= offset == follower.end and follower.session is session
+
+
+def _current_elr(broker: Broker, leader: Leader) -> tuple[NodeId, ...] | None:
+    """Return the eligible leader replicas of a partition. An AlterPartition response does not name them, so after an
+    ISR change the result is None until this node's metadata has that change too."""
+    state = broker.metadata.image.partition(leader.partition)
+    return None if state is None or state.partition_epoch < leader.partition_epoch else state.elr
 
 
 def _followers(replica: Replica) -> Followers:
@@ -184,7 +212,8 @@ def _report_fetch_offsets(broker: Broker, session: FetchSession, view: ReplicaVi
     for key, wanted in list(session.dirty.items()):
         try:
             leader = broker.leader_by_key(key)
-            leader.fetched(view.node, view.epoch, wanted.partition, clock, now, out)
+            if not view.must_reset_empty_log(broker, leader, wanted.partition):
+                leader.fetched(view.node, view.epoch, wanted.partition, clock, now, out)
         except Refused:
             continue
 

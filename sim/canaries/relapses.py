@@ -493,6 +493,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "empty-inside-a-batch": _without(
         "core.replica.follower", " or (log.start == log.end and log.tier is None)", "", "ServiceReturns"
     ),
+    "empty-after-an-unclean-election": _without(
+        "core.requests.replication", "return self.node not in elr", "return False", "NewRecordsReachEveryReplica"
+    ),
     "deleted-segment-returns": _without(
         "core.log.recovery", "self._without_deleted(bases, start)[:1]", "bases[:1]", "StepAllowed"
     ),

@@ -75,5 +75,7 @@ BUGS: Final[tuple[Canary, ...]] = (
         "if source.intact(at) != header:", "if False:"),
     bug("WL33", "QuarantineEndsAllReads", "the scrub skips the batch at the log start", "maintenance.scrub",
         "max(state.offset, log.start)", "max(state.offset, log.start + 1)"),
+    bug("WL34", "NewRecordsReachEveryReplica", "an empty follower keeps the log start of an earlier leader",
+        "requests.replication", "return self.node not in elr", "return False"),
 )
 # fmt: on

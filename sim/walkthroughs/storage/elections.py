@@ -1,5 +1,5 @@
-"""This walkthrough checks which replica is elected when none is known to have all records
-(`docs/operating/lost-records.md`). The controller then depends on the log ends that real brokers report."""
+"""These walkthroughs check which replica is elected when none is known to have all records, and how the others follow
+it (`docs/operating/lost-records.md`). The controller then depends on the log ends that real brokers report."""
 
 from itertools import permutations
 from typing import Final
@@ -143,3 +143,38 @@ def _lose_or_damage_all(cluster: BrokersWithController) -> None:
     sandbox.expect("the leader among a repaired replica and emptied ones", cluster.leaders(log.topic), [1])
     cluster.settle()
     expect_survivors(log, lost)
+
+
+def new_records_reach_every_replica(sandbox: Sandbox) -> None:
+    """An unclean election gives new records the offsets that an earlier leader had deleted. A replica that has copied
+    nothing since that deletion must still get the new records, and serve them when it leads."""
+    cluster = BrokersWithController(sandbox, nodes=CONTROLLER)
+    client = cluster.client
+    first_leader, behind, emptied = BROKERS
+    partition = ("reused", 0)
+    request = topic_creation(partition[0], -1, {"min.insync.replicas": 1})
+    request.topics[0].assignments = (CreatableReplicaAssignment(partition_index=0, broker_ids=BROKERS),)
+    client.succeed(request, partition)
+    cluster.settle()
+    kept = client.produce(partition)
+    cluster.cut_power(behind)
+    cluster.cut_power(emptied)
+    deleted = client.produce(partition, 3)
+    client.delete_records(partition, deleted[-1].offset + 1)
+    cluster.start_broker(emptied)
+    cluster.cut_power(emptied)
+    cluster.cut_power(first_leader)
+
+    cluster.start_broker(behind)
+    client.succeed(ElectLeadersRequest(election_type=UNCLEAN, topic_partitions=None), partition)
+    cluster.settle()
+    # The emptied log then begins at the end of the new leader's log, between two of its batches, or inside of one.
+    for count in sandbox.rng.choice(((3,), (3, 2), (2, 2))):
+        kept += client.produce(partition, count)
+    cluster.start()
+    for stopped, leader in ((behind, first_leader), (first_leader, emptied)):
+        cluster.stop(f"w{stopped}")
+        cluster.settle()
+        sandbox.expect(f"the leader after broker {stopped} has stopped", cluster.leaders(partition[0]), [leader])
+        sandbox.expect(f"the records that broker {leader} serves", client.read(partition), kept)
+    cluster.start()

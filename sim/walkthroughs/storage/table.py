@@ -48,6 +48,7 @@ SCRIPTS: Final[ScriptsByFeature] = {
         replicas.truncation_leaves_no_trace,
         replicas.repair_respects_other_nodes,
         elections.longest_log_is_elected,
+        elections.new_records_reach_every_replica,
         scrubbing.scrub_keeps_its_pace,
         repair_from_replicas.repair_copies_from_replicas,
         completing.repair_confirms_its_copies,

@@ -54,6 +54,10 @@ class Pair:
         state = PartitionImage((ME, OTHER), isr, ME, self.leader.epoch, self.partition_epoch)
         self.leader.metadata(state, self.now, Out())
 
+    def had_an_unclean_election(self) -> None:
+        partitions = self.lab.node.broker.metadata.image.topics["t"].partitions
+        partitions[0] = partitions[0]._replace(unclean_epoch=0)
+
     def in_metadata(self, elr: tuple[NodeId, ...]) -> None:
         """The image has the last change of the ISR, with these eligible replicas."""
         partitions = self.lab.node.broker.metadata.image.topics["t"].partitions
@@ -281,3 +285,43 @@ def test_a_replica_that_has_lost_its_log_is_refused_while_it_may_be_an_eligible_
     assert fetched(pair.replica.request(lost)).error_code == ErrorCode.REPLICA_NOT_AVAILABLE
     pair.in_metadata(elr=())
     assert fetched(pair.replica.request(lost)).error_code == ErrorCode.NONE
+
+
+def test_after_an_unclean_election_an_empty_replica_that_begins_after_the_leader_is_sent_back() -> None:
+    pair = Pair(ME)
+    pair.had_an_unclean_election()
+    pair.in_metadata(elr=())
+    produce(pair.client, "t", batch(b"a", b"b"))
+
+    response = pair.fetch(2, log_start_offset=2)
+
+    assert (response.error_code, response.log_start_offset) == (ErrorCode.OFFSET_OUT_OF_RANGE, 0)
+    assert not pair.leader.followers.in_maximal_isr(OTHER)
+
+
+def test_without_an_unclean_election_an_empty_replica_keeps_its_later_start() -> None:
+    pair = Pair(ME)
+    pair.in_metadata(elr=())
+    produce(pair.client, "t", batch(b"a", b"b"))
+
+    assert pair.fetch(2, log_start_offset=2).error_code == ErrorCode.NONE
+    assert pair.leader.followers.by_node[OTHER].end == 2
+
+
+@pytest.mark.parametrize(("isr", "elr"), [((ME, OTHER), ()), ((ME,), (OTHER,))])
+def test_an_empty_replica_that_may_be_elected_keeps_its_later_start(isr, elr) -> None:
+    pair = Pair(*isr)
+    pair.had_an_unclean_election()
+    pair.in_metadata(elr)
+    produce(pair.client, "t", batch(b"a", b"b"), acks=1)
+
+    assert pair.fetch(2, log_start_offset=2).error_code == ErrorCode.NONE
+
+
+def test_an_empty_replica_with_a_later_start_waits_until_the_leader_knows_the_elr() -> None:
+    pair = Pair(ME)
+    pair.had_an_unclean_election()
+    produce(pair.client, "t", batch(b"a", b"b"))
+
+    assert pair.fetch(2, log_start_offset=2).error_code == ErrorCode.REPLICA_NOT_AVAILABLE
+    assert not pair.leader.followers.in_maximal_isr(OTHER)
