@@ -53,6 +53,8 @@ MIRRORS = "tests/core/features/mirroring/broker/test_handlers.py"
 PARITY = "tests/core/wire/test_interpret.py"
 COVERED_ELSEWHERE: dict[str, str] = DECLARATIONS | {
     "core/log/boot.py": "tests/core/log/test_recovery.py",
+    "core/log/directory.py": "tests/core/log/test_recovery.py",
+    "core/log/scanner.py": "tests/core/log/test_recovery.py",
     "core/requests/fetch_views.py": "tests/core/requests/test_fetch.py",
     "core/requests/declaration.py": "tests/core/requests/test_dispatch.py",
     **{

@@ -20,12 +20,13 @@ from odradek.core.limits import Limits
 from odradek.core.log.boot import Fault, Unrecoverable, Values
 from odradek.core.log.commit import Committer, files_of
 from odradek.core.log.config import NEVER, Durability, LogConfig
+from odradek.core.log.directory import Directory
 from odradek.core.log.facts import DirectoryOpened, DirectoryReady, LogOpened
 from odradek.core.log.fullness import RESERVE
 from odradek.core.log.inventory import FILE_NAME
 from odradek.core.log.log import Log
 from odradek.core.log.marker import MARKER, open_marker
-from odradek.core.log.recovery import Directory, open_directory, open_log
+from odradek.core.log.recovery import open_directory, open_log
 from odradek.core.log.replay import Pictures
 from odradek.core.log.rounds import (
     FileSynced,

@@ -19,9 +19,10 @@ from odradek.core.errors import Unusable
 from odradek.core.log import journal, state
 from odradek.core.log.commit import Committer
 from odradek.core.log.config import LogConfig
+from odradek.core.log.directory import Directory
 from odradek.core.log.epochs import EPOCH_MAX
 from odradek.core.log.log import Log
-from odradek.core.log.recovery import Directory, open_log
+from odradek.core.log.recovery import open_log
 from odradek.core.log.store import partition_of
 from odradek.core.log.tier import Tier
 from odradek.core.metadata.metadata_log import METADATA_LOG

@@ -19,14 +19,14 @@ from odradek.core.features.groups import commits, expiry
 from odradek.core.features.groups.classic import joining, rebalance, syncing
 from odradek.core.features.groups.shard import Shard
 from odradek.core.features.groups.shard_context import SESSION, Timer
-from odradek.core.log import marker, producers, reader, recovery, retention, store
+from odradek.core.log import marker, producers, reader, recovery, retention, scanner, store
 from odradek.core.log.commit import Committer
 from odradek.core.log.epochs import Epochs
 from odradek.core.log.log import Log
 from odradek.core.log.marker import MARKER
 from odradek.core.log.producers import Producers
-from odradek.core.log.recovery import Scanner
 from odradek.core.log.rounds import FileSynced, FlushedBehind, FrameSynced
+from odradek.core.log.scanner import Scanner
 from odradek.core.log.store import Store
 from odradek.core.records import validate
 from odradek.sim.canaries.edits import Edit, edited
@@ -159,7 +159,7 @@ def _retention_unbounded() -> list[Patch]:
 
 
 def _crc_not_checked() -> list[Patch]:
-    return [Patch(recovery, "check_crc", lambda data: True)]
+    return [Patch(scanner, "check_crc", lambda data: True)]
 
 
 def _promised_before_sync() -> list[Patch]:

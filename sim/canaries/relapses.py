@@ -73,7 +73,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "AssertionError",
     ),
     "eligible-after-a-garbled-tail": _without(
-        "core.log.recovery", "self.garbled = True", "pass", "CandidateCompleteness", "LogEqualsModel"
+        "core.log.scanner", "self.garbled = True", "pass", "CandidateCompleteness", "LogEqualsModel"
     ),
     "eligible-after-a-flipped-length": _without(
         "core.log.torn_batch", "if search.found else", "if False else", "CandidateCompleteness", "LogEqualsModel"
@@ -239,10 +239,10 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.features.groups.membership", "not inheritance.keeps_assignment", "False", "StreamsGroupFollowsModel"
     ),
     "repair-drops-a-compacted-segment": _without(
-        "core.log.recovery", ", *self.picture.unscanned]", "]", "AckedSurvives"
+        "core.log.scanner", ", *self.picture.unscanned]", "]", "AckedSurvives"
     ),
     "began-behind-a-lost-append": _without(
-        "core.log.recovery", " and not is_tail:", ":", "JournalDamageIsToldFromTears"
+        "core.log.scanner", " and not is_tail:", ":", "JournalDamageIsToldFromTears"
     ),
     "beheaded-journal": _without(
         "core.log.recovery",
@@ -269,7 +269,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
     ),
     "created-while-stopping": _without("core.node", " or self.broker.outdated:", ":", "AckedTopicSurvives"),
     "cut-after-a-damaged-journal": _without(
-        "core.log.recovery", "if self.directory.damaged:", "if False:", "CommitFencedByGen", "EvictedForAReason"
+        "core.log.scanner", "if self.directory.damaged:", "if False:", "CommitFencedByGen", "EvictedForAReason"
     ),
     "delayed-heartbeat": _without(
         "core.features.groups.consumer.handlers",
@@ -492,12 +492,12 @@ RELAPSES: Final[dict[str, Relapse]] = {
     ),
     "empty-inside-a-batch": _without(
         "core.replica.follower", " or (log.start == log.end and log.tier is None)", "", "ServiceReturns"
-    ),
+    )._replace(later_fixes=(Edit("odradek.core.requests.replication", "if not is_empty or", "if True or"),)),
     "empty-after-an-unclean-election": _without(
         "core.requests.replication", "return self.node not in elr", "return False", "NewRecordsReachEveryReplica"
     ),
     "deleted-segment-returns": _without(
-        "core.log.recovery", "self._without_deleted(bases, start)[:1]", "bases[:1]", "StepAllowed"
+        "core.log.scanner", "self._without_deleted(bases, start)[:1]", "bases[:1]", "StepAllowed"
     ),
     "partition-that-the-quorum-forgot": _without(
         "core.kernel.catalog", "while len(topic.leaders) > count:", "while False:", "IndexError"

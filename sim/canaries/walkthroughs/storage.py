@@ -31,7 +31,7 @@ BUGS: Final[tuple[Canary, ...]] = (
         " and marker[0] == directory.journal_id", ""),
     bug("WL11", "ReadersFindDamage", "compaction copies a damaged batch", COMPACTION + "streams",
         "crc_of(data, at, end) != header.crc or ", ""),
-    bug("WL12", "RecoveryFindsDamage", "recovery misses a shortened segment", "log.recovery",
+    bug("WL12", "RecoveryFindsDamage", "recovery misses a shortened segment", "log.scanner",
         "if size < file.proven:", "if False:"),
     bug("WL13", "ScrubKeepsItsPace", "the scrub begins anew after a restart", "maintenance.scrub",
         " if name >= state.name", ""),

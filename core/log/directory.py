@@ -1,0 +1,96 @@
+"""This module holds what recovery knows about a data directory: its files, and what the last run recorded about them.
+
+`recovery.open_directory` fills it in. The recovery of each log reads it, and keeps its list of files up to date.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from odradek.core.log import journal
+from odradek.core.log.fullness import RESERVE
+from odradek.core.log.inventory import FILE_NAME, Inventory
+from odradek.core.log.losses import LOSSES_FILE, SET_ASIDE_FOLDER
+from odradek.core.log.marker import MARKER
+from odradek.core.log.replay import Pictures
+from odradek.core.log.state import LogState
+from odradek.core.types import FileName, Offset
+
+
+class DroppedTail(NamedTuple):
+    """The end of a log that recovery has removed, because it is broken and the journal does not prove it durable."""
+
+    first_offset: Offset
+    size: int
+    """The number of bytes removed, in all files."""
+    file: FileName
+    position: int
+    """The first removed byte of `file`."""
+    removed_files: tuple[FileName, ...]
+    why: str
+
+
+class Directory:
+    """This class holds the files that recovery found on the disk, and what the last run recorded about them."""
+
+    __slots__ = (
+        "clean",
+        "damaged",
+        "dropped_tails",
+        "files",
+        "has_gaps",
+        "journal_id",
+        "journals",
+        "lost",
+        "pictures",
+        "whole",
+    )
+
+    def __init__(self, files: Inventory) -> None:
+        self.files = files
+        self.clean: dict[str, LogState] | None = None
+        """The state of every log at the clean shutdown; None if there was none."""
+        self.whole = True
+        """Whether, as far as the directory shows, the logs hold every record that they acknowledged, under any
+        durability."""
+        self.pictures = Pictures()
+        self.journals: list[FileName] = []
+        self.journal_id = 0
+        self.has_gaps = False
+        """Whether frames of a journal are missing."""
+        self.damaged: FileName = ""
+        """The name of a journal in which a durable frame is missing or broken, or "" if there is none."""
+        self.lost: dict[str, str] = {}
+        """By log, why it must be quarantined after the attempt to write its journaled bytes back."""
+        self.dropped_tails: dict[str, DroppedTail] = {}
+        """By log, what this recovery has removed from its end."""
+
+    @property
+    def may_lack_records(self) -> bool:
+        """Whether a damaged journal may have had the only copy of acknowledged records, as after a power cut."""
+        return bool(self.damaged) and not self.whole
+
+    @property
+    def knows_log_starts(self) -> bool:
+        """Whether the commit journals or the clean-shutdown marker record where each log starts."""
+        return self.clean is not None or (bool(self.journals) and not self.has_gaps)
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        """The names of all logs that have files here, or that the journal or the marker names, sorted."""
+        names = dict.fromkeys(self.files.logs)
+        names.update(dict.fromkeys(self.pictures.logs))
+        if self.clean is not None:
+            names.update(dict.fromkeys(self.clean))
+        return tuple(sorted(names))
+
+    def foreign(self) -> tuple[FileName, ...]:
+        """Files that belong to no log, journal or marker.  They are left unchanged."""
+        return tuple(
+            file
+            for file in self.files.files
+            if file not in (MARKER, RESERVE, LOSSES_FILE)
+            and not file.startswith(SET_ASIDE_FOLDER)
+            and not FILE_NAME.fullmatch(file)
+            and not journal.JOURNAL_NAME.fullmatch(file)
+        )
