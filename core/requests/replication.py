@@ -75,16 +75,21 @@ class ReplicaView:
         return leader
 
     def must_reset_empty_log(self, broker: Broker, replica: Replica, requested: FetchPartition) -> bool:
-        """Return whether the follower must begin again at this leader's log start offset. The caller then responds with
-        OFFSET_OUT_OF_RANGE, and does not count the fetch as progress.
+        """Return whether the follower must begin again at this leader's log start offset. If so, `FetchCall` responds
+        with OFFSET_OUT_OF_RANGE, and `_report_fetch_offsets` does not count the fetch as progress.
 
-        An empty follower may have taken a higher log start offset from an earlier leader. After an unclean election,
-        the offsets below it may belong to new records. An empty log has no leader epoch that would show this. The
-        follower would join the ISR without those records, and delete them everywhere if it were elected.
+        An empty follower may have taken a log start offset above this leader's from an earlier leader. After an unclean
+        election, the offsets below it may belong to new records. An empty log has no last fetched epoch, so the check
+        for divergence (KIP-101) misses this. Without a reset, the follower would join the ISR without those records. If
+        it were then elected, its log start offset would make every replica delete them.
 
-        The result is False for a tiered partition, whose followers rightly begin where the uploaded records end. It is
-        also False for a follower that may be elected, which has been in sync since that election. Raises
-        REPLICA_NOT_AVAILABLE while it is not known whether the follower may be elected.
+        The result is False in three cases:
+
+        * The partition has never had an unclean election, so the records below the follower's start are deleted ones.
+        * The partition is tiered. Its followers rightly begin where the uploaded records end.
+        * The follower is in the ISR or the ELR, and so has caught up at least once since the unclean election.
+
+        Raises REPLICA_NOT_AVAILABLE while the ELR is not known.
         """
         is_empty = requested.last_fetched_epoch == NO_EPOCH
         if not is_empty or requested.log_start_offset <= replica.log.start or replica.log.tier is not None:

@@ -146,8 +146,8 @@ def _lose_or_damage_all(cluster: BrokersWithController) -> None:
 
 
 def new_records_reach_every_replica(sandbox: Sandbox) -> None:
-    """An unclean election gives new records the offsets that an earlier leader had deleted. A replica that has copied
-    nothing since that deletion must still get the new records, and serve them when it leads."""
+    """After an unclean election, new records get the offsets of records that an earlier leader had deleted. A replica
+    whose log has been empty since that deletion must still get the new records, and serve them when it leads."""
     cluster = BrokersWithController(sandbox, nodes=CONTROLLER)
     client = cluster.client
     first_leader, behind, emptied = BROKERS
@@ -156,25 +156,25 @@ def new_records_reach_every_replica(sandbox: Sandbox) -> None:
     request.topics[0].assignments = (CreatableReplicaAssignment(partition_index=0, broker_ids=BROKERS),)
     client.succeed(request, partition)
     cluster.settle()
-    kept = client.produce(partition)
+    expected = client.produce(partition)  # This record returns, because `behind` misses its deletion.
     cluster.cut_power(behind)
     cluster.cut_power(emptied)
     deleted = client.produce(partition, 3)
     client.delete_records(partition, deleted[-1].offset + 1)
-    cluster.start_broker(emptied)
+    cluster.start_broker(emptied)  # It resets its log to the leader's log start offset, which is 4.
     cluster.cut_power(emptied)
     cluster.cut_power(first_leader)
 
     cluster.start_broker(behind)
     client.succeed(ElectLeadersRequest(election_type=UNCLEAN, topic_partitions=None), partition)
     cluster.settle()
-    # The emptied log then begins at the end of the new leader's log, between two of its batches, or inside of one.
+    # Offset 4 will be the end of the new leader's log, the boundary between two batches, or inside of a batch.
     for count in sandbox.rng.choice(((3,), (3, 2), (2, 2))):
-        kept += client.produce(partition, count)
-    cluster.start()
+        expected += client.produce(partition, count)
+    cluster.start()  # This starts the other brokers, and waits until they are in sync.
     for stopped, leader in ((behind, first_leader), (first_leader, emptied)):
         cluster.stop(f"w{stopped}")
         cluster.settle()
         sandbox.expect(f"the leader after broker {stopped} has stopped", cluster.leaders(partition[0]), [leader])
-        sandbox.expect(f"the records that broker {leader} serves", client.read(partition), kept)
-    cluster.start()
+        sandbox.expect(f"the records that broker {leader} serves", client.read(partition), expected)
+    cluster.start()  # The checks at the end of a walkthrough need every node.
