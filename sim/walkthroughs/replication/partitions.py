@@ -41,7 +41,7 @@ class ModelledController:
         self.brokers = {node: ScriptedBroker(self.node, node).join() for node in BROKERS}
         self.live = set(BROKERS)
         self.starting: set[int] = set()
-        """The brokers that have restarted, and were not unfenced since."""
+        """The brokers that have registered again, and were not unfenced since."""
         self.partitions: dict[NamedPartition, ModelPartition] = {}
         for name in TOPICS:
             assignment = [rng.sample(BROKERS, 3) for _ in range(PARTITIONS)]
@@ -118,6 +118,7 @@ class ModelledController:
             self._leave(node, ())
             self.compare("unregister")
             self.brokers[node].register()
+            self.starting.add(node)
 
     def crash_controller(self) -> None:
         """Write enough settings to cause a snapshot, from which the next process must restore the partitions."""
@@ -125,7 +126,7 @@ class ModelledController:
             replicas = ",".join(f"0:{self.rng.randrange(10**9)}" for _ in range(99))
             self.admin.expect(alteration(TOPIC_RESOURCE, "sync", {"leader.replication.throttled.replicas": replicas}))
         self.node.crash()
-        # The new controller does not know of a restart before the broker was unregistered.
+        # The new controller does not wait for a broker whose earlier registration was removed by UnregisterBroker.
         self.starting.intersection_update(self.node.image.last_served_epochs)
         self._elect_missing_leaders()
 
