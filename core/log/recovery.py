@@ -2,7 +2,7 @@
 
 Invariant: a recovered log is a prefix, at a batch boundary, of what was appended, and holds everything below the
 durable boundary that certificates and journal prove. Otherwise it is quarantined and left unchanged. Only bad bytes
-above that boundary are a torn tail. If the journal is damaged, the boundary is unknown, and no byte is dropped.
+above that boundary are a torn tail. If the journal is damaged, the boundary is unknown, and no tail is dropped.
 
 The functions are generators that yield disk effects, and receive their results (see `boot`).
 """

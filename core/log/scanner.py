@@ -152,10 +152,13 @@ class Scanner:
         may be gone already. If it were scanned, the log would have a gap after it, and might append to it.
 
         If the first segment that the journals name begins at or before the log start `start`, all earlier files hold
-        nothing but deleted records. A damaged journal does not prove that, so all segments are then kept.
+        nothing but deleted records. A damaged journal may lack a truncation that has removed that segment, after which
+        an earlier file has grown again. So its evidence counts only if the segment's file still exists.
         """
         first_named = min(self.picture.files, default=None)
-        if first_named is None or first_named > start or self.directory.damaged:
+        if first_named is None or first_named > start:
+            return bases
+        if self.directory.damaged and first_named not in bases:
             return bases
         return [base for base in bases if base >= first_named]
 

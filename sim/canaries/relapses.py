@@ -496,6 +496,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "empty-after-an-unclean-election": _without(
         "core.requests.replication", "return self.node not in elr", "return False", "NewRecordsReachEveryReplica"
     ),
+    "deleted-segment-after-damage": _without("core.log.scanner", " and first_named not in bases:", ":", "StepAllowed"),
     "deleted-segment-returns": _without(
         "core.log.scanner", "self._without_deleted(bases, start)[:1]", "bases[:1]", "StepAllowed"
     ),

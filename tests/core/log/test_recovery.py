@@ -204,6 +204,30 @@ def test_a_deleted_segment_does_not_return_in_front_of_the_segments_that_a_kill_
     assert (world.log("t").bases, world.log("t").end) == ([4], 6)
 
 
+def damage_the_journal(world: World) -> None:
+    """Change a byte of the journal, in a frame about another log."""
+    world.append("other", batch(2))
+    world.run()
+    world.rest()
+    damage_frame_with(world, b"other")
+
+
+def test_a_deleted_segment_does_not_return_after_damage_to_the_journal() -> None:
+    world = with_a_deleted_file_that_no_journal_names()
+    damage_the_journal(world)
+
+    assert world.kill().log("t").bases == [4]
+
+
+def test_a_damaged_journal_that_names_a_missing_segment_removes_no_earlier_file() -> None:
+    world = with_a_deleted_file_that_no_journal_names()
+    damage_the_journal(world)
+    world.disk.kill()
+    del world.disk.files[f"t/{4:020}.log"]
+
+    assert f"t/{0:020}.log" in world.reborn().disk.names()
+
+
 def damage_frame_with(world: World, needle: bytes) -> None:
     """Change a byte of the journal, in the last frame that has these bytes."""
     [file] = [name for name in world.disk.names() if name.startswith("journal/")]
