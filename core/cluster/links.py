@@ -416,6 +416,16 @@ class Links:
 
     # Giving up ---------------------------------------------------------------------------------------------------
 
+    def abandon(self, lane: str, host: str, port: int, now: Now, out: Out) -> None:
+        """Close a link on which requests wait for their responses, because the process that received them has ended.
+
+        A machine that loses power does not close its connections. Its requests would otherwise end only at their
+        timeouts. They fail with BROKEN before this returns.
+        """
+        link = self.links.get(LinkKey(lane, host, port))
+        if link is not None and link.sent:
+            self._drop(link, None, RequestFailure.BROKEN, now, out)
+
     def _drop(self, link: Link, request: LinkRequest | None, why: RequestFailure, now: Now, out: Out) -> None:
         """Close the connection. `request` is the request that caused this, if any, and it ends with the reason
         `why`."""

@@ -34,6 +34,7 @@ from odradek.core.quorum.records import (
     PartitionChangeRecord,
     PartitionRecord,
     ProducerIdsRecord,
+    RegisterBrokerRecord,
     RemoveTopicRecord,
     TopicRecord,
 )
@@ -213,6 +214,8 @@ class Catalog:
                     touched.setdefault(partition.topic_id, {})[partition.partition] = None
             elif not isinstance(record, NOT_ABOUT_BROKERS):
                 brokers_changed = True
+                if isinstance(record, RegisterBrokerRecord):
+                    self._abandon_fetches(record, now, out)
         if (BROKER_RESOURCE, "") in configured:
             self.reconfigure_broker()  # A leader needs the default min.insync.replicas before its new ISR.
         for topic_id, changed in touched.items():
@@ -226,6 +229,12 @@ class Catalog:
         if brokers_changed:
             self._broker.replicas.review(now, out)
         self._broker.replicas.following.settle(now, out)
+
+    def _abandon_fetches(self, registration: RegisterBrokerRecord, now: Now, out: Out) -> None:
+        """Give up the fetches that wait at the previous process of a broker that has registered again. If that broker
+        leads again soon, this node could otherwise not follow it until `replica.socket.timeout.ms` has passed."""
+        for endpoint in registration.end_points:
+            self._broker.links.abandon(REPLICATION, endpoint.host, endpoint.port, now, out)
 
     def _owner_of(self, record: Metadata) -> ReplicaHooks | None:
         """Return the feature, such as tiered storage, that handles this metadata record; None if the record belongs to

@@ -44,6 +44,9 @@ def _unannounced(module: str, old: str, new: str, *rules: str) -> Relapse:
 ELECTS_AT_ONCE: Final = Edit("odradek.core.quorum.partitions", "node in starting and node not in live", "False")
 """With this edit, an election does not wait for the log ends of the brokers that are starting."""
 
+KEEPS_OLD_FETCHES: Final = Edit("odradek.core.cluster.links", "if link is not None and link.sent:", "if False:")
+"""With this edit, a follower waits for a fetch that it has sent to a broker's previous process."""
+
 RELAPSES: Final[dict[str, Relapse]] = {
     "added-again-after-a-recovery": _without(
         "core.quorum.topics", "if recoveries <= 0:", "if True:", "OneLeaderPerEpoch"
@@ -164,7 +167,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
     ),
     "voter-with-a-garbled-epoch": _without(
         "core.metadata.loading", "if header.next_offset == log.end and", "if False and", "StepAllowed"
-    ),
+    )._replace(later_fixes=(KEEPS_OLD_FETCHES,)),
     "repaired-and-passed-over": _without(
         "core.quorum.partitions", "longest_log is not None and is_undecidable(new)", "False", "AckedSurvives"
     ),
@@ -343,7 +346,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
     ),
     "follower-fenced-in-a-snapshot": _without(
         "core.kernel.lifecycle", "self._broker.replicas.review(now, out)  #", "#", "WriteResolved"
-    ),
+    )._replace(later_fixes=(KEEPS_OLD_FETCHES,)),
     "index-evicted-as-it-comes": _without(
         "core.log.index_cache",
         "        self.size += size\n",
@@ -496,6 +499,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "empty-after-an-unclean-election": _without(
         "core.requests.replication", "return self.node not in elr", "return False", "NewRecordsReachEveryReplica"
     ),
+    "fetch-waits-at-a-dead-process": Relapse(KEEPS_OLD_FETCHES, ("HwMonotone",)),
     "deleted-segment-after-damage": _without("core.log.scanner", " and first_named not in bases:", ":", "StepAllowed"),
     "deleted-segment-returns": _without(
         "core.log.scanner", "self._without_deleted(bases, start)[:1]", "bases[:1]", "StepAllowed"

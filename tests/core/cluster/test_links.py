@@ -358,6 +358,28 @@ def test_an_unused_lane_is_closed_and_forgotten() -> None:
     assert not bench.links.links and bench.links.deadline is None
 
 
+def test_an_abandoned_link_fails_its_waiting_request_and_is_closed() -> None:
+    bench = Bench()
+    requester = bench.ask()
+    conn = bench.connect()
+
+    bench.do("abandon", "a", "there", 1)
+
+    assert requester.ends == [RequestFailure.BROKEN]
+    assert not bench.peers[conn].open
+
+
+def test_a_link_without_a_waiting_request_is_not_abandoned() -> None:
+    bench = Bench()
+    bench.ask()
+    conn = bench.connect()
+    bench.answer(conn)
+
+    bench.do("abandon", "a", "there", 1)
+
+    assert bench.peers[conn].open
+
+
 def test_a_lane_with_a_long_poll_is_in_use() -> None:
     bench = Bench()
     asked = bench.ask(timeout_ms=3 * bench.limits.link_idle_ms_max)
