@@ -223,6 +223,7 @@ class Scanner:
         for file in deleted:
             self.directory.files.drop(file)
         if deleted:
+            self.out.note("files of deleted segments removed", log=self.name, count=len(deleted), below=keep_from)
             yield [Remove(file, None) for file in deleted]
         return bases[len(deleted) :]
 
