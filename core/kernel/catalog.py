@@ -231,8 +231,12 @@ class Catalog:
         self._broker.replicas.following.settle(now, out)
 
     def _abandon_fetches(self, registration: RegisterBrokerRecord, now: Now, out: Out) -> None:
-        """Give up the fetches that wait at the previous process of a broker that has registered again. If that broker
-        leads again soon, this node could otherwise not follow it until `replica.socket.timeout.ms` has passed."""
+        """Give up the fetches that wait at the addresses of a broker that has registered again.
+
+        They may have gone to its previous process. If that broker leads again soon, this node could otherwise not
+        follow it until `replica.socket.timeout.ms` has passed. If the same process has registered new values, this
+        costs one new connection. Fetches at an address that the broker no longer has are not given up.
+        """
         for endpoint in registration.end_points:
             self._broker.links.abandon(REPLICATION, endpoint.host, endpoint.port, now, out)
 

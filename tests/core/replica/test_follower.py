@@ -341,7 +341,7 @@ def test_a_throttled_follower_waits_for_its_turn_while_it_misses_something() -> 
     assert bench.at == (2, 4)
     bench.answer(records=records(2), high_watermark=4)
     bench.run()
-    assert bench.at == (4, 4), "who has all that is committed is not held up"
+    assert bench.at == (4, 4), "a follower that has all committed records is not throttled"
     assert throttle.is_over(bench.now.mono)
 
 
