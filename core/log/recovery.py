@@ -75,8 +75,10 @@ def open_directory(boot_id: str, limits: Limits, out: Out) -> Opening:
         return directory
     if directory.journals or directory.names:
         out.note(RECOVERING, level="warning", journals=len(directory.journals))
+    journals: dict[FileName, journal.Parsed] = {}
     for file in directory.journals:
-        yield from _read_journal(directory, file, limits, out)
+        journals[file] = yield from _replay_journal(directory, file, limits)
+    _check_journals(directory, journals, out)
     yield from _make_durable(directory.journals)
     # A lost frame may have made states and ranges void.  After a kill the files are complete without the ranges.
     puts_back = not (directory.damaged and directory.whole)
@@ -106,9 +108,16 @@ def _journal_id(file: FileName) -> int:
     return int(match[1])
 
 
-def _read_journal(
-    directory: Directory, file: FileName, limits: Limits, out: Out
-) -> Generator[list[Effect], Values, None]:
+def _lacks_predecessor(directory: Directory, file: FileName) -> bool:
+    """Return whether the journal that came directly before `file` has been removed."""
+    number = _journal_id(file)
+    return number > 1 and number - 1 not in map(_journal_id, directory.journals)
+
+
+def _replay_journal(
+    directory: Directory, file: FileName, limits: Limits
+) -> Generator[list[Effect], Values, journal.Parsed]:
+    """Read one journal, and apply the entries of its intact frames to `directory.pictures`."""
     match = journal.JOURNAL_NAME.fullmatch(file)
     assert match is not None
     data = bytearray()
@@ -119,22 +128,38 @@ def _read_journal(
         if not part:
             break
         data += part
-    number = _journal_id(file)
-    after_gap = number > 1 and number - 1 not in map(_journal_id, directory.journals)
-    directory.pictures.next_journal(after_gap)
-    parsed = journal.parse(data, int(match[2], 16), directory.pictures.fold)
-    directory.has_gaps |= parsed.has_gap
-    # No power cut has happened since the newest journal began if the directory is whole.
-    garbled = parsed.garbled and directory.whole and file == directory.journals[-1]
-    # The journal before the newest was removed only when the first frame of the newest was durable.
-    beheaded = parsed.headless and after_gap and file == directory.journals[-1]
-    if parsed.damaged or garbled or beheaded:
-        directory.has_gaps, directory.damaged = True, file
-        out.note(JOURNAL_DAMAGED, level="error", file=file)
-    elif parsed.has_gap:
-        out.note("torn frame of the commit journal skipped", level="warning", file=file)
-    elif parsed.torn:
-        out.note(TORN_FRAME, file=file, at=parsed.end)
+    directory.pictures.next_journal(after_gap=_lacks_predecessor(directory, file))
+    return journal.parse(data, int(match[2], 16), directory.pictures.fold)
+
+
+def _check_journals(directory: Directory, journals: dict[FileName, journal.Parsed], out: Out) -> None:
+    """Decide for each journal whether its broken frames are damage, or writes that a crash has torn. Record the result
+    in `directory`, and log it. `journals` has all journals of the directory, the oldest first."""
+    for file, parsed in journals.items():
+        directory.has_gaps |= parsed.has_gap
+        # No power cut has happened since the newest journal began if the directory is whole.
+        garbled = parsed.garbled and directory.whole and file == directory.journals[-1]
+        first_frame_damaged = parsed.headless and _first_frame_was_durable(directory, journals, file)
+        if parsed.damaged or garbled or first_frame_damaged:
+            directory.has_gaps = True
+            directory.damaged = file
+            out.note(JOURNAL_DAMAGED, level="error", file=file)
+        elif parsed.has_gap:
+            out.note("torn frame of the commit journal skipped", level="warning", file=file)
+        elif parsed.torn:
+            out.note(TORN_FRAME, file=file, at=parsed.end)
+
+
+def _first_frame_was_durable(directory: Directory, journals: dict[FileName, journal.Parsed], file: FileName) -> bool:
+    """Return whether the files of the directory prove that the first frame of the journal `file` was once durable.
+
+    A journal is removed only when the first frame of a later one is durable. So if the predecessor of `file` is gone,
+    the first frame of `file` or of a journal after it was durable. If one of those after it has a whole first frame,
+    nothing is proven: `file` may be a torn journal that a crash has kept from being removed with its predecessor.
+    """
+    if not _lacks_predecessor(directory, file):
+        return False
+    return all(later.headless for name, later in journals.items() if name > file)
 
 
 def _finish_removals(directory: Directory) -> Generator[list[Effect], Values, None]:

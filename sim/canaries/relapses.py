@@ -55,7 +55,12 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.requests.fetch", "self._reject_if_unconfirmed(replica)", "pass", "PositionStays"
     ),
     "alone-with-a-damaged-journal": _without(
-        "core.log.recovery", " or beheaded:", ":", "CommitFencedByGen", "EvictedForAReason", "NoDoubleOwnership"
+        "core.log.recovery",
+        " or first_frame_damaged:",
+        ":",
+        "CommitFencedByGen",
+        "EvictedForAReason",
+        "NoDoubleOwnership",
     ),
     "deletion-that-cannot-wait": _without(
         "core.requests.deletion", "deleting.time_out(out)", "deleting.expire(now, out)", "AssertionError"
@@ -499,7 +504,10 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "empty-after-an-unclean-election": _without(
         "core.requests.replication", "return self.node not in elr", "return False", "NewRecordsReachEveryReplica"
     ),
-    "fetch-waits-at-a-dead-process": Relapse(KEEPS_OLD_FETCHES, ("HwMonotone",)),
+    "fetch-waits-at-a-dead-process": Relapse(KEEPS_OLD_FETCHES, ("EndOffsetIsServed",)),
+    "damaged-journal-before-a-torn-one": _without(
+        "core.log.recovery", "later.headless for", "False for", "NoDoubleOwnership"
+    ),
     "deleted-segment-after-damage": _without("core.log.scanner", " and first_named not in bases:", ":", "StepAllowed"),
     "deleted-segment-returns": _without(
         "core.log.scanner", "self._without_deleted(bases, start)[:1]", "bases[:1]", "StepAllowed"

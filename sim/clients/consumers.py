@@ -28,6 +28,9 @@ SESSION_GONE = (
 WITHOUT_WAITING = FetchLimits(0, 1, 1 << 18)
 """The limits of a fetch that returns what is available, without waiting."""
 
+LIST_OFFSETS_TRIES = 40
+"""After the faults, the final reader sends ListOffsets for a partition at most this often, with pauses of 100 ms."""
+
 
 class Session:
     """This is the client's side of a fetch session with one node (KIP-227)."""
@@ -329,7 +332,9 @@ def final_reader(client: Client, model: Model) -> Program:
     client.history.add("info", 0, "final", None)
     partitions = sorted(model.partitions)
     consuming = Consuming(client, model, partitions)
-    starts = yield from _positions(client, partitions, messages.EARLIEST)
+    starts = {}
+    for partition in partitions:
+        starts[partition] = yield from _log_start(client, partition)
     ends = yield from final_ends(client, model)
     consuming.assign(from_start=True)
     consuming.positions.update(starts)
@@ -346,11 +351,7 @@ def final_reader(client: Client, model: Model) -> Program:
         expected = model.partitions[topic_partition]
         if consuming.positions[topic_partition] >= ends[topic_partition]:
             # Retention continues during the read, and may delete records meanwhile.
-            start = (
-                (yield from _positions(client, [topic_partition], messages.EARLIEST))[topic_partition]
-                if expected.shrinks
-                else starts[topic_partition]
-            )
+            start = (yield from _log_start(client, topic_partition)) if expected.shrinks else starts[topic_partition]
             model.check_complete(topic_partition, start, consuming.read[topic_partition])
         elif not model.may_be_unreadable(topic_partition):
             raise Violation(
@@ -362,27 +363,34 @@ def final_ends(client: Client, model: Model) -> Generator[ClientOperation, Any, 
     """Return the end offset of each partition, and check that it is not below a high watermark that clients have seen.
     The end may still grow, by records for whose commit no client waited."""
     high_watermarks = {partition: expected.high_watermark for partition, expected in model.partitions.items()}
-    ends = yield from _positions(client, sorted(high_watermarks), messages.LATEST)
-    for checked, end in ends.items():
-        if not model.may_be_unreadable(checked) and high_watermarks[checked] > end:
-            raise Violation("HwMonotone", f"{checked} ends at {end}, a client was told {high_watermarks[checked]}")
-    return ends
+    ends: dict[NamedPartition, int | None] = {}
+    for partition in sorted(high_watermarks):
+        ends[partition] = yield from _list_offset(client, partition, messages.LATEST)
+    for partition, end in ends.items():
+        seen = high_watermarks[partition]
+        if seen == 0 or model.may_be_unreadable(partition):
+            continue
+        if end is None:
+            raise Violation("EndOffsetIsServed", f"ListOffsets for {partition} has failed {LIST_OFFSETS_TRIES} times")
+        if end < seen:
+            raise Violation("HwMonotone", f"{partition} ends at {end}, a client was told {seen}")
+    return {partition: end or 0 for partition, end in ends.items()}
 
 
-def _positions(
-    client: Client, partitions: list[NamedPartition], timestamp: int
-) -> Generator[ClientOperation, Any, dict[NamedPartition, int]]:
-    """Return the offset that ListOffsets gives for each partition. It is 0 if the request keeps failing, as it may
+def _log_start(client: Client, partition: NamedPartition) -> Generator[ClientOperation, Any, int]:
+    """Return the log start offset of a partition, or 0 if no node reports it."""
+    return (yield from _list_offset(client, partition, messages.EARLIEST)) or 0
+
+
+def _list_offset(
+    client: Client, partition: NamedPartition, timestamp: int
+) -> Generator[ClientOperation, Any, int | None]:
+    """Return the offset that ListOffsets gives for a partition. Return None if the request keeps failing, as it may
     after damage beyond the fault budget."""
-    offsets: dict[NamedPartition, int] = {}
-    for partition in partitions:
-        for _ in range(40):
-            client.activity = f"asking for the offsets of {partition}"
-            code, offset = yield from offset_of(client, partition, timestamp)
-            if code == 0:
-                offsets[partition] = offset
-                break
-            yield Sleep(100)
-        else:
-            offsets[partition] = 0
-    return offsets
+    for _ in range(LIST_OFFSETS_TRIES):
+        client.activity = f"asking for the offsets of {partition}"
+        code, offset = yield from offset_of(client, partition, timestamp)
+        if code == 0:
+            return offset
+        yield Sleep(100)
+    return None

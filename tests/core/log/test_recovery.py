@@ -204,6 +204,13 @@ def test_a_deleted_segment_does_not_return_in_front_of_the_segments_that_a_kill_
     assert (world.log("t").bases, world.log("t").end) == ([4], 6)
 
 
+def test_recovery_logs_that_it_removes_the_files_of_deleted_segments() -> None:
+    world = with_a_deleted_file_that_no_journal_names().kill()
+
+    [note] = [note for note in world.disk.notes if note.text == "files of deleted segments removed"]
+    assert dict(note.fields) == {"log": "t", "count": 1, "below": 4}
+
+
 def damage_the_journal(world: World) -> None:
     """Change a byte of the journal, in a frame about another log."""
     world.append("other", batch(2))
@@ -319,6 +326,40 @@ def test_a_journal_that_has_replaced_others_is_damaged_if_only_its_first_frame_i
     assert directory is not None
     assert directory.damaged == file
     assert kept or "journal" in world.power().log("a").quarantined
+
+
+def with_a_broken_journal_and_a_newer_one(newer_content: bytes) -> World:
+    """The older journal has replaced others, and none of its frames is whole. The newer one has the salt 1."""
+    world = journaled().stop()
+    world.rest()
+    [file] = [name for name in world.disk.names() if name.startswith("journal/")]
+    for frame in re.finditer(b"OJF1", world.disk.read(file, 0, 1 << 20)):
+        world.disk.flip(file, frame.start())
+    number = int(journal.JOURNAL_NAME.fullmatch(file)[1])
+    newer = world.disk.files[journal.journal_file(number + 1, 1)] = File()
+    newer.cache = bytearray(newer_content)
+    newer.platter = newer_content
+    return world
+
+
+@pytest.mark.parametrize("size", [0, 10], ids=["the newer one is empty", "the newer one is torn"])
+def test_a_broken_first_frame_is_damage_if_no_newer_journal_has_a_first_frame(size: int) -> None:
+    world = with_a_broken_journal_and_a_newer_one(b"".join(journal.frame(1, 1, []).chunks)[:size])
+    segment = world.log("a").active
+    world.disk.flip(segment.file, 70)
+
+    again = world.power()
+
+    assert "journal" in again.log("a").quarantined
+    assert len(world.disk.read(segment.file, 0, 1 << 20)) == segment.size
+
+
+def test_a_broken_first_frame_is_no_damage_if_a_newer_journal_may_have_replaced_that_journal() -> None:
+    world = with_a_broken_journal_and_a_newer_one(b"".join(journal.frame(1, 1, []).chunks))
+
+    again = world.power()
+
+    assert [(log.end, log.quarantined) for log in map(again.log, "abc")] == [(2, ""), (2, ""), (4, "")]
 
 
 @pytest.mark.parametrize(("may_lack_its_description", "extent"), [(False, (0, 0)), (True, (4, 6))])
