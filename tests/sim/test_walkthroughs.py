@@ -1,5 +1,7 @@
 """Walkthroughs pass, seeds draw them, and a failing one can be repeated alone."""
 
+import gc
+
 import attrs
 import pytest
 
@@ -9,6 +11,13 @@ from odradek.sim.run import OK, WRONG, perform
 from odradek.sim.walkthroughs.table import WALKTHROUGHS, Walkthrough
 from odradek.sim.workloads.table import DRAWN
 from odradek.sim.workloads.walkthroughs import PLAYED, names_in, walkthrough_plan
+
+
+@pytest.fixture(autouse=True)
+def collect_garbage():
+    """A run leaves its simulated disks behind in reference cycles. Those of all walkthroughs would take gigabytes."""
+    yield
+    gc.collect()
 
 
 @pytest.mark.parametrize("name", WALKTHROUGHS)
