@@ -1,8 +1,8 @@
 """This module recovers a data directory at boot: it replays the journal and opens each log up to its last whole batch.
 
 Invariant: a recovered log is a prefix, at a batch boundary, of what was appended, and holds everything below the
-durable boundary that certificates and journal prove. Otherwise it is quarantined and left unchanged. Only bad bytes
-above that boundary are a torn tail. If the journal is damaged, the boundary is unknown, and no tail is dropped.
+durable boundary that certificates and journal prove. Otherwise it is quarantined, and keeps all its records. Only bad
+bytes above that boundary are a torn tail. If the journal is damaged, the boundary is unknown, and no tail is dropped.
 
 The functions are generators that yield disk effects, and receive their results (see `boot`).
 """
@@ -80,7 +80,8 @@ def open_directory(boot_id: str, limits: Limits, out: Out) -> Opening:
         journals[file] = yield from _replay_journal(directory, file, limits)
     _check_journals(directory, journals, out)
     yield from _make_durable(directory.journals)
-    # A lost frame may have made states and ranges void.  After a kill the files are complete without the ranges.
+    # A lost frame may have recorded a truncation, so the states and the copies of bytes in a damaged journal may be
+    # stale. Without a power cut the segments are complete, and need no copies.
     puts_back = not (directory.damaged and directory.whole)
     write_back = WriteBack(directory.files, tails, directory.whole, out)
     for name, picture in directory.pictures.logs.items():
@@ -137,9 +138,10 @@ def _check_journals(directory: Directory, journals: dict[FileName, journal.Parse
     in `directory`, and log it. `journals` has all journals of the directory, the oldest first."""
     for file, parsed in journals.items():
         directory.has_gaps |= parsed.has_gap
-        # No power cut has happened since the newest journal began if the directory is whole.
+        # In a whole directory, no power cut has happened since the newest journal began. So wrong bytes in that journal
+        # are damage: a killed process leaves only an incomplete frame.
         garbled = parsed.garbled and directory.whole and file == directory.journals[-1]
-        first_frame_damaged = parsed.headless and _first_frame_was_durable(directory, journals, file)
+        first_frame_damaged = parsed.headless and _needs_a_durable_first_frame(directory, journals, file)
         if parsed.damaged or garbled or first_frame_damaged:
             directory.has_gaps = True
             directory.damaged = file
@@ -150,12 +152,15 @@ def _check_journals(directory: Directory, journals: dict[FileName, journal.Parse
             out.note(TORN_FRAME, file=file, at=parsed.end)
 
 
-def _first_frame_was_durable(directory: Directory, journals: dict[FileName, journal.Parsed], file: FileName) -> bool:
-    """Return whether the files of the directory prove that the first frame of the journal `file` was once durable.
+def _needs_a_durable_first_frame(
+    directory: Directory, journals: dict[FileName, journal.Parsed], file: FileName
+) -> bool:
+    """Return whether no crash can explain it if the first frame of the journal `file` is broken.
 
     A journal is removed only when the first frame of a later one is durable. So if the predecessor of `file` is gone,
-    the first frame of `file` or of a journal after it was durable. If one of those after it has a whole first frame,
-    nothing is proven: `file` may be a torn journal that a crash has kept from being removed with its predecessor.
+    the first frame of `file` or of a journal after it was durable. If all these frames are broken, one of them is
+    damaged. If a later one is whole, `file` may be a torn journal that a crash has kept from being removed together
+    with its predecessor.
     """
     if not _lacks_predecessor(directory, file):
         return False
@@ -169,6 +174,7 @@ def _finish_removals(directory: Directory) -> Generator[list[Effect], Values, No
         to_remove += directory.files.of(name)
     for name, picture in directory.pictures.logs.items():
         # Only files removed by retention.  After a removal by a truncation the name may have been used again.
+        # The files that compaction has written are removed by `open_log`.
         for base in [base for base in picture.gone if base < picture.start]:
             to_remove += [log_file(name, base), index_file(name, base)]
     effects: list[Effect] = []

@@ -5,6 +5,8 @@ usable state, and adds each later batch that is whole and continues the log. The
 
 Invariant: a bad byte below the durable boundary is damage, so the log is quarantined. Only a bad byte above that
 boundary is a torn tail, which is removed. If a journal is damaged, the boundary is unknown, and no tail is removed.
+Files that cannot be part of the log are removed in either case: empty ones, those of deleted segments, and those that a
+truncation has left inside an earlier segment.
 
 The methods are generators that yield disk effects, and receive their results (see `boot`).
 """
@@ -103,8 +105,9 @@ class Scanner:
         """Recover the log. `bases` has the base offsets of its segment files, in ascending order."""
         known = self._newest_usable_state()
         start = self.picture.start
-        # If a torn journal describes this log and proves no byte of it, its first file may follow a lost append.
-        # A log without a description keeps its files, because the broken frame may have been that description.
+        # If a frame is torn and no byte of this log is proven durable, a power cut may have lost an earlier segment.
+        # The first file then does not show the log start, and is a torn tail. A log that the journal does not describe
+        # keeps its files, because the broken frame may have been that description.
         is_torn = self.directory.has_gaps and not self.directory.damaged
         is_described = known is not None or self.directory.journal_id == 1  # The first journal has all of its history.
         is_tail = is_torn and is_described and self.picture.proven_end is None
@@ -135,6 +138,7 @@ class Scanner:
             return log
         if log.active is not None and log.active.size == self.directory.files[log.active.file]:
             yield from self._verify_last(log.active)
+        # These removals take no record from the log, so they also happen if that check has quarantined it.
         bases = yield from self._remove_deleted(bases)
         yield from self._remove_stale(bases)
         for base in bases:
@@ -149,7 +153,7 @@ class Scanner:
         """Return `bases` without the segments that were deleted before the oldest remaining journal began.
 
         No journal names such a segment, but its file stays for `file.delete.delay.ms`. The files of the next segments
-        may be gone already. If it were scanned, the log would have a gap after it, and might append to it.
+        may be gone already. Scanning it would leave a gap in the log, or make a deleted segment the active one.
 
         If the first segment that the journals name begins at or before the log start `start`, all earlier files hold
         nothing but deleted records. A damaged journal may lack a truncation that has removed that segment, after which
@@ -193,7 +197,8 @@ class Scanner:
         return None
 
     def _quarantine(self, why: str) -> None:
-        """Quarantine the log from its first file on, even one that was not scanned: a repair drops all before that."""
+        """Quarantine the log. Its start is lowered to include the files that were not scanned, because a repair deletes
+        everything below the start."""
         first = min([self.log.start, *self.picture.unscanned])
         self.log.start = min(self.log.start, max(first, self.picture.start))
         self.log.quarantine(why, self.out)

@@ -29,7 +29,7 @@ WITHOUT_WAITING = FetchLimits(0, 1, 1 << 18)
 """The limits of a fetch that returns what is available, without waiting."""
 
 LIST_OFFSETS_TRIES = 40
-"""After the faults, the final reader sends ListOffsets for a partition at most this often, with pauses of 100 ms."""
+"""The greatest number of ListOffsets requests, 100 ms apart, with which the final reader looks up one offset."""
 
 
 class Session:
@@ -361,7 +361,8 @@ def final_reader(client: Client, model: Model) -> Program:
 
 def final_ends(client: Client, model: Model) -> Generator[ClientOperation, Any, dict[NamedPartition, int]]:
     """Return the end offset of each partition, and check that it is not below a high watermark that clients have seen.
-    The end may still grow, by records for whose commit no client waited."""
+    The end may still grow, by records for whose commit no client waited. If ListOffsets keeps failing for a partition
+    that may be empty or unreadable, its end is given as 0."""
     high_watermarks = {partition: expected.high_watermark for partition, expected in model.partitions.items()}
     ends: dict[NamedPartition, int | None] = {}
     for partition in sorted(high_watermarks):
