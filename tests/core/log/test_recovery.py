@@ -241,6 +241,14 @@ def damage_frame_with(world: World, needle: bytes) -> None:
     world.disk.flip(file, world.disk.read(file, 0, 1 << 20).rindex(needle))
 
 
+def break_every_frame(world: World) -> str:
+    """Change the first byte of each frame of the only journal, and return that file."""
+    [file] = [name for name in world.disk.names() if name.startswith("journal/")]
+    for frame in re.finditer(b"OJF1", world.disk.read(file, 0, 1 << 20)):
+        world.disk.flip(file, frame.start())
+    return file
+
+
 def journaled() -> World:
     """Three logs whose batches are durable only in the journal.  The last frame is about "c"."""
     world = World(7, attrs.evolve(TINY, journal_bytes_max=1 << 20, direct_sync_files=0)).boot()
@@ -266,9 +274,7 @@ def test_after_a_power_cut_a_damaged_journal_quarantines_the_logs_for_good() -> 
 def test_a_journal_that_has_replaced_others_and_has_no_whole_frame_is_damaged_and_not_torn() -> None:
     world = journaled().stop()
     world.rest()
-    [file] = [name for name in world.disk.names() if name.startswith("journal/")]
-    for frame in re.finditer(b"OJF1", world.disk.read(file, 0, 1 << 20)):
-        world.disk.flip(file, frame.start())
+    break_every_frame(world)
     segment = world.log("a").active
     world.disk.flip(segment.file, 70)
 
@@ -332,9 +338,7 @@ def with_a_broken_journal_and_a_newer_one(newer_content: bytes) -> World:
     """The older journal has replaced others, and none of its frames is whole. The newer one has the salt 1."""
     world = journaled().stop()
     world.rest()
-    [file] = [name for name in world.disk.names() if name.startswith("journal/")]
-    for frame in re.finditer(b"OJF1", world.disk.read(file, 0, 1 << 20)):
-        world.disk.flip(file, frame.start())
+    file = break_every_frame(world)
     number = int(journal.JOURNAL_NAME.fullmatch(file)[1])
     newer = world.disk.files[journal.journal_file(number + 1, 1)] = File()
     newer.cache = bytearray(newer_content)
