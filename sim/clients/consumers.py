@@ -374,7 +374,9 @@ def final_ends(client: Client, model: Model) -> Generator[ClientOperation, Any, 
         if end is None:
             raise Violation("EndOffsetIsServed", f"ListOffsets for {partition} has failed {LIST_OFFSETS_TRIES} times")
         if end < seen:
-            raise Violation("HwMonotone", f"{partition} ends at {end}, a client was told {seen}")
+            raise Violation(
+                "HwMonotone", f"{partition} ends at {end}, below the high watermark {seen} that a client saw"
+            )
     return {partition: end or 0 for partition, end in ends.items()}
 
 

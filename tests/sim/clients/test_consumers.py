@@ -23,5 +23,5 @@ def test_an_end_is_compared_with_what_was_told_before_the_request(monkeypatch):
     monkeypatch.setattr(consumers, "offset_of", offset_of)
 
     assert list(consumers.final_ends(SimpleNamespace(), model)) == [("t", 0)]
-    with pytest.raises(Violation, match="ends at 180, a client was told 182"):
+    with pytest.raises(Violation, match="ends at 180, below the high watermark 182"):
         list(consumers.final_ends(SimpleNamespace(), model))
