@@ -30,7 +30,6 @@ from odradek.sim.report.trace import traced, walked, write_history
 from odradek.sim.report.twice import twice
 from odradek.sim.report.walkthroughs import play_seeds
 from odradek.sim.run import OK, perform
-from odradek.sim.walkthroughs.table import WALKTHROUGHS
 from odradek.sim.workloads import walkthroughs
 from odradek.sim.workloads.table import DRAWN, NONE, WORKLOADS, extended, known
 from odradek.specs.checker.trace import TraceError
@@ -159,7 +158,7 @@ def add_plan_options(command: Parser) -> None:
 
 def add_special_plan_options(command: Parser) -> None:
     command.add_argument("--deaths", action="store_true", help="nodes are killed, nothing else: is the next ack soon")
-    command.add_argument("--walkthrough", choices=WALKTHROUGHS, metavar="NAME", help="this walkthrough, nothing else")
+    command.add_argument("--walkthrough", metavar="NAME", help="this walkthrough, nothing else")
 
 
 def add_run_options(command: Parser) -> None:
@@ -241,10 +240,7 @@ def add_fleet_options(command: Parser) -> None:
 
 def add_walkthroughs_options(command: Parser) -> None:
     command.add_argument("--seeds", type=span, required=True, metavar="A..B", help="first and last, both included")
-    help_text = f"one walkthrough, or those of one of the features {', '.join(sorted(walkthroughs.FEATURES))}"
-    command.add_argument(
-        "--only", choices=[*sorted(walkthroughs.FEATURES), *WALKTHROUGHS], metavar="NAME", help=help_text
-    )
+    command.add_argument("--only", metavar="NAME", help="one walkthrough, or those of a feature such as mirror")
 
 
 def add_service_options(command: Parser) -> None:
@@ -310,6 +306,8 @@ def plan_of(options: argparse.Namespace) -> tuple[Plan, str]:
     if name := getattr(options, "walkthrough", None):
         if options.seed is None or options.workload or options.deaths or options.nodes > 1:
             refuse("a walkthrough depends only on its --seed: leave out --plan, --workload, --deaths and --nodes")
+        if name not in walkthroughs.load_walkthroughs():
+            refuse(f"no walkthrough is called {name!r}; there are: {', '.join(walkthroughs.load_walkthroughs())}")
         return walkthroughs.walkthrough_plan(name, options.seed), f"sim run --seed {options.seed} --walkthrough {name}"
     if getattr(options, "plan", None) is not None:
         if options.workload:
@@ -328,12 +326,10 @@ def plan_of(options: argparse.Namespace) -> tuple[Plan, str]:
 def selected_workloads(options: argparse.Namespace) -> tuple[str, ...]:
     """Return the names of the optional workloads to run: those of --workload, or by default `DRAWN`, which lets the
     seed choose. The default is none with --module, and with --deaths, which measures the time to recover from a node's
-    death. The workload of a feature that has walkthroughs brings those along, except with --module."""
+    death."""
     names: tuple[str, ...] | None = options.workload
     if names is None:
         return () if getattr(options, "deaths", False) or getattr(options, "module", None) else (DRAWN,)
-    if walkthroughs.FEATURES.intersection(names) and not getattr(options, "module", None):
-        return known([*names, walkthroughs.NAME])
     return names
 
 
@@ -483,7 +479,11 @@ def fleet_seeds(options: argparse.Namespace) -> int:
 
 def walk_through(options: argparse.Namespace) -> int:
     first, last = options.seeds
-    names = [name for name, walkthrough in WALKTHROUGHS.items() if options.only in (None, name, walkthrough.feature)]
+    table = walkthroughs.load_walkthroughs()
+    names = [name for name, walkthrough in table.items() if options.only in (None, name, walkthrough.feature)]
+    if not names:
+        features = sorted({walkthrough.feature for walkthrough in table.values()})
+        refuse(f"no feature or walkthrough is called {options.only!r}; there are: {', '.join([*features, *table])}")
     return play_seeds(names, [str(seed) for seed in range(first, last + 1)])
 
 

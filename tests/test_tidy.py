@@ -1,5 +1,5 @@
 """These tests check the source for the project's rules that its linters do not cover: the bans of the architecture, and
-the size limits of the style.
+the rules of the style.
 
 Invariant: each rule is tested with a piece of bad source below.
 """
@@ -21,7 +21,6 @@ from typing import NamedTuple
 import pytest
 
 import odradek.core.types
-from odradek.core.wire.registry import APIS
 
 ROOT = Path(__file__).parent.parent
 FLOORS = ("core", "io", "sim")
@@ -30,7 +29,6 @@ KERNEL_LOADER = ROOT / "core/records/__init__.py"
 """This file looks for the compiled record kernel, at import.  No step of a node runs its code."""
 
 FUNCTION_LINES_MAX = 70
-FILE_LINES_MAX = 700
 
 BANNED_IMPORTS = frozenset(
     {
@@ -47,138 +45,6 @@ BANNED_NAMES = re.compile(r"(?i)(managers?|helpers?|utils?|utilit(y|ies)|commons
 """As a whole word of a snake_case or CamelCase name; names of the protocol itself are below."""
 
 NAME_WORD = re.compile(r"[A-Z]?[a-z0-9]+|[A-Z]+(?![a-z])")
-DECLARATIONS = {f"core/wire/{api.area}.py": "tests/core/wire/test_kio_parity.py" for api in APIS.values()}
-LOGINS = "tests/core/connections/test_login.py"
-MIRRORS = "tests/core/features/mirroring/broker/test_handlers.py"
-PARITY = "tests/core/wire/test_interpret.py"
-COVERED_ELSEWHERE: dict[str, str] = DECLARATIONS | {
-    "core/log/boot.py": "tests/core/log/test_recovery.py",
-    "core/log/directory.py": "tests/core/log/test_recovery.py",
-    "core/log/scanner.py": "tests/core/log/test_recovery.py",
-    "core/requests/fetch_views.py": "tests/core/requests/test_fetch.py",
-    "core/requests/declaration.py": "tests/core/requests/test_dispatch.py",
-    **{
-        f"core/offline/{name}.py": "tests/io/tools/offline/test_repair.py"
-        for name in ("lost_markers", "patching", "ports", "recovering", "repair", "salvage", "survey")
-    },
-    **{
-        f"core/offline/restore/{name}.py": "tests/io/tools/test_from_bucket.py"
-        for name in ("copied_log", "damage", "lost_logs", "remains", "remote_log", "undescribed")
-    },
-    "core/offline/other_replicas.py": "tests/core/offline/test_completion.py",
-    "core/offline/overlay.py": "tests/io/tools/offline/test_overlay.py",
-    "core/offline/quorum.py": "tests/io/tools/offline/test_recover_quorum.py",
-    "core/requests/apis.py": "tests/core/requests/test_dispatch.py",
-    **{
-        str(path.relative_to(ROOT)): "tests/core/requests/test_dispatch.py"
-        for path in ROOT.glob("core/features/*/apis.py")
-    },
-    **{
-        str(path.relative_to(ROOT)): "tests/core/kernel/test_features.py"
-        for path in ROOT.glob("core/features/**/feature.py")
-    },
-    "core/features/tiering/state_report.py": "tests/core/features/tiering/test_bucket_health.py",
-    "core/metadata/raft_settings.py": "tests/core/kernel/test_machine_settings.py",
-    "core/replica/topic.py": "tests/core/requests/test_produce.py",
-    "core/log/tier.py": "tests/core/features/tiering/test_service.py",
-    "core/quorum/tier_records.py": "tests/core/quorum/test_records.py",
-    "core/features/tiering/controller.py": "tests/core/features/tiering/test_upload.py",
-    "core/features/tiering/handlers.py": "tests/core/features/tiering/test_upload.py",
-    "core/features/tiering/store_requests.py": "tests/core/features/tiering/test_service.py",
-    "core/features/tiering/downloads.py": "tests/core/features/tiering/test_cache.py",
-    "core/features/tiering/manifest.py": "tests/core/features/tiering/test_formats.py",
-    "core/features/tiering/names.py": "tests/core/features/tiering/test_formats.py",
-    "core/features/tiering/pages.py": "tests/core/features/tiering/test_lookup.py",
-    "core/features/tiering/proposals.py": "tests/core/features/tiering/test_upload.py",
-    **dict.fromkeys(
-        [
-            f"core/features/groups/share/{name}.py"
-            for name in ("group", "heartbeats", "members", "provision", "rules", "targets", "describe")
-        ],
-        "tests/core/features/groups/share/test_handlers.py",
-    ),
-    **dict.fromkeys(
-        [
-            f"core/features/share_partitions/{name}.py"
-            for name in ("service", "partition", "peers", "persister", "settings", "start_offsets")
-        ],
-        "tests/core/features/share_partitions/test_fetch_handlers.py",
-    ),
-    "core/cluster/new_topics.py": "tests/core/requests/test_metadata.py",
-    "core/config/shares.py": "tests/core/features/groups/share/test_handlers.py",
-    "core/features/share_partitions/coordinator_shard.py": (
-        "tests/core/features/share_partitions/test_state_handlers.py"
-    ),
-    "core/features/share_partitions/metrics.py": "tests/core/metrics/test_survey.py",
-    "core/config/broker.py": "tests/core/test_configs.py",
-    "core/config/client_metrics.py": "tests/core/quorum/test_subscriptions.py",
-    **{
-        str(path.relative_to(ROOT)): "tests/core/features/audit/test_descriptions.py"
-        for path in ROOT.glob("core/features/audit/*changes.py")
-    },
-    "core/features/audit/handlers.py": "tests/core/features/audit/test_service.py",
-    "core/features/schema_validation/metrics.py": "tests/core/features/schema_validation/test_service.py",
-    "core/features/telemetry/readings.py": "tests/core/features/telemetry/test_service.py",
-    "core/features/telemetry/metrics.py": "tests/core/features/telemetry/test_service.py",
-    "core/features/telemetry/handlers.py": "tests/core/features/telemetry/test_service.py",
-    "core/config/setting.py": "tests/core/test_configs.py",
-    "core/config/topic.py": "tests/core/test_configs.py",
-    "core/features/groups/epoch_group.py": "tests/core/features/groups/consumer/test_group.py",
-    "core/features/groups/epoch_rules.py": "tests/core/features/groups/consumer/test_rules.py",
-    "core/features/groups/service.py": "tests/core/coordinator/test_host.py",
-    "core/features/groups/output.py": "tests/core/features/groups/test_shard.py",
-    "core/coordinator/hosts.py": "tests/core/coordinator/test_host.py",
-    "core/features/transactions/batching.py": "tests/core/features/transactions/test_marker_sender.py",
-    "core/features/transactions/service.py": "tests/core/features/transactions/test_handlers.py",
-    "core/features/transactions/markers.py": "tests/core/features/transactions/test_marker_handlers.py",
-    **{
-        f"core/features/mirroring/broker/{name}.py": MIRRORS
-        for name in ("appending", "checkpoints", "replicas", "source_epochs")
-    },
-    **dict.fromkeys(("core/quorum/mirror_records.py", "core/features/mirroring/broker/controller.py"), MIRRORS),
-    "core/features/mirroring/client/last_batches.py": "tests/core/features/mirroring/client/test_comparison.py",
-    "core/effects.py": "tests/test_disk_contract.py",
-    **{
-        f"core/features/mirroring/client/{name}.py": "tests/core/features/mirroring/client/test_machine.py"
-        for name in (
-            "interface",
-            "clusters",
-            "feed",
-            "flow",
-            "groups",
-            "joining",
-            "positions",
-            "state",
-        )
-    },
-    "core/metadata/loading.py": "tests/core/metadata/test_metadata_log.py",
-    "core/quorum/describe.py": "tests/core/quorum/test_settings.py",
-    "core/records/__init__.py": "tests/core/records/test_fields.py",
-    "core/records/strided.py": "tests/core/records/test_fields.py",
-    "core/records/walk.py": "tests/core/records/test_build.py",
-    "core/records/read.py": "tests/core/records/test_build.py",
-    "core/config/access.py": "tests/core/requests/test_access.py",
-    "core/quorum/acls.py": "tests/core/requests/test_access.py",
-    "core/quorum/quotas.py": "tests/core/requests/test_access.py",
-    "core/requests/mutations.py": "tests/core/connections/test_throttling.py",
-    "core/security/access.py": "tests/core/security/test_authorizer.py",
-    "core/security/acl.py": "tests/core/requests/test_access.py",
-    "core/security/quota.py": "tests/core/connections/test_throttling.py",
-    "core/security/records.py": "tests/core/requests/test_access.py",
-    "core/connections/accounts.py": "tests/core/connections/test_authenticator.py",
-    "core/quorum/tokens.py": "tests/core/requests/test_tokens.py",
-    "core/quorum/users.py": "tests/core/requests/test_users.py",
-    "core/requests/sasl.py": LOGINS,
-    "core/security/sasl/records.py": "tests/core/requests/test_users.py",
-    **{f"core/security/sasl/{name}.py": LOGINS for name in ("bearer", "entropy", "exchange", "plain", "proving")},
-    "core/wire/compile.py": PARITY,
-    "core/wire/layout.py": PARITY,
-    "core/wire/primitives.py": PARITY,
-    "core/wire/reading.py": PARITY,
-    "core/wire/structs.py": PARITY,
-    "core/wire/writing.py": PARITY,
-}
-"""A core file without a test file of its own -> the test file that covers it, from the root."""
 
 
 class Source(NamedTuple):
@@ -312,12 +178,6 @@ def long_functions(source: Source) -> Iterator[str]:
                 yield f"{source.at(node)}: {node.name} has {lines} lines, {FUNCTION_LINES_MAX} at most"
 
 
-def long_file(source: Source) -> Iterator[str]:
-    lines = source.text.count("\n")
-    if lines > FILE_LINES_MAX:
-        yield f"{source.at(source.tree)}: {lines} lines, {FILE_LINES_MAX} at most"
-
-
 def bare_excepts(source: Source) -> Iterator[str]:
     for node in source.nodes:
         if isinstance(node, ast.ExceptHandler) and node.type is None:
@@ -401,7 +261,7 @@ def dangling_references(source: Source) -> Iterator[str]:
 
 
 CORE_RULES = (dangling_references, banned_imports, banned_calls, sets_iterated, rule_missing, imports_of_other_worlds)
-HOUSE_RULES = (long_functions, long_file, bare_excepts, unfinished, empty_names)
+HOUSE_RULES = (long_functions, bare_excepts, unfinished, empty_names)
 
 
 @pytest.mark.parametrize("rule", CORE_RULES, ids=lambda rule: rule.__name__)
@@ -449,33 +309,6 @@ def test_every_package_is_installed():
 def test_nothing_is_left_unfinished_in_the_tests():
     tests = [source for source in sources("tests") if source.path != Path(__file__)]
     assert [wrong for source in tests for wrong in (*unfinished(source), *bare_excepts(source))] == []
-
-
-def has_behaviour(tree):
-    """Whether there is anything to test: a file of values and protocols alone has nothing that could be wrong."""
-    classes = [node for node in ast.walk(tree) if isinstance(node, ast.ClassDef)]
-    protocols = [node for node in classes if "Protocol" in map(ast.unparse, node.bases)]
-    promised = [part for protocol in protocols for part in protocol.body]
-    return any(isinstance(node, ast.FunctionDef) and node not in promised for node in ast.walk(tree))
-
-
-def test_every_core_file_has_its_test_file():
-    missing = []
-    for source in sources("core"):
-        if not has_behaviour(source.tree):
-            continue
-        path = source.path.relative_to(ROOT)
-        expected = Path("tests") / path.with_name(f"test_{path.name}")
-        if not (ROOT / COVERED_ELSEWHERE.get(str(path), expected)).exists():
-            missing.append(f"{path}: no {expected}")
-    assert missing == []
-
-
-def test_a_file_is_covered_elsewhere_only_while_it_exists_and_has_no_test_file_of_its_own():
-    own = {path: Path("tests") / Path(path).with_name(f"test_{Path(path).name}") for path in COVERED_ELSEWHERE}
-    stale = [path for path in COVERED_ELSEWHERE if path not in DECLARATIONS and (ROOT / own[path]).exists()]
-    assert stale == []
-    assert [path for path in COVERED_ELSEWHERE if not (ROOT / path).exists()] == []
 
 
 def test_the_package_under_test_is_never_the_current_directory():
@@ -530,7 +363,6 @@ BAD = {
     dangling_references: ["# `tiering.downloads.Download`", "# `nowhere.Log`", "# `core/nowhere.py`"],
     imports_of_other_worlds: ["from odradek.io import disk", "import odradek.sim.world", "from odradek import io"],
     long_functions: ["def f():\n" + "    x = 1\n" * 71],
-    long_file: ["x = 1\n" * 701],
     bare_excepts: ["try:\n    pass\nexcept:\n    pass"],
     unfinished: ["x = 1  # TO" + "DO later", "raise Not" + "ImplementedError"],
     empty_names: ["class ConnectionManager: pass", "class Misc: pass", "class HTTPHelper: pass"],

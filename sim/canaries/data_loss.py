@@ -1,7 +1,6 @@
 """This module undoes fixes of bugs that lost or skipped data on the paths that an operator takes.
 
-Invariant: a hunt needs nothing that plain seeds lack. Its plans are drawn ones with fewer clients and faults and
-shorter intervals, or one of the walkthroughs that seeds draw.
+The plans of a hunt are drawn ones with fewer clients and faults and shorter intervals, or they play one walkthrough.
 """
 
 from typing import Final
@@ -10,11 +9,11 @@ import attrs
 
 from odradek.sim.canaries.edits import Edit
 from odradek.sim.canaries.planted import Canary
+from odradek.sim.canaries.scripted import scripted
 from odradek.sim.canaries.tiering import EAGER, TIERED
 from odradek.sim.plans.draw import draw_fixed
 from odradek.sim.plans.plan import Plan, configured
 from odradek.sim.workloads.table import extended
-from odradek.sim.workloads.walkthroughs import NAME, walkthrough_plan
 
 SAFETY_MS: Final = 16_000
 
@@ -38,10 +37,6 @@ def _drawn(name: str, what: str, rule: str, nodes: int, workloads: str, edit: Ed
     return Canary(name, what, (rule,), list, lambda plan: small_plan(plan.seed, nodes, names), nodes, names, edit)
 
 
-def _scripted(name: str, what: str, script: str, edit: Edit) -> Canary:
-    return Canary(name, what, (script,), list, lambda plan: walkthrough_plan(script, plan.seed), 1, (NAME,), edit)
-
-
 CORE: Final = "odradek.core."
 MIRROR: Final = CORE + "features.mirroring.client."
 
@@ -58,26 +53,26 @@ DATA_LOSS_CANARIES: Final = (
            Edit(CORE + "offline.restore.remote_log", "data = gone.data", "raise")),
     _drawn("DL5", "a repair drops the intact batches after the damage", "AckedSurvives", 1, "operator",
            Edit(CORE + "offline.salvage", "= _after_damage(source, at, offset, gaps)", "= ()")),
-    _scripted("DL6", "a named topic with two underscores is not copied", "MirrorFollowsTopics",
-              Edit(MIRROR + "topics", "not (explicit and", "not (False and")),
-    _scripted("DL7", "a share group that was moved back stays ahead", "MirrorCopiesShareGroups",
-              Edit(MIRROR + "groups", "bool(listed.protocol_type) and not share", "bool(listed.protocol_type)")),
-    _scripted("DL8", "a promotion accepts a copy that lacks its first records", "PromotionCompares",
-              Edit(MIRROR + "comparison", "if start > log.start:", "if False:")),
-    _scripted("DL9", "a share group skips the records of an added partition", "GroupBeginsAsConfigured",
-              Edit(CORE + "features.groups.share.targets", "if new and topic.id in", "if False and topic.id in")),
-    _scripted("DL10", "records leave the disks although their upload is damaged", "DamagedUploadIsReplaced",
-              Edit(CORE + "features.tiering.inspections", "check_chunk(chunk, data)", "pass")),
-    _scripted("DL11", "a load takes records that are not written yet for damage", "CoordinatorLoadsDuringAWrite",
-              Edit(CORE + "coordinator.replay", "if self._log.written <= self.next < self._log.end", "if False")),
-    _scripted("DL12", "a copy joins two topics of a source without topic ids", "MirrorNeedsNoTopicIds",
-              Edit(MIRROR + "joining", "yield from _check_last_batches(state, generations, logs)", "pass")),
-    _scripted("DL13", "an append on a slow link times out for ever", "MirrorCrossesASlowLink",
-              Edit(MIRROR + "flow", "max(queue.extra_timeout_ms, 3 * request.timeout_ms)", "0")),
-    _scripted("DL14", "a share group gets its finished records again", "FinishedJobsStayFinished",
-              Edit(MIRROR + "groups", "if mark.lag == 0", "if False")),
-    _scripted("DL15", "a promotion does not report a group that is ahead", "PromotionCopiesTheRest",
-              Edit(MIRROR + "comparison", "if wanted != actual:", "if partition in writable:")),
+    scripted("DL6", "a named topic with two underscores is not copied", "MirrorFollowsTopics",
+             Edit(MIRROR + "topics", "not (explicit and", "not (False and")),
+    scripted("DL7", "a share group that was moved back stays ahead", "MirrorCopiesShareGroups",
+             Edit(MIRROR + "groups", "bool(listed.protocol_type) and not share", "bool(listed.protocol_type)")),
+    scripted("DL8", "a promotion accepts a copy that lacks its first records", "PromotionCompares",
+             Edit(MIRROR + "comparison", "if start > log.start:", "if False:")),
+    scripted("DL9", "a share group skips the records of an added partition", "GroupBeginsAsConfigured",
+             Edit(CORE + "features.groups.share.targets", "if new and topic.id in", "if False and topic.id in")),
+    scripted("DL10", "records leave the disks although their upload is damaged", "DamagedUploadIsReplaced",
+             Edit(CORE + "features.tiering.inspections", "check_chunk(chunk, data)", "pass")),
+    scripted("DL11", "a load takes records that are not written yet for damage", "CoordinatorLoadsDuringAWrite",
+             Edit(CORE + "coordinator.replay", "if self._log.written <= self.next < self._log.end", "if False")),
+    scripted("DL12", "a copy joins two topics of a source without topic ids", "MirrorNeedsNoTopicIds",
+             Edit(MIRROR + "joining", "yield from _check_last_batches(state, generations, logs)", "pass")),
+    scripted("DL13", "an append on a slow link times out for ever", "MirrorCrossesASlowLink",
+             Edit(MIRROR + "flow", "max(queue.extra_timeout_ms, 3 * request.timeout_ms)", "0")),
+    scripted("DL14", "a share group gets its finished records again", "FinishedJobsStayFinished",
+             Edit(MIRROR + "groups", "if mark.lag == 0", "if False")),
+    scripted("DL15", "a promotion does not report a group that is ahead", "PromotionCopiesTheRest",
+             Edit(MIRROR + "comparison", "if wanted != actual:", "if partition in writable:")),
     _drawn("DL16", "a follower truncates lost records without saving them", "LossIsSetAside", 3, "operator",
            Edit(CORE + "replica.follower", " or 0 <= log.epochs.at(first) < self.unclean_epoch", "")),
 )

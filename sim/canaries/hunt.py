@@ -22,12 +22,12 @@ from odradek.sim.canaries.mirror import MIRROR_CANARIES
 from odradek.sim.canaries.misbehaviour import MISBEHAVIOUR_CANARIES
 from odradek.sim.canaries.planted import SINGLE_NODE_CANARIES, TIED, Canary, planted
 from odradek.sim.canaries.schemas import SCHEMA_CANARIES
+from odradek.sim.canaries.scripted import SCRIPTED_CANARIES
 from odradek.sim.canaries.share_waits import SHARE_WAIT_CANARIES
 from odradek.sim.canaries.shares import SHARE_CANARIES
 from odradek.sim.canaries.tiering import TIERING_CANARIES
 from odradek.sim.canaries.transactions import TXN_CANARIES
 from odradek.sim.canaries.voters import VOTER_CANARIES
-from odradek.sim.canaries.walkthroughs.table import WALKTHROUGH_CANARIES
 from odradek.sim.plans.draw import draw_fixed
 from odradek.sim.plans.plan import Plan
 from odradek.sim.run import OK, Enough, Outcome, perform
@@ -38,7 +38,7 @@ CANARIES: Final = (
     *SINGLE_NODE_CANARIES,
     *CLUSTER_CANARIES,
     *VOTER_CANARIES,
-    *WALKTHROUGH_CANARIES,
+    *SCRIPTED_CANARIES,
     *COMPACTION_CANARIES,
     *TIERING_CANARIES,
     *TXN_CANARIES,

@@ -153,8 +153,8 @@ def table(results: list[SeedResult], jobs: int, nodes: int, wall_s: float) -> li
     reached = total([result.outcome.notes for result in results])
     known = marks()
     missed = sorted(text for text in known if text not in reached and NOTE_PREFIX + text not in reached)
-    scripted = sum(text not in reached for text in known) - len(missed)
-    lines.append(f"{scripted:>10,} notes of the core that only walkthroughs reached")
+    if scripted := sum(text not in reached for text in known) - len(missed):
+        lines.append(f"{scripted:>10,} notes of the core that only walkthroughs reached")
     lines.append(f"\nmarks: {len(known) - len(missed)} of {len(known)} notes of the core were reached; never:")
     lines += [f"  {known[text]:<28} {text}" for text in missed]
     return lines

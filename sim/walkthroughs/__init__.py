@@ -2,5 +2,5 @@
 
 The clients of a simulated run work under random faults, so they must accept many outcomes. A walkthrough has small
 clusters of its own, in which only the faults happen that it causes itself. So it knows the one correct result of each
-request. `README.md` has the table of the promises and their checkers.
+request.
 """

@@ -115,7 +115,7 @@ WORKLOADS: Final[dict[str, Workload]] = {
     "trespass": Workload(trespass.extend, trespass.attach, share=0.7, fits=trespass.fits),
     "uneven": Workload(uneven.extend, fits=uneven.fits),
     "waiting": Workload(waiting.extend, waiting.attach, share=0.5, fits=waiting.fits),
-    "walkthroughs": Workload(walkthroughs.extend, walkthroughs.attach, share=0.9),
+    "walkthroughs": Workload(walkthroughs.extend, walkthroughs.attach, share=0.0),
     "upgrade": Workload(
         upgrade.extend, upgrade.attach, share=0.12, fits=upgrade.fits, is_first=True, others=upgrade.others
     ),

@@ -1,6 +1,8 @@
 """The workload `walkthroughs` plays some walkthroughs at the end of a run: scripted checks of the manual's promises,
 each on small clusters of its own. A plan lists each as a client, so that shrinking can remove it.
 
+No seed draws this workload. The walkthroughs are about 200 modules, so they are imported only when one is needed.
+
 Invariant: a walkthrough takes the same steps in every plan that has the same seed.
 """
 
@@ -12,16 +14,12 @@ import attrs
 
 from odradek.sim.clients.client import Client, Program
 from odradek.sim.plans.plan import PORT, ClientPlan, Life, NodePlan, Plan
-from odradek.sim.walkthroughs.cluster import DISK
-from odradek.sim.walkthroughs.sandbox import NET
-from odradek.sim.walkthroughs.table import WALKTHROUGHS, play
 
 if TYPE_CHECKING:
     from odradek.sim.run import Run
+    from odradek.sim.walkthroughs.table import Walkthrough
 
 NAME, KIND = "walkthroughs", "walkthrough"
-FEATURES: Final = frozenset(walkthrough.feature for walkthrough in WALKTHROUGHS.values())
-"""The features that have walkthroughs."""
 SHARE, SHARE_WITH_FEATURE = 0.1, 0.4
 """The probability that a plan has a given walkthrough: without the workload of its feature, and with it."""
 PLAYED: Final = "walkthroughs played"
@@ -29,11 +27,18 @@ NOTE_PREFIX: Final = "in a walkthrough: "
 """This prefix sets the notes of walkthroughs apart from those of the plan's own nodes, in the outcome of a run."""
 
 
+def load_walkthroughs() -> dict[str, "Walkthrough"]:
+    """Import the walkthroughs, and return them by name."""
+    from odradek.sim.walkthroughs.table import WALKTHROUGHS  # noqa: PLC0415 - start-up time
+
+    return WALKTHROUGHS
+
+
 def extend(plan: Plan, rng: Random) -> Plan:
     """Draw the walkthroughs of a plan."""
     drawn = [
         _entry(name)
-        for name, walkthrough in WALKTHROUGHS.items()
+        for name, walkthrough in load_walkthroughs().items()
         if rng.random() < (SHARE_WITH_FEATURE if walkthrough.feature in plan.workloads else SHARE)
     ]
     return attrs.evolve(plan, clients=(*plan.clients, *drawn))
@@ -54,6 +59,9 @@ def without_walkthroughs(plan: Plan) -> Plan:
 
 def walkthrough_plan(name: str, seed: str) -> Plan:
     """Return the smallest plan that plays this walkthrough as the seed does. Its one node has nothing to do."""
+    from odradek.sim.walkthroughs.cluster import DISK  # noqa: PLC0415 - start-up time
+    from odradek.sim.walkthroughs.sandbox import NET  # noqa: PLC0415
+
     life = Life(config={"node.id": "1", "listeners": f"PLAINTEXT://n1:{PORT}"}, limits={})
     return Plan(
         seed=seed,
@@ -78,6 +86,8 @@ def attach(run: "Run") -> None:
 
 
 def _play_all(run: "Run", client: Client) -> Program:
+    from odradek.sim.walkthroughs.table import play  # noqa: PLC0415 - start-up time
+
     notes = next(iter(run.hosts.values())).notes
     for name in names_in(run.plan):
         for text, count in play(name, run.world).items():

@@ -1,6 +1,8 @@
-"""Walkthroughs pass, seeds draw them, and a failing one can be repeated alone."""
+"""Walkthroughs pass, only their workload draws them, and a failing one can be repeated alone."""
 
 import gc
+import subprocess
+import sys
 
 import attrs
 import pytest
@@ -28,8 +30,8 @@ def test_a_walkthrough_passes(name):
     assert outcome.tallies[PLAYED] == 1
 
 
-def test_plain_seeds_draw_every_walkthrough():
-    drawn = {name for seed in range(120) for name in names_in(draw_plan(str(seed), workloads=(DRAWN,)))}
+def test_the_workload_draws_every_walkthrough():
+    drawn = {name for seed in range(120) for name in names_in(draw_plan(str(seed), workloads=("walkthroughs",)))}
 
     assert drawn == set(WALKTHROUGHS)
 
@@ -46,13 +48,19 @@ def test_a_walkthrough_takes_the_same_steps_alone_as_after_a_run():
     assert steps_of(alone) == steps_of(whole) != []
 
 
-def test_the_workload_of_a_feature_brings_walkthroughs(monkeypatch):
-    plans = []
-    monkeypatch.setattr("odradek.sim.main.report", lambda plan, *_: plans.append(plan))
+def test_a_plain_seed_draws_no_walkthrough():
+    assert [name for seed in range(20) for name in names_in(draw_plan(str(seed), workloads=(DRAWN,)))] == []
 
-    main(["run", "--quiet", "--seed", "7", "--workload", "tiering"])
 
-    assert "tiering" in {WALKTHROUGHS[name].feature for name in names_in(plans[0])}
+def test_neither_simulate_nor_a_run_imports_walkthroughs():
+    program = """
+import sys
+from odradek.sim.main import main
+from odradek.sim.testing import simulate
+assert main(["run", "--seed", "1", "--safety-ms", "4000", "--workload", "mixed"]) == 0
+assert "odradek.sim.walkthroughs" not in sys.modules
+"""
+    subprocess.run([sys.executable, "-P", "-c", program], check=True, timeout=120)
 
 
 def test_a_failure_shows_the_first_difference_and_the_command_that_repeats_it(monkeypatch, capsys):
@@ -68,6 +76,10 @@ def test_a_failure_shows_the_first_difference_and_the_command_that_repeats_it(mo
     assert main(["run", "--seed", "4", "--walkthrough", "Fails"]) == WRONG
 
 
-def test_options_that_a_walkthrough_would_ignore_are_refused():
+@pytest.mark.parametrize(
+    "command",
+    ["run --walkthrough PromotionWaits --nodes 3", "run --walkthrough X", "walkthroughs --seeds 1..1 --only X"],
+)
+def test_unknown_names_and_options_that_a_walkthrough_would_ignore_are_refused(command):
     with pytest.raises(SystemExit, match=str(BAD_COMMAND)):
-        main(["run", "--walkthrough", "PromotionWaits", "--nodes", "3"])
+        main(command.split())
