@@ -1,6 +1,6 @@
 """Writes data with the installed release, to be kept for all that follow.
 
-    python -m tests.released.make tests/released/format-4
+    python -m tests.released.make tests/released/format-5
 
 The folder gets the directories of one node that was stopped, of one that was killed, and of three that were stopped,
 each with its bucket, and a backup, all as archives; `expected.json` with what clients must find in them; and the
@@ -17,7 +17,8 @@ import odradek.core.types
 from odradek.io.testing import Broker, Cluster
 from tests.released.contents import Found
 from tests.released.contents_2 import back_up, restored
-from tests.released.contents_3 import BUCKET, config, fill, found, restored_from_bucket
+from tests.released.contents_3 import BUCKET, config, restored_from_bucket
+from tests.released.contents_4 import fill, found
 
 RELEASE, BACKUP = "release", "backup"
 

@@ -17,7 +17,7 @@ from odradek.core.quorum import level
 from odradek.io.client import Client
 from odradek.io.client.admin.cluster import describe_cluster
 from odradek.io.testing import Broker, BrokerFailed, Cluster
-from tests.released import contents, contents_2, contents_3
+from tests.released import contents, contents_2, contents_3, contents_4
 from tests.released.make import BACKUP, RELEASE, keep_single_node
 from tests.support.releases import earlier, unpack
 
@@ -33,14 +33,14 @@ COMMAND_TIMEOUT_S = 60
 
 def contents_of(archive: Path) -> ModuleType:
     """The module that stores and finds what the format of this archive has."""
-    return {"format-1": contents, "format-2": contents_2}.get(archive.parent.name, contents_3)
+    return {"format-1": contents, "format-2": contents_2, "format-3": contents_3}.get(archive.parent.name, contents_4)
 
 
 def opened(archive: Path, home: Path) -> Broker | Cluster:
     """A broker or a cluster on the unpacked data, not started."""
     unpack(archive.read_bytes(), home)
     module = contents_of(archive)
-    config = contents_3.config(home) if module is contents_3 else getattr(module, "CONFIG", {})
+    config = contents_3.config(home) if module in (contents_3, contents_4) else getattr(module, "CONFIG", {})
     return (Cluster if (home / "node-1").exists() else Broker)(home=str(home), config=UNEXPIRING | config)
 
 
@@ -83,7 +83,7 @@ def test_all_that_a_release_stored_is_found(kept: Broker | Cluster, request: pyt
     kept.stop()
     kept.start()
     assert found(kept.bootstrap_servers) == expected
-    if contents_of(archive) is contents_3:
+    if contents_of(archive) in (contents_3, contents_4):
         assert contents_3.finish_the_jobs(kept.bootstrap_servers) == contents_3.UNFINISHED
     kept.stop()
 
@@ -97,6 +97,8 @@ def test_the_earlier_release_opens_what_was_written_at_its_level(
     fill, found = contents_of(archive).fill, contents_of(archive).found
     kept.start()
     admin = AdminClient({"bootstrap.servers": kept.bootstrap_servers})
+    if contents_of(archive) is contents_4:
+        contents_4.end_protection(kept.bootstrap_servers)
     topics = [name for name in admin.list_topics(timeout=COMMAND_TIMEOUT_S).topics if not name.startswith("_")]
     for future in admin.delete_topics(topics).values():
         future.result(COMMAND_TIMEOUT_S)
@@ -162,6 +164,6 @@ def test_the_data_of_this_release_can_be_kept_the_same_way(tmp_path: Path) -> No
     broker = opened(tmp_path / "single-killed.tar.xz", tmp_path / "home")
     try:
         broker.start()
-        assert contents_3.found(broker.bootstrap_servers) == expected["single-killed"]
+        assert contents_4.found(broker.bootstrap_servers) == expected["single-killed"]
     finally:
         broker.close()
