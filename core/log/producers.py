@@ -22,6 +22,10 @@ __all__ = ["BatchMetadata", "Producer", "Producers"]
 BATCHES_KEPT: Final = 5
 """Batches remembered for each producer: a client has at most five requests in flight (KAFKA-5494)."""
 
+MAY_SKIP: Final = BatchMetadata(-1, -1, NO_OFFSET, 0, -1)
+"""A repair puts this entry before the batches of a producer whose later batches may have been lost. The producer's next
+batch may then skip sequence numbers. No real batch matches the entry, so earlier releases ignore it."""
+
 
 class Duplicate(NamedTuple):
     """The offsets and timestamp of a batch that was appended earlier. A retry of that batch gets them in its response,
@@ -89,6 +93,8 @@ def check(header: Header, producer: Producer | None) -> Duplicate | None:
     for seen in batches:
         if seen.first_sequence == first and seen.last_sequence == last:
             return Duplicate(seen.last_offset - seen.offset_delta, seen.last_offset, seen.timestamp)
+    if MAY_SKIP in batches and (first - expected) % SEQUENCES < SEQUENCES // 2:
+        return None
     raise Refused(ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, f"sequence {first}, expected {expected}")
 
 
@@ -99,6 +105,8 @@ def after(header: Header, last_offset: Offset, producer: Producer | None) -> Pro
     known_epoch, batches, _, coordinator_epoch, txn_first = producer if producer is not None else _UNKNOWN
     seen = made(BatchMetadata, (first, (first + delta) % SEQUENCES, last_offset, delta, timestamp))
     kept = batches[1 - BATCHES_KEPT :] if known_epoch == epoch else ()
+    if len(batches) < BATCHES_KEPT and MAY_SKIP in kept:
+        kept = kept[1:]
     if attributes & TRANSACTIONAL_BIT:
         if txn_first == NO_OFFSET:
             txn_first = last_offset - delta

@@ -22,6 +22,7 @@ from odradek.core.log.config import LogConfig
 from odradek.core.log.directory import Directory
 from odradek.core.log.epochs import EPOCH_MAX
 from odradek.core.log.log import Log
+from odradek.core.log.producers import MAY_SKIP
 from odradek.core.log.recovery import open_log
 from odradek.core.log.store import partition_of
 from odradek.core.log.tier import Tier
@@ -366,7 +367,7 @@ def _describe(files: WritableDisk, node: StoppedNode, patches: dict[str, LogPatc
             raise Unusable(f"{name} is damaged again at offset {log.end}: move the directory to another disk")
         for segment in log.segments:
             segment.settle(segment.written)
-        _forget_producers(log, patch)
+        _allow_skipped_sequences(log, patch)
         entries.append(journal.JournalEntry(journal.DROP, name, 0, 0, b""))
         entries.append(journal.JournalEntry(journal.STATE, name, 0, 0, state.encode(state.of(log))))
     newest = journal.JOURNAL_NAME.fullmatch(_journals(directory.files.files)[-1])
@@ -386,14 +387,14 @@ def _scanned(directory: Directory, name: str, disk: Overlay, node: StoppedNode) 
         return log
 
 
-def _forget_producers(log: Log, patch: LogPatch) -> None:
-    """Drop the state of the producers whose last batch may have been lost, because their next sequence number would be
-    refused.
-
-    An unknown producer may continue with any sequence number (KIP-360). A producer with an open transaction is kept, so
-    that it has to abort.
+def _allow_skipped_sequences(log: Log, patch: LogPatch) -> None:
+    """Let each producer whose last batch may have been lost go on with a later sequence number. Its known batches are
+    kept, so that their retries are still recognised. A producer with an open transaction may not skip: it has to abort.
     """
     for producer_id, known in log.producers.by_id.items():
-        last = known.batches[-1].last_offset if known.batches else -1
-        if last < patch.filled_end and producer_id not in log.producers.txns.open:
-            log.producers.table.drop(producer_id)
+        if producer_id in log.producers.txns.open or patch.filled_end < 0:
+            continue
+        if not known.batches:
+            log.producers.table.drop(producer_id)  # An unknown producer may begin with any sequence number (KIP-360).
+        elif known.batches[-1].last_offset < patch.filled_end and MAY_SKIP not in known.batches:
+            log.producers.table.put(producer_id, known._replace(batches=(MAY_SKIP, *known.batches)))

@@ -62,6 +62,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "EvictedForAReason",
         "NoDoubleOwnership",
     ),
+    "retry-after-a-repair": _without(
+        "core.offline.repair", "if not known.batches:", "if True:", "duplicate", "NoDuplicates", "ack-offset-mismatch"
+    ),
     "deletion-that-cannot-wait": _without(
         "core.requests.deletion", "deleting.time_out(out)", "deleting.expire(now, out)", "AssertionError"
     ),

@@ -7,7 +7,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, ru
 
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.producer_table import decode
-from odradek.core.log.producers import Duplicate, Producers, after, after_control, check
+from odradek.core.log.producers import MAY_SKIP, Duplicate, Producers, after, after_control, check
 from odradek.core.records.batch import CONTROL_BIT, TRANSACTIONAL_BIT, Header, parse
 from tests.core.log.log_world import batch
 
@@ -181,3 +181,24 @@ def test_states_below_the_high_watermark_are_not_kept() -> None:
     assert (producers.floor, len(producers._undo)) == (16, 4)
     assert producers.undo(17)
     assert producers.by_id == replayed([header(i, 1, 0, i) for i in range(17)]).by_id
+
+
+def repaired(count):
+    """Return the state of a producer with `count` batches, from sequence 10 on, after a repair."""
+    known = replayed([header(at, 1, 0, 10 + at) for at in range(count)]).get(1)
+    return known._replace(batches=(MAY_SKIP, *known.batches))
+
+
+def test_after_a_repair_a_retry_is_recognised_and_an_older_batch_refused():
+    assert check(header(0, 1, 0, 10), repaired(5)) == Duplicate(0, 0, 9)
+    with pytest.raises(Refused, match="sequence 9, expected 15"):
+        check(header(0, 1, 0, 9), repaired(5))
+
+
+@pytest.mark.parametrize("count", range(1, 6))
+def test_after_a_repair_only_the_next_batch_may_skip_sequences(count):
+    skipping = header(30, 1, 0, 40)
+
+    assert check(skipping, repaired(count)) is None
+    with pytest.raises(Refused, match="sequence 50, expected 41"):
+        check(header(31, 1, 0, 50), after(skipping, 30, repaired(count)))
