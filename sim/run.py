@@ -149,6 +149,7 @@ class Run:
         self.operator = Operator(self.faults, evidence, self.created.evidence, offsets_evidence)
         self.faults.on_power_cut += [self.model.power_cut, self.watch.power_cut]
         self.faults.damaged.append(self._damaged)
+        self.faults.one_machine_damaged.append(self.watch.damaged)
         self.watch.on_death += [self.owners.crashed]
         self.watch.on_groups_loaded += [self.owners.crashed]
         self.watch.on_group_removed += [self.owners.removed]
@@ -178,6 +179,8 @@ class Run:
         self.disturbers = [client for client in self.clients if client.plan.kind in ("mover", "registrar")]
         """The clients that keep changing the cluster, such as by reassigning partitions or changing voters. They must
         finish before the run expects the cluster to settle."""
+        self.injectors: list[Client] = []
+        """The clients that inject faults. The safety phase lasts until they have finished; they bound their waits."""
         self.programs: dict[str, Callable[[Client], Program]] = {}
         """The programs that workloads add, by `ClientPlan.kind`."""
         self.final_programs: dict[str, Callable[[Client], Program]] = {
@@ -303,6 +306,8 @@ class Run:
             client.begin(self.program(client))
         over = self.plan.safety_ms * MS
         self._until(lambda: self.world.now >= over, self.plan.safety_ms + 1, "", OK, poll_from=over)
+        for client in self.injectors:
+            self._wait_for(client)
         self.faults.heal()
         for client in self.clients:
             client.backs_off = self.faults.beyond
@@ -362,6 +367,9 @@ class Run:
     def _run_to_its_end(self, client: Client, program: Program) -> None:
         """Run a program that bounds its own waits."""
         client.begin(program)
+        self._wait_for(client)
+
+    def _wait_for(self, client: Client) -> None:
         while not client.done:
             if self.world.happenings > ACTIONS_MAX:
                 raise Stuck(f"{self.world.happenings} actions without finishing: {client.activity}")

@@ -232,6 +232,16 @@ class Disk:
             self.files.clear()
         self.unreadable.clear()
 
+    def snapshot(self) -> dict[FileName, bytes]:
+        """Return the content of each file, as a snapshot of the file system would keep it."""
+        return {name: bytes(file.cache) for name, file in self.files.items() if file.cache is not None}
+
+    def restore(self, snapshot: dict[FileName, bytes]) -> None:
+        """Replace all files by those of a snapshot."""
+        self.wipe()
+        for name, content in snapshot.items():
+            self.replace(name, content)
+
     def _survive(self, file: File) -> None:
         """Decide what a power cut leaves of one file: apply its unsynced changes to its durable copy, and keep, drop or
         tear each of them independently."""

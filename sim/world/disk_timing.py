@@ -96,6 +96,9 @@ class TimedDisk:
         self.slow_until: Instant = 0
         self.slow_factor = 1
         self.hung_until: Instant = 0
+        self._suspended: list[Job] | None = None
+        """While the disk hangs until `resume`: the jobs that are overdue, in their order."""
+        self._suspends_only_syncs = False
         self.on_pending: Callable[[], None] | None = None
         self.slowest: Instant = 0
         """The longest that an effect of this process has taken, or will take."""
@@ -148,8 +151,24 @@ class TimedDisk:
 
     # Completing --------------------------------------------------------------------------------------------------
 
+    def suspend(self, only_syncs: bool) -> None:
+        """Complete no effect until `resume` is called, or with `only_syncs` no sync."""
+        self._suspended = []
+        self._suspends_only_syncs = only_syncs
+
+    def resume(self) -> None:
+        """Complete the effects that `suspend` has delayed."""
+        overdue = self._suspended or []
+        self._suspended = None
+        for job in overdue:
+            self.slowest = max(self.slowest, self.world.now - job.due)
+            job.end()
+
     def complete(self, job: Job) -> None:
         """Perform an effect, and deliver its completion to the node."""
+        if self._suspended is not None and (type(job.effect) is Sync or not self._suspends_only_syncs):
+            self._suspended.append(job)
+            return
         lane = job.lane
         if type(job.effect) is Sync:
             first = lane.syncing.popleft()

@@ -80,6 +80,10 @@ class Faults:
         elsewhere."""
         self.wiped: list[Callable[[Host], None]] = []
         """Called for each machine that lost its disk."""
+        self.restored: list[Callable[[], None]] = []
+        """Called before a disk returns to an earlier state. The callbacks in `wiped` follow."""
+        self.one_machine_damaged: list[Callable[[], None]] = []
+        """Called before damage that is within the budget, because the other machines have intact copies."""
         self.quorum_recovered: list[Callable[[Host], None]] = []
         """Called for a stopped node that an operator has made the only voter."""
         self.before_repair: list[Callable[[Host], object]] = []
@@ -144,6 +148,12 @@ class Faults:
     def damage(self, host: Host, files: str) -> None:
         """Flip one bit now, in a file whose name matches the pattern `files`."""
         self._strike(FaultPlan(at_ms=self.world.now // MS, kind="flip_rest", on=host.name, options={"files": files}))
+
+    def damage_one_machine(self, host: Host, files: str) -> None:
+        """Flip one bit as `damage` does, but within the budget. All other machines must be sound and in sync."""
+        for callback in self.one_machine_damaged:
+            callback()
+        self.flip(host, {"files": files})
 
     def kill_permanently(self) -> None:
         """Kill the nodes in `plan.dead`, and never restart them. The other nodes have all their data."""
@@ -215,6 +225,15 @@ class Faults:
         for on_wiped in self.wiped:
             on_wiped(host)
 
+    def restore_disk(self, host: Host, snapshot: dict[FileName, bytes]) -> None:
+        """Put a snapshot back on the disk of a stopped node. The machine is not rebooted, and keeps its boot id."""
+        for callback in self.restored:
+            callback()
+        host.disk.restore(snapshot)
+        self.world.step(host.name, "has the disk of an earlier time")
+        for on_wiped in self.wiped:
+            on_wiped(host)
+
     def up(self, host: Host) -> None:
         """Start a process on the host, unless one is running or the host is permanently dead."""
         if host.node is not None or host.name in self.gone:
@@ -271,8 +290,7 @@ class Faults:
             timed_disk = host.timed_disk
             timed_disk.armed.clear()
             timed_disk.slow_until = timed_disk.hung_until = 0
-            host.paused_until = min(host.paused_until, self.world.now)
-            self.world.after(1, host.name, host._drain)
+            host.end_pause()
             self.world.after((100 if self.plan.short_ending else 2500) * MS, "fault", partial(self.up, host))
 
     def part(self, host: Host, others: list[str], options: Options, kind: str) -> None:

@@ -31,6 +31,8 @@ from odradek.sim.world.socket import Sent, Socket, frame_size
 from odradek.sim.world.worker import SimulatedWorker
 
 EPOCH_WALL_MS = 1_700_000_000_000
+WRONG_CLOCK_MS = 3_600_000
+"""In a cluster, a clock that is off by more than this justifies no deletion."""
 MILLION = 1_000_000
 SPIN_MAX = 2_000
 FETCH_WAIT_MS_MAX = 2_000
@@ -279,6 +281,11 @@ class Host:
         self.paused_until = self.last_pause_end = self.world.now + ms * MS
         self.longest_pause = max(self.longest_pause, ms * MS)
         self.world.at(self.paused_until, self.name, self._drain)
+
+    def end_pause(self) -> None:
+        """Let a suspended process go on now."""
+        self.paused_until = min(self.paused_until, self.world.now)
+        self.world.after(1, self.name, self._drain)
 
     # Events ------------------------------------------------------------------------------------------------------
 

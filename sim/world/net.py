@@ -27,6 +27,7 @@ OPEN = (0, "")
 CONNECT_TIMEOUT_MS = 3000
 END: Final = b""
 """The last piece of a direction: it is empty, as the end of the stream is when a socket reads it."""
+NEVER: Final = 1 << 60
 PACKETS: Final = 6
 """When a send is split in two, the second part travels in this many packets and arrives with the slowest."""
 UNREAD: Final = 0.3
@@ -259,6 +260,10 @@ class Net:
         self.may_block = False
         """Whether any path may be blocked."""
         self._refusing: dict[str, Instant] = {}
+        self._firewall_rules: list[tuple[str, str]] = []
+        """The paths, from a client to a server, on which no connection can be opened; "*" is any end."""
+        self._stalled: list[Conn] = []
+        """The connections whose packets a firewall rule drops."""
         self._numbers = 0
 
     def dial(
@@ -276,7 +281,7 @@ class Net:
         delay = skewed(rng, *self.delay_us) * US * 2
 
         def arrive() -> None:
-            if self.blocked((client, server)) or self.blocked((server, client)):
+            if self.blocked((client, server)) or self.blocked((server, client)) or self._is_firewalled(client, server):
                 self.world.count("connect timed out")
                 self.world.after(patience_ms * MS, client, lambda: then(None))
                 return
@@ -328,6 +333,21 @@ class Net:
         """Refuse new connections to `server` for `ms` milliseconds."""
         self._refusing[server] = self.world.now + ms * MS
 
+    def add_firewall_rule(self, path: tuple[str, str], resets: bool) -> None:
+        """Until `heal`, let no connection be opened along `path`. Those that were opened along it are reset, or without
+        `resets` carry no more bytes. Connections that are opened in the other direction work."""
+        self._firewall_rules.append(path)
+        for conn in [conn for conn in self.conns.values() if self._is_firewalled(conn.client, conn.server)]:
+            if resets:
+                conn.reset(0)
+                continue
+            self._stalled.append(conn)
+            for pipe in conn.pipes.values():
+                pipe.not_before = NEVER
+
+    def _is_firewalled(self, client: str, server: str) -> bool:
+        return any(source in ("*", client) and target in ("*", server) for source, target in self._firewall_rules)
+
     def reset_some(self, server: str, share: float, kept: float) -> None:
         """Reset each connection of the endpoint `server` with the probability `share`. The fraction `kept` of its bytes
         in flight still arrives."""
@@ -363,4 +383,10 @@ class Net:
         """End all faults of the network."""
         self._blocks.clear()
         self._refusing.clear()
+        self._firewall_rules.clear()
+        for conn in self._stalled:
+            for pipe in conn.pipes.values():
+                pipe.not_before = 0
+            conn.reset(0)
+        self._stalled.clear()
         self.unclog()

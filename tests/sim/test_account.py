@@ -226,7 +226,7 @@ def handled(incident, is_careful, nodes, *workloads):
 def test_a_damaged_log_is_repaired_and_read_and_costs_at_most_one_batch():
     outcome = handled("damage", True, 1)
 
-    assert outcome.tallies.get("account: lost by damage", 0) <= 5 < outcome.tallies["account: read back"]
+    assert outcome.tallies.get("account: lost by damage: destroyed", 0) <= 5 < outcome.tallies["account: read back"]
     assert [line.split()[0] for line in summary(outcome, 1)[:4]] == ["ok", "took", "operator", "account"]
 
 

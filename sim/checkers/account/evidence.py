@@ -6,6 +6,7 @@ metadata, to know on which replicas the cluster relied, and the moments at which
 Invariant: no note, log line or report of a broker is evidence.
 """
 
+import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
@@ -29,7 +30,7 @@ from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.plans.plan import TopicPlan
 from odradek.sim.world import World
 from odradek.sim.world.disk import DAMAGE, MISREAD, POWER_CUT, WIPE
-from odradek.sim.world.host import EPOCH_WALL_MS, Host
+from odradek.sim.world.host import EPOCH_WALL_MS, WRONG_CLOCK_MS, Host
 
 JOURNAL: Final = "journal"
 """The folder of a node's commit journals."""
@@ -84,7 +85,7 @@ class Evidence:
         self.image = Image("")
         """The newest committed metadata."""
         self.wall_ms = 0
-        """The latest time that the clock of any running node has shown."""
+        """The latest time that the clock of any running node has shown, without the wrong clocks of a cluster."""
         self.unclean_requests = 0
         """The number of the operator's requests for unclean elections that may still take effect."""
         self._names = {host.plan.node_id: name for name, host in hosts.items()}
@@ -111,6 +112,16 @@ class Evidence:
         """Return the records of a partition that some disk has, or has lost by a fault."""
         held = [intact(host.disk, partition.log) for host in self.hosts.values()]
         return frozenset(partition.copies.struck()).union(*held)
+
+    def remaining(self, partition: Partition) -> Records:
+        """Return the records of a partition that still have an intact copy: in a log, in the trash or in the bucket."""
+        is_own = re.compile(rf"{partition.log}\b.*\.log$").search
+        hosts = self.hosts.values()
+        files = [file for host in hosts for name, file in host.disk.files.items() if file.cache and is_own(name)]
+        copies = [batch.records for file in files for batch in stored.batches(file) if batch.is_intact]
+        for bucket in {host.bucket for host in hosts if host.bucket is not None}:
+            copies += [stored.records_in(data) for name, data in bucket.objects.items() if is_own(name)]
+        return frozenset().union(*copies)
 
     def leader_has(self, name: NamedPartition, records: Iterable[StoredRecord], first: int) -> bool:
         """Return whether the leader's disk has one of these records, from the offset `first` on."""
@@ -238,8 +249,8 @@ class Evidence:
             return
         node, changes = host.node, self.marks[host.name].changes
         assert node is not None
-        wall_ms = EPOCH_WALL_MS + host.skew_ms + host.mono // MS
-        self.wall_ms = max(self.wall_ms, wall_ms)
+        if host.skew_ms < WRONG_CLOCK_MS or len(self.hosts) == 1:
+            self.wall_ms = max(self.wall_ms, EPOCH_WALL_MS + host.skew_ms + host.mono // MS)
         if changes.node_changed and node.broker.metadata.applied > self._applied:
             self._applied = node.broker.metadata.applied
             self._learn(node.broker.metadata.image)

@@ -8,6 +8,7 @@ Invariant (AckedSurvives): at the end of a run, each such record is read back at
 
 from collections import Counter
 from collections.abc import Iterator
+from functools import cache, partial
 from typing import Any, Final
 
 from odradek.core.records.batch import parse
@@ -25,6 +26,9 @@ ACCOUNT: Final = "account: "
 READ_BACK: Final = "read back"
 UNCOMMITTED: Final = "lost before their commit with acks=1"
 UNACCOUNTED: Final = "unaccounted for"
+DESTROYED: Final = "destroyed"
+ABANDONED: Final = "abandoned although a copy exists"
+"""The counter of each kind of loss ends with this text or with `DESTROYED`."""
 
 
 class Entries:
@@ -135,9 +139,11 @@ class Ledger:
         world = self.evidence.world
         unread = self.unread(partition.name)
         world.count(ACCOUNT + READ_BACK, len(self.entries[partition.name].acknowledged) - len(unread))
+        remaining = cache(partial(self.evidence.remaining, partition))
         for record in unread:
             fate, causes = self._fate(partition, record)
             if causes:
+                fate += f": {ABANDONED if record in remaining() else DESTROYED}"
                 self.losses[f"{_label(partition)}: {', '.join(map(str, causes))}"] += 1
             world.count(ACCOUNT + fate)
             if fate == UNACCOUNTED and not self._first_unaccounted:
@@ -161,7 +167,7 @@ class Ledger:
             if is_deposed or any(record in lost for lost in partition.unsynced.values()):
                 return UNCOMMITTED, ()
         causes = (partition.forgotten,) if partition.forgotten else partition.copies.explained.get(record)
-        if not causes:
+        if not causes or (partition.is_synced and not self.evidence.risks.are_accepted):
             return UNACCOUNTED, ()
         return f"lost by {causes[0].kind}", causes
 

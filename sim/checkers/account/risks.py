@@ -34,6 +34,8 @@ class Risks:
     """This class holds the logs at risk in one cluster, including those of internal topics."""
 
     def __init__(self) -> None:
+        self.are_accepted = True
+        """Whether a fault can excuse a loss at all. It cannot in a run in which only one machine misbehaves."""
         self.damaged = LogSet()
         """The logs that depend on a damaged file. Clients may miss their records, at least until a repair."""
         self.incomplete = LogSet()
@@ -60,7 +62,7 @@ class Risks:
 
     def affect(self, log: str) -> bool:
         """Return whether clients may miss records of this log."""
-        return log in self.damaged or log in self.incomplete
+        return self.are_accepted and (log in self.damaged or log in self.incomplete)
 
     def affect_partition(self, name: NamedPartition) -> bool:
         """Return whether clients may miss records of this partition."""
@@ -82,6 +84,8 @@ class Risks:
     def damage_in(self, folder: str) -> None:
         """Record damage in a folder. All logs depend on the metadata. `exposure` names those that depend on a file
         outside of the logs, such as the commit journal."""
+        if not self.are_accepted:
+            return
         self.damaged.names.add(folder)
         self.damaged.has_all |= folder == METADATA_LOG
         self.has_outage |= folder == METADATA_LOG or partition_of(folder) is None

@@ -41,6 +41,7 @@ class Ties:
         self._counted_ms = min([fault.at_ms for fault in faults.plan.faults], default=faults.plan.safety_ms)
         """The simulated time up to which the compared time has been counted."""
         faults.wiped.append(self.wiped)
+        faults.restored.append(partial(self.abandon, "a disk returned from a snapshot"))
         faults.before_repair.append(self.damage.inspect)
         faults.repaired.append(self.repaired)
         faults.quorum_recovered.append(self.quorum_recovered)

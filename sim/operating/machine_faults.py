@@ -1,0 +1,203 @@
+"""The ways in which one machine of three may misbehave, according to the promise in `docs/reference/limits.md`.
+
+Each fault is a program. It begins the fault, runs `Episode.endure` while the fault lasts, and then ends the fault as an
+operator would. Unlike the faults of `world/faults.py`, these last until the other two machines have taken over.
+
+Invariant: a fault strikes only `Episode.host`, and leaves no hidden damage for the next episode.
+"""
+
+from collections.abc import Callable
+from functools import partial
+from typing import Final, NamedTuple
+
+import attrs
+
+from odradek.core import effects as ef
+from odradek.core import events as ev
+from odradek.sim.checkers.settled import is_fully_replicated
+from odradek.sim.clients.client import Client, Program, Sleep
+from odradek.sim.operating.acts import Operator, wait_until
+from odradek.sim.world import Violation
+from odradek.sim.world.host import WRONG_CLOCK_MS, Host
+from odradek.sim.world.randomness import between, chosen
+
+UNTIL_ENDED_MS: Final = 120_000
+"""The duration of a fault that its program ends itself, and earlier."""
+WAIT_MS: Final = 40_000
+"""The longest wait for a node to stop, or to be in sync again."""
+YEAR_MS: Final = 365 * 86_400_000
+
+
+class Episode(NamedTuple):
+    """The time in which one machine has one fault."""
+
+    client: Client
+    operator: Operator
+    host: Host
+    """The machine that misbehaves."""
+    endure: Callable[[], Program]
+    """Returns a program that checks for some seconds that the cluster serves its clients."""
+
+
+def dies(episode: Episode) -> Program:
+    """Kill the process, or cut the power."""
+    if episode.client.rng.random() < 0.5:
+        _cut_power(episode)
+    episode.operator.stop([episode.host])
+    yield from episode.endure()
+
+
+def hangs(episode: Episode) -> Program:
+    """Suspend the process."""
+    episode.host.pause(UNTIL_ENDED_MS)
+    yield from episode.endure()
+    episode.host.end_pause()
+
+
+def disk_hangs(episode: Episode) -> Program:
+    """Let no operation of the disk complete, or only no sync."""
+    episode.host.timed_disk.suspend(only_syncs=episode.client.rng.random() < 0.5)
+    yield from episode.endure()
+    episode.host.timed_disk.resume()
+
+
+def loses_disk(episode: Episode) -> Program:
+    """Restart the node with an empty disk."""
+    episode.operator.faults.replace_disk(episode.host)
+    yield from _restart(episode)
+    yield from episode.endure()
+
+
+def damages_disk(episode: Episode) -> Program:
+    """Flip bits in logs or in the commit journal, perhaps just before a crash. The disk is replaced in the end, unless
+    the node has discarded all damaged bytes."""
+    client, operator, host, endure = episode
+    for _ in range(between(client.rng, 1, 3)):
+        operator.faults.damage_one_machine(host, chosen(client.rng, ("*.log", "*.log", "journal/*")))
+    if client.rng.random() < 0.3:
+        _cut_power(episode)
+    if host.node is None or client.rng.random() < 0.6:
+        yield from _restart(episode)
+    yield from endure()
+    if any(file.corruptions for file in host.disk.files.values()):
+        operator.faults.replace_disk(host)
+
+
+def fails_sync(episode: Episode) -> Program:
+    """Fail a sync, restart the node without a reboot, and later cut the power, which loses the pages of that sync."""
+    _, operator, host, endure = episode
+    operator.faults.gone[host.name] = None
+    host.timed_disk.armed["fsync_fail"] = 1
+    yield from endure()
+    operator.stop([host])
+    host.timed_disk.armed.clear()
+    host.start()
+    yield from wait_until(lambda: is_fully_replicated(operator.hosts), WAIT_MS)
+    _cut_power(episode)
+
+
+def returns_from_snapshot(episode: Episode) -> Program:
+    """Put back an older state of the disk without a reboot, while the others run or while the whole cluster is down.
+    The snapshot is that of a running node, or of one that had stopped in order."""
+    client, operator, host, endure = episode
+    if client.rng.random() < 0.4:
+        yield from _stop_in_order(operator, [host])
+    snapshot = host.disk.snapshot()
+    operator.start([host])
+    yield Sleep(between(client.rng, 100, 6000))
+    yield from wait_until(lambda: is_fully_replicated(operator.hosts), WAIT_MS)
+    stopped = chosen(client.rng, ([host], operator.hosts))
+    if client.rng.random() < 0.5:
+        yield from _stop_in_order(operator, stopped)
+    operator.stop(stopped)
+    operator.faults.restore_disk(host, snapshot)
+    for starting in client.rng.sample(stopped, len(stopped)):
+        yield Sleep(between(client.rng, 1, 300))
+        operator.start([starting])
+    yield from endure()
+
+
+def is_cloned(episode: Episode) -> Program:
+    """Start a second process on a copy of the disk, at another address. It must not take the node's registration."""
+    client, operator, host, endure = episode
+    plan = attrs.evolve(host.plan, name=f"clone-{client.world.steps}")
+    clone = Host(client.world, client.net, plan, operator.faults.plan.disk, Unwatched())
+    clone.identity = host.identity
+    clone.bucket = host.bucket
+    clone.edits = {"listeners": plan.lives[0].config["listeners"].replace(f"//{host.name}:", f"//{clone.name}:")}
+    clone.disk.restore(host.disk.snapshot())
+    yield Sleep(between(client.rng, 1, 2000))
+    registered = operator.evidence.image.brokers[plan.node_id].epoch
+    clone.start()
+    yield from endure()
+    if operator.evidence.image.brokers[plan.node_id].epoch != registered:
+        raise Violation("LiveNodeStays", f"a second process has ended the registration of {host.name}")
+    clone.kill()
+
+
+def has_wrong_clock(episode: Episode) -> Program:
+    """Set the clock far ahead or behind, under the running node or before a restart."""
+    client, _, host, endure = episode
+    error_ms = chosen(client.rng, (2 * WRONG_CLOCK_MS, YEAR_MS)) * chosen(client.rng, (1, -1))
+    host.skew_ms += error_ms
+    if client.rng.random() < 0.3:
+        yield from _restart(episode)
+    yield from endure()
+    host.skew_ms -= error_ms
+
+
+def is_cut_off(episode: Episode, is_inbound: bool) -> Program:
+    """Drop the packets of one direction, or only those of the connections that are opened in that direction."""
+    client, _, host, endure = episode
+    path = ("*", host.name) if is_inbound else (host.name, "*")
+    if client.rng.random() < 0.3:
+        client.net.block(path, UNTIL_ENDED_MS)
+    else:
+        client.net.add_firewall_rule(path, resets=client.rng.random() < 0.5)
+    yield from endure()
+    client.net.heal()
+
+
+FAULTS: Final[dict[str, Callable[[Episode], Program]]] = {
+    "death": dies,
+    "hung process": hangs,
+    "hung disk": disk_hangs,
+    "lost disk": loses_disk,
+    "damaged disk": damages_disk,
+    "failed sync": fails_sync,
+    "old snapshot": returns_from_snapshot,
+    "clone": is_cloned,
+    "wrong clock": has_wrong_clock,
+    "cut off inbound": partial(is_cut_off, is_inbound=True),
+    "cut off outbound": partial(is_cut_off, is_inbound=False),
+}
+
+
+def _cut_power(episode: Episode) -> None:
+    episode.operator.faults.cut_power(episode.host, between(episode.client.rng, 0, 9))
+
+
+def _restart(episode: Episode) -> Program:
+    episode.operator.stop([episode.host])
+    yield Sleep(between(episode.client.rng, 1, chosen(episode.client.rng, (20, 3000))))
+    episode.operator.start([episode.host])
+
+
+def _stop_in_order(operator: Operator, hosts: list[Host]) -> Program:
+    for host in hosts:
+        operator.faults.gone[host.name] = None
+        host.stop()
+    yield from wait_until(lambda: all(host.node is None for host in hosts), WAIT_MS)
+
+
+class Unwatched:
+    """The `Watcher` of a clone. It checks nothing, because only the clone's influence on the cluster is judged."""
+
+    def began(self, host: Host) -> None:
+        """Ignore the start."""
+
+    def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
+        """Ignore the step."""
+
+    def dies(self, host: Host, power: bool) -> None:
+        """Ignore the end."""

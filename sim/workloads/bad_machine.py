@@ -1,0 +1,159 @@
+"""The workload `bad-machine` tests the promise of `docs/reference/limits.md`: one machine of three misbehaves, while
+the other two run, are in sync and reach each other.
+
+It replaces the faults of a plan by *episodes*. Each begins when the whole cluster is in sync, and gives one machine one
+fault of `operating/machine_faults.py`. The plan stays within the fault budget.
+
+Invariants: no checker accepts the loss of a committed record or offset, whatever has struck it. While a fault lasts,
+every partition of a topic of this workload acknowledges a record, and a group commits an offset, within
+`PROMISED_MS` (WorkingLeader). After the fault, all replicas get in sync without an operator's decision (NothingHeld).
+"""
+
+from collections.abc import Generator
+from functools import partial
+from random import Random
+from typing import TYPE_CHECKING, Any, Final
+
+import attrs
+
+from odradek.core.quorum.names import OFFSETS_TOPIC
+from odradek.core.types import MS
+from odradek.sim.checkers.model import NamedPartition, Payload
+from odradek.sim.checkers.settled import is_fully_replicated, quorum_survives_wipe, unsettled
+from odradek.sim.clients import messages
+from odradek.sim.clients.admins import setup
+from odradek.sim.clients.client import Client, ClientOperation, Program, Sleep
+from odradek.sim.operating.acts import REQUEST_MS, Operator, wait_until
+from odradek.sim.operating.machine_faults import FAULTS, Episode
+from odradek.sim.plans.plan import ClientPlan, Plan, TopicPlan
+from odradek.sim.world import TOOK_EFFECT, Violation
+from odradek.sim.world.host import EPOCH_WALL_MS, Host
+from odradek.sim.world.randomness import between, chosen
+
+if TYPE_CHECKING:
+    from odradek.sim.run import Run
+
+NAME: Final = "bad-machine"
+"""The name of the workload, and of its client, its topic and its group."""
+TOPIC: Final = TopicPlan(name=NAME, partitions=3, config={})
+ROLES: Final = ("controller", "leader", "follower")
+"""An episode strikes the active controller, or that one of the other two nodes that leads more or fewer partitions."""
+PROMISED_MS: Final = 45_000
+SETTLING_MS: Final = 120_000
+EPISODES_MAX: Final = 8
+LONGEST_WAIT: Final = "ms until a working leader at most"
+
+COMPATIBLE: Final = frozenset(
+    {NAME, "compaction", "fast-ending", "mixed", "rest", "shares", "streams", "tiering", "transactions", "zombies"}
+)
+"""The workloads that neither strike a second machine nor change what the promise requires."""
+
+
+def fits(plan: Plan) -> bool:
+    """Return whether the plan has three nodes, and no damage of its own."""
+    return len(plan.nodes) == 3 and not plan.beyond
+
+
+def extend(plan: Plan, rng: Random) -> Plan:
+    """Draw the episodes, and give the plan what the promise requires: three voters and replicas, and `sync`."""
+    episodes = [[fault, chosen(rng, ROLES)] for fault in rng.sample(list(FAULTS), EPISODES_MAX)]
+    injector = ClientPlan(name=NAME, kind=NAME, start_ms=3000, ops=1, gap_ms=500, options={"episodes": episodes})
+    clients = [client for client in plan.clients if client.kind not in ("mover", "registrar")]
+    return attrs.evolve(
+        plan,
+        faults=(),
+        dead=(),
+        short_ending=True,
+        voters=tuple(node.name for node in plan.nodes) if plan.voters else (),
+        topics=tuple(attrs.evolve(topic, config=topic.config | {"durability": "sync"}) for topic in plan.topics),
+        clients=(*clients, injector),
+    )
+
+
+def others(plan: Plan, wanted: set[str]) -> set[str]:
+    """Leave out the workloads that do not fit the promise."""
+    return wanted & COMPATIBLE
+
+
+def attach(run: "Run") -> None:
+    """Give the run the program that injects the faults, and let the checkers accept no loss."""
+    run.programs[NAME] = partial(_play_episodes, operator=run.operator)
+    run.injectors += [client for client in run.clients if client.plan.kind == NAME]
+    for ledger in run.ledgers:
+        ledger.evidence.risks.are_accepted = False
+
+
+def _play_episodes(client: Client, operator: Operator) -> Program:
+    """Play the episodes of the plan. After the plan's time for faults, no further one begins."""
+    yield from setup(client, (TOPIC,))
+    yield from client.coordinator(NAME)
+    yield from _wait_until_in_sync(operator, "the start")
+    for fault, role in client.plan.options["episodes"]:
+        host = _host_with(role, operator)
+        if not quorum_survives_wipe(host, operator.hosts):
+            continue  # In a quorum whose voters can change, a node whose disk was replaced is no voter any more.
+        description = f"{fault} of {host.name} ({role})"
+        client.world.step(host.name, f"fault {description}")
+        client.world.count("faults")
+        client.world.count(TOOK_EFFECT + fault)
+        yield from FAULTS[fault](Episode(client, operator, host, partial(_endure, client, operator, description)))
+        operator.start(operator.hosts)
+        yield client.gap()
+        yield from _wait_until_in_sync(operator, description)
+        if client.world.now >= operator.faults.plan.safety_ms * MS:
+            return
+
+
+def _wait_until_in_sync(operator: Operator, after: str) -> Program:
+    if not (yield from wait_until(lambda: is_fully_replicated(operator.hosts), SETTLING_MS)):
+        problem = unsettled(operator.hosts, ()) or "the nodes have different metadata"
+        raise Violation("NothingHeld", f"{SETTLING_MS // 1000} s after {after}, {problem}")
+
+
+def _host_with(role: str, operator: Operator) -> Host:
+    leaders = [state.leader for _, _, state in operator.evidence.image.partitions()]
+
+    def rank(host: Host) -> tuple[bool, int]:
+        assert host.node is not None
+        return host.node.broker.metadata.controller is not None, leaders.count(host.plan.node_id)
+
+    return sorted(operator.hosts, key=rank, reverse=True)[ROLES.index(role)]
+
+
+def _endure(client: Client, operator: Operator, description: str) -> Program:
+    """Write to each partition and commit an offset, again and again for some seconds."""
+    world = client.world
+    began = world.now
+    end = began + between(client.rng, 1000, 8000) * MS
+    offsets_index = operator.evidence.risks.offsets_partition(NAME)
+    assert offsets_index is not None
+    partitions = [(NAME, index) for index in range(TOPIC.partitions)] + [(OFFSETS_TOPIC, offsets_index)]
+    while world.now < end:
+        for topic, index in partitions:
+            while not (yield from _write(client, operator, (topic, index))):
+                waited_ms = (world.now - began) // MS
+                world.tallies[LONGEST_WAIT] = max(waited_ms, world.tallies.get(LONGEST_WAIT, 0))
+                if waited_ms > PROMISED_MS:
+                    raise Violation(
+                        "WorkingLeader", f"{topic}-{index} takes no write {waited_ms} ms after {description}"
+                    )
+                yield Sleep(300)
+        yield client.gap()
+
+
+def _write(client: Client, operator: Operator, partition: NamedPartition) -> Generator[ClientOperation, Any, bool]:
+    """Send one write to the leader that the newest committed metadata names, and return whether it was acknowledged."""
+    topic, index = partition
+    leader_id = operator.evidence.image.topics[topic].partitions[index].leader
+    leader = next((host.name for host in operator.hosts if host.plan.node_id == leader_id), None)
+    if leader is None or not (yield from client.reached(leader)):
+        return False
+    if topic == OFFSETS_TOPIC:
+        commit = messages.commit(messages.Membership(NAME, "", -1), {(NAME, 0): 0})
+        response = yield from client.request(commit, REQUEST_MS, version=9, at=leader)
+        return response is not None and not response.topics[0].partitions[0].error_code
+    now = client.world.now
+    batch = messages.batch([Payload(f"{NAME}-{now}", 0)], [EPOCH_WALL_MS + now // MS], key=b"probe")
+    produce = messages.produce(partition, batch, acks=-1)
+    response = yield from client.request(produce, REQUEST_MS, version=messages.BY_NAME, at=leader)
+    return response is not None and not messages.produced(response).error_code
