@@ -16,6 +16,7 @@ from typing import Any
 from odradek.core import events as ev
 from odradek.core.base.facts import HighWatermarkMoved, IsrProposed, ReplicaDamaged, Returned, Soon
 from odradek.core.base.machine import FileToken, Out
+from odradek.core.base.observations import Observed
 from odradek.core.base.work import CallbackTask
 from odradek.core.cluster.controllers import Controllers
 from odradek.core.cluster.damaged_replicas import DamagedReplicas
@@ -125,6 +126,7 @@ class Node:
             HighWatermarkMoved: self._high_watermark_moved,
             Returned: self._returned,
             Soon: self._soon,
+            Observed: self.broker.observations.record,
             CallUnblocked: self._call_unblocked,
             IsrProposed: self._isr_changes.propose,
             ReplicaDamaged: self._damaged.found,

@@ -64,6 +64,9 @@ class Now:
 
     mono: Instant
     wall: WallMs
+    may_expire: bool = True
+    """Whether anything may be deleted because of its age by `wall`. A driver leaves this true. The node clears it while
+    its wall clock is in doubt, and whatever would have expired is then checked again later."""
 
 
 class TopicPartition(NamedTuple):

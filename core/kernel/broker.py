@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from odradek.core.base.facts import Returned, Soon
 from odradek.core.base.machine import FileReader, FileToken, FileWriter, Out
+from odradek.core.base.observations import Observations
 from odradek.core.base.timers import Timers
 from odradek.core.base.traffic import Traffic
 from odradek.core.base.work import CallbackTask, Scheduler
@@ -115,6 +116,7 @@ class Broker:
         "links",
         "log_level",
         "metadata",
+        "observations",
         "outdated",
         "pacer",
         "parked",
@@ -190,6 +192,7 @@ class Broker:
         is enough as a seed."""
         self.timers = Timers()
         """The deadlines of parked calls, and of all objects with a method `expire`."""
+        self.observations = Observations(self.timers)
         self.pacer = Pacer(self.timers, limits.shard_work_per_step)
         self.compaction_enabled = False
         """Whether this node compacts its logs."""

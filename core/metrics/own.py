@@ -131,6 +131,13 @@ CERTIFICATES = Table(
     ),
 )
 
+FAULTS = Table(
+    lambda source: tuple(source.node.broker.observations.current.values()),
+    ("faulty_node", "fault"),
+    lambda observed: (str(observed.node), observed.kind.name),
+    each=(Metric("odradek_observed_fault", "1 while this node observes a fault of a machine.", lambda observed: 1),),
+)
+
 SCRUB = Table(
     lambda source: (source.node.life.scrub,),
     each=(
@@ -221,4 +228,4 @@ BUILD = Table(
     each=(Metric("odradek_build_info", "Always 1; the labels say what runs.", lambda node: 1),),
 )
 
-TABLES = (JOURNAL, MEMORY, TOTALS, ADVICE, ACCESS, SPACE, CERTIFICATES, SCRUB, LINKS, NOTED, NOTES, BUILD)
+TABLES = (JOURNAL, MEMORY, TOTALS, ADVICE, ACCESS, SPACE, CERTIFICATES, FAULTS, SCRUB, LINKS, NOTED, NOTES, BUILD)

@@ -97,6 +97,10 @@ def _state(broker: Broker, visible_name: Callable[[str], str]) -> dict[str, obje
         **_of_features(broker, visible_name),
         "losses": [_visible_loss(loss, visible_name) for loss in losses],
         "unlisted_losses": 0 if set_aside is None else set_aside.losses.unlisted,
+        "observations": [
+            [observed.node, observed.kind.name, observed.detail, observed.kind.advice]
+            for observed in broker.observations.current.values()
+        ],
         "waiting": list(islice(_waiting(broker, visible_name), QUARANTINED_MAX)),
     }
 

@@ -45,6 +45,13 @@ groups:
         annotations:
           summary: "A certificate has expired."
           runbook: docs/operating/tls.md
+      - alert: OdradekMachineFault
+        expr: max by (cluster) (odradek_health_findings{finding="machine-fault"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The nodes have observed a fault of a machine."
+          runbook: docs/operating/health.md#a-machine-has-a-fault
       - alert: OdradekNodeDown
         expr: max by (cluster) (odradek_health_findings{finding="node-down"}) > 0
         for: 2m

@@ -83,6 +83,15 @@ class BucketState(NamedTuple):
     """The broker's setting `remote.storage.url`; None if the broker runs a release that does not report it."""
 
 
+class Observation(NamedTuple):
+    """A fault of the machine of `node`, which that node or another has observed (see `core.base.observations`)."""
+
+    node: int
+    kind: str
+    detail: str
+    advice: str
+
+
 class NodeState(NamedTuple):
     """The state that an Odradek node reports about itself; other brokers have no such report. `leader` is -1 unless the
     node is in contact with a leader of the quorum."""
@@ -102,6 +111,7 @@ class NodeState(NamedTuple):
     unlisted_losses: int = 0
     waiting: Sequence[tuple[TopicPartition, Sequence[int]]] = ()
     """The partitions that have a running replica and no leader, each with the brokers that it waits for."""
+    observations: Sequence[Observation] = ()
 
 
 def parse_state(text: str) -> NodeState | None:
@@ -124,6 +134,10 @@ def parse_state(text: str) -> NodeState | None:
             losses=[Loss._make(loss[: len(Loss._fields)]) for loss in fields.get("losses", ())],
             unlisted_losses=int(fields.get("unlisted_losses", 0)),
             waiting=[(TopicPartition(topic, number), nodes) for topic, number, nodes in fields.get("waiting", ())],
+            observations=[
+                Observation(int(node), str(kind), str(detail), str(advice))
+                for node, kind, detail, advice, *_ in fields.get("observations", ())
+            ],
         )
     except (ValueError, TypeError, LookupError, OverflowError, RecursionError):
         return None

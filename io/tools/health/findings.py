@@ -43,6 +43,7 @@ BUCKET_LOST = Kind("bucket-lost", Status.CRITICAL, "tiered-storage.md#when-objec
 CERTIFICATE_EXPIRED = Kind("certificate-expired", Status.CRITICAL, "tls.md")
 ELECTION_WAITS = Kind("election-waits", Status.CRITICAL, "lost-records.md#a-partition-waits")
 DATA_LOSS = Kind("data-loss", Status.WARNING, "lost-records.md")
+MACHINE_FAULT = Kind("machine-fault", Status.WARNING, "health.md#a-machine-has-a-fault")
 NODE_DOWN = Kind("node-down", Status.WARNING, "health.md#a-node-is-down")
 VOTER_LOST = Kind("voter-lost", Status.WARNING, "replace-disk.md")
 QUORUM_AT_RISK = Kind("quorum-at-risk", Status.WARNING, "add-remove-nodes.md")
@@ -63,6 +64,7 @@ UPGRADE = Kind("upgrade-unfinished", Status.WARNING, "upgrades.md")
 KINDS = (
     *(NO_QUORUM, OFFLINE, ELECTION_WAITS, BELOW_MIN_ISR, DISK_FULL, DISK_FAILED, BUCKET_LOST, CERTIFICATE_EXPIRED),
     DATA_LOSS,
+    MACHINE_FAULT,
     *(NODE_DOWN, VOTER_LOST, QUORUM_AT_RISK, NOT_A_VOTER, UNDER_REPLICATED, QUARANTINE, INTERNAL_TOPIC),
     *(
         BUCKET_FAILING,

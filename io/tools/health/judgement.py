@@ -19,6 +19,7 @@ from odradek.io.tools.health.bucket import unreadable_records
 from odradek.io.tools.health.elections import election_findings
 from odradek.io.tools.health.evidence import Evidence, Gap, NodeEvidence
 from odradek.io.tools.health.findings import KINDS, Finding, Health, Kind, TroubledPartition
+from odradek.io.tools.health.machines import machine_faults
 from odradek.io.tools.mirror.status import STOPPED
 from odradek.io.tools.topic_order import is_internal
 
@@ -53,6 +54,7 @@ def judge(evidence: Evidence) -> Health:
         findings.append(Finding(kinds.INTERNAL_TOPIC, text, f"Run `{shortfall.command}`."))
     findings += [*_hanging(evidence), *_mirrors(evidence), *unreadable_records(nodes)]
     findings += election_findings(nodes)
+    findings += machine_faults(nodes)
     findings.sort(key=lambda finding: KINDS.index(finding.kind))
     return Health(
         evidence.at, evidence.cluster_id, findings, _gaps(evidence, nodes), nodes, _summary(evidence), troubled

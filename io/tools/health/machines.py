@@ -1,0 +1,22 @@
+"""This module makes the findings about faulty machines, from what the nodes have observed of themselves and of each
+other."""
+
+from collections.abc import Iterator, Sequence
+
+from odradek.io.tools.health.evidence import NodeEvidence, Observation
+from odradek.io.tools.health.findings import MACHINE_FAULT, Finding
+
+
+def machine_faults(nodes: Sequence[NodeEvidence]) -> Iterator[Finding]:
+    """Yield one finding for each machine and kind of fault, however many nodes have observed it. The faulty node's own
+    description is preferred."""
+    reports: dict[tuple[int, str], dict[int, Observation]] = {}
+    for observer in nodes:
+        if observer.state is not None:
+            for observation in observer.state.observations:
+                reports.setdefault((observation.node, observation.kind), {})[observer.id] = observation
+    for (node, kind), by_observer in sorted(reports.items()):
+        observation = by_observer.get(node) or by_observer[min(by_observer)]
+        observers = f"node{'s' if len(by_observer) > 1 else ''} {', '.join(map(str, by_observer))}"
+        text = f"node {node} {observation.detail} ({kind}, observed by {observers})"
+        yield Finding(MACHINE_FAULT, text, observation.advice, [node])
