@@ -38,9 +38,10 @@ from odradek.core.metadata.raft_settings import raft_config
 from odradek.core.metadata.snapshots import SnapshotRemoved, Snapshots, SnapshotStored, encode, encoding, snapshot_in
 from odradek.core.metadata.tail import Tail
 from odradek.core.metadata.waiting import DecisionQueue, DecisionWaiter, ProposedDecision, WrittenDecision
-from odradek.core.quorum import features
+from odradek.core.quorum import era_stages, features
 from odradek.core.quorum import records as r
 from odradek.core.quorum.controller import Controller
+from odradek.core.quorum.era import EraStage
 from odradek.core.quorum.image import Image, TopicImage
 from odradek.core.quorum.log_ends import LogEnds
 from odradek.core.quorum.records import Metadata
@@ -393,6 +394,7 @@ class MetadataLog:
         self.advice.review(self.image, out)
         self.waiting.committed(self.applied, now, out)
         self.raft.applied(self.applied, now, out)
+        self._advance_era(now, out)
         growth_max = max(self._broker.limits.metadata_snapshot_bytes, self.snapshots.bytes)
         due = self.log.size - self.snapshot_at > growth_max
         if due and not self.snapshots.storing and self not in self._broker.scheduler.lanes:
@@ -504,8 +506,19 @@ class MetadataLog:
         self._epoch = fact.epoch
         self._rebuild_draft()
         self.controller_tasks = ControllerTasks(self._broker, self, now)
+        self._advance_era(now, out)
         self._write_levels(now, out)
         self._controller_known(now, out)
+
+    def _advance_era(self, now: Now, out: Out) -> None:
+        """On the active controller, open an era whose record is committed."""
+        era = self.image.era
+        if self.controller is None or era.stage is EraStage.OPEN or self.controller.image.era != era:
+            return
+        try:
+            self.propose(self.controller.decide(era_stages.confirm, era).records, None, now, out)
+        except Refused as refused:
+            out.note("the controller cannot write", level="warning", why=str(refused))
 
     def _write_levels(self, now: Now, out: Out) -> None:
         """Write the cluster's feature levels to the metadata log, if the quorum's voters can be changed (KIP-853).
@@ -566,6 +579,8 @@ class MetadataLog:
             raise Refused(ErrorCode.NOT_CONTROLLER, "this node does not lead the metadata quorum")
         upto = self.log.end
         if records:
+            is_only_voter = len(raft.voters.voters) == 1
+            records += era_stages.founding_records(controller.image, records, is_only_voter, self._rng)
             # One batch: after a crash, either the whole decision is there or nothing of it.
             batch = build([Record(at, now.wall, None, r.encode(record)) for at, record in enumerate(records)])
             upto = raft.append(batch, self._epoch, now, out)

@@ -21,6 +21,8 @@ from odradek.core.base.work import Sliced, finished
 from odradek.core.effects import FileSlice, Remove, Replace
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.quorum import records as r
+from odradek.core.quorum.era import Era, EraRecord, era_record
+from odradek.core.quorum.jumps import era_number_at
 from odradek.core.quorum.records import Metadata
 from odradek.core.raft.control import VotersRecord, voters_of, voters_record
 from odradek.core.raft.ports import SnapshotId
@@ -96,6 +98,8 @@ def decode(data: Buffer) -> tuple[SnapshotId, SnapshotContent]:
         raise Refused(ErrorCode.CORRUPT_MESSAGE, f"the metadata snapshot cannot be decoded: {error}") from error
     if len(records) != count:
         raise Refused(ErrorCode.CORRUPT_MESSAGE, f"the metadata snapshot has {len(records)} records, not {count}")
+    if era_number_at(end) and not any(isinstance(record, EraRecord) for record in records):
+        records += (era_record(Era(number=era_number_at(end))),)  # An earlier release has recovered this quorum.
     return SnapshotId(end, epoch), SnapshotContent(voters, level, records)
 
 

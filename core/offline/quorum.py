@@ -24,7 +24,10 @@ from odradek.core.metadata import snapshots
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.offline.ports import Row, WritableDisk
 from odradek.core.offline.survey import Survey
+from odradek.core.quorum import level
 from odradek.core.quorum import records as r
+from odradek.core.quorum.era import Origin
+from odradek.core.quorum.identity import new_topic_id
 from odradek.core.quorum.image import NO_LEADER, Image, PartitionImage
 from odradek.core.quorum.jumps import EPOCH_JUMP, OFFSET_JUMP, PRODUCER_ID_JUMP
 from odradek.core.raft.ballot import ELECTION_FILE, decode_election
@@ -128,6 +131,8 @@ class QuorumRecovery:
             raise Unusable(f"{refused.message}; remove it from {survey.node.path}, and run this again") from None
         new = SnapshotId(last.end + OFFSET_JUMP, epoch + EPOCH_JUMP)
         image = self._fenced()
+        image.features[level.FEATURE] = max(level.current(image), level.ERAS)
+        image.era = image.era.child(new_topic_id(survey.node.rng, ()), Origin.RECOVERY, (last.epoch, last.end))
         _reopen_last_uploads(image)
         data = snapshots.encode(new, voter_set(self._me), DYNAMIC_VOTERS, _jumped(image))
         old = [file for file in survey.files.files if snapshots.snapshot_in(file)]

@@ -2,7 +2,8 @@
 
 The controller checked every record before it wrote it, so a record that does not fit the image is a bug (`assert`).
 
-Invariant: only `apply` changes the image, and `records()` applied to an empty image gives an equal image.
+Invariant: only `apply` changes the image, and `records()` applied to an empty image gives an equal image. Only
+an era without an id is left out, because earlier releases could not read it; `metadata.snapshots` restores it.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -12,6 +13,7 @@ from typing import Any, NamedTuple
 from odradek.core.config.tiering import ENABLE
 from odradek.core.log.tier import Tier
 from odradek.core.quorum import records as r
+from odradek.core.quorum.era import Era, EraRecord, era_in, era_record
 from odradek.core.quorum.mirror_records import AnyMirrorRecord, MirrorPartitionRecord, Mirrors
 from odradek.core.quorum.names import collides, metric_name
 from odradek.core.quorum.tier_records import IncarnationRecord, TierRecord, tier_in, tier_record
@@ -141,6 +143,7 @@ class Image:
         "configs",
         "controllers",
         "credentials",
+        "era",
         "features",
         "incarnation",
         "last_served_epochs",
@@ -183,6 +186,7 @@ class Image:
         self.credentials = Credentials()
         self.mirrors = Mirrors()
         self.features: dict[str, int] = {}
+        self.era = Era()
         self.producer_ids: AssignedProducerIds | None = None
         self.incarnation = b""
         """The random id that prefixes this cluster's objects in the object store of tiered storage
@@ -214,6 +218,7 @@ class Image:
         image.credentials = self.credentials.copy()
         image.mirrors = self.mirrors.copy()
         image.features = self.features.copy()
+        image.era = self.era
         image.producer_ids = self.producer_ids
         image.incarnation, image.tiers = self.incarnation, self.tiers.copy()
         return image
@@ -236,6 +241,7 @@ class Image:
         self.credentials = Credentials()
         self.mirrors = Mirrors()
         self.features.clear()
+        self.era = Era()
         self.incarnation, self.tiers = b"", {}
         self.producer_ids = None
 
@@ -290,6 +296,8 @@ class Image:
             self.tiers[TopicPartition(bytes(record.topic_id), record.partition_id)] = tier_in(record)
         elif isinstance(record, IncarnationRecord):
             self.incarnation = bytes(record.incarnation)
+        elif isinstance(record, EraRecord):
+            self.era = era_in(record)
         elif isinstance(record, AccessRecord):
             self.access.apply(record)
         elif isinstance(record, r.ProducerIdsRecord):
@@ -326,6 +334,8 @@ class Image:
         """The whole image as records, in an order that depends on its content only."""
         for name in sorted(self.features):
             yield r.FeatureLevelRecord(name=name, feature_level=self.features[name])
+        if self.era.has_id:
+            yield era_record(self.era)
         for node_id in sorted(self.brokers):
             yield _registration(self.brokers[node_id], self.last_served_epochs.get(node_id, -1))
         for node_id in sorted(self.controllers):

@@ -103,6 +103,9 @@ TOPIC_POLICY: Final = 4
 """The level that allows the topic setting `deletion.protection`, which would stop a node of level 3, and dynamic values
 of `topic.policy.*`, which a controller of level 3 would not enforce."""
 
+ERAS: Final = 5
+"""The level that allows the metadata record that names the cluster's era."""
+
 
 def current(image: Image) -> int:
     """Return the cluster's level of the feature `odradek.version`, or `FIRST` if it has none. `FIRST` is never written

@@ -11,6 +11,7 @@ from collections.abc import Iterable
 from typing import Any, Final
 
 from odradek.core.quorum import level
+from odradek.core.quorum.era import EraRecord
 from odradek.core.quorum.mirror_records import MIRROR_TYPES, AnyMirrorRecord
 from odradek.core.quorum.tier_records import TIERING_TYPES, TieringRecord
 from odradek.core.security.records import (
@@ -259,6 +260,7 @@ Metadata = (
     | ProducerIdsRecord
     | BrokerRegistrationChangeRecord
     | NoOpRecord
+    | EraRecord
     | RegisterControllerRecord
     | UnregisterControllerRecord
 )
@@ -285,6 +287,7 @@ _TYPES: Final[dict[int, tuple[Any, int]]] = {
     27: (RegisterControllerRecord, 0),
     29: (UnregisterControllerRecord, 0),
     **TIERING_TYPES,
+    1100: (EraRecord, 0),
 }
 """Maps each record type number to the record's class and the version that is written. That is the lowest version that
 has all fields used here."""

@@ -18,9 +18,9 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.quorum import level, topic_policy
 from odradek.core.quorum import records as r
 from odradek.core.quorum.describe import effective_topic
+from odradek.core.quorum.era import Era
 from odradek.core.quorum.identity import new_topic_id
 from odradek.core.quorum.image import TOPIC_RESOURCE, Image, PartitionImage, TopicImage, is_true, partition_record
-from odradek.core.quorum.jumps import EPOCH_JUMP
 from odradek.core.quorum.names import (
     INTERNAL_TOPICS,
     METADATA_TOPIC,
@@ -446,19 +446,18 @@ def _add_to_one(view: View, wanted: CreatePartitionsTopic, batch: _Batch) -> Non
 
     batch.partitions += added
     batch.records.extend(
-        partition_record(topic.topic_id, number, _beyond_lost_epochs(partition, topic))
+        partition_record(topic.topic_id, number, _beyond_lost_epochs(partition, topic, view.image.era))
         for number, partition in enumerate(partitions, have)
     )
 
 
-def _beyond_lost_epochs(added: PartitionImage, topic: TopicImage) -> PartitionImage:
+def _beyond_lost_epochs(added: PartitionImage, topic: TopicImage, era: Era) -> PartitionImage:
     """Return a new partition of `topic`, with its epochs raised if the topic has survived a recovery of the quorum.
 
     The lost quorum may have added the same partition, and a broker may still have that log. If both began in epoch 0,
-    no fetch would detect that their records differ.
+    no fetch would detect that their records differ. A new era marks its first leader epoch as unclean.
     """
-    recoveries = topic.partitions[0].unclean_epoch // EPOCH_JUMP
-    if recoveries <= 0:
+    epoch = topic.partitions[0].unclean_epoch
+    if not era.number or epoch < 0:
         return added
-    epoch = recoveries * EPOCH_JUMP
     return added._replace(leader_epoch=epoch, partition_epoch=epoch, unclean_epoch=epoch)

@@ -49,7 +49,7 @@ KEEPS_OLD_FETCHES: Final = Edit("odradek.core.cluster.links", "if link is not No
 
 RELAPSES: Final[dict[str, Relapse]] = {
     "added-again-after-a-recovery": _without(
-        "core.quorum.topics", "if recoveries <= 0:", "if True:", "OneLeaderPerEpoch"
+        "core.quorum.topics", "if not era.number or epoch < 0:", "if True:", "OneLeaderPerEpoch"
     ),
     "ahead-of-a-deposed-leader": _without(
         "core.requests.fetch", "self._reject_if_unconfirmed(replica)", "pass", "PositionStays"

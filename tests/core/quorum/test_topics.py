@@ -10,7 +10,7 @@ from odradek.core.configs import TOPIC, parse_broker
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.quorum import level
-from odradek.core.quorum.jumps import EPOCH_JUMP
+from odradek.core.quorum.era import Era
 from odradek.core.types import NO_TOPIC_ID
 from odradek.core.wire.topics import (
     CreatableReplicaAssignment,
@@ -314,9 +314,10 @@ def test_a_topic_grows_to_the_new_number_of_partitions(cluster: Any) -> None:
     assert [one.leader for one in cluster.image.topics["t"].partitions] == [0] * 5
 
 
-@pytest.mark.parametrize(("unclean_epoch", "first_epoch"), [(-1, 0), (7, 0), (EPOCH_JUMP + 7, EPOCH_JUMP)])
-def test_an_added_partition_repeats_no_epoch_of_a_lost_quorum(cluster, unclean_epoch, first_epoch) -> None:
+@pytest.mark.parametrize(("era", "unclean_epoch", "first_epoch"), [(1, -1, 0), (0, 7, 0), (1, 100_007, 100_007)])
+def test_an_added_partition_repeats_no_epoch_of_a_lost_quorum(cluster, era, unclean_epoch, first_epoch) -> None:
     cluster.commit(cluster.controller.create_topics([topic(partitions=1)]))
+    cluster.controller.image.era = Era(number=era)
     partitions = cluster.controller.image.topics["t"].partitions
     partitions[0] = partitions[0]._replace(leader_epoch=unclean_epoch + 1, unclean_epoch=unclean_epoch)
 
