@@ -41,7 +41,6 @@ ROLES: Final = ("controller", "leader", "follower")
 PROMISED_MS: Final = 45_000
 SETTLING_MS: Final = 120_000
 EPISODES_MAX: Final = 8
-LONGEST_WAIT: Final = "ms until a working leader at most"
 
 COMPATIBLE: Final = frozenset(
     {NAME, "compaction", "fast-ending", "mixed", "rest", "shares", "streams", "tiering", "transactions", "zombies"}
@@ -132,7 +131,6 @@ def _endure(client: Client, operator: Operator, description: str) -> Program:
         for topic, index in partitions:
             while not (yield from _write(client, operator, (topic, index))):
                 waited_ms = (world.now - began) // MS
-                world.tallies[LONGEST_WAIT] = max(waited_ms, world.tallies.get(LONGEST_WAIT, 0))
                 if waited_ms > PROMISED_MS:
                     raise Violation(
                         "WorkingLeader", f"{topic}-{index} takes no write {waited_ms} ms after {description}"

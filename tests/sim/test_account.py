@@ -14,6 +14,7 @@ from odradek.sim.canaries.data_loss import small_plan
 from odradek.sim.checkers.account.copies import Cause, Copies
 from odradek.sim.checkers.account.deletions import HIGH_WATERMARK, Deletions
 from odradek.sim.checkers.account.exposure import Exposure
+from odradek.sim.checkers.account.ledger import ABANDONED, DESTROYED
 from odradek.sim.checkers.account.risks import Risks
 from odradek.sim.checkers.account.stored import StoredRecord
 from odradek.sim.checkers.model import Payload
@@ -153,7 +154,7 @@ DELETIONS = {
 }
 
 
-def run_with_own_topic(deletion, is_observed=True, is_damaged=False):
+def run_with_own_topic(deletion, is_observed=True, is_damaged=False, has_copy=False):
     """Run a client that creates a topic, writes one record and sends `deletion`. Return the counters of the run."""
 
     def program(client):
@@ -165,6 +166,8 @@ def run_with_own_topic(deletion, is_observed=True, is_damaged=False):
             yield Sleep(2000)
             run.faults.risk_records()
             run.operator.stop(run.hosts.values())
+            if has_copy:
+                run.hosts["n1"].disk.replace(f"trash/{log_file(log, 0)}", bytes(batch))
             run.hosts["n1"].disk.flip(log_file(log, 0), len(batch) - 1, 0)
         if not is_observed:
             client.ledgers = ()
@@ -186,6 +189,14 @@ def test_the_account_explains_the_damaged_record_of_a_created_topic():
     counters = run_with_own_topic(None, is_damaged=True)
 
     assert [count for name, count in counters.items() if name.startswith("account: lost by damage")] == [1]
+    assert (counters.get(DESTROYED), counters.get(ABANDONED)) == (1, None)
+
+
+def test_a_lost_record_counts_as_abandoned_while_the_trash_has_it():
+    counters = run_with_own_topic(None, is_damaged=True, has_copy=True)
+
+    assert (counters.get(DESTROYED), counters.get(ABANDONED)) == (None, 1)
+    assert "1 abandoned although a copy exists" in account_lines(counters)[-2]
 
 
 @pytest.mark.parametrize("api", DELETIONS)
@@ -226,7 +237,7 @@ def handled(incident, is_careful, nodes, *workloads):
 def test_a_damaged_log_is_repaired_and_read_and_costs_at_most_one_batch():
     outcome = handled("damage", True, 1)
 
-    assert outcome.tallies.get("account: lost by damage: destroyed", 0) <= 5 < outcome.tallies["account: read back"]
+    assert outcome.tallies.get("account: lost by damage", 0) <= 5 < outcome.tallies["account: read back"]
     assert [line.split()[0] for line in summary(outcome, 1)[:4]] == ["ok", "took", "operator", "account"]
 
 

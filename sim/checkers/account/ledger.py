@@ -26,9 +26,9 @@ ACCOUNT: Final = "account: "
 READ_BACK: Final = "read back"
 UNCOMMITTED: Final = "lost before their commit with acks=1"
 UNACCOUNTED: Final = "unaccounted for"
-DESTROYED: Final = "destroyed"
-ABANDONED: Final = "abandoned although a copy exists"
-"""The counter of each kind of loss ends with this text or with `DESTROYED`."""
+DESTROYED: Final = "lost records that are destroyed"
+ABANDONED: Final = "lost records that are abandoned although a copy exists"
+"""Each lost record also counts under this name or under `DESTROYED`."""
 
 
 class Entries:
@@ -143,7 +143,7 @@ class Ledger:
         for record in unread:
             fate, causes = self._fate(partition, record)
             if causes:
-                fate += f": {ABANDONED if record in remaining() else DESTROYED}"
+                world.count(ABANDONED if record in remaining() else DESTROYED)
                 self.losses[f"{_label(partition)}: {', '.join(map(str, causes))}"] += 1
             world.count(ACCOUNT + fate)
             if fate == UNACCOUNTED and not self._first_unaccounted:
