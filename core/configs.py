@@ -12,7 +12,6 @@ from typing import Any, NamedTuple
 from odradek.core.config.access import access_warnings, check_access
 from odradek.core.config.authentication import AUTHENTICATION, HOST_CHECK, definition_of
 from odradek.core.config.broker import BROKER, SINGLE_NODE_DEFAULTS
-from odradek.core.config.cleaner import STRICTER
 from odradek.core.config.connections import OVERRIDES, limits_by_address
 from odradek.core.config.groups import POLICIES, assignor_warnings
 from odradek.core.config.node import Listener, NodeTopology, QuorumVoter, parse_topology
@@ -515,7 +514,10 @@ def check_broker_settings(texts: Mapping[str, str], for_all: bool = False) -> No
     errors = []
     for name, text in texts.items():
         try:
-            setting = STRICTER.get(name) or check_broker_setting(name, text)
+            setting = check_broker_setting(name, text)
+            if setting.range_for_clients is not None:
+                minimum, maximum = setting.range_for_clients
+                setting = setting._replace(minimum=minimum, maximum=maximum)
             read(setting, text)
             _check_gzip_level({name: text})
             check_name_rule({name: text})

@@ -12,6 +12,7 @@ import socket
 import subprocess
 import tempfile
 import time
+import warnings
 import weakref
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -42,6 +43,9 @@ class Broker:
     KafkaProducer(bootstrap_servers=broker.bootstrap_servers)`.
 
     `config` has settings with Kafka's names, which override the defaults; it may be changed before a start.
+    `durability` ("replicated") and `log_level` ("warning") apply unless `config` has `durability` or `logger.level`;
+    giving two different values raises ValueError.
+
     Acknowledged records survive `kill()` and `restart()`, which keeps the port and the data; with durability "sync"
     they would also survive a power failure.  Any number of brokers may run at the same time.
 
@@ -53,17 +57,17 @@ class Broker:
         self,
         *,
         config: Mapping[str, str] | None = None,
-        durability: str = "replicated",
+        durability: str | None = None,
         command: Sequence[str] = SERVE,
-        log_level: str = "warning",
+        log_level: str | None = None,
         home: str | None = None,
         faults: bool = False,
     ) -> None:
         _require_unix()
         self.config = {**(WITH_FAULTS if faults else {}), **(config or {})}
-        self.durability = durability
+        self.durability = _chosen(self.config, "durability", durability) or "replicated"
         self.command = tuple(command)
-        self.log_level = log_level
+        self.log_level = _chosen(self.config, "logger.level", log_level) or "warning"
         self.host = "127.0.0.1"
         self.port = 0
         self.ready_line = ""
@@ -97,8 +101,8 @@ class Broker:
 
     @property
     def data_dir(self) -> str:
-        """The broker's data directory."""
-        return os.path.join(self.home, "data")
+        """The broker's data directory. One that `config` names is never removed."""
+        return _configured_directory(self.config) or os.path.join(self.home, "data")
 
     @property
     def pid(self) -> int | None:
@@ -123,6 +127,8 @@ class Broker:
     def launch(self) -> None:
         """Start the broker without waiting: a node of a cluster is only ready together with others."""
         assert self._process is None, "the broker runs already"
+        if "listeners" in self.config:
+            self._follow_listeners()
         with open(os.path.join(self.home, "server.properties"), "w", encoding="utf-8") as file:
             file.writelines(f"{escaped(name)}={escaped(value)}\n" for name, value in self.config.items())
         environment = {k: v for k, v in os.environ.items() if not k.startswith("ODRADEK_") and k != "PYTHONOPTIMIZE"}
@@ -197,13 +203,25 @@ class Broker:
             self._finalizer()
         self._home = None
 
+    def _follow_listeners(self) -> None:
+        """Use the port that `config` names for clients, unless the broker has one. Warn of listeners that it lacks."""
+        from odradek.io.broker.client_listener import replaced_listeners  # noqa: PLC0415 - start-up time
+
+        for number, (entry, address) in enumerate(replaced_listeners(self.config)):
+            if number == 0 and address is not None:
+                self.port = self.port or address.port
+                if address.port in (0, self.port) and address.host in (self.host, "localhost"):
+                    continue
+            where = self.bootstrap_servers if self.port else f"a free port of {self.host}"
+            warnings.warn(f"listeners: this broker serves clients on {where}, and not on {entry}", stacklevel=3)
+
     def _options(self) -> list[str]:
         return [
             f"--listen={self.host}:{self.port}",
             f"--data-dir={self.data_dir}",
             f"--config={os.path.join(self.home, 'server.properties')}",
-            f"--durability={self.durability}",
-            f"--log-level={self.log_level}",
+            f"--durability={self.config.get('durability', self.durability).strip()}",
+            f"--log-level={self.config.get('logger.level', self.log_level).strip()}",
             f"--owned={'' if self._kept_home else self.home}",
         ]
 
@@ -260,9 +278,9 @@ class Cluster:
         nodes: int = 3,
         *,
         config: Mapping[str, str] | None = None,
-        durability: str = "replicated",
+        durability: str | None = None,
         command: Sequence[str] = SERVE,
-        log_level: str = "warning",
+        log_level: str | None = None,
         home: str | None = None,
         base_port: int = 0,
         kind: type[Broker] = Broker,
@@ -295,6 +313,8 @@ class Cluster:
         )
         for node, port in zip(self.nodes, ports, strict=False):
             node.port = port
+            if directory := _configured_directory(shared):
+                node.config["log.dirs"] = os.path.join(directory, f"node-{node.config['node.id']}")
 
     @property
     def bootstrap_servers(self) -> str:
@@ -362,6 +382,18 @@ class Cluster:
             if claim.identity is None:
                 claim.format(new_identity(randomness)._replace(cluster_id=self.cluster_id))
             claim.release()
+
+
+def _chosen(config: Mapping[str, str], name: str, argument: str | None) -> str | None:
+    """Return the value that `config` or an argument gives a setting. Raises ValueError if they differ."""
+    value = config[name].strip() if name in config else argument
+    if argument not in (None, value):
+        raise ValueError(f"config has {name}={value}, but the argument for it is {argument!r}: give only one of them")
+    return value
+
+
+def _configured_directory(config: Mapping[str, str]) -> str:
+    return config.get("log.dirs", config.get("log.dir", "")).strip()
 
 
 def _faults(brokers: str, nodes: list[int]) -> "Faults":

@@ -10,13 +10,14 @@ Invariant: a warning is written when its cause appears, and not again while the 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from shlex import quote
 from typing import Any, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.cluster.internal_topics import FACTOR_SETTINGS, ReplicaShortfall, shortfalls
 from odradek.core.cluster.totals import of_cluster
 from odradek.core.config.node import BROKER_ROLE, CONTROLLER_ROLE
-from odradek.core.config.topic_policy import RULES
+from odradek.core.config.setting import ReadBy, Setting, safest
 from odradek.core.config.totals import NEARLY_FULL
 from odradek.core.configs import BROKER, BrokerConfig
 from odradek.core.quorum.image import BROKER_RESOURCE, Image
@@ -26,22 +27,6 @@ from odradek.core.services import NodeServices
 TOO_FEW_REPLICAS: Final = "an internal topic has too few replicas: its clients stop when one broker does"
 NOT_READ: Final = "a setting has no effect on a node with this role"
 WEAKENED: Final = "the cluster has a weaker value than this broker's file, and the cluster's is in force"
-
-CONTROLLER_SETTINGS: Final = (
-    "auto.leader.rebalance.enable",
-    "delete.topic.enable",
-    "leader.imbalance.check.interval.seconds",
-    "unclean.leader.election.enable",
-    *RULES,
-)
-"""Settings that only the active controller reads."""
-
-BROKER_SETTINGS: Final = ("auto.create.topics.enable", "offsets.topic.", "transaction.state.log.")
-"""Settings, and prefixes of settings, that concern the creation of topics but are read by brokers, not by the
-controller."""
-
-_STRENGTH: Final = ("interval", "replicated", "sync")
-"""The values of the setting `durability`, from the weakest to the strongest."""
 
 Finding = tuple[str, tuple[tuple[str, Any], ...]]
 """A finding is the text of a warning together with its fields."""
@@ -71,7 +56,7 @@ class Advice:
                 _finding(TOO_FEW_REPLICAS, **shortfall._asdict(), run=shortfall.command)
                 for shortfall in self.shortfalls
             ]
-            findings += _weakened(image, config)
+        findings += _weakened(image, config)
         if CONTROLLER_ROLE in config.process_roles:
             totals = of_cluster(image, self._broker.limits)
             findings += [
@@ -104,22 +89,25 @@ def _misplaced(config: BrokerConfig) -> Iterator[Finding]:
     for name, text in config.properties.items():
         if name not in BROKER or text.strip().lower() == BROKER[name].default:
             continue
-        if CONTROLLER_ROLE not in config.process_roles and name in CONTROLLER_SETTINGS:
-            yield _finding(NOT_READ, name=name, read_by="controllers")
-        elif BROKER_ROLE not in config.process_roles and name.startswith(BROKER_SETTINGS):
-            yield _finding(NOT_READ, name=name, read_by="brokers")
+        if not _is_read(BROKER[name], config):
+            yield _finding(NOT_READ, name=name, read_by=BROKER[name].read_by.name.lower())
+
+
+def _is_read(setting: Setting, config: BrokerConfig) -> bool:
+    return setting.read_by is ReadBy.ANY_ROLE or setting.read_by.value in config.process_roles
 
 
 def _weakened(image: Image, config: BrokerConfig) -> Iterator[Finding]:
-    """Yield a warning if the cluster's `min.insync.replicas` or `durability` is weaker than in this broker's file.
+    """Yield a warning for each setting in this node's file that a less safe default of the cluster overrides.
 
-    These two settings have one value for the whole cluster, so the broker's own value has no effect. The first value
-    comes from the controller's file (see `quorum.agreed`).
+    No client need have set that default: the first value of an agreed setting comes from the file of the active
+    controller (see `quorum.agreed`).
     """
-    agreed = image.settings(BROKER_RESOURCE, "")
-    for name, strength in (("min.insync.replicas", int), ("durability", _STRENGTH.index)):
-        own, in_force = config.properties.get(name, "").strip(), agreed.get(name, "").strip()
-        if own and in_force and strength(in_force) < strength(own):
-            yield _finding(
-                WEAKENED, name=name, in_force=in_force, run=f"odradek broker alter --defaults -c {name}={own}"
-            )
+    of_node = image.settings(BROKER_RESOURCE, str(config.node_id))
+    for name, in_force in image.settings(BROKER_RESOURCE, "").items():
+        own = config.properties.get(name, "").strip()
+        if not own or name in of_node or name not in BROKER or not _is_read(BROKER[name], config):
+            continue
+        if safest(BROKER[name], [in_force, own]) != in_force:
+            command = f"odradek broker alter --defaults -c {quote(f'{name}={own}')}"
+            yield _finding(WEAKENED, name=name, in_force=in_force.strip(), run=command)

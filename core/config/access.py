@@ -9,7 +9,14 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from typing import Final, cast
 
-from odradek.core.config.setting import INT_MAX, ConfigError, ConfigType, Setting, read, shown
+from odradek.core.config.setting import (
+    INT_MAX,
+    ConfigError,
+    ConfigType,
+    Setting,
+    read,
+    shown,
+)
 
 STANDARD_AUTHORIZER: Final = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 
@@ -20,6 +27,7 @@ CONNECTION_RATE: Final = Setting(
     "New connections per second; further ones wait. With the prefix of a listener, those of that listener.",
     0,
     dynamic=True,
+    value_level=lambda text: 1 if text == str(INT_MAX) else 3,
 )
 
 ACCESS: Final = (
@@ -31,6 +39,7 @@ ACCESS: Final = (
         "",
         "With Kafka's StandardAuthorizer, requests need the rights that ACLs grant. No class is loaded.",
         choices=("", STANDARD_AUTHORIZER),
+        refuses_misspelling=True,
     ),
     Setting("super.users", ConfigType.STRING, "", "Principals that may do everything, as User:a;User:b."),
     Setting(

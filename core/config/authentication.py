@@ -10,7 +10,14 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from odradek.core.config.access import CONNECTION_RATE, rated_listener
-from odradek.core.config.setting import ConfigError, ConfigType, Setting, default, read
+from odradek.core.config.setting import (
+    ConfigError,
+    ConfigType,
+    ReadBy,
+    Setting,
+    default,
+    read,
+)
 
 PLAIN: Final = "PLAIN"
 SCRAM_256: Final = "SCRAM-SHA-256"
@@ -143,8 +150,22 @@ _NODE = (
     _text("sasl.mechanism.inter.broker.protocol", None, "The mechanism among brokers. Default: the first enabled."),
     _text("sasl.mechanism.controller.protocol", None, "The mechanism to controllers. Default: the first enabled."),
     _secret("delegation.token.secret.key", "Switches delegation tokens on. It must be the same on every node."),
-    Setting("delegation.token.max.lifetime.ms", _LONG, "604800000", "Milliseconds for which a token is renewable.", 1),
-    Setting("delegation.token.expiry.time.ms", _LONG, "86400000", "Milliseconds until a token must be renewed.", 1),
+    Setting(
+        "delegation.token.max.lifetime.ms",
+        _LONG,
+        "604800000",
+        "Milliseconds for which a token is renewable.",
+        1,
+        read_by=ReadBy.CONTROLLERS,
+    ),
+    Setting(
+        "delegation.token.expiry.time.ms",
+        _LONG,
+        "86400000",
+        "Milliseconds until a token must be renewed.",
+        1,
+        read_by=ReadBy.CONTROLLERS,
+    ),
 )
 
 LISTENER_SETTINGS: Final = {row.name: row for row in (*_TLS, *_SASL)}

@@ -13,9 +13,26 @@ from odradek.core.config.groups import GROUPS
 from odradek.core.config.operating import OPERATING
 from odradek.core.config.remote import REMOTE
 from odradek.core.config.schemas import REGISTRY
-from odradek.core.config.setting import INT_MAX, LONG_MAX, ConfigType, Setting
+from odradek.core.config.setting import (
+    INT_MAX,
+    LONG_MAX,
+    ConfigType,
+    ReadBy,
+    Scope,
+    Setting,
+    higher,
+    lower,
+    true_from_level,
+)
 from odradek.core.config.tiering import OF_BROKERS as TIERING
-from odradek.core.config.topic import COMPRESSIONS, DECOMPRESSED_MAX, DURABILITIES, SEGMENT_BYTES_MIN, TIMESTAMP_TYPES
+from odradek.core.config.topic import (
+    COMPRESSIONS,
+    DECOMPRESSED_MAX,
+    DURABILITIES,
+    SEGMENT_BYTES_MIN,
+    TIMESTAMP_TYPES,
+    cleanup_policy_level,
+)
 from odradek.core.config.topic_policy import TOPIC_POLICY
 from odradek.core.config.totals import TOTALS
 from odradek.core.config.transactions import TRANSACTIONS
@@ -87,7 +104,7 @@ _NODE = (
         None,
         "The data directory. Exactly one is supported, without a comma in its name.",
         (("log.dir", 1),),
-    ),
+    )._replace(refuses_misspelling=True),
     _text("log.dir", "odradek-data", "The data directory, if log.dirs is not set (Kafka: /tmp/kafka-logs)."),
     _names(
         "listeners",
@@ -151,20 +168,22 @@ _QUORUM = (
         1000,
         "Milliseconds after which an election without a winner ends.",
         1,
-    ),
+    )._replace(loose=True),
     _int(
         "controller.quorum.fetch.timeout.ms",
         2000,
         "Milliseconds without an answer from the quorum's leader after which another one is elected. A leader resigns "
         "if a majority did not fetch from it for the same time.",
         1,
-    ),
+    )._replace(loose=True),
     _int(
         "controller.quorum.election.backoff.max.ms",
         1000,
         "Maximum milliseconds between two elections without a winner.",
     ),
-    _int("controller.quorum.request.timeout.ms", 2000, "Milliseconds to wait for a response within the quorum.", 1),
+    _int(
+        "controller.quorum.request.timeout.ms", 2000, "Milliseconds to wait for a response within the quorum.", 1
+    )._replace(loose=True),
     _int("controller.quorum.retry.backoff.ms", 20, "Milliseconds before a request within the quorum is repeated."),
 )
 
@@ -180,8 +199,8 @@ _REPLICAS = (
         500,
         "Milliseconds that a leader holds a follower's fetch if there is nothing new.",
         1,
-    ),
-    _int("replica.fetch.min.bytes", 1, "Bytes of records that a follower's fetch waits for."),
+    )._replace(loose=True),
+    _int("replica.fetch.min.bytes", 1, "Bytes of records that a follower's fetch waits for.")._replace(loose=True),
     _int(
         "replica.fetch.max.bytes", 1_048_576, "Maximum bytes of records of one partition in a response to a follower."
     ),
@@ -216,13 +235,13 @@ _REPLICAS = (
         "auto.leader.rebalance.enable",
         True,
         "Whether the first replica of a partition becomes its leader again when it is in sync.",
-    ),
+    )._replace(read_by=ReadBy.CONTROLLERS),
     _long(
         "leader.imbalance.check.interval.seconds",
         300,
         "Seconds between two checks for partitions that their first replica should lead.",
         1,
-    ),
+    )._replace(read_by=ReadBy.CONTROLLERS),
 )
 
 _NETWORK = (
@@ -239,15 +258,17 @@ _NETWORK = (
         INT_MAX,
         "Maximum open connections from one address; further ones are closed at once. 0 needs overrides.",
         dynamic=True,
-    ),
+    )._replace(value_level=lambda text: 3 if int(text) == 0 else 1),
     OVERRIDES,
-    _long("connections.max.idle.ms", 600_000, "Milliseconds without a request after which a connection is closed.", -1),
+    _long(
+        "connections.max.idle.ms", 600_000, "Milliseconds without a request after which a connection is closed.", -1
+    )._replace(loose=True),
     _long(
         "queued.max.request.bytes",
         -1,
         "Bytes of requests that wait for a response before the broker stops reading; -1 uses the built-in bound.",
         -1,
-    ),
+    )._replace(loose=True),
     _int(
         "fetch.max.bytes",
         57_671_680,
@@ -263,12 +284,18 @@ _TOPICS = (
         "auto.create.topics.enable",
         True,
         "Whether a request for the metadata of a topic that does not exist creates the topic.",
-    ),
+    )._replace(read_by=ReadBy.BROKERS),
     _int("num.partitions", 1, "Partitions of a topic created without a number.", 1),
-    _int("default.replication.factor", 1, "Replicas of a topic created without a number.", 1, 32_767),
-    _flag("delete.topic.enable", True, "Whether topics can be deleted."),
-    _int("min.insync.replicas", 1, "Default of the topic setting min.insync.replicas.", 1, dynamic=True),
-    _flag("unclean.leader.election.enable", False, "Default of the topic setting of this name.", dynamic=True),
+    _int("default.replication.factor", 1, "Replicas of a topic created without a number.", 1, 32_767)._replace(
+        refuses_misspelling=True
+    ),
+    _flag("delete.topic.enable", True, "Whether topics can be deleted.")._replace(read_by=ReadBy.CONTROLLERS),
+    _int("min.insync.replicas", 1, "Default of the topic setting min.insync.replicas.", 1, dynamic=True)._replace(
+        scope=Scope.AGREED, safer=higher, refuses_misspelling=True
+    ),
+    _flag("unclean.leader.election.enable", False, "Default of the topic setting of this name.", dynamic=True)._replace(
+        read_by=ReadBy.CONTROLLERS, safer=lower
+    ),
     _int("message.max.bytes", 1_048_588, "Default of the topic setting max.message.bytes, in bytes.", dynamic=True),
     _int(
         "max.decompressed.message.bytes",
@@ -277,7 +304,7 @@ _TOPICS = (
         1,
         DECOMPRESSED_MAX,
         True,
-    ),
+    )._replace(value_level=lambda text: 1 if text == str(DECOMPRESSED_MAX) else 3),
     _choice("compression.type", "producer", "Default of the topic setting of this name.", COMPRESSIONS),
     _int("compression.gzip.level", -1, "Default of the topic setting of this name.", -1, 9, True),
     _int("compression.lz4.level", 9, "Default of the topic setting of this name.", 1, 17, True),
@@ -288,14 +315,14 @@ _TOPICS = (
         "What an acknowledgement promises by default: 'sync', 'replicated' (as in Apache Kafka) or 'interval'. A topic "
         "can override it. An Odradek setting.",
         DURABILITIES,
-    ),
+    )._replace(scope=Scope.AGREED, kept_when_replaced=True, safer=("replicated", "interval", "sync").index),
     _int(
         "durability.interval.ms",
         1000,
         "Milliseconds that written records of topics with durability 'interval' may stay unsynced. An Odradek setting.",
         1,
         dynamic=True,
-    ),
+    )._replace(safer=lower),
 )
 
 _LOG = (
@@ -307,31 +334,40 @@ _LOG = (
         "Default of the topic setting cleanup.policy.",
         choices=("delete", "compact"),
         dynamic=True,
+        value_level=cleanup_policy_level,
     ),
-    _long("log.flush.interval.messages", LONG_MAX, "Default of the topic setting flush.messages.", 1, True),
+    _long("log.flush.interval.messages", LONG_MAX, "Default of the topic setting flush.messages.", 1, True)._replace(
+        safer=lower, refuses_misspelling=True
+    ),
     _long(
         "log.flush.interval.ms",
         None,
         "Default of the topic setting flush.ms, in milliseconds.",
         dynamic=True,
         synonyms=(("log.flush.scheduler.interval.ms", 1),),
-    ),
+    )._replace(safer=lower, refuses_misspelling=True),
     _long("log.flush.scheduler.interval.ms", LONG_MAX, "Used if log.flush.interval.ms is not set."),
     _int("log.index.interval.bytes", 4096, "Default of the topic setting index.interval.bytes.", dynamic=True),
     _int("log.index.size.max.bytes", 10_485_760, "Default of the topic setting segment.index.bytes.", 4, dynamic=True),
     _long("log.message.timestamp.after.max.ms", _HOUR_MS, "Default of message.timestamp.after.max.ms.", dynamic=True),
     _long("log.message.timestamp.before.max.ms", LONG_MAX, "Default of message.timestamp.before.max.ms.", dynamic=True),
     _choice("log.message.timestamp.type", "CreateTime", "Default of message.timestamp.type.", TIMESTAMP_TYPES),
-    _flag("log.preallocate", False, "Default of the topic setting preallocate, which has no effect.", True),
-    _long("log.retention.bytes", -1, "Default of the topic setting retention.bytes; -1 is no limit.", -1, True),
+    _flag("log.preallocate", False, "Default of the topic setting preallocate, which has no effect.", True)._replace(
+        value_level=true_from_level(3)
+    ),
+    _long(
+        "log.retention.bytes", -1, "Default of the topic setting retention.bytes; -1 is no limit.", -1, True
+    )._replace(loose=True),
     _long("log.retention.check.interval.ms", 300_000, "Milliseconds between two checks for segments to delete.", 1),
     _int(
         "log.retention.hours",
         168,
         "Hours to keep records, if neither log.retention.ms nor log.retention.minutes is set; -1 is no limit.",
         -1,
-    ),
-    _int("log.retention.minutes", None, "Minutes to keep records, if log.retention.ms is not set; -1 is no limit.", -1),
+    )._replace(loose=True),
+    _int(
+        "log.retention.minutes", None, "Minutes to keep records, if log.retention.ms is not set; -1 is no limit.", -1
+    )._replace(loose=True),
     _long(
         "log.retention.ms",
         None,
@@ -339,7 +375,7 @@ _LOG = (
         -1,
         True,
         (("log.retention.minutes", _MINUTE_MS), ("log.retention.hours", _HOUR_MS)),
-    ),
+    )._replace(loose=True),
     _int("log.roll.hours", 168, "Hours after which a segment is closed, if log.roll.ms is not set.", 1),
     _int("log.roll.jitter.hours", 0, "Hours of jitter, if log.roll.jitter.ms is not set."),
     _long(
@@ -394,7 +430,7 @@ _GROUPS = (
         0,
         "Milliseconds that a new group waits for more members before its first assignment. Default 0, so that a first "
         "consumer starts at once (an Odradek difference: Kafka waits 3000).",
-    ),
+    )._replace(loose=True),
     _int(
         "group.max.session.timeout.ms",
         1_800_000,
@@ -404,7 +440,7 @@ _GROUPS = (
     _int("group.max.size", INT_MAX, "Maximum number of members of one group.", 1),
     _int(
         "group.min.session.timeout.ms", 6000, "Shortest session timeout that a member may request, in milliseconds.", 1
-    ),
+    )._replace(loose=True),
     _int(
         "offset.metadata.max.bytes", 4096, "Maximum bytes of the text that a client may store with a committed offset."
     ),
@@ -422,17 +458,17 @@ _GROUPS = (
         "Partitions of __consumer_offsets; the number cannot change once the topic exists.",
         1,
         10_000,
-    ),
+    )._replace(read_by=ReadBy.BROKERS),
     _int(
         "offsets.topic.replication.factor",
         3,
         "Replicas of __consumer_offsets. Default 3, or 1 for a node that is a quorum of its own.",
         1,
         32_767,
-    ),
+    )._replace(read_by=ReadBy.BROKERS),
     _int(
         "offsets.topic.segment.bytes", 104_857_600, "Segment size of __consumer_offsets, in bytes.", SEGMENT_BYTES_MIN
-    ),
+    )._replace(read_by=ReadBy.BROKERS),
 )
 
 _PRODUCERS = (
@@ -465,25 +501,6 @@ DEFINITIONS = (
 )
 
 BROKER: dict[str, Setting] = {row.name: row for row in DEFINITIONS} | AUTHENTICATION | REGISTRY
-
-_LOOSE = (
-    "connections.max.idle.ms",
-    "controller.quorum.election.timeout.ms",
-    "controller.quorum.fetch.timeout.ms",
-    "controller.quorum.request.timeout.ms",
-    "group.initial.rebalance.delay.ms",
-    "group.min.session.timeout.ms",
-    "log.retention.bytes",
-    "log.retention.hours",
-    "log.retention.minutes",
-    "log.retention.ms",
-    "queued.max.request.bytes",
-    "replica.fetch.min.bytes",
-    "replica.fetch.wait.max.ms",
-)
-"""Settings for which Kafka accepts values below the minimum at startup. Such a value means the same as the minimum."""
-
-BROKER |= {name: BROKER[name]._replace(loose=True) for name in _LOOSE}
 
 SINGLE_NODE_DEFAULTS = {"offsets.topic.replication.factor": "1"}
 """Defaults that replace the usual ones on a node that is the only member of its quorum."""

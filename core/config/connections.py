@@ -7,7 +7,14 @@ from collections.abc import Mapping
 from functools import lru_cache
 from typing import Final
 
-from odradek.core.config.setting import INT_MAX, ConfigError, ConfigType, Setting, read, shown
+from odradek.core.config.setting import (
+    INT_MAX,
+    ConfigError,
+    ConfigType,
+    Setting,
+    read,
+    shown,
+)
 
 OVERRIDES: Final = Setting(
     "max.connections.per.ip.overrides",
@@ -15,6 +22,7 @@ OVERRIDES: Final = Setting(
     "",
     "Replaces max.connections.per.ip for single addresses: ADDRESS:NUMBER, separated by commas.",
     dynamic=True,
+    value_level=lambda text: 3 if text else 1,
 )
 
 _NUMBER: Final = Setting(OVERRIDES.name, ConfigType.INT, None, "One limit.", 0, INT_MAX)

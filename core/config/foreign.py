@@ -76,17 +76,6 @@ REMOVED: Final = {
 }
 """Settings of earlier releases of Kafka, which Kafka 4 ignores."""
 
-GUARANTEE_SETTINGS: Final = (
-    "authorizer.class.name",
-    "default.replication.factor",
-    "log.dirs",
-    "log.flush.interval.messages",
-    "log.flush.interval.ms",
-    "min.insync.replicas",
-)
-"""Settings that protect data or access. A node rejects a misspelling of one of them, because ignoring it would leave
-the weaker default in force. It does the same for the settings of TLS and SASL."""
-
 _CHECKS: Final = re.compile(r"(^|\.)(crl|ocsp|revoc|verif|auth|requir|expect|allow|assertion|class)")
 """Matches the words which show that an unknown TLS or SASL setting enables a security check, or another way to log
 in."""
@@ -213,7 +202,7 @@ def _unknown(name: str, text: str, properties: Mapping[str, str]) -> SettingVerd
     secures = meant == "listeners" and any(
         "SSL" in protocol or "SASL" in protocol for protocol in _meant_protocols(text, properties)
     )
-    return SettingVerdict(why, meant in GUARANTEE_SETTINGS or secures or _is_used(meant, properties))
+    return SettingVerdict(why, BROKER[meant].refuses_misspelling or secures or _is_used(meant, properties))
 
 
 def _meant_protocols(listeners: str, properties: Mapping[str, str]) -> list[str]:

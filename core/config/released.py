@@ -1,36 +1,27 @@
-"""This module recognizes the values of settings that nodes of feature level 2 cannot read.
+"""The feature level from which a value of a setting may be stored in the metadata.
 
-That release had narrower ranges and a narrower syntax for some settings.
-
-Invariant: a value for which `is_new` is false does not stop a node of level 2 that finds it in the metadata.
+Invariant: a node of the level that `level_needed` returns can read the value.
 """
 
 from typing import Final
 
 from odradek.core.config.setting import ConfigType, Setting
-from odradek.core.config.topic import ACCEPTED
 
-NEW_FOR_TOPICS: Final = (
-    "errors.deadletterqueue.group.enable",
-    "internal.segment.bytes",
-    "max.decompressed.message.bytes",
-)
+KAFKA_SYNTAX_LEVEL: Final = 3
+"""The level from which nodes read every spelling of a list or a number that Kafka accepts."""
 
 
-def is_new(setting: Setting, text: str) -> bool:
-    """Return whether this value of the setting needs Odradek's feature level 3, because nodes of the earlier release
-    (level 2) cannot read it. The value must be valid for the setting."""
+def level_needed(setting: Setting, text: str) -> int:
+    """Return the feature level that this value needs. The value must be valid for the setting."""
     text = text.strip()
-    if setting.name in NEW_FOR_TOPICS:  # Among broker settings, an old node ignores a name that it does not know.
-        return setting is ACCEPTED[setting.name] or text != setting.default
-    if setting.name == "max.connections.per.ip.overrides":
-        return bool(text)
-    if setting.name == "max.connections.per.ip" and int(text) == 0:
-        return True
-    if setting.name == "max.connection.creation.rate":
-        return text != setting.default
-    if setting.name in ("preallocate", "log.preallocate"):
-        return text.lower() == "true"
+    return max(
+        setting.level,
+        setting.value_level(text) if setting.value_level else 1,
+        KAFKA_SYNTAX_LEVEL if _has_newer_syntax(setting, text) else 1,
+    )
+
+
+def _has_newer_syntax(setting: Setting, text: str) -> bool:
     if setting.type is ConfigType.LIST and text:
         elements = [element.strip() for element in text.split(",")]
         return "" in elements or len(dict.fromkeys(elements)) != len(elements)

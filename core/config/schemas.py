@@ -5,7 +5,14 @@ from collections.abc import Mapping
 from typing import Final
 
 from odradek.core.config.authentication import AUTHENTICATION
-from odradek.core.config.setting import ConfigError, ConfigType, Setting, shown
+from odradek.core.config.setting import (
+    ConfigError,
+    ConfigType,
+    Copied,
+    Setting,
+    own_topic_setting,
+    shown,
+)
 
 PREFIX: Final = "confluent."
 REGISTRY_URL: Final = "confluent.schema.registry.url"
@@ -50,7 +57,9 @@ _OF_TOPICS: Final = (
     Setting(CONTEXT, ConfigType.STRING, DEFAULT_CONTEXT, "The context of the schema registry that has the subjects."),
 )
 
-TOPIC_SCHEMAS: Final = {row.name: row._replace(dynamic=True, listed=False) for row in _OF_TOPICS}
+TOPIC_SCHEMAS: Final = {
+    row.name: own_topic_setting(row._replace(listed=False, level=4, copied=Copied.BY_BACKUP)) for row in _OF_TOPICS
+}
 """The definitions of the topic settings, by name."""
 
 _TLS: Final = ("ssl.keystore.", "ssl.truststore.", "ssl.key.password", "ssl.endpoint.")

@@ -6,8 +6,8 @@ that a client can set names a class, a file or a URL to load (CVE-2025-27818, CV
 
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from enum import IntEnum
-from typing import NamedTuple
+from enum import Enum, IntEnum, auto
+from typing import Any, NamedTuple
 
 Value = bool | int | float | str | tuple[str, ...] | None
 """The parsed value of a setting. It is None only for a setting that is not set and has no default."""
@@ -59,8 +59,57 @@ def all_of(errors: Sequence[ConfigError]) -> ConfigError:
     return ConfigError(", ".join(rejected.name for rejected in errors), "; ".join(messages.values()))
 
 
+class ReadBy(Enum):
+    """The nodes that read a broker setting. The values are the names in `process.roles`."""
+
+    ANY_ROLE = ""
+    BROKERS = "broker"
+    CONTROLLERS = "controller"
+
+
+class Scope(Enum):
+    """Whether brokers may differ in a dynamic setting."""
+
+    ANY = auto()
+    """A client can set it for the cluster, or for one broker."""
+    CLUSTER = auto()
+    """A client can set it only for the whole cluster."""
+    AGREED = auto()
+    """From the second broker on, the cluster always has a value, which overrides all files (`quorum/agreed.py`)."""
+
+
+class Copied(Enum):
+    """How a mirror and a backup copy a topic setting."""
+
+    ALWAYS = auto()
+    """Both copy the value in force, even an inherited one, because another default would lose or change records."""
+    IN_FORCE = auto()
+    """A mirror keeps the value in force equal to that of the source. A backup has it if it is set on the topic."""
+    IF_SET = auto()
+    """Both copy it only if it is set on the topic: the defaults of the target suit its disks."""
+    BY_BACKUP = auto()
+    """A backup has it if it is set on the topic. A mirror does not keep it in step, and reports that."""
+    NEVER = auto()
+    """Neither copies it, because it names brokers of the source."""
+
+
+def higher(value: float) -> float:
+    """The `Setting.safer` of a number whose higher values are safer, or of a flag that is safer if true."""
+    return value
+
+
+def lower(value: float) -> float:
+    """The `Setting.safer` of a number whose lower values are safer, or of a flag that is safer if false."""
+    return -value
+
+
+def true_from_level(level: int) -> Callable[[str], int]:
+    """Return the `Setting.value_level` of a flag that may be true only from this feature level on."""
+    return lambda text: level if text.lower() == "true" else 1
+
+
 class Setting(NamedTuple):
-    """The definition of one setting, like an entry of Kafka's `ConfigDef`."""
+    """The declaration of one setting: an entry of Kafka's `ConfigDef`, and how the rules for all settings treat it."""
 
     name: str
     type: ConfigType
@@ -84,11 +133,42 @@ class Setting(NamedTuple):
     """Whether a client can change the setting only for a single broker, and not for all at once."""
     listed: bool = True
     """Whether DescribeConfigs always shows the setting. Otherwise it shows it only while it is set."""
+    level: int = 1
+    """The feature level (`quorum/level.py`) from which a client may set it. A node of an earlier release stops at a
+    topic setting that it does not know, and ignores such a broker setting."""
+    value_level: Callable[[str], int] | None = None
+    """Returns the feature level that a valid, stripped text needs, if some values are newer than the setting."""
+    range_for_clients: tuple[int, int | None] | None = None
+    """A narrower minimum and maximum for new dynamic values. What an earlier release has stored stays valid."""
+    read_by: ReadBy = ReadBy.ANY_ROLE
+    """A node that lacks this role warns if its file has the setting."""
+    scope: Scope = Scope.ANY
+    odradek_only: bool = False
+    """Whether Kafka lacks this topic setting. DescribeConfigs then calls it read-only, although a client can change it,
+    so that MirrorMaker 2 does not copy it: Kafka would reject all settings of the topic because of one unknown name."""
+    kept_when_replaced: bool = False
+    """Whether the old AlterConfigs, which replaces all settings of a resource, keeps this one unless it names it. That
+    is needed wherever DescribeConfigs calls the setting read-only, because tools do not write such settings back."""
+    copied: Copied | None = None
+    """Every topic setting declares this, and no other setting does."""
+    fixed_in_mirror: bool = False
+    """Whether only the mirror may change it on a mirrored topic, because it can make the broker remove records.
+    Retention needs no such guard: it is suspended until the topic is promoted."""
+    safer: Callable[[Any], float] | None = None
+    """Ranks the parsed values of a broker setting: the safer value has the higher rank. A node warns if a dynamic value
+    is less safe than the one in its file."""
+    refuses_misspelling: bool = False
+    """Whether a node refuses to start with a misspelling of the name, because the setting protects data or access."""
 
     @property
     def field(self) -> str:
         """The name as an attribute: `log.retention.ms` is `log_retention_ms`."""
         return self.name.replace(".", "_")
+
+
+def own_topic_setting(setting: Setting) -> Setting:
+    """Complete the declaration of a topic setting that Kafka lacks."""
+    return setting._replace(dynamic=True, odradek_only=True, kept_when_replaced=True)
 
 
 def read(setting: Setting, text: str) -> Value:
@@ -166,6 +246,18 @@ def strongest(setting: Setting, own: Value, synonyms: Mapping[str, Value]) -> Va
             return value * factor if value > 0 else value
         return value
     return None
+
+
+def safest(setting: Setting, texts: Sequence[str]) -> str:
+    """Return the first of the safest texts. An invalid text, which an earlier release may have stored, ranks lowest."""
+
+    def rank(text: str) -> float:
+        try:
+            return setting.safer(read(setting, text)) if setting.safer else 0
+        except ConfigError:
+            return float("-inf")
+
+    return max(texts, key=rank)
 
 
 def shown(text: str, chars_max: int = 200) -> str:

@@ -3,7 +3,7 @@
 import re
 from typing import Final
 
-from odradek.core.config.setting import INT_MAX, ConfigType, Setting
+from odradek.core.config.setting import INT_MAX, ConfigType, ReadBy, Setting
 
 RESET: Final = "share.auto.offset.reset"
 ISOLATION: Final = "share.isolation.level"
@@ -38,7 +38,7 @@ SHARE_TEXTS: Final = {
 """The definitions of the non-numeric settings that a single share group can have, by name."""
 
 SHARE_DELAYS: Final = {
-    name: Setting(name, _INT, "0", documentation, 0, INT_MAX, listed=False)
+    name: Setting(name, _INT, "0", documentation, 0, INT_MAX, listed=False, level=4)
     for name, documentation in (
         (RETRY_BACKOFF, "Milliseconds before a released record is delivered again. It doubles with each delivery."),
         (RETRY_BACKOFF_MAX, f"Milliseconds at which the doubling of {RETRY_BACKOFF} stops; 0 is no limit."),
@@ -54,7 +54,13 @@ SHARES: Final = (
     Setting("group.share.max.size", _INT, "200", "Members of one share group.", 1, 1_000),
     Setting("group.share.max.share.sessions", _INT, "2000", "Share sessions of one broker.", 1, INT_MAX),
     Setting(
-        f"{_TOPIC}.num.partitions", _INT, "50", "Partitions of __share_group_state, when it is created.", 1, INT_MAX
+        f"{_TOPIC}.num.partitions",
+        _INT,
+        "50",
+        "Partitions of __share_group_state, when it is created.",
+        1,
+        INT_MAX,
+        read_by=ReadBy.BROKERS,
     ),
     Setting(
         f"{_TOPIC}.replication.factor",
@@ -63,6 +69,7 @@ SHARES: Final = (
         "Replicas of __share_group_state. Default: offsets.topic.replication.factor (Kafka: 3).",
         1,
         32_767,
+        read_by=ReadBy.BROKERS,
     ),
     Setting(
         f"{_TOPIC}.min.isr",
@@ -71,8 +78,17 @@ SHARES: Final = (
         "min.insync.replicas of __share_group_state, or its number of replicas if that is smaller.",
         1,
         32_767,
+        read_by=ReadBy.BROKERS,
     ),
-    Setting(f"{_TOPIC}.segment.bytes", _INT, "104857600", "Segment size of __share_group_state, in bytes.", 1, INT_MAX),
+    Setting(
+        f"{_TOPIC}.segment.bytes",
+        _INT,
+        "104857600",
+        "Segment size of __share_group_state, in bytes.",
+        1,
+        INT_MAX,
+        read_by=ReadBy.BROKERS,
+    ),
     Setting(
         "errors.deadletterqueue.auto.create.topics.enable",
         _BOOLEAN,

@@ -7,7 +7,14 @@ from __future__ import annotations
 
 from typing import Final, Protocol
 
-from odradek.core.config.setting import LONG_MAX, ConfigError, ConfigType, Setting
+from odradek.core.config.setting import (
+    LONG_MAX,
+    ConfigError,
+    ConfigType,
+    Copied,
+    Setting,
+    true_from_level,
+)
 
 ENABLE: Final = "remote.storage.enable"
 SAME_AS_TOTAL: Final = -2
@@ -19,7 +26,7 @@ def _long(name: str, value: int, least: int, doc: str, dynamic: bool = True) -> 
 
 
 def _flag(name: str, doc: str) -> Setting:
-    return Setting(name, ConfigType.BOOLEAN, "false", doc, dynamic=True)
+    return Setting(name, ConfigType.BOOLEAN, "false", doc, dynamic=True, level=2, copied=Copied.BY_BACKUP)
 
 
 _INHERITED: Final = (
@@ -52,10 +59,15 @@ _INHERITED: Final = (
 )
 
 OF_TOPICS: Final = (
-    *(row._replace(maximum=None, synonyms=((f"log.{row.name}", 1),)) for row in _INHERITED),
+    *(
+        row._replace(maximum=None, synonyms=((f"log.{row.name}", 1),), level=2, copied=Copied.BY_BACKUP)
+        for row in _INHERITED
+    ),
     _flag("remote.log.copy.disable", "Stops the uploads of a tiered topic. What was uploaded stays readable."),
     _flag("remote.log.delete.on.disable", "Allows to switch tiering off, which deletes what was uploaded."),
-    _flag(ENABLE, "Whether old records of the topic move to the bucket that remote.storage.url names."),
+    _flag(ENABLE, "Whether old records of the topic move to the bucket that remote.storage.url names.")._replace(
+        value_level=true_from_level(3), fixed_in_mirror=True
+    ),
 )
 
 OF_BROKERS: Final = (

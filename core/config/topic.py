@@ -4,8 +4,18 @@ Invariant: the default of a setting in `TOPIC` is either a broker setting, which
 definition.  So each of these settings always has a value.
 """
 
+from collections.abc import Callable
+
 from odradek.core.config.schemas import TOPIC_SCHEMAS
-from odradek.core.config.setting import INT_MAX, LONG_MAX, ConfigType, Setting
+from odradek.core.config.setting import (
+    INT_MAX,
+    LONG_MAX,
+    ConfigType,
+    Copied,
+    Setting,
+    own_topic_setting,
+    true_from_level,
+)
 from odradek.core.config.tiering import OF_TOPICS as TIERED
 from odradek.core.config.topic_policy import DELETION_PROTECTION
 
@@ -34,14 +44,38 @@ def _topic(
     minimum: int | None = None,
     maximum: int | None = None,
     choices: tuple[str, ...] = (),
+    level: int,
+    copied: Copied,
+    value_level: Callable[[str], int] | None = None,
+    fixed_in_mirror: bool = False,
 ) -> Setting:
-    return Setting(name, kind, None, documentation, minimum, maximum, choices, True, False, ((broker_setting, 1),))
+    """Declare a topic setting whose default is `broker_setting`."""
+    return Setting(
+        name,
+        kind,
+        None,
+        documentation,
+        minimum,
+        maximum,
+        choices,
+        dynamic=True,
+        synonyms=((broker_setting, 1),),
+        level=level,
+        value_level=value_level,
+        copied=copied,
+        fixed_in_mirror=fixed_in_mirror,
+    )
+
+
+def cleanup_policy_level(text: str) -> int:
+    """Return the feature level of a cleanup policy. Level 1 has neither compaction nor the empty policy."""
+    return 2 if not text or "compact" in text else 1
 
 
 def _replicas(name: str, side: str) -> Setting:
     """Define a setting that lists the replicas to throttle. No broker setting is its default."""
     text = f"Replicas that are throttled as {side} while they are not in sync: PARTITION:BROKER each, or * for all."
-    return Setting(name, _LIST, "", text, dynamic=True, loose=True)
+    return Setting(name, _LIST, "", text, dynamic=True, loose=True, copied=Copied.NEVER)
 
 
 DEFINITIONS = (
@@ -52,6 +86,10 @@ DEFINITIONS = (
         "each key, 'compact,delete' does both; with an empty value they are kept.",
         "log.cleanup.policy",
         choices=("delete", "compact"),
+        level=1,
+        copied=Copied.ALWAYS,
+        value_level=cleanup_policy_level,
+        fixed_in_mirror=True,
     ),
     _topic(
         "compression.gzip.level",
@@ -60,6 +98,8 @@ DEFINITIONS = (
         "compression.gzip.level",
         minimum=-1,
         maximum=9,
+        level=1,
+        copied=Copied.IN_FORCE,
     ),
     _topic(
         "compression.lz4.level",
@@ -68,6 +108,8 @@ DEFINITIONS = (
         "compression.lz4.level",
         minimum=1,
         maximum=17,
+        level=1,
+        copied=Copied.IN_FORCE,
     ),
     _topic(
         "compression.type",
@@ -76,6 +118,8 @@ DEFINITIONS = (
         "codec, the broker converts batches that differ.",
         "compression.type",
         choices=COMPRESSIONS,
+        level=1,
+        copied=Copied.IN_FORCE,
     ),
     _topic(
         "compression.zstd.level",
@@ -84,6 +128,8 @@ DEFINITIONS = (
         "compression.zstd.level",
         minimum=-131_072,
         maximum=22,
+        level=1,
+        copied=Copied.IN_FORCE,
     ),
     _topic(
         "delete.retention.ms",
@@ -91,15 +137,23 @@ DEFINITIONS = (
         "Milliseconds that a tombstone or a transaction marker stays after compaction has removed its records.",
         "log.cleaner.delete.retention.ms",
         minimum=0,
+        level=2,
+        copied=Copied.IN_FORCE,
+        fixed_in_mirror=True,
     ),
-    _topic(
-        "durability",
-        _STRING,
-        "What an acknowledgement promises (an Odradek setting): 'sync' means synced to disk on every in-sync replica; "
-        "'replicated' means written on every in-sync replica, as in Apache Kafka; 'interval' is 'replicated' with a "
-        "sync at least every durability.interval.ms milliseconds. Internal topics are always 'sync'.",
-        "durability",
-        choices=DURABILITIES,
+    own_topic_setting(
+        _topic(
+            "durability",
+            _STRING,
+            "What an acknowledgement promises (an Odradek setting): 'sync' means synced to disk on every in-sync "
+            "replica; 'replicated' means written on every in-sync replica, as in Apache Kafka; 'interval' is "
+            "'replicated' with a sync at least every durability.interval.ms milliseconds. Internal topics are "
+            "always 'sync'.",
+            "durability",
+            choices=DURABILITIES,
+            level=1,
+            copied=Copied.IF_SET,
+        )
     ),
     _topic(
         "file.delete.delay.ms",
@@ -107,6 +161,8 @@ DEFINITIONS = (
         "Milliseconds between the removal of a segment from the log and the deletion of its file.",
         "log.segment.delete.delay.ms",
         minimum=0,
+        level=1,
+        copied=Copied.IF_SET,
     ),
     _topic(
         "flush.messages",
@@ -114,6 +170,8 @@ DEFINITIONS = (
         "Records after which a log is synced to disk, even if its durability does not require it.",
         "log.flush.interval.messages",
         minimum=1,
+        level=1,
+        copied=Copied.IF_SET,
     ),
     _topic(
         "flush.ms",
@@ -121,6 +179,8 @@ DEFINITIONS = (
         "Milliseconds after which written records are synced to disk, even if their durability does not require it.",
         "log.flush.interval.ms",
         minimum=0,
+        level=1,
+        copied=Copied.IF_SET,
     ),
     _replicas("follower.replication.throttled.replicas", "followers"),
     _topic(
@@ -129,6 +189,8 @@ DEFINITIONS = (
         "Bytes of log between two entries of the offset index.",
         "log.index.interval.bytes",
         minimum=0,
+        level=1,
+        copied=Copied.IF_SET,
     ),
     _replicas("leader.replication.throttled.replicas", "leaders"),
     _topic(
@@ -137,6 +199,8 @@ DEFINITIONS = (
         "Age in milliseconds at which a record is compacted, however little else has changed.",
         "log.cleaner.max.compaction.lag.ms",
         minimum=1,
+        level=2,
+        copied=Copied.IN_FORCE,
     ),
     _topic(
         "max.decompressed.message.bytes",
@@ -145,6 +209,8 @@ DEFINITIONS = (
         "max.decompressed.message.bytes",
         minimum=1,
         maximum=DECOMPRESSED_MAX,
+        level=3,
+        copied=Copied.IN_FORCE,
     ),
     _topic(
         "max.message.bytes",
@@ -152,6 +218,8 @@ DEFINITIONS = (
         "Largest record batch, in bytes as sent (after compression), that a producer may append.",
         "message.max.bytes",
         minimum=0,
+        level=1,
+        copied=Copied.IN_FORCE,
     ),
     _topic(
         "message.timestamp.after.max.ms",
@@ -159,6 +227,8 @@ DEFINITIONS = (
         "Milliseconds that a record's timestamp may be ahead of the broker's clock.",
         "log.message.timestamp.after.max.ms",
         minimum=0,
+        level=1,
+        copied=Copied.IN_FORCE,
     ),
     _topic(
         "message.timestamp.before.max.ms",
@@ -166,6 +236,8 @@ DEFINITIONS = (
         "Milliseconds that a record's timestamp may be behind the broker's clock.",
         "log.message.timestamp.before.max.ms",
         minimum=0,
+        level=1,
+        copied=Copied.IN_FORCE,
     ),
     _topic(
         "message.timestamp.type",
@@ -174,6 +246,8 @@ DEFINITIONS = (
         "('LogAppendTime').",
         "log.message.timestamp.type",
         choices=TIMESTAMP_TYPES,
+        level=1,
+        copied=Copied.ALWAYS,
     ),
     _topic(
         "min.cleanable.dirty.ratio",
@@ -182,6 +256,8 @@ DEFINITIONS = (
         "log.cleaner.min.cleanable.ratio",
         minimum=0,
         maximum=1,
+        level=2,
+        copied=Copied.IN_FORCE,
     ),
     _topic(
         "min.compaction.lag.ms",
@@ -189,6 +265,9 @@ DEFINITIONS = (
         "Age in milliseconds below which a record is not compacted.",
         "log.cleaner.min.compaction.lag.ms",
         minimum=0,
+        level=2,
+        copied=Copied.IN_FORCE,
+        fixed_in_mirror=True,
     ),
     _topic(
         "min.insync.replicas",
@@ -196,12 +275,17 @@ DEFINITIONS = (
         "In-sync replicas that a partition must have to accept a produce with acks=all.",
         "min.insync.replicas",
         minimum=1,
+        level=1,
+        copied=Copied.IN_FORCE,
     ),
     _topic(
         "preallocate",
         _BOOLEAN,
         "Without effect: the file of a segment grows as it is written, which no client can observe.",
         "log.preallocate",
+        level=1,
+        copied=Copied.IF_SET,
+        value_level=true_from_level(3),
     ),
     _topic(
         "retention.bytes",
@@ -209,6 +293,8 @@ DEFINITIONS = (
         "Bytes of one partition's log above which its oldest segments are deleted; -1 is no limit.",
         "log.retention.bytes",
         minimum=-1,
+        level=1,
+        copied=Copied.ALWAYS,
     )._replace(loose=True),
     _topic(
         "retention.ms",
@@ -216,6 +302,8 @@ DEFINITIONS = (
         "Milliseconds after its newest record at which a segment is deleted; -1 is no limit.",
         "log.retention.ms",
         minimum=-1,
+        level=1,
+        copied=Copied.ALWAYS,
     ),
     _topic(
         "segment.bytes",
@@ -225,6 +313,8 @@ DEFINITIONS = (
         "log.segment.bytes",
         minimum=SEGMENT_BYTES_MIN,
         maximum=INT_MAX,
+        level=1,
+        copied=Copied.IN_FORCE,
     ),
     _topic(
         "segment.index.bytes",
@@ -232,6 +322,8 @@ DEFINITIONS = (
         "Largest offset index of one segment, in bytes; a full index closes the segment.",
         "log.index.size.max.bytes",
         minimum=4,
+        level=1,
+        copied=Copied.IF_SET,
     ),
     _topic(
         "segment.jitter.ms",
@@ -240,6 +332,8 @@ DEFINITIONS = (
         "time.",
         "log.roll.jitter.ms",
         minimum=0,
+        level=1,
+        copied=Copied.IN_FORCE,
     ),
     _topic(
         "segment.ms",
@@ -248,38 +342,30 @@ DEFINITIONS = (
         "log.roll.ms",
         minimum=1,
         maximum=LONG_MAX,
+        level=1,
+        copied=Copied.IN_FORCE,
     ),
     _topic(
         "unclean.leader.election.enable",
         _BOOLEAN,
         "Whether a replica that lacks acknowledged records may become leader if no other is left. This can lose data.",
         "unclean.leader.election.enable",
+        level=1,
+        copied=Copied.IN_FORCE,
     ),
 )
 
 TOPIC: dict[str, Setting] = {row.name: row for row in sorted((*DEFINITIONS, *TIERED), key=lambda row: row.name)}
 
-COMPACTION = ("delete.retention.ms", "max.compaction.lag.ms", "min.cleanable.dirty.ratio", "min.compaction.lag.ms")
-"""The names of the topic settings for compaction that the first release of Odradek does not know."""
-
-
-def _without_effect(name: str, kind: ConfigType, text: str, documentation: str) -> Setting:
-    return Setting(name, kind, text, documentation, dynamic=True)
-
-
-WITHOUT_EFFECT: dict[str, Setting] = {
-    row.name: row
-    for row in (
-        _without_effect(
-            "errors.deadletterqueue.group.enable",
-            _BOOLEAN,
-            "false",
-            "Whether share groups may write dead letters to the topic.",
-        ),
-    )
-}
-"""Settings that Kafka's topics have, and that have no effect here.  They are checked, stored and shown, because tools
-write all settings that they know."""
+DEAD_LETTER_TARGET = Setting(
+    "errors.deadletterqueue.group.enable",
+    _BOOLEAN,
+    "false",
+    "Whether share groups may write dead letters to the topic.",
+    dynamic=True,
+    level=3,
+    copied=Copied.BY_BACKUP,
+)
 
 SMALL_SEGMENTS = Setting(
     "internal.segment.bytes",
@@ -289,21 +375,26 @@ SMALL_SEGMENTS = Setting(
     1,
     dynamic=True,
     listed=False,
+    level=3,
+    copied=Copied.IN_FORCE,
 )
 
-RECORD_VALIDATION = Setting(
-    "record.validation.enable",
-    _BOOLEAN,
-    "true",
-    "Whether the broker checks every record of a produced batch, as Kafka does (an Odradek setting). With false it "
-    "saves processor time, but a faulty producer can store records that consumers cannot read.",
-    dynamic=True,
-    listed=False,
+RECORD_VALIDATION = own_topic_setting(
+    Setting(
+        "record.validation.enable",
+        _BOOLEAN,
+        "true",
+        "Whether the broker checks every record of a produced batch, as Kafka does (an Odradek setting). With false it "
+        "saves processor time, but a faulty producer can store records that consumers cannot read.",
+        listed=False,
+        level=4,
+        copied=Copied.BY_BACKUP,
+    )
 )
 
 ACCEPTED: dict[str, Setting] = {
     RECORD_VALIDATION.name: RECORD_VALIDATION,
-    **WITHOUT_EFFECT,
+    DEAD_LETTER_TARGET.name: DEAD_LETTER_TARGET,
     SMALL_SEGMENTS.name: SMALL_SEGMENTS,
     DELETION_PROTECTION.name: DELETION_PROTECTION,
     **TOPIC_SCHEMAS,
@@ -311,10 +402,16 @@ ACCEPTED: dict[str, Setting] = {
 }
 """All settings that a topic can have."""
 
-OWN = ("durability", RECORD_VALIDATION.name, DELETION_PROTECTION.name, *TOPIC_SCHEMAS)
-"""Topic settings that Kafka does not have. DescribeConfigs reports them as read-only, although a client can change
-them, so that MirrorMaker 2 does not copy them. A Kafka cluster would reject all settings of the mirrored topic because
-of a single unknown one."""
+
+def names_copied(how: Copied) -> tuple[str, ...]:
+    """Return the names of the topic settings that mirrors and backups copy in this way."""
+    return tuple([name for name, setting in ACCEPTED.items() if setting.copied is how])
+
+
+def is_odradek_only(name: str) -> bool:
+    """Whether this is the name of a topic setting that Kafka lacks."""
+    return name in ACCEPTED and ACCEPTED[name].odradek_only
+
 
 REFUSED = {
     "message.downconversion.enable": "it was removed in Kafka 4.0",

@@ -5,12 +5,21 @@ from functools import lru_cache
 from typing import Final
 
 from odradek.core.config.pattern import Pattern
-from odradek.core.config.setting import ConfigError, ConfigType, Setting, shown
+from odradek.core.config.setting import (
+    ConfigError,
+    ConfigType,
+    Copied,
+    ReadBy,
+    Scope,
+    Setting,
+    higher,
+    own_topic_setting,
+    shown,
+)
 
 MIN_FACTOR_RULE: Final = "topic.policy.min.replication.factor"
 MIN_ISR_RULE: Final = "topic.policy.min.insync.replicas"
 NAME_RULE: Final = "topic.policy.name.pattern"
-RULES: Final = (MIN_FACTOR_RULE, MIN_ISR_RULE, NAME_RULE)
 
 MATCH_STEPS_MAX: Final = 10_000
 """The bound on the work of matching the longest name of a topic (see `Pattern.steps`)."""
@@ -20,7 +29,19 @@ _LONGEST_NAME: Final = "x" * 249
 def _rule(name: str, kind: ConfigType, default: str, documentation: str) -> Setting:
     minimum = 1 if kind is ConfigType.INT else None
     text = f"{documentation} Read by controllers. A setting of Odradek."
-    return Setting(name, kind, default, text, minimum, dynamic=True)
+    return Setting(
+        name,
+        kind,
+        default,
+        text,
+        minimum,
+        dynamic=True,
+        level=4,
+        read_by=ReadBy.CONTROLLERS,
+        scope=Scope.CLUSTER,  # The rule of one node would hold only while that node is the active controller.
+        kept_when_replaced=True,
+        safer=higher if kind is ConfigType.INT else bool,
+    )
 
 
 TOPIC_POLICY: Final = (
@@ -30,13 +51,16 @@ TOPIC_POLICY: Final = (
 )
 """The broker settings.  With its default, a rule allows everything."""
 
-DELETION_PROTECTION: Final = Setting(
-    "deletion.protection",
-    ConfigType.BOOLEAN,
-    "false",
-    "Whether requests to delete the topic are rejected. A setting of Odradek.",
-    dynamic=True,
-    listed=False,
+DELETION_PROTECTION: Final = own_topic_setting(
+    Setting(
+        "deletion.protection",
+        ConfigType.BOOLEAN,
+        "false",
+        "Whether requests to delete the topic are rejected. A setting of Odradek.",
+        listed=False,
+        level=4,
+        copied=Copied.BY_BACKUP,
+    )
 )
 """The topic setting."""
 

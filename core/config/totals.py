@@ -5,7 +5,7 @@ Invariant: the default of each setting is the default of its field in `Limits`.
 
 from typing import Final
 
-from odradek.core.config.setting import LONG_MAX, ConfigType, Setting
+from odradek.core.config.setting import LONG_MAX, ConfigType, ReadBy, Setting
 from odradek.core.limits import SETTINGS, Limits
 
 NEARLY_FULL: Final = "a total is near its limit: raise the setting, or remove what is not needed"
@@ -13,7 +13,7 @@ NEARLY_FULL: Final = "a total is near its limit: raise the setting, or remove wh
 
 TXN_IDS: Final = "limits.transactional.ids.bytes"
 
-_DOCS: Final = {
+_OF_A_BROKER: Final = {
     TXN_IDS: "Bytes of a broker's idle transactional ids; more replace the oldest.",
     "limits.open.transactions.bytes": "Bytes of a broker's open transactions.",
     "limits.groups.bytes": "Bytes of a broker's groups and their offsets; the last tenth is for groups that exist.",
@@ -22,6 +22,8 @@ _DOCS: Final = {
     "limits.foreign.group.records": "Records of unknown kinds that one partition of __consumer_offsets keeps.",
     "limits.shares.bytes": "Bytes of share groups' records in flight at a broker, and the same again for stored state.",
     "limits.producers": "Idempotent producers that a broker remembers in all its partitions; more replace the oldest.",
+}
+_OF_THE_CLUSTER: Final = {
     "limits.partitions": "Partitions of the cluster; internal topics may exceed it. Read by controllers.",
     "limits.acls": "ACLs of the cluster. Read by controllers.",
     "limits.quota.entities": "Users, client ids and addresses with quotas of their own. Read by controllers.",
@@ -31,6 +33,15 @@ _DOCS: Final = {
 }
 
 TOTALS: Final = tuple(
-    Setting(name, ConfigType.LONG, str(getattr(Limits(), field)), f"{_DOCS[name]} A setting of Odradek.", 1, LONG_MAX)
-    for name, field in SETTINGS.items()
+    Setting(
+        name,
+        ConfigType.LONG,
+        str(getattr(Limits(), SETTINGS[name])),
+        f"{documentation} A setting of Odradek.",
+        1,
+        LONG_MAX,
+        read_by=read_by,
+    )
+    for read_by, totals in ((ReadBy.BROKERS, _OF_A_BROKER), (ReadBy.CONTROLLERS, _OF_THE_CLUSTER))
+    for name, documentation in totals.items()
 )

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from odradek.core.config.setting import INT_MAX, ConfigType, Setting
+from odradek.core.config.setting import INT_MAX, ConfigType, ReadBy, Setting
 from odradek.core.config.topic import SEGMENT_BYTES_MIN
 
 _DEFINITIONS: Final = (
@@ -39,5 +39,6 @@ _DEFINITIONS: Final = (
 )
 
 TRANSACTIONS: Final = tuple(
-    Setting(name, ConfigType.INT, default, doc, least, most) for name, default, doc, least, most in _DEFINITIONS
+    Setting(name, ConfigType.INT, default, doc, least, most, read_by=ReadBy.BROKERS)
+    for name, default, doc, least, most in _DEFINITIONS
 )

@@ -12,8 +12,7 @@ value for a single broker.
 from collections.abc import Mapping
 from typing import Final
 
-from odradek.core.config.setting import as_text
-from odradek.core.config.topic import OWN
+from odradek.core.config.setting import Scope, as_text, safest
 from odradek.core.configs import BROKER
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.quorum import records as r
@@ -21,45 +20,47 @@ from odradek.core.quorum.image import BROKER_RESOURCE
 from odradek.core.quorum.view import View
 from odradek.core.types import NodeId
 
-AGREED: Final = ("durability", "min.insync.replicas")
+_AGREED: Final = [BROKER[name] for name in sorted(BROKER) if BROKER[name].scope is Scope.AGREED]
 
 
 def agree(view: View, newcomer: NodeId) -> list[r.Metadata]:
-    """Return the config records that make this controller's values of the `AGREED` settings the cluster-wide values, so
-    that all brokers use the same ones. There are no records if `newcomer`, the registering broker, is the only
-    broker."""
+    """Return the config records that give each agreed setting one value for the cluster, and none for single brokers.
+
+    That value is the cluster's, or else this controller's, unless a client has set a safer one for a broker. There are
+    no records if `newcomer`, the registering broker, is the only broker.
+    """
     image = view.image
     others = [node_id for node_id in sorted(image.brokers) if node_id != newcomer]
     if not others:
         return []
     cluster_settings = image.settings(BROKER_RESOURCE, "")
     records: list[r.Metadata] = []
-    for name in AGREED:
-        if name not in cluster_settings:
-            value = as_text(getattr(view.config, BROKER[name].field))
+    of_brokers = {str(node_id): image.settings(BROKER_RESOURCE, str(node_id)) for node_id in (*others, newcomer)}
+    for setting in _AGREED:
+        name = setting.name
+        replaced = {broker: texts[name] for broker, texts in of_brokers.items() if name in texts}
+        default = cluster_settings.get(name) or as_text(getattr(view.config, setting.field)) or ""
+        value = safest(setting, [default, *replaced.values()])
+        if value != cluster_settings.get(name):
             records.append(r.ConfigRecord(resource_type=BROKER_RESOURCE, resource_name="", name=name, value=value))
         records += [
-            r.ConfigRecord(resource_type=BROKER_RESOURCE, resource_name=str(node_id), name=name, value=None)
-            for node_id in (*others, newcomer)
-            if name in image.settings(BROKER_RESOURCE, str(node_id))
+            r.ConfigRecord(resource_type=BROKER_RESOURCE, resource_name=broker, name=name, value=None)
+            for broker in replaced
         ]
     return records
 
 
-def kept_when_replaced(view: View) -> dict[str, str]:
-    """Return the cluster-wide settings of Odradek's own that an AlterConfigs request keeps even if it omits them. That
-    request replaces all settings, and a tool written for Kafka does not know these."""
-    cluster_settings = view.image.settings(BROKER_RESOURCE, "")
-    return {name: cluster_settings[name] for name in OWN if name in cluster_settings and len(view.image.brokers) > 1}
-
-
-def check_agreed(view: View, broker: str, overrides: Mapping[str, str]) -> None:
-    """Raise INVALID_CONFIG if `overrides` would let brokers differ in `durability` or `min.insync.replicas`. `broker`
-    is a node id, or '' for the defaults of the cluster."""
+def check_scopes(view: View, broker: str, overrides: Mapping[str, str]) -> None:
+    """Raise INVALID_CONFIG if `overrides` would let brokers differ in a setting whose `Scope` forbids that. `broker` is
+    a node id, or '' for the defaults of the cluster."""
+    old = view.image.settings(BROKER_RESOURCE, broker)
+    for name, text in overrides.items():
+        if broker and name in BROKER and BROKER[name].scope is Scope.CLUSTER and text != old.get(name):
+            raise Refused(ErrorCode.INVALID_CONFIG, f"{name} cannot be set for one broker: set it for all.")
     if len(view.image.brokers) < 2:
         return
-    old = view.image.settings(BROKER_RESOURCE, broker)
-    for name in AGREED:
+    for setting in _AGREED:
+        name = setting.name
         if broker and name in overrides:
             raise Refused(
                 ErrorCode.INVALID_CONFIG, f"{name} cannot be set for one broker: set it for all, or for a topic."

@@ -13,10 +13,8 @@ from typing import Final, NamedTuple
 
 from odradek.core.config.authentication import definition_of, unprefixed
 from odradek.core.config.broker import SINGLE_NODE_DEFAULTS
-from odradek.core.config.released import NEW_FOR_TOPICS
-from odradek.core.config.setting import Setting, as_text, canonical
-from odradek.core.config.topic import ACCEPTED, OWN
-from odradek.core.config.topic_policy import RULES
+from odradek.core.config.setting import Scope, Setting, as_text, canonical
+from odradek.core.config.topic import ACCEPTED, is_odradek_only
 from odradek.core.configs import BROKER, BrokerConfig
 from odradek.core.quorum import level
 from odradek.core.quorum.image import BROKER_RESOURCE, Image
@@ -39,6 +37,9 @@ duration in different units."""
 _DIRS_RATE: Final = "replica.alter.log.dirs.io.max.bytes.per.second"
 """A throttle setting whose default is not shown as a synonym. Kafka shows the defaults of its internal settings as
 synonyms, but not those of its throttles."""
+
+_ALWAYS_SHOWN_LEVEL: Final = 2
+"""The topic settings up to this feature level are shown at every level."""
 
 Layers = tuple[tuple[int, Mapping[str, str]], ...]
 """The config sources, each with its settings, in order of precedence."""
@@ -71,9 +72,10 @@ def effective_topic(
     """Return the settings of a topic with these overrides, ordered by name. `config` holds the broker's effective
     settings. If `names` is given, only those settings are returned."""
     layers, entries = _layers(image, config), []
-    waiting = () if level.reached(image, level.RANGES_OF_KAFKA) else NEW_FOR_TOPICS  # Tools write back what they read.
+    # Tools write back what they read, so a setting is hidden until it may be set.
+    shown_level = max(level.current(image), _ALWAYS_SHOWN_LEVEL)
     for setting in _chosen(ACCEPTED, names):
-        if (not setting.listed or setting.name in waiting) and setting.name not in overrides:
+        if (not setting.listed or setting.level > shown_level) and setting.name not in overrides:
             continue
         broker_setting = setting.synonyms[0][0] if setting.synonyms else ""
         synonyms = _synonyms(layers, broker_setting) if broker_setting else []
@@ -85,7 +87,7 @@ def effective_topic(
             )
         else:
             value = as_text(getattr(config, BROKER[broker_setting].field)) if broker_setting else setting.default
-        entries.append(_entry(setting, value, synonyms, read_only=setting.name in OWN))
+        entries.append(_entry(setting, value, synonyms, read_only=setting.odradek_only))
     return entries
 
 
@@ -100,8 +102,8 @@ def effective_broker(
         synonyms = _synonyms(layers, setting.name)
         text = synonyms[0].value if synonyms else None
         value = None if text is None else canonical(setting, text)
-        # Tools write back what they read, and a rule for topics cannot be set for one broker.
-        entries.append(_entry(setting, value, synonyms, _is_read_only(setting) or setting.name in RULES))
+        # Tools write back what they read, and a setting of the whole cluster cannot be set for one broker.
+        entries.append(_entry(setting, value, synonyms, _is_read_only(setting) or setting.scope is Scope.CLUSTER))
     return entries
 
 
@@ -173,7 +175,11 @@ def _layers(image: Image, config: BrokerConfig) -> Layers:
         defaults = defaults | {"transaction.state.log.replication.factor": str(config.offsets_topic_replication_factor)}
     cluster = image.settings(BROKER_RESOURCE, "")
     if len(image.brokers) > 1:
-        copied = [name for name in OWN if cluster.get(name) == static.get(name, defaults.get(name, "")).strip()]
+        copied = [
+            name
+            for name, text in cluster.items()
+            if is_odradek_only(name) and text == static.get(name, defaults.get(name, "")).strip()
+        ]
         cluster = {name: text for name, text in cluster.items() if name not in copied}
     return (
         (DYNAMIC_BROKER_CONFIG, image.settings(BROKER_RESOURCE, str(config.node_id))),

@@ -9,7 +9,7 @@ from typing import Any, Final
 from odradek.core.config.broker import BROKER
 from odradek.core.config.groups import GROUP, STANDBY_TAGS, bound_of
 from odradek.core.config.setting import ConfigError, canonical, read, shown
-from odradek.core.config.shares import DEAD_LETTERS, RESET, SHARE_DELAYS, SHARE_TEXTS, duration_ms
+from odradek.core.config.shares import DEAD_LETTERS, RESET, SHARE_TEXTS, duration_ms
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.quorum import level
 from odradek.core.quorum.describe import DEFAULT_CONFIG, DescribedSetting, Synonym, effective_broker
@@ -45,13 +45,11 @@ class GroupSettingsCheck:
         """Check the new settings of one group, and raise `Refused` with Kafka's error code if they cannot be stored."""
         image = self._view.image
         level.require(image, level.CONSUMER_GROUPS, "A setting of a group")
-        for setting in SHARE_DELAYS:
-            if setting in texts:
-                level.require(image, level.SHARE_DELAYS, setting)
         try:
             _check_values(self._view, texts, image.settings(GROUP_RESOURCE, name))
         except ConfigError as error:
             raise Refused(ErrorCode.INVALID_CONFIG, error.message) from None
+        level.require_for_settings(image, GROUP, texts, {})
         if texts and not image.settings(GROUP_RESOURCE, name):
             self._count = 1 + (len(configured(image)) if self._count is None else self._count)
             if self._count > GROUPS_MAX:

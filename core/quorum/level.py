@@ -16,13 +16,16 @@ The controller passes the image that it decides with (`View.image`), all other c
 
 To write something new, name it below with the level `NEWEST`: `SOMETHING: Final = 5`.  To add a level, after a release
 with `NEWEST` was published: keep data of that release in `tests/released/` as described in the README there, then add
-one to `NEWEST`.
+one to `NEWEST`.  A setting is not named here: it declares its level (`Setting.level`).
 """
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final
 
+from odradek.core.config.released import level_needed
+from odradek.core.config.setting import Setting, shown
 from odradek.core.errors import ErrorCode, Refused
 
 if TYPE_CHECKING:
@@ -35,11 +38,6 @@ FIRST: Final = 1
 
 NEWEST: Final = 5
 """The highest level that this release supports."""
-
-
-SETTINGS_OF_KAFKA: Final = 2
-"""The level of `odradek.version` that allows an empty `cleanup.policy`, and the Kafka topic settings that Odradek's
-first release did not know (`config.topic.WITHOUT_EFFECT`)."""
 
 COMPACTION: Final = 2
 """The level that allows compacted topics, whose logs have gaps between offsets and segments that replace others."""
@@ -61,9 +59,8 @@ producers."""
 CLIENT_METRICS: Final = 3
 """The level that allows subscriptions to client metrics, which are settings of a new resource type."""
 
-RANGES_OF_KAFKA: Final = 3
-"""The level that allows the settings and values that Kafka 4.4 accepts but nodes of level 2 cannot read
-(`config.released`)."""
+LISTENER_RATES: Final = 3
+"""The level that allows a limit on the connection rate of one listener, which a node of level 2 would ignore."""
 
 SHARD_HISTORY: Final = 3
 """The level of `odradek.version` from which coordinators keep the old records in their internal topics, instead of
@@ -80,13 +77,6 @@ CONSUMER_GROUPS: Final = 3
 """The level that allows the records of consumer, share and streams groups in `__consumer_offsets` and
 `__share_group_state`, and the settings of groups."""
 
-SCHEMA_VALIDATION: Final = 4
-"""The level that allows the topic settings for the validation of schema ids, which a node of level 3 cannot read."""
-
-SHARE_DELAYS: Final = 4
-"""The level that allows the settings with which a share group delays deliveries. A partition leader of level 3 would
-ignore them."""
-
 STREAMS_TAGS: Final = 4
 """The level of `odradek.version` that allows client tags in the record that stores a streams group's epoch. A node of
 level 3 would take the tags for a changed setting, and rebalance the group after each fail-over."""
@@ -95,13 +85,6 @@ SHARE_STATE_EPOCHS: Final = 4
 """The level of `odradek.version` from which the share coordinator reports the leader epoch -1 for a share partition
 whose state was reset. Nodes of level 3 report 0, so a partition leader cannot tell in which epoch the state was
 written."""
-
-RECORD_VALIDATION: Final = 4
-"""The level that allows the topic setting `record.validation.enable`, which a node of level 3 cannot read."""
-
-TOPIC_POLICY: Final = 4
-"""The level that allows the topic setting `deletion.protection`, which would stop a node of level 3, and dynamic values
-of `topic.policy.*`, which a controller of level 3 would not enforce."""
 
 ERAS: Final = 5
 """The level that allows the metadata record that names the cluster's era."""
@@ -127,3 +110,13 @@ def require(image: Image, needed: int, what: str) -> None:
             f"{what} needs level {needed} of {FEATURE}, and this cluster has level {current(image)}: run "
             "'odradek cluster upgrade' when every node runs the new release.",
         )
+
+
+def require_for_settings(
+    image: Image, declared: Mapping[str, Setting], texts: Mapping[str, str], allowed: Mapping[str, str]
+) -> None:
+    """Raise UNSUPPORTED_VERSION if one of the valid settings in `texts` needs a higher level than the cluster has.
+    The values in `allowed`, such as those that are stored already, need no level."""
+    for name, text in texts.items():
+        if name in declared and allowed.get(name) != text:
+            require(image, level_needed(declared[name], text), f"{name}={shown(text)}")

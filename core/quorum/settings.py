@@ -12,14 +12,13 @@ from typing import Final, NamedTuple, Protocol
 
 from odradek.core.config.access import rated_listener
 from odradek.core.config.groups import GROUP
-from odradek.core.config.released import is_new
-from odradek.core.config.setting import ConfigError, ConfigType, shown
+from odradek.core.config.setting import ConfigError, ConfigType, Setting, shown
 from odradek.core.config.topic import ACCEPTED
 from odradek.core.configs import BROKER, check_broker_settings, check_dynamic
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.quorum import group_settings, level, subscriptions, topic_policy
 from odradek.core.quorum import records as r
-from odradek.core.quorum.agreed import check_agreed, kept_when_replaced
+from odradek.core.quorum.agreed import check_scopes
 from odradek.core.quorum.describe import (
     DescribedSetting,
     broker_setting_named,
@@ -139,7 +138,7 @@ def _alter(
             else:
                 _check_overrides(view, *key, overrides)
             if resource.resource_type == BROKER_RESOURCE:
-                check_agreed(view, resource.resource_name, overrides)
+                check_scopes(view, resource.resource_name, overrides)
                 topic_policy.check_broker_change(view, resource.resource_name, overrides)
         except Refused as refused:
             outcomes[key] = Altered(refused.code, refused.message, *key)
@@ -150,11 +149,18 @@ def _alter(
     return Decision(() if validate_only else tuple(records), tuple(outcomes.values()))
 
 
+def _declarations(kind: int) -> Mapping[str, Setting]:
+    """Return the settings of a resource type, by name."""
+    if kind == CLIENT_METRICS_RESOURCE:
+        return subscriptions.setting_definitions()
+    return {TOPIC_RESOURCE: ACCEPTED, BROKER_RESOURCE: BROKER, GROUP_RESOURCE: GROUP}[kind]
+
+
 def _replaced(view: View, resource: Replacement) -> dict[str, str]:
     overrides = _base_settings(view, resource.resource_type, resource.resource_name)
-    if (resource.resource_type, resource.resource_name) == (BROKER_RESOURCE, ""):
-        overrides |= kept_when_replaced(view)
-    overrides |= topic_policy.kept_when_replaced(view, resource.resource_type, resource.resource_name)
+    declared = _declarations(resource.resource_type)
+    stored = view.image.settings(resource.resource_type, resource.resource_name)
+    overrides |= {name: text for name, text in stored.items() if name in declared and declared[name].kept_when_replaced}
     overrides.update((config.name, config.value) for config in resource.configs if config.value is not None)
     return overrides
 
@@ -226,13 +232,7 @@ def _operate(view: View, kind: int, overrides: dict[str, str], operation: Settin
     if operation.config_operation == SET:
         overrides[operation.name] = operation.value
         return
-    definitions = (
-        subscriptions.setting_definitions()
-        if kind == CLIENT_METRICS_RESOURCE
-        else GROUP
-        if kind == GROUP_RESOURCE
-        else ACCEPTED
-    )
+    definitions = _declarations(kind)
     setting = broker_setting_named(operation.name) if kind == BROKER_RESOURCE else definitions.get(operation.name)
     if setting is not None and setting.type not in (ConfigType.LIST, ConfigType.UNKNOWN):
         what = _OPERATIONS[operation.config_operation]
@@ -278,14 +278,10 @@ def _check_overrides(view: View, kind: int, name: str, overrides: dict[str, str]
     except ConfigError as error:
         raise Refused(ErrorCode.INVALID_REQUEST, error.message) from None
     stored = view.image.settings(kind, name)
+    level.require_for_settings(view.image, BROKER, overrides, stored)
     for setting, text in overrides.items():
-        needs_level = is_new(BROKER[setting], text) if setting in BROKER else rated_listener(setting)
-        if needs_level and stored.get(setting) != text:
-            level.require(view.image, level.RANGES_OF_KAFKA, f"{setting}={shown(text)}")
-    if not overrides.get("log.cleanup.policy", "delete").strip():
-        level.require(view.image, level.SETTINGS_OF_KAFKA, "log.cleanup.policy without a value")
-    if "compact" in overrides.get("log.cleanup.policy", ""):
-        level.require(view.image, level.COMPACTION, "log.cleanup.policy=compact")
+        if rated_listener(setting) and stored.get(setting) != text:
+            level.require(view.image, level.LISTENER_RATES, f"{setting}={shown(text)}")
 
 
 def _difference(view: View, kind: int, name: str, overrides: Mapping[str, str]) -> list[r.Metadata]:

@@ -19,12 +19,10 @@ from odradek.core.config.topic_policy import (
     MIN_FACTOR_RULE,
     MIN_ISR_RULE,
     NAME_RULE,
-    RULES,
     name_pattern,
 )
 from odradek.core.configs import BrokerConfig, with_dynamic
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.quorum import level
 from odradek.core.quorum.image import BROKER_RESOURCE, TOPIC_RESOURCE, PartitionImage, is_true
 from odradek.core.quorum.names import INTERNAL_TOPICS
 from odradek.core.quorum.view import View
@@ -34,7 +32,6 @@ MIN_ISR: Final = "min.insync.replicas"
 
 def check_new_topic(view: View, name: str, factor: int, overrides: Mapping[str, str]) -> None:
     """Check a topic that is to be created with this replication factor and these settings."""
-    _require_level(view, overrides)
     if name in INTERNAL_TOPICS:
         return
     _check_name(view.config, name)
@@ -64,7 +61,6 @@ def check_deletion(view: View, name: str) -> None:
 def check_topic_change(view: View, name: str, overrides: Mapping[str, str]) -> None:
     """Check the settings that an existing topic would have after a change.  A deleted setting counts with the default
     that replaces it."""
-    _require_level(view, overrides)
     stored = view.image.settings(TOPIC_RESOURCE, name)
     before = _min_isr(view.config, stored)
     after = _min_isr(view.config, overrides)
@@ -77,33 +73,15 @@ def check_topic_change(view: View, name: str, overrides: Mapping[str, str]) -> N
 def check_broker_change(view: View, broker: str, overrides: Mapping[str, str]) -> None:
     """Check the dynamic settings that a broker would have after a change; `broker` is "" for the cluster's defaults.
 
-    Topics inherit `min.insync.replicas` from these settings, and the rules themselves are among them.  A rule for a
-    single broker gets INVALID_CONFIG, because it would hold only while that node is the active controller.
+    Topics inherit `min.insync.replicas` from these settings, and the rules themselves are among them.
     """
     stored = view.image.settings(BROKER_RESOURCE, broker)
-    for rule in RULES:
-        if rule in overrides and overrides[rule] != stored.get(rule):
-            level.require(view.image, level.TOPIC_POLICY, rule)
-            if broker:
-                raise Refused(ErrorCode.INVALID_CONFIG, f"{rule} cannot be set for one broker: set it for all.")
     if overrides.get(MIN_ISR) != stored.get(MIN_ISR):
         inherited = view.image.settings(BROKER_RESOURCE, "") if broker else {}
         before = with_dynamic(view.config, inherited, stored)
         after = with_dynamic(view.config, inherited, overrides)
         if after.min_insync_replicas < before.min_insync_replicas:
             _check_min_isr(after, "Topics without a value of their own", after.min_insync_replicas)
-
-
-def kept_when_replaced(view: View, resource_type: int, name: str) -> dict[str, str]:
-    """Return the rules and the protection that a resource has.  AlterConfigs replaces all settings, but keeps these
-    unless it names them: a tool written for Kafka does not know them, and would remove them by accident."""
-    stored = view.image.settings(resource_type, name)
-    return {setting: stored[setting] for setting in (*RULES, DELETION_PROTECTION.name) if setting in stored}
-
-
-def _require_level(view: View, overrides: Mapping[str, str]) -> None:
-    if DELETION_PROTECTION.name in overrides:
-        level.require(view.image, level.TOPIC_POLICY, DELETION_PROTECTION.name)
 
 
 def _min_isr(config: BrokerConfig, overrides: Mapping[str, str]) -> int:

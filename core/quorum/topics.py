@@ -8,11 +8,10 @@ Invariant: nothing here changes the image; each function returns the records tha
 from collections.abc import Iterable, Sequence
 
 from odradek.core.config.node import BROKER_ROLE
-from odradek.core.config.released import is_new
 from odradek.core.config.schemas import check_topic_schemas, enabled_validation, has_registry
 from odradek.core.config.setting import ConfigError, shown
-from odradek.core.config.tiering import ENABLE, OF_TOPICS, check_untiered
-from odradek.core.config.topic import ACCEPTED, COMPACTION, RECORD_VALIDATION, SEGMENT_BYTES_MIN, WITHOUT_EFFECT
+from odradek.core.config.tiering import ENABLE, check_untiered
+from odradek.core.config.topic import ACCEPTED, SEGMENT_BYTES_MIN
 from odradek.core.configs import BrokerConfig, check_topic_settings
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.quorum import level, topic_policy
@@ -45,8 +44,6 @@ from odradek.core.wire.topics import (
 )
 
 FACTOR_MAX = 32_767
-_NEWER_SETTINGS = (*WITHOUT_EFFECT, *(row.name for row in OF_TOPICS))
-"""The names of the topic settings that were added after Odradek's first release, whose nodes do not know them."""
 
 
 class _Batch:
@@ -179,30 +176,16 @@ def check_overrides(view: View, name: str, overrides: dict[str, str]) -> None:
         config = check_topic_settings(overrides, view.config, internal=name in INTERNAL_TOPICS)
         if not config.remote_storage_enable and is_true(view.image.settings(TOPIC_RESOURCE, name).get(ENABLE)):
             check_untiered(config)
+        level.require_for_settings(view.image, ACCEPTED, overrides, kept)
         if config.schema_validation:
             _check_schema_validation(view, name, overrides)
     except ConfigError as error:
         raise Refused(ErrorCode.INVALID_CONFIG, error.message) from None
-    if config.remote_storage_enable:
-        level.require(view.image, level.TIERED_STORAGE, f"{ENABLE}=true")
-    new = [
-        key for key in overrides if key in _NEWER_SETTINGS or (key == "cleanup.policy" and not overrides[key].strip())
-    ]
-    if new:
-        level.require(view.image, level.SETTINGS_OF_KAFKA, f"{new[0]}={shown(overrides[new[0]])} of a topic")
-    for setting, value in overrides.items():
-        if is_new(ACCEPTED[setting], value):
-            level.require(view.image, level.RANGES_OF_KAFKA, f"{setting}={shown(value)} of a topic")
-        if setting == RECORD_VALIDATION.name:
-            level.require(view.image, level.RECORD_VALIDATION, setting)
-        if setting in COMPACTION or (setting == "cleanup.policy" and "compact" in value and not kept):
-            level.require(view.image, level.COMPACTION, f"{setting}={shown(value)} of a topic")
 
 
 def _check_schema_validation(view: View, name: str, overrides: dict[str, str]) -> None:
     """Check the settings with which a topic validates schema ids. A controller that is no broker cannot know whether
     the brokers have a registry, and a topic that validates already can always be changed."""
-    level.require(view.image, level.SCHEMA_VALIDATION, "A topic setting for schema validation")
     needs_registry = BROKER_ROLE in view.config.process_roles and not enabled_validation(
         view.image.settings(TOPIC_RESOURCE, name)
     )

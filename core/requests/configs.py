@@ -20,7 +20,7 @@ from odradek.core.quorum.view import Decision
 from odradek.core.requests import loggers
 from odradek.core.requests.decisions import settle
 from odradek.core.requests.loggers import BROKER_LOGGER
-from odradek.core.requests.mirror_guard import GUARDED_SETTINGS, REFUSAL, is_closed_to
+from odradek.core.requests.mirror_guard import REFUSAL, is_closed_to, is_fixed
 from odradek.core.types import NODE_STATE, Now
 from odradek.core.wire.configs import (
     AlterConfigsRequest,
@@ -138,11 +138,7 @@ def incremental_alter(broker: Broker, call: Call, now: Now, out: Out) -> None:
     blank = _blank(body.resources)
 
     def decide(controller: Controller) -> Decision[tuple[Altered, ...]]:
-        guarded = [
-            resource
-            for resource in body.resources
-            if any(config.name in GUARDED_SETTINGS for config in resource.configs)
-        ]
+        guarded = [resource for resource in body.resources if any(is_fixed(config.name) for config in resource.configs)]
         refusals = _mirror_refusals(controller, call, guarded)
         wanted = [resource for resource in body.resources if _key(resource) not in refusals]
         decision = controller.incremental_alter_configs(wanted, body.validate_only)

@@ -8,15 +8,16 @@ command, so an operator is not refused; `odradek mirror promote` finds what an o
 
 from typing import Final
 
+from odradek.core.config.topic import ACCEPTED
 from odradek.core.connections.session import Call
 from odradek.core.quorum.image import Image
 
 REFUSAL: Final = "The topic is a mirror, or is being restored: make this change at its source, or after its promotion."
 
-GUARDED_SETTINGS: Final = ("cleanup.policy", "delete.retention.ms", "min.compaction.lag.ms", "remote.storage.enable")
-"""The settings of a mirrored topic that only the mirroring client may change, because they can make the broker remove
-records. Retention settings are not included, because retention is suspended until the topic is promoted to an ordinary
-one."""
+
+def is_fixed(setting_name: str) -> bool:
+    """Whether only the mirror may change this setting of a mirrored topic."""
+    return setting_name in ACCEPTED and ACCEPTED[setting_name].fixed_in_mirror
 
 
 def is_closed_to(call: Call, image: Image, topic_name: str) -> bool:

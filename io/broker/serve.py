@@ -23,7 +23,6 @@ import attrs
 import trio
 
 from odradek.core.config.address import parse_address
-from odradek.core.config.node import first_beside_secured, listener_name
 from odradek.core.config.operating import FORMATS, LEVELS, http_address
 from odradek.core.config.schemas import has_registry
 from odradek.core.configs import BrokerConfig, ConfigError, Listener, parse_broker
@@ -39,6 +38,7 @@ from odradek.io.base.signals import drain, endings
 from odradek.io.base.system import system
 from odradek.io.base.words import unrecognized
 from odradek.io.broker.addresses import introduction, own_address, placed, shown
+from odradek.io.broker.client_listener import set_client_listener
 from odradek.io.broker.datadir import DataDir, Unusable
 from odradek.io.broker.driver import LARGE_APPEND_BYTES, Hub
 from odradek.io.broker.net import bind
@@ -59,9 +59,6 @@ LINKS_MIN = 32
 LOCALHOST = "localhost"
 LOOPBACKS = ("127.0.0.1", "::1")
 """The addresses of `localhost`."""
-
-CLIENTS = "PLAINTEXT"
-"""The name of the client listener that the command-line options configure."""
 
 PARENT_LOOK_S = 0.5
 """Time between two checks of the parent process, if the system does not report its end."""
@@ -537,9 +534,9 @@ def properties_of(args: argparse.Namespace) -> dict[str, str]:
         except ConfigError as error:
             raise CannotStart(f"{error.name}: {error.message}") from None
     if args.listen is not None:
-        _set_client_listener(properties, "listeners", _address(args.listen, "--listen"))
+        set_client_listener(properties, "listeners", _address(args.listen, "--listen"))
     if args.advertise is not None:
-        _set_client_listener(properties, "advertised.listeners", _address(args.advertise, "--advertise"))
+        set_client_listener(properties, "advertised.listeners", _address(args.advertise, "--advertise"))
     if args.data_dir is not None:
         if args.ephemeral and args.data_dir != os.environ.get("ODRADEK_DATA_DIR"):
             raise CannotStart("--ephemeral uses a temporary directory: remove --data-dir", code=2)
@@ -549,25 +546,6 @@ def properties_of(args: argparse.Namespace) -> dict[str, str]:
     elif args.ephemeral:
         properties.setdefault("durability", "replicated")
     return properties | _observability_settings(args)
-
-
-def _set_client_listener(properties: dict[str, str], setting: str, address: str) -> None:
-    """Put the address from `--listen` or `--advertise` into `setting`, as the listener for clients. The listeners for
-    nodes stay as in the file. If the file has TLS or SASL for clients, only the address of their first listener
-    changes."""
-    if secured := first_beside_secured(properties):
-        rest = [
-            entry
-            for entry in properties.get(setting, "").split(",")
-            if entry.strip() and listener_name(entry) != secured
-        ]
-        properties[setting] = ",".join((f"{secured}://{address}", *rest))
-        return
-    named = f"{properties.get('controller.listener.names', '')},{properties.get('inter.broker.listener.name', '')}"
-    nodes = {name.strip().upper() for name in named.split(",")} - {CLIENTS}
-    old = [entry.strip() for entry in properties.get(setting, "").split(",")]
-    kept = [entry for entry in old if entry and entry.partition("://")[0].upper() in nodes]
-    properties[setting] = ",".join((f"{CLIENTS}://{address}", *kept))
 
 
 def _limits(config: BrokerConfig) -> Limits:

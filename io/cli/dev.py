@@ -90,13 +90,13 @@ def _brokers(args: argparse.Namespace, registry_url: str) -> Broker | Cluster:
     yet."""
     config = {REGISTRY_URL: registry_url} | dict(args.config)
     home = args.data_dir
-    durability = "sync" if home else "replicated"
+    config.setdefault("durability", "sync" if home else "replicated")
     if args.port:  # A node's own message would name an option that this command does not have.
         for port in range(args.port, args.port + (1 if args.nodes == 1 else 2 * args.nodes)):
             _listening(port, "--port").close()
     if args.nodes > 1:
-        return Cluster(args.nodes, config=config, durability=durability, home=home, base_port=args.port)
-    broker = Broker(config=config, durability=durability, home=os.path.join(home, "node-1") if home else None)
+        return Cluster(args.nodes, config=config, home=home, base_port=args.port)
+    broker = Broker(config=config, home=os.path.join(home, "node-1") if home else None)
     broker.port = args.port
     return broker
 

@@ -50,7 +50,7 @@ GUARD_RAIL_CANARIES: Final = (
     _readiness("RD2", "a node does not notice that it has joined the last ISR", "SafeMeansReady",
                "cluster.catch_up", "while self._lagging and not", "while False and not"),
     _protection("TR1", "AlterConfigs removes the protection of a topic", "TopicRulesHold",
-                "quorum.topic_policy", "(*RULES, DELETION_PROTECTION.name)", "RULES"),
+                "quorum.settings", "declared[name].kept_when_replaced", "name.startswith('topic.policy.')"),
     _minimums("TR2", "a reassignment escapes the minimum of replicas", "TopicRulesHold",
               "quorum.topic_policy", "and factor < len(partition.replicas)", "and factor > len(partition.replicas)"),
     _changes("AU1", "a forwarded request is taken for that of a node", "ChangeAuditedOnce",

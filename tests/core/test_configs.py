@@ -10,8 +10,8 @@ from hypothesis import strategies as st
 from odradek.core import configs
 from odradek.core.config.remote import DRIVER_SETTINGS
 from odradek.core.config.setting import INT_MAX, LONG_MAX, ConfigError, ConfigType, Setting, default, read
+from odradek.core.config.topic import ACCEPTED, DEAD_LETTER_TARGET
 from odradek.core.config.topic import REFUSED as TOPIC_REFUSED
-from odradek.core.config.topic import WITHOUT_EFFECT
 from odradek.core.configs import (
     BROKER,
     TOPIC,
@@ -27,7 +27,7 @@ from odradek.core.configs import (
     with_dynamic,
 )
 
-ROWS = [*BROKER.values(), *TOPIC.values(), *WITHOUT_EFFECT.values()]
+ROWS = [*BROKER.values(), *TOPIC.values(), DEAD_LETTER_TARGET]
 STOCK = """
 process.roles=broker,controller
 node.id=1
@@ -130,7 +130,7 @@ def test_replicas_to_throttle_are_all_or_named_one_by_one() -> None:
 
 
 def test_no_topic_setting_has_two_meanings() -> None:
-    assert len({**TOPIC, **WITHOUT_EFFECT, **TOPIC_REFUSED}) == len(TOPIC) + len(WITHOUT_EFFECT) + len(TOPIC_REFUSED)
+    assert ACCEPTED.keys().isdisjoint(TOPIC_REFUSED)
 
 
 def test_no_setting_that_a_client_can_change_names_a_class_or_is_a_secret() -> None:
@@ -359,7 +359,7 @@ def test_a_topic_without_a_cleanup_policy_keeps_its_segments() -> None:
 
 def test_settings_that_mean_nothing_to_any_topic_here_are_accepted_at_all_values_of_kafka() -> None:
     broker = parse_broker({})
-    harmless = {row.name: row.default or "" for row in WITHOUT_EFFECT.values()}
+    harmless = {DEAD_LETTER_TARGET.name: "false"}
     assert topic_config(harmless, broker) == topic_config({}, broker)
 
 

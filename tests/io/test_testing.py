@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from odradek.io.testing import Broker, BrokerFailed, Cluster
+from odradek.io.testing import Broker, BrokerFailed, Cluster, held_port
 
 HERE = Path(__file__).parent
 TOY = (sys.executable, str(HERE / "broker" / "toy_serve.py"))
@@ -192,3 +192,36 @@ def test_the_fixtures_are_there_and_pytest_has_nothing_to_warn_of(tmp_path):
     assert done.returncode == 0, done.stdout
     assert "1 passed" in done.stdout
     assert "warning" not in done.stdout, done.stdout
+
+
+def test_settings_in_config_win_over_the_defaults_of_a_test_broker(tmp_path):
+    with held_port() as held:
+        address = f"127.0.0.1:{held.getsockname()[1]}"
+        config = {
+            "durability": "sync",
+            "logger.level": "info",
+            "log.dirs": str(tmp_path),
+            "listeners": f"PLAINTEXT://{address}",
+        }
+        with Broker(config=config) as broker:
+            assert broker.bootstrap_servers == address
+            assert f"data in {tmp_path}, durability sync" in broker.ready_line
+            assert "joining the quorum" in broker.log()
+    assert list(tmp_path.iterdir())
+
+
+def test_a_listener_that_a_test_broker_does_not_open_is_named():
+    broker = Broker(config={"listeners": "PLAINTEXT://127.0.0.1:0,OTHER://127.0.0.2:0"})
+    with pytest.warns(UserWarning, match="not on OTHER://127.0.0.2:0"), broker:
+        assert broker.port
+
+
+def test_two_values_for_one_setting_are_refused():
+    with pytest.raises(ValueError, match="durability=sync"):
+        Broker(config={"durability": "sync"}, durability="replicated")
+
+
+def test_the_nodes_of_a_cluster_divide_a_configured_directory(tmp_path):
+    cluster = Cluster(2, config={"log.dirs": str(tmp_path)})
+    cluster.close()
+    assert [node.data_dir for node in cluster.nodes] == [str(tmp_path / "node-1"), str(tmp_path / "node-2")]

@@ -12,7 +12,7 @@ from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, C
 from odradek.core.config.broker import SINGLE_NODE_DEFAULTS
 from odradek.core.config.kafka import UNIMPLEMENTED
 from odradek.core.config.setting import ConfigError, read
-from odradek.core.config.topic import ACCEPTED, OWN
+from odradek.core.config.topic import ACCEPTED, is_odradek_only
 from odradek.core.configs import BROKER
 from odradek.core.quorum.describe import broker_setting_named
 from odradek.io.cli.commands import main
@@ -81,7 +81,9 @@ def test_every_setting_has_kafkas_type_and_is_listed_as_in_kafka(definitions):
     assert [one.name for one in definitions if one.row.type.name != one.type] == []
     assert [one.name for one in definitions if one.internal and one.row.listed] == []
     assert UNIMPLEMENTED.keys() <= {one.name for one in definitions}
-    assert ACCEPTED.keys() - {one.name for one in definitions if one.resource == "topic"} == set(OWN)
+    assert ACCEPTED.keys() - {one.name for one in definitions if one.resource == "topic"} == set(
+        filter(is_odradek_only, ACCEPTED)
+    )
 
 
 def test_a_broker_setting_has_kafkas_default_and_mode(definitions):
@@ -184,7 +186,7 @@ def test_settings_are_changed_and_shown_as_by_kafka(definitions, kafka):
     for shown in (*ours[1:], *theirs[1:]):
         del shown["min.insync.replicas"]  # Kafka stores it for the cluster at once, Odradek with the second broker.
     assert ours[0] == theirs[0]
-    assert {name: one for name, one in ours[1].items() if name not in OWN} == theirs[1]
+    assert {name: one for name, one in ours[1].items() if not is_odradek_only(name)} == theirs[1]
     assert theirs[2].keys() <= ours[2].keys()
     assert not (ours[2].keys() - theirs[2].keys()) & {one.name for one in definitions}
     other_defaults = OTHER_DEFAULTS | SINGLE_NODE_DEFAULTS.keys()

@@ -4,12 +4,12 @@ parts. It never contacts the new cluster."""
 from collections.abc import Iterable, Iterator, Mapping
 from functools import partial
 
-from odradek.core.config.setting import as_text
+from odradek.core.config.setting import Copied, as_text
 from odradek.core.config.tiering import ENABLE
+from odradek.core.config.topic import names_copied
 from odradek.core.configs import ConfigError, parse_broker, topic_config, with_dynamic
 from odradek.core.errors import Refused
 from odradek.core.features.groups import schema
-from odradek.core.features.mirroring.client.settings import ALWAYS_COPIED
 from odradek.core.features.share_partitions.states import ShareKey, StoredShare, read_state_key, state_after
 from odradek.core.features.tiering.description import CopiedLog, DescribedCluster, LeaderEnds
 from odradek.core.log.producer_txns import read_marker
@@ -26,12 +26,12 @@ from odradek.core.types import TopicPartition as ById
 from odradek.io.base.errors import Failed
 from odradek.io.client import TopicPartition
 from odradek.io.client.admin.groups import Committed
-from odradek.io.client.admin.throttles import SENDERS, TAKERS
 from odradek.io.tools.backup.archive import Manifest, SavedLog, SavedTopic
 from odradek.io.tools.backup.save import Offsets
 
 POLICY = "cleanup.policy"
-KEPT_BY = (*ALWAYS_COPIED, "local.retention.ms", "local.retention.bytes")
+NEVER_COPIED = names_copied(Copied.NEVER)
+KEPT_BY = (*names_copied(Copied.ALWAYS), "local.retention.ms", "local.retention.bytes")
 
 
 class LostCluster(LostLogs):
@@ -55,7 +55,7 @@ class LostCluster(LostLogs):
         for name, topic in sorted(self.image.topics.items()):
             if name not in INTERNAL_TOPICS:
                 own = self.image.settings(TOPIC_RESOURCE, name)
-                configs = {key: text for key, text in {**inherited, **own}.items() if key not in (SENDERS, TAKERS)}
+                configs = {key: text for key, text in {**inherited, **own}.items() if key not in NEVER_COPIED}
                 if is_true(own.get(ENABLE)) and POLICY not in own and compacts:
                     configs[POLICY] = "delete"  # No topic can be made both tiered and compacted.
                 replicas = min(len(partition.replicas) - len(partition.removing) for partition in topic.partitions)

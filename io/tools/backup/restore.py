@@ -13,7 +13,7 @@ from time import time
 from typing import NamedTuple
 
 from odradek.core.config.schemas import enabled_validation
-from odradek.core.config.topic import DECOMPRESSED_MAX, OWN
+from odradek.core.config.topic import DECOMPRESSED_MAX, is_odradek_only
 from odradek.core.offline.restore.damage import DamageReport, PartitionDamage
 from odradek.core.records.read import Record
 from odradek.core.wire.schema import INT32_MAX
@@ -104,17 +104,16 @@ def check_files(
 
 def without_own_settings(connected: Client, manifest: Manifest, reporter: Reporter) -> Manifest:
     """Remove the settings that only Odradek has, if the cluster is Apache Kafka and rejects a topic with them."""
-    named = [name for name, topic in manifest.topics.items() if any(key in topic.configs for key in OWN)]
+    named = [name for name, topic in manifest.topics.items() if any(map(is_odradek_only, topic.configs))]
     if not named:
         return manifest
-    own = {key: text for name in named for key, text in manifest.topics[name].configs.items() if key in OWN}
+    own = {key: text for name in named for key, text in manifest.topics[name].configs.items() if is_odradek_only(key)}
     error = create_topics(connected, named[:1], partitions=1, replicas=1, configs=own, dry=True)[named[0]]
     if error is None or "Unknown topic config name" not in str(error):
         return manifest
-    used = [key for key in OWN if any(key in manifest.topics[name].configs for name in named)]
-    reporter.warn(f"this cluster has no setting {' or '.join(used)}: {len(named)} topics are restored without it")
+    reporter.warn(f"this cluster has no setting {' or '.join(own)}: {len(named)} topics are restored without it")
     topics = {
-        name: topic._replace(configs={key: text for key, text in topic.configs.items() if key not in OWN})
+        name: topic._replace(configs={key: text for key, text in topic.configs.items() if key not in own})
         for name, topic in manifest.topics.items()
     }
     return manifest._replace(topics=topics)

@@ -16,7 +16,8 @@ from pathlib import Path
 from time import monotonic, time
 from typing import BinaryIO, NamedTuple
 
-from odradek.core.features.mirroring.client.settings import ALWAYS_COPIED
+from odradek.core.config.setting import Copied
+from odradek.core.config.topic import names_copied
 from odradek.core.records.batch import parse
 from odradek.core.types import NO_TOPIC_ID
 from odradek.core.wire.groups import ListGroupsRequest
@@ -27,7 +28,6 @@ from odradek.io.client.admin.group_kinds import SHARE
 from odradek.io.client.admin.groups import Committed, committed_at
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, list_offsets, offsets_on
 from odradek.io.client.admin.share_groups import share_offsets_at
-from odradek.io.client.admin.throttles import SENDERS, TAKERS
 from odradek.io.client.errors import RETRIABLE, ClientError, ServerError, TimedOut, error_of, is_denied
 from odradek.io.client.fetcher import Fetcher
 from odradek.io.client.retries import Results
@@ -212,10 +212,10 @@ def _offsets_now(connected: Client) -> tuple[Offsets, set[str], list[str], list[
 
 
 def _settings(entries: Iterable[ConfigEntry]) -> dict[str, str]:
-    kept = [entry for entry in entries if entry.own or (entry.name in ALWAYS_COPIED and not entry.default)]
-    return {
-        entry.name: entry.value for entry in kept if entry.value is not None and entry.name not in (SENDERS, TAKERS)
-    }
+    always = names_copied(Copied.ALWAYS)
+    never = names_copied(Copied.NEVER)
+    kept = [entry for entry in entries if entry.own or (entry.name in always and not entry.default)]
+    return {entry.name: entry.value for entry in kept if entry.value is not None and entry.name not in never}
 
 
 def _check_identity(connected: Client, topic: Topic) -> None:

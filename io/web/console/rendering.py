@@ -9,7 +9,7 @@ from urllib.parse import urlencode
 
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
-from odradek.core.config.topic import OWN
+from odradek.core.config.topic import is_odradek_only
 from odradek.core.types import VERSION
 from odradek.io.tools.lag.verdict import MEANING
 from odradek.io.web.console import wording
@@ -41,4 +41,6 @@ TEMPLATES = Environment(
     auto_reload=False,
 )
 TEMPLATES.filters.update({function.__name__: function for function in (*WORDING, headline, hex_dump, indented)})
-TEMPLATES.globals.update(url=url, chart=chart, MEANING=MEANING, OUTCOMES=OUTCOMES, VERSION=VERSION, OWN_SETTINGS=OWN)
+TEMPLATES.globals.update(
+    url=url, chart=chart, MEANING=MEANING, OUTCOMES=OUTCOMES, VERSION=VERSION, is_odradek_only=is_odradek_only
+)

@@ -114,7 +114,9 @@ def invalid_settings_leave_no_trace(sandbox: Sandbox) -> None:
     for resource, table in tables.items():
         for case in cases_in(table):
             _check_case(client, resource, case)
-    sandbox.expect("the cluster's settings after AlterConfigs", list(described(client, CLUSTER)), ["log.preallocate"])
+    sandbox.expect(
+        "the cluster's settings after AlterConfigs", list(described(client, CLUSTER)), ["durability", "log.preallocate"]
+    )
     end = _metadata_end(cluster)
     for request, error in sandbox.rng.sample(WITHOUT_EFFECT, len(WITHOUT_EFFECT)):
         client.expect(request, error)

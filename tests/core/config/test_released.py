@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.config.released import is_new
+from odradek.core.config.released import level_needed
 from odradek.core.config.topic import ACCEPTED
 
 
@@ -18,8 +18,8 @@ from odradek.core.config.topic import ACCEPTED
     ],
 )
 def test_a_value_is_new_if_the_last_release_refused_it(name, old, new):
-    assert (is_new(ACCEPTED[name], old), is_new(ACCEPTED[name], new)) == (False, True)
+    assert level_needed(ACCEPTED[name], old) < level_needed(ACCEPTED[name], new) == 3
 
 
 def test_every_value_of_a_new_setting_is_new():
-    assert is_new(ACCEPTED["errors.deadletterqueue.group.enable"], "false")
+    assert level_needed(ACCEPTED["errors.deadletterqueue.group.enable"], "false") == 3

@@ -103,7 +103,9 @@ def test_a_node_does_not_start_on_metadata_of_a_newer_level(monkeypatch: pytest.
     town.kill(1)
     monkeypatch.setattr(level, "NEWEST", level.NEWEST - 1)
     lab = town.up(1)
-    assert "the cluster has level 4 of odradek.version, and this release supports 1 to 3: start" in str(lab.halted)
+    assert f"level {level.NEWEST + 1} of odradek.version, and this release supports 1 to {level.NEWEST}: start" in str(
+        lab.halted
+    )
 
 
 @pytest.mark.parametrize("role", ["broker,controller", "controller"])

@@ -9,12 +9,11 @@ from hypothesis import strategies as st
 
 from odradek.core.config.kafka import UNIMPLEMENTED
 from odradek.core.config.setting import ConfigType, Setting
-from odradek.core.config.topic import WITHOUT_EFFECT
+from odradek.core.config.topic import ACCEPTED, DEAD_LETTER_TARGET
 from odradek.core.configs import BROKER, TOPIC, check_broker_setting, parse_broker, topic_config
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.quorum import describe, level
-from odradek.core.quorum.agreed import AGREED
 from odradek.core.quorum.records import FeatureLevelRecord
 from odradek.core.quorum.settings import APPEND, DELETE, SET, SUBTRACT
 from odradek.core.wire import configs as wire
@@ -317,11 +316,11 @@ def test_a_resource_has_a_bounded_number_of_settings(cluster_of: Callable[..., A
 def test_all_settings_of_a_topic_are_shown_with_their_defaults_and_words(cluster: Any) -> None:
     cluster.image.features[level.FEATURE] = level.NEWEST
     entries = shown(cluster, TOPIC_TYPE, "t")
-    assert sorted(entries) == sorted({**TOPIC, **WITHOUT_EFFECT})
+    assert sorted(entries) == sorted([*TOPIC, DEAD_LETTER_TARGET.name])
     for one in entries.values():
         assert one.value is not None
         assert one.documentation
-        assert one.config_type == {**TOPIC, **WITHOUT_EFFECT}[one.name].type
+        assert one.config_type == ACCEPTED[one.name].type
         assert one.read_only == (one.name == "durability")
 
 
@@ -497,7 +496,11 @@ def test_values_that_the_last_release_cannot_read_wait_for_the_upgrade(cluster: 
 def test_a_tool_can_write_back_all_that_it_read(cluster: Any, reached: int, kind: int, name: str) -> None:
     cluster.image.features[level.FEATURE] = reached
     entries = [one for one in shown(cluster, kind, name).values() if not one.read_only and one.value is not None]
-    operations = [op(one.name, one.value) for one in entries if kind == TOPIC_TYPE or one.name not in AGREED]
+    operations = [
+        op(one.name, one.value)
+        for one in entries
+        if kind == TOPIC_TYPE or one.name not in ("durability", "min.insync.replicas")
+    ]
     assert len(operations) > 30
     assert changed(cluster, change(kind, name, *operations)) == [(ErrorCode.NONE, None)]
 

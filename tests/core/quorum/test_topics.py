@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from odradek.core.config.topic import WITHOUT_EFFECT
+from odradek.core.config.topic import DEAD_LETTER_TARGET
 from odradek.core.configs import TOPIC, parse_broker
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
@@ -77,7 +77,7 @@ def test_the_answer_shows_all_settings_and_where_they_come_from(cluster: Any) ->
     cluster.image.features[level.FEATURE] = level.NEWEST
     (result,) = cluster.commit(cluster.controller.create_topics([topic(retention_ms="7")]))
     shown = {one.name: (one.value, one.config_source, one.read_only, one.is_sensitive) for one in result.configs}
-    assert sorted(shown) == sorted({**TOPIC, **WITHOUT_EFFECT})
+    assert sorted(shown) == sorted([*TOPIC, DEAD_LETTER_TARGET.name])
     assert shown["retention.ms"] == ("7", 1, False, False)
     assert shown["segment.bytes"] == ("1073741824", 5, False, False)
 

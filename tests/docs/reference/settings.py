@@ -16,10 +16,18 @@ def parts() -> Iterator[str]:
     )
     yield "## Broker settings"
     yield "A *dynamic* setting can be changed while the broker runs, with `odradek broker alter` or an admin client."
+    yield "If a *role* is named, a node that lacks it warns that the setting in its file has no effect."
     yield table(
-        ("setting", "values", "default", "dynamic", "meaning"),
+        ("setting", "values", "default", "dynamic", "role", "meaning"),
         [
-            (f"`{name}`", _values(row), _default(row), "yes" if row.dynamic else "", plain(row.documentation))
+            (
+                f"`{name}`",
+                _values(row),
+                _default(row),
+                "yes" if row.dynamic else "",
+                row.read_by.value,
+                plain(row.documentation),
+            )
             for name, row in sorted(BROKER.items())
         ],
     )

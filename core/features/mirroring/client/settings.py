@@ -7,8 +7,9 @@ if the source inherits it from its broker.
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
+from odradek.core.config.setting import Copied
 from odradek.core.config.tiering import SAME_AS_TOTAL
-from odradek.core.config.topic import SMALL_SEGMENTS, TOPIC
+from odradek.core.config.topic import ACCEPTED
 from odradek.core.errors import ErrorCode
 from odradek.core.features.mirroring.client.clusters import SeenCluster
 from odradek.core.features.mirroring.client.interface import Script, error_text, response_error, send_requests
@@ -17,17 +18,6 @@ from odradek.core.wire import configs as wire
 
 TOPIC_RESOURCE, OF_THE_TOPIC, SET = 2, 1, 0
 TOPICS_AT_ONCE = 100
-
-ALWAYS_COPIED = ("cleanup.policy", "retention.ms", "retention.bytes", "message.timestamp.type")
-"""The settings that a copy always gets from its source, because another default would lose or change records."""
-
-DISK_PREFIXES = ("durability", "file.delete.delay.ms", "flush.", "index.", "preallocate", "segment.index.")
-"""Prefixes of the settings that are copied only if they are set on the source topic itself: the defaults of the target
-suit its disks."""
-
-CLUSTER_PREFIXES = ("leader.replication.", "follower.replication.", "remote.", "local.")
-"""Prefixes of the settings that name brokers or stores of the source, and are not kept in step. A new copy may get
-some: see `tiering`."""
 
 LOCAL_RETENTION = ("local.retention.ms", "local.retention.bytes")
 ISR_MIN = "min.insync.replicas"
@@ -40,8 +30,9 @@ class TopicValues(NamedTuple):
     own: tuple[str, ...]
 
 
-def _copied(name: str) -> bool:
-    return (name in TOPIC or name == SMALL_SEGMENTS.name) and not name.startswith(CLUSTER_PREFIXES)
+def _copied(name: str) -> Copied:
+    """Return how a setting of the source is copied. One that Odradek does not know is not mirrored."""
+    return (ACCEPTED[name].copied if name in ACCEPTED else None) or Copied.BY_BACKUP
 
 
 def changes_for_copy(source: TopicValues, replicas: int, target: TopicValues | None) -> dict[str, str]:
@@ -50,11 +41,12 @@ def changes_for_copy(source: TopicValues, replicas: int, target: TopicValues | N
     changes = {}
     for name, text in source.values.items():
         own = name in source.own
-        if not _copied(name) or (name.startswith(DISK_PREFIXES) and not own):
+        copied = _copied(name)
+        if copied in (Copied.BY_BACKUP, Copied.NEVER) or (copied is Copied.IF_SET and not own):
             continue
         value = str(min(int(text), replicas)) if name == ISR_MIN and text.isdecimal() else text
         if target is None:
-            if own or name in ALWAYS_COPIED:
+            if own or copied is Copied.ALWAYS:
                 changes[name] = value
         elif not is_same(target.values.get(name), value):
             changes[name] = value
@@ -103,7 +95,7 @@ def tiering(source: TopicValues) -> dict[str, str]:
 def left_out(source: TopicValues) -> list[str]:
     """Return the names of the source topic's own settings that are not copied to the mirrored topic, apart from
     replication throttles."""
-    return [name for name in source.own if not _copied(name) and "throttled" not in name]
+    return [name for name in source.own if _copied(name) is Copied.BY_BACKUP]
 
 
 def read_values(cluster: SeenCluster, lane: str, names: Sequence[str]) -> Script[dict[str, TopicValues | str]]:
