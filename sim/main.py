@@ -25,11 +25,11 @@ from odradek.sim.report.explain import explained
 from odradek.sim.report.fleet import collect_seldom, fleet
 from odradek.sim.report.mutation import measure, target_of
 from odradek.sim.report.search import search
-from odradek.sim.report.terminal import printing
 from odradek.sim.report.trace import traced, walked, write_history
 from odradek.sim.report.twice import twice
 from odradek.sim.report.walkthroughs import play_seeds
 from odradek.sim.run import OK, perform
+from odradek.sim.terminal import printing
 from odradek.sim.workloads import walkthroughs
 from odradek.sim.workloads.table import DRAWN, NONE, WORKLOADS, extended, known
 from odradek.specs.checker.trace import TraceError

@@ -35,7 +35,6 @@ from odradek.sim.checkers.owners import Owners
 from odradek.sim.checkers.refinement.backlog import batched
 from odradek.sim.checkers.refinement.tied import Tied
 from odradek.sim.checkers.refinement.ties import Ties
-from odradek.sim.checkers.settled import lagging, unsettled
 from odradek.sim.checkers.waits import Waits
 from odradek.sim.checkers.watch import Watch
 from odradek.sim.clients.admins import admin, setup
@@ -59,14 +58,15 @@ from odradek.sim.operating.acts import Operator
 from odradek.sim.operating.aftermath import repair_and_read
 from odradek.sim.operating.service import return_to_service
 from odradek.sim.plans.plan import ClientPlan, Plan
-from odradek.sim.report.canon import canonical_text
 from odradek.sim.workloads.table import WORKLOADS
 from odradek.sim.world import Step, Violation, World
+from odradek.sim.world.canon import canonical_text
 from odradek.sim.world.cues import CUES, Cues
 from odradek.sim.world.faults import AFTER_NOTE, Faults
 from odradek.sim.world.formatting import format_disks
 from odradek.sim.world.host import Host, describe
 from odradek.sim.world.net import Net
+from odradek.sim.world.settled import lagging, unsettled
 
 OK, CRASH, WRONG, STUCK = 0, 1, 2, 3
 ACTIONS_MAX = 6_000_000

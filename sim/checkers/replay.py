@@ -23,8 +23,7 @@ from odradek.core.quorum.records import decode
 from odradek.core.records.batch import Header, scan
 from odradek.core.records.build import Record
 from odradek.sim.checkers.files import parsed
-from odradek.sim.clients.txn_messages import ABORT_KEY
-from odradek.sim.clients.unpacked import unpacked
+from odradek.sim.checkers.unpacked import ABORT_KEY, unpacked
 from odradek.sim.world import Violation
 from odradek.sim.world.disk import Disk
 

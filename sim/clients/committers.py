@@ -20,6 +20,7 @@ from odradek.core.wire.membership import (
     SyncGroupRequest,
     SyncGroupRequestAssignment,
 )
+from odradek.sim.checkers import consumer_protocol
 from odradek.sim.checkers.model import Model, NamedPartition
 from odradek.sim.checkers.owners import Owners
 from odradek.sim.clients import messages
@@ -134,12 +135,12 @@ class Committer:
                 rebalance_timeout_ms=VISIT_MS,
                 member_id=member,
                 protocol_type="consumer",
-                protocols=(JoinGroupRequestProtocol(name="range", metadata=messages.subscription([])),),
+                protocols=(JoinGroupRequestProtocol(name="range", metadata=consumer_protocol.subscription([])),),
             )
             joined = yield from self.request(join)
             member = "" if joined is None else joined.member_id
             if joined is not None and joined.error_code == 0:
-                part = SyncGroupRequestAssignment(member_id=member, assignment=messages.assignment([]))
+                part = SyncGroupRequestAssignment(member_id=member, assignment=consumer_protocol.assignment([]))
                 sync = SyncGroupRequest(
                     group_id=self.group, generation_id=joined.generation_id, member_id=member, assignments=(part,)
                 )

@@ -18,6 +18,7 @@ from odradek.core.wire.membership import (
     SyncGroupRequest,
     SyncGroupRequestAssignment,
 )
+from odradek.sim.checkers import consumer_protocol
 from odradek.sim.checkers.model import Model, NamedPartition
 from odradek.sim.checkers.owners import Owners
 from odradek.sim.clients import messages
@@ -103,7 +104,7 @@ class Member:
             member_id=self.member,
             group_instance_id=self.instance,
             protocol_type="consumer",
-            protocols=(JoinGroupRequestProtocol(name="range", metadata=messages.subscription(self.topics)),),
+            protocols=(JoinGroupRequestProtocol(name="range", metadata=consumer_protocol.subscription(self.topics)),),
         )
         sent_at = client.world.now
         response = yield from self.request(request, self.rebalance_ms + self.session_ms + 5000)
@@ -148,7 +149,7 @@ class Member:
         self.last_success = self.client.world.now
         if self.owners.witness is not None:
             self.owners.witness.assigned(self.group, self.member, self.generation, bytes(response.assignment))
-        partitions = messages.assigned(response.assignment)
+        partitions = consumer_protocol.assigned(response.assignment)
         self.owners.given(self.group, self.generation, self.instance or self.member, partitions, self.incarnation)
         return partitions
 
@@ -158,7 +159,7 @@ class Member:
         for number, partition in enumerate(self.partitions):
             shares[sorted(members)[number % len(members)]].append(partition)
         return tuple(
-            SyncGroupRequestAssignment(member_id=member, assignment=messages.assignment(partitions))
+            SyncGroupRequestAssignment(member_id=member, assignment=consumer_protocol.assignment(partitions))
             for member, partitions in shares.items()
         )
 

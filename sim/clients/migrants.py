@@ -27,6 +27,7 @@ from odradek.core.wire.membership import (
     SyncGroupRequest,
     SyncGroupRequestAssignment,
 )
+from odradek.sim.checkers import consumer_protocol
 from odradek.sim.checkers.holders import Grant, Holders
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients import messages
@@ -300,7 +301,7 @@ class ClassicProcess(Process):
                 self.late = (before[1], [partition for partition in before[2] if partition not in self.held])
 
     def _join(self) -> Step:
-        protocols = (JoinGroupRequestProtocol(name="range", metadata=messages.subscription(TOPICS)),)
+        protocols = (JoinGroupRequestProtocol(name="range", metadata=consumer_protocol.subscription(TOPICS)),)
         timeouts = {"session_timeout_ms": self.session_ms, "rebalance_timeout_ms": self.rebalance_ms}
         joined = yield from self.request(
             self._from(JoinGroupRequest, protocol_type="consumer", protocols=protocols, **timeouts)
@@ -314,7 +315,7 @@ class ClassicProcess(Process):
         members = [] if joined.skip_assignment else sorted([member.member_id for member in joined.members])
         shares = tuple(
             SyncGroupRequestAssignment(
-                member_id=member, assignment=messages.assignment(self.holders.partitions[at :: len(members)])
+                member_id=member, assignment=consumer_protocol.assignment(self.holders.partitions[at :: len(members)])
             )
             for at, member in enumerate(members)
         )
@@ -324,7 +325,7 @@ class ClassicProcess(Process):
         )
         if self._may_continue(response, "sync"):
             self.epoch = joined.generation_id
-            self.holders.given(Grant(self.name, self.epoch, sent_at), messages.assigned(response.assignment))
+            self.holders.given(Grant(self.name, self.epoch, sent_at), consumer_protocol.assigned(response.assignment))
             self.promised(sent_at)
 
     def leave(self) -> Step:

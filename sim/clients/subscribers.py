@@ -17,7 +17,8 @@ from odradek.core.wire.consumer_groups import ConsumerGroupHeartbeatRequestTopic
 from odradek.core.wire.groups import DescribeGroupsRequest
 from odradek.core.wire.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.core.wire.streams import StreamsGroupHeartbeatRequestTaskIds
-from odradek.sim.clients import malformed, messages
+from odradek.sim.checkers import consumer_protocol
+from odradek.sim.clients import malformed
 from odradek.sim.clients.admins import creation
 from odradek.sim.clients.client import RETRIABLE, Client, ClientOperation, Program, Sleep
 from odradek.sim.clients.contents import codes
@@ -257,7 +258,9 @@ class Scenes:
             session_timeout_ms=session_ms,
             rebalance_timeout_ms=session_ms,
             protocol_type="consumer",
-            protocols=(membership.JoinGroupRequestProtocol(name="range", metadata=messages.subscription(self.topics)),),
+            protocols=(
+                membership.JoinGroupRequestProtocol(name="range", metadata=consumer_protocol.subscription(self.topics)),
+            ),
         )
         response = yield from self._request(request)
         if response.error_code != ErrorCode.MEMBER_ID_REQUIRED:

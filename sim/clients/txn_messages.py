@@ -11,11 +11,10 @@ from odradek.core.records.build import Record, records
 from odradek.core.wire import transactions as wire
 from odradek.core.wire.produce import ProduceResponse
 from odradek.sim.checkers.model import NamedPartition
+from odradek.sim.checkers.unpacked import ABORT_KEY
 from odradek.sim.clients import messages
 
 READ_COMMITTED: Final = 1
-ABORT_KEY: Final = bytes(4)
-"""The key of an abort marker: version 0, type 0."""
 
 
 class Dialect(NamedTuple):

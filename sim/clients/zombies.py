@@ -15,6 +15,7 @@ from odradek.core.wire import membership
 from odradek.core.wire.consumer_groups import ConsumerGroupHeartbeatRequest
 from odradek.core.wire.producers import InitProducerIdRequest
 from odradek.core.wire.transactions import AddOffsetsToTxnRequest, EndTxnRequest
+from odradek.sim.checkers import consumer_protocol
 from odradek.sim.checkers.model import NamedPartition, Payload, Witness
 from odradek.sim.checkers.refinement.txn_ids import IdWalks
 from odradek.sim.clients import messages, txn_messages
@@ -167,7 +168,7 @@ class Zombie(Actor):
     def _generation(self, identity: Membership) -> Generator[ClientOperation, Any, Membership]:
         """Join the group and complete a new generation, so that the coordinator stores it. The subscription differs
         each time, which triggers a rebalance."""
-        topics = messages.subscription([f"{PARTITION[0]}-{identity.generation}"])
+        topics = consumer_protocol.subscription([f"{PARTITION[0]}-{identity.generation}"])
         request = membership.JoinGroupRequest(
             group_id=identity.group,
             session_timeout_ms=SESSION_MS,
@@ -312,5 +313,7 @@ def _named(identity: Membership) -> dict[str, Any]:
 
 
 def _sync(identity: Membership) -> membership.SyncGroupRequest:
-    share = membership.SyncGroupRequestAssignment(member_id=identity.member, assignment=messages.assignment([]))
+    share = membership.SyncGroupRequestAssignment(
+        member_id=identity.member, assignment=consumer_protocol.assignment([])
+    )
     return membership.SyncGroupRequest(**_named(identity), assignments=(share,))

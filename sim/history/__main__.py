@@ -15,7 +15,7 @@ from odradek.sim.history.judge import judge
 from odradek.sim.history.reader import Malformed
 from odradek.sim.history.sample import sample
 from odradek.sim.history.terms import Terms
-from odradek.sim.report.terminal import printing
+from odradek.sim.terminal import printing
 
 VALID, UNREADABLE, INVALID = 0, 1, 2
 LINE_BYTES_MAX = 64 * 1024 * 1024

@@ -11,12 +11,12 @@ a voter that has metadata which the other voters lack. The product promises noth
 from collections.abc import Callable
 from typing import Final
 
-from odradek.sim.checkers.settled import has_same_metadata, is_fully_replicated, quorum_survives_wipe
 from odradek.sim.clients.client import Client, Program, Sleep
 from odradek.sim.operating.acts import Operator, wait_until
 from odradek.sim.operating.files import survey_of
 from odradek.sim.world.host import Host
 from odradek.sim.world.randomness import between, chosen
+from odradek.sim.world.settled import has_same_metadata, is_fully_replicated, quorum_survives_wipe
 
 WAIT_MS: Final = 8000
 """The longest time for which the operator waits for the cluster before the next step."""

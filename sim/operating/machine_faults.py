@@ -14,12 +14,12 @@ import attrs
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.sim.checkers.settled import is_fully_replicated
 from odradek.sim.clients.client import Client, Program, Sleep
 from odradek.sim.operating.acts import Operator, wait_until
 from odradek.sim.world import Violation
 from odradek.sim.world.host import WRONG_CLOCK_MS, Host
 from odradek.sim.world.randomness import between, chosen
+from odradek.sim.world.settled import is_fully_replicated
 
 UNTIL_ENDED_MS: Final = 120_000
 """The duration of a fault that its program ends itself, and earlier."""

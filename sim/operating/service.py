@@ -19,7 +19,6 @@ from odradek.core.quorum.names import INTERNAL_TOPICS
 from odradek.core.types import MS
 from odradek.sim.checkers.model import Model, NamedPartition, Payload
 from odradek.sim.checkers.pending_work import pauses_until_work_ends
-from odradek.sim.checkers.settled import unsettled
 from odradek.sim.clients import messages
 from odradek.sim.clients.admins import setup
 from odradek.sim.clients.client import Client, ClientOperation, Program, Sleep
@@ -29,6 +28,7 @@ from odradek.sim.operating.aftermath import PATIENCE_MS, ROUNDS_MAX, repair_meta
 from odradek.sim.plans.plan import TopicPlan
 from odradek.sim.world import Violation
 from odradek.sim.world.host import EPOCH_WALL_MS
+from odradek.sim.world.settled import unsettled
 
 NEW_TOPIC: Final = TopicPlan(name="back-in-service", partitions=1, config={})
 GROUP: Final = "back-in-service"

@@ -11,10 +11,10 @@ from odradek.core import events as ev
 from odradek.core.types import MS
 from odradek.sim.plans.plan import Plan
 from odradek.sim.report.box import box
-from odradek.sim.report.canon import canonical_text
 from odradek.sim.report.dialogue import Dialogue
 from odradek.sim.run import OK, perform
 from odradek.sim.world import Step
+from odradek.sim.world.canon import canonical_text
 
 HEAD = f"{'step':>7} {'time ms':>12} {'who':<4} {'event':<10} {'of':<60} effects"
 

@@ -11,7 +11,6 @@ from concurrent.futures import ProcessPoolExecutor
 from functools import partial
 from typing import NamedTuple
 
-from odradek.sim.checkers.reached import unreached
 from odradek.sim.checkers.refinement import compared_time
 from odradek.sim.checkers.refinement.backlog import BrokenEarlier
 from odradek.sim.checkers.refinement.coverage import shares
@@ -21,6 +20,7 @@ from odradek.sim.report.account import account_lines
 from odradek.sim.report.box import box, commit
 from odradek.sim.report.corpus import Corpus
 from odradek.sim.report.marks import marks
+from odradek.sim.report.reached import unreached
 from odradek.sim.run import OK, Outcome, perform
 from odradek.sim.workloads.walkthroughs import NOTE_PREFIX
 from odradek.sim.world import TOOK_EFFECT

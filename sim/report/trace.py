@@ -13,9 +13,9 @@ from odradek.core.types import MS
 from odradek.sim.checkers.refinement.walk_trace import WalkTrace
 from odradek.sim.clients.history import Entry
 from odradek.sim.plans.plan import Plan
-from odradek.sim.report.canon import canonical_text
 from odradek.sim.run import OK, Outcome, perform
 from odradek.sim.world import Step
+from odradek.sim.world.canon import canonical_text
 from odradek.specs.checker.trace import TraceError
 
 

@@ -13,13 +13,13 @@ from odradek.core.node import Node
 from odradek.core.quorum.image import Image
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.checkers.pending_work import WORK_MS_MAX, pauses_until_work_ends
-from odradek.sim.checkers.settled import unsettled
 from odradek.sim.plans.plan import PORT, QUORUM_PORT, Life, NodePlan
 from odradek.sim.walkthroughs.metrics import Metrics, ObservedProcess
 from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.world import Violation
 from odradek.sim.world.bucket import SimulatedBucket
 from odradek.sim.world.host import Host
+from odradek.sim.world.settled import unsettled
 from odradek.sim.world.worker import SimulatedWorker
 
 Settings = Mapping[str, object]

@@ -10,6 +10,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.records.build import Record
 from odradek.core.wire import membership, share
 from odradek.core.wire.consumer_groups import ConsumerGroupHeartbeatRequestTopicPartitions
+from odradek.sim.checkers import consumer_protocol
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients import messages
 from odradek.sim.clients.malformed import CONSUMER, first_heartbeat
@@ -89,7 +90,9 @@ class ClassicMember(Connections):
             session_timeout_ms=self.SESSION_MS,
             rebalance_timeout_ms=self.REBALANCE_MS,
             protocol_type="consumer",
-            protocols=(membership.JoinGroupRequestProtocol(name="range", metadata=messages.subscription(topics)),),
+            protocols=(
+                membership.JoinGroupRequestProtocol(name="range", metadata=consumer_protocol.subscription(topics)),
+            ),
         )
         self.identity: dict[str, Any] = {"group_id": group}
         """The fields by which a request names the group, the member and its generation."""
@@ -107,12 +110,12 @@ class ClassicMember(Connections):
         response = self.succeed(
             membership.SyncGroupRequest(assignments=(entry,), **self.identity), GROUP_COORDINATOR, 3
         )
-        return set(messages.assigned(response.assignment))
+        return set(consumer_protocol.assigned(response.assignment))
 
     def rebalance(self, partitions: Sequence[NamedPartition] = ()) -> set[NamedPartition]:
         """Join and sync, and return the member's partitions. As the leader it assigns `partitions` to itself."""
         self.sandbox.expect(f"the error of JoinGroup of {self.name}", self.join(), "")
-        return self.sync(messages.assignment(partitions))
+        return self.sync(consumer_protocol.assignment(partitions))
 
     def heartbeat(self) -> str:
         """Send a heartbeat, and return the name of its error."""

@@ -19,7 +19,6 @@ import attrs
 from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.core.types import MS
 from odradek.sim.checkers.model import NamedPartition, Payload
-from odradek.sim.checkers.settled import is_fully_replicated, quorum_survives_wipe, unsettled
 from odradek.sim.clients import messages
 from odradek.sim.clients.admins import setup
 from odradek.sim.clients.client import Client, ClientOperation, Program, Sleep
@@ -29,6 +28,7 @@ from odradek.sim.plans.plan import ClientPlan, Plan, TopicPlan
 from odradek.sim.world import TOOK_EFFECT, Violation
 from odradek.sim.world.host import EPOCH_WALL_MS, Host
 from odradek.sim.world.randomness import between, chosen
+from odradek.sim.world.settled import is_fully_replicated, quorum_survives_wipe, unsettled
 
 if TYPE_CHECKING:
     from odradek.sim.run import Run

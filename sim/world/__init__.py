@@ -12,7 +12,7 @@ from random import Random
 from typing import Any, Final, NamedTuple
 
 from odradek.core.types import MS, Instant
-from odradek.sim.report.canon import canonical_text
+from odradek.sim.world.canon import canonical_text
 from odradek.sim.world.randomness import stream
 
 TOOK_EFFECT: Final = "fault took effect: "

@@ -13,13 +13,13 @@ from typing import Final, NamedTuple
 import attrs
 
 from odradek.core.types import MS, FileName, Instant
-from odradek.sim.checkers.settled import is_fully_replicated, quorum_survives_wipe, unsettled
 from odradek.sim.plans.plan import FaultPlan, Options, Plan
 from odradek.sim.world import World, damage
 from odradek.sim.world.bucket import BUCKET_FAULTS
 from odradek.sim.world.host import Host
 from odradek.sim.world.net import Net
 from odradek.sim.world.randomness import between, chosen
+from odradek.sim.world.settled import is_fully_replicated, quorum_survives_wipe, unsettled
 
 REFUSALS_MAX: Final = 6
 

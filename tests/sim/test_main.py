@@ -10,8 +10,8 @@ from odradek.sim import main as command
 from odradek.sim.history.judge import judge
 from odradek.sim.plans.draw import draw_plan
 from odradek.sim.plans.plan import configured, to_json
-from odradek.sim.report.terminal import PIPE_CLOSED
 from odradek.sim.run import CRASH, OK, STUCK, WRONG
+from odradek.sim.terminal import PIPE_CLOSED
 from odradek.sim.world import Violation
 from odradek.specs import main as specs
 

@@ -15,7 +15,7 @@ import pytest
 
 from odradek.io.base.system_support import USE_WSL
 from odradek.io.testing import Broker
-from odradek.sim.report.terminal import PIPE_CLOSED
+from odradek.sim.terminal import PIPE_CLOSED
 
 PYTHON = (sys.executable, "-P")
 ODRADEK = ("-m", "odradek.io.main")
@@ -143,6 +143,6 @@ def test_a_seed_runs_and_its_history_can_be_checked():
 
 
 def test_the_simulator_prints_characters_that_the_code_page_lacks():
-    code = "from odradek.sim.report.terminal import printing; printing(lambda: print('┌─'))"
+    code = "from odradek.sim.terminal import printing; printing(lambda: print('┌─'))"
 
     assert output("-c", code).decode().strip() == "┌─"

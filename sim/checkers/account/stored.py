@@ -14,7 +14,7 @@ from odradek.core.log.replay import Pictures
 from odradek.core.log.store import partition_of
 from odradek.core.records.batch import parse, scan
 from odradek.core.types import FileName
-from odradek.sim.clients.unpacked import unpacked
+from odradek.sim.checkers.unpacked import unpacked
 from odradek.sim.world.disk import Disk, File
 
 

@@ -31,6 +31,7 @@ from odradek.sim.checkers.files import parsed_file
 from odradek.sim.checkers.refinement.damage import Damage, intact
 from odradek.sim.checkers.refinement.tie import Tie
 from odradek.sim.checkers.refinement.walk import Seen, Walk
+from odradek.sim.checkers.unpacked import ABORT_KEY
 from odradek.sim.world import Violation, World
 from odradek.sim.world.disk import Disk
 from odradek.sim.world.host import EPOCH_WALL_MS, Host
@@ -38,7 +39,6 @@ from odradek.specs.checker.spec import Spec
 from odradek.specs.tla.values import Fn, Value
 
 PLAIN: Final = -1
-ABORT_KEY: Final = bytes(4)
 ON_FILES: Final = frozenset([ef.Append, ef.Remove, ef.Clean])
 """The types of effects that correspond to actions of the specification."""
 

@@ -23,10 +23,10 @@ from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.classic.states import GroupState
 from odradek.core.features.groups.output import GroupAction as GroupLabel
 from odradek.core.features.groups.shard import Shard
+from odradek.sim.checkers import consumer_protocol
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.checkers.refinement.walk import Seen, Walk
 from odradek.sim.checkers.refinement.walk_trace import Label
-from odradek.sim.clients import messages
 from odradek.sim.world import Violation
 from odradek.specs.checker.spec import Spec
 from odradek.specs.tla.values import Fn, Value, boolean, from_python, function, show
@@ -62,7 +62,7 @@ def parts(assignment: bytes) -> Value:
 @lru_cache(maxsize=256)
 def _read_parts(assignment: bytes) -> Value:
     try:
-        return frozenset([tuple(partition) for partition in messages.assigned(assignment)])
+        return frozenset([tuple(partition) for partition in consumer_protocol.assigned(assignment)])
     except Exception:  # a hostile client may say anything
         return frozenset([("unreadable", assignment.hex())])
 

@@ -14,7 +14,7 @@ from odradek.core.log.log import Log
 from odradek.core.log.tokens import Appended
 from odradek.core.records.batch import Header, parse
 from odradek.core.records.build import Record, records
-from odradek.sim.clients.txn_messages import ABORT_KEY
+from odradek.sim.checkers.unpacked import ABORT_KEY
 from odradek.sim.world import Violation
 
 

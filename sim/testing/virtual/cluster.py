@@ -15,7 +15,6 @@ import attrs
 from odradek.core.config.setting import ConfigError
 from odradek.core.configs import parse_broker
 from odradek.core.types import MS
-from odradek.sim.checkers.settled import unsettled
 from odradek.sim.plans.draw import draw_deaths
 from odradek.sim.plans.plan import PORT, Plan, configured
 from odradek.sim.testing.faults import OUTAGE
@@ -32,6 +31,7 @@ from odradek.sim.world.faults import KINDS, Faults
 from odradek.sim.world.host import Host
 from odradek.sim.world.net import Net
 from odradek.sim.world.randomness import chosen
+from odradek.sim.world.settled import unsettled
 
 HAPPENINGS_MAX: Final = 20_000_000
 SASL_HANDSHAKE: Final = (17).to_bytes(2)

@@ -21,6 +21,7 @@ from odradek.core.wire.membership import (
     SyncGroupRequestAssignment,
 )
 from odradek.core.wire.narrowing import narrowed
+from odradek.sim.checkers import consumer_protocol
 from odradek.sim.clients import messages, txn_messages
 from odradek.sim.clients.contents import filled
 from odradek.sim.walkthroughs.client import OpenTransaction
@@ -239,7 +240,9 @@ class ClassicRun:
     def sync(self, sender: dict[str, Any] | None = None) -> None:
         rng, current = self.rng, self.model.current
         assignments = tuple(
-            SyncGroupRequestAssignment(member_id=member_id, assignment=messages.assignment(rng.sample(PARTITIONS, 2)))
+            SyncGroupRequestAssignment(
+                member_id=member_id, assignment=consumer_protocol.assignment(rng.sample(PARTITIONS, 2))
+            )
             for member_id in (*current.members, "stranger")
             if self.sandbox.happens(0.8)
         )

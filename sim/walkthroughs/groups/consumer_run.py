@@ -7,8 +7,8 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.wire.consumer_groups import ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequestTopicPartitions
 from odradek.core.wire.membership import HeartbeatRequest, JoinGroupResponse, LeaveGroupRequest, SyncGroupRequest
 from odradek.core.wire.narrowing import narrowed
+from odradek.sim.checkers import consumer_protocol
 from odradek.sim.checkers.model import NamedPartition
-from odradek.sim.clients import messages
 from odradek.sim.clients.malformed import CONSUMER
 from odradek.sim.walkthroughs.client import topic_creation, topic_growth
 from odradek.sim.walkthroughs.groups.client import (
@@ -201,7 +201,7 @@ class ConsumerRun(EpochRun):
                 raise Refused(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
             if member.epoch < self.model.target_epoch and not member.revoking:
                 raise Refused(ErrorCode.REBALANCE_IN_PROGRESS)
-            actual = (response.protocol_name, sorted(messages.assigned(response.assignment)))
+            actual = (response.protocol_name, sorted(consumer_protocol.assigned(response.assignment)))
             self.sandbox.expect(
                 "the response to SyncGroup", actual, (protocol or "range", _partitions(member.assigned))
             )

@@ -10,8 +10,8 @@ from odradek.core.wire.commits import OffsetDeleteRequest
 from odradek.core.wire.group_history import DescribeGroupHistoryRequest
 from odradek.core.wire.groups import DeleteGroupsRequest
 from odradek.core.wire.placement import AlterPartitionReassignmentsRequest
+from odradek.sim.checkers import consumer_protocol
 from odradek.sim.checkers.model import NamedPartition
-from odradek.sim.clients import messages
 from odradek.sim.clients.contents import filled
 from odradek.sim.clients.operators import alteration
 from odradek.sim.walkthroughs.client import (
@@ -231,7 +231,7 @@ def protocol_changes_by_policy(sandbox: Sandbox) -> None:
 
     classic, modern = ClassicMember(client.cluster, GROUP, "classic", [TOPIC]), client.member("modern")
     has_user_data = sandbox.happens(0.3)
-    assignment = messages.assignment(PARTITIONS)
+    assignment = consumer_protocol.assignment(PARTITIONS)
     classic.join()
     classic.sync(assignment[:-4] + b"\0\0\0\1x" if has_user_data else assignment)
     if policy in ("bidirectional", "upgrade") and not has_user_data:
@@ -280,7 +280,7 @@ def history_measures_standstills(sandbox: Sandbox) -> None:
         if cause == "member did not rejoin in time":
             began_ms += ClassicMember.REBALANCE_MS
         sandbox.sleep(began_ms + 1000 * pause_s - sandbox.now_ms)
-        owner.sync(messages.assignment(PARTITIONS))
+        owner.sync(consumer_protocol.assignment(PARTITIONS))
         durations_s.append(pause_s)
 
         client.require_event(cause)

@@ -8,6 +8,7 @@ from odradek.core.records.batch import scan
 from odradek.core.wire.commits import OffsetCommitRequest, OffsetDeleteRequest
 from odradek.core.wire.groups import DeleteGroupsRequest
 from odradek.core.wire.transactions import TxnOffsetCommitRequest
+from odradek.sim.checkers import consumer_protocol
 from odradek.sim.clients import messages, txn_messages
 from odradek.sim.clients.contents import filled
 from odradek.sim.walkthroughs.client import OFFSETS_BY_NAME, OpenTransaction, offset_commit
@@ -54,7 +55,7 @@ def _prepare_changes(client: GroupClient, suffix: str, session_ms: int) -> list[
         changes += [DeleteGroupsRequest(groups_names=(deleted,)), other(converted)]
 
     client.start_classic(
-        classic_join(group := next(names), session_timeout_ms=session_ms), messages.assignment(PARTITIONS)
+        classic_join(group := next(names), session_timeout_ms=session_ms), consumer_protocol.assignment(PARTITIONS)
     )
     changes.append(consumer_heartbeat(group))
     client.check(consumer_heartbeat(group := next(names)))

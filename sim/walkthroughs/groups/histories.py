@@ -11,7 +11,7 @@ from odradek.core.wire.embedded import ConsumerProtocolAssignment, ConsumerProto
 from odradek.core.wire.groups import DescribeGroupsRequest
 from odradek.core.wire.membership import LeaveGroupRequest, MemberIdentity
 from odradek.core.wire.structs import encode_versioned
-from odradek.sim.clients import messages
+from odradek.sim.checkers import consumer_protocol
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR, Connections
 from odradek.sim.walkthroughs.groups.client import (
     PARTITIONS,
@@ -58,11 +58,11 @@ def _check_cooperative_member(client: GroupClient) -> None:
     cause = "member changed its subscription"
     for protocol_type in ("consumer", "connect"):
         join = partial(classic_join, protocol_type, protocol_type=protocol_type)
-        owner = client.start_classic(join(), messages.assignment(PARTITIONS)).member_id
+        owner = client.start_classic(join(), consumer_protocol.assignment(PARTITIONS)).member_id
         joined = client.check(join({"range": subscription([TOPIC], PARTITIONS[:2])}, member_id=owner))
         sandbox.sleep(1000)
         shown = [_standstills(client, protocol_type)]
-        client.check(classic_sync(protocol_type, joined, messages.assignment(PARTITIONS[::2])))
+        client.check(classic_sync(protocol_type, joined, consumer_protocol.assignment(PARTITIONS[::2])))
         sandbox.sleep(1000)
         shown.append(_standstills(client, protocol_type))
         read, revoked = (owner, None, 0, None), (owner, 1, 0, cause)

@@ -7,8 +7,8 @@ from odradek.core.errors import ErrorCode
 from odradek.core.wire.embedded import ConsumerProtocolAssignment
 from odradek.core.wire.groups import DescribeGroupsRequest
 from odradek.core.wire.structs import encode_versioned
+from odradek.sim.checkers import consumer_protocol
 from odradek.sim.checkers.model import NamedPartition
-from odradek.sim.clients import messages
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR, Connections, errors_in
 from odradek.sim.walkthroughs.groups.client import (
     GROUP,
@@ -56,7 +56,7 @@ def _migrate(client: GroupClient, group: str) -> None:
     join = classic_join(
         group, {"range": subscription([TOPIC], [*owned, (TOPIC, -1), (TOPIC, 4)], version)}, group_instance_id="i"
     )
-    leader = client.start_classic(join, messages.assignment(owned), 9)
+    leader = client.start_classic(join, consumer_protocol.assignment(owned), 9)
     other = Connections(client.cluster)
     other.send(classic_join(group), GROUP_COORDINATOR, 3)
     sandbox.sleep(10)
@@ -69,8 +69,8 @@ def _migrate(client: GroupClient, group: str) -> None:
         sandbox.sleep(10)
     if group == "stable":
         rest = [partition for partition in PARTITIONS if partition not in owned]
-        sync = classic_sync(group, leader, messages.assignment(owned[:2]))
-        sync.assignments += classic_sync(group, follower, messages.assignment(rest + owned[1:])).assignments
+        sync = classic_sync(group, leader, consumer_protocol.assignment(owned[:2]))
+        sync.assignments += classic_sync(group, follower, consumer_protocol.assignment(rest + owned[1:])).assignments
         client.check(sync)
         leader = client.check(
             classic_join(group, {"range": bytes(join.protocols[0].metadata)}, group_instance_id="i"), version=9
@@ -90,7 +90,7 @@ def _migrate(client: GroupClient, group: str) -> None:
     synced = client.check(classic_sync(group, leader), "" if group == "stable" else "REBALANCE_IN_PROGRESS")
     sandbox.expect(
         "the partitions that the leader need not revoke",
-        messages.assigned(synced.assignment),
+        consumer_protocol.assigned(synced.assignment),
         owned[:2] if group == "stable" else [],
     )
 
@@ -99,7 +99,7 @@ def _migrate(client: GroupClient, group: str) -> None:
         client.cluster.crash()
     described = client.succeed(DescribeGroupsRequest(groups=(group,)), GROUP_COORDINATOR).groups[0]
     assignments = {
-        member.group_instance_id: (member.member_assignment[1], messages.assigned(member.member_assignment))
+        member.group_instance_id: (member.member_assignment[1], consumer_protocol.assigned(member.member_assignment))
         for member in described.members
     }
     sandbox.expect(

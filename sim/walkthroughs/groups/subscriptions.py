@@ -10,7 +10,7 @@ from odradek.core.wire.commits import OffsetDeleteRequest
 from odradek.core.wire.consumer_groups import ConsumerGroupDescribeRequest
 from odradek.core.wire.quotas import AlterClientQuotasRequest
 from odradek.core.wire.streams import StreamsGroupDescribeRequest, StreamsGroupHeartbeatRequestTopicInfo
-from odradek.sim.clients import messages
+from odradek.sim.checkers import consumer_protocol
 from odradek.sim.clients.contents import filled
 from odradek.sim.clients.malformed import topology
 from odradek.sim.walkthroughs.cluster import Settings
@@ -138,7 +138,9 @@ def groups_hide_forbidden_topics(sandbox: Sandbox) -> None:
     client.check(by_expression(member_epoch=PAUSES))
     client.check(streams_heartbeat("streams"))
     client.start_classic(
-        classic_join("classic", group_instance_id="i", reason=TOPIC), messages.assignment([("open", 0), *PARTITIONS]), 9
+        classic_join("classic", group_instance_id="i", reason=TOPIC),
+        consumer_protocol.assignment([("open", 0), *PARTITIONS]),
+        9,
     )
     reads = (ConsumerGroupDescribeRequest(group_ids=(GROUP,)), StreamsGroupDescribeRequest(group_ids=("streams",)))
     for request in reads:

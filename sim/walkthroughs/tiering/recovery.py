@@ -10,7 +10,6 @@ from odradek.core.node import Node
 from odradek.core.offline.quorum import QuorumRecovery
 from odradek.core.records.build import Record, build
 from odradek.core.types import TopicPartition
-from odradek.sim.checkers.settled import unsettled
 from odradek.sim.clients import messages
 from odradek.sim.operating.files import SimulatedFiles, survey_of
 from odradek.sim.plans.plan import PORT, QUORUM_PORT
@@ -29,6 +28,7 @@ from odradek.sim.walkthroughs.tiering.client import (
     TieredClient,
 )
 from odradek.sim.world.bucket import damaged
+from odradek.sim.world.settled import unsettled
 
 CONTROLLER: Final = "w1"
 FREQUENT_SCANS: Final = {"tier_scan_ms": 4000}

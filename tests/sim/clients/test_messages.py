@@ -2,6 +2,7 @@
 
 import pytest
 
+from odradek.sim.checkers import consumer_protocol
 from odradek.sim.checkers.model import Payload
 from odradek.sim.clients import messages
 
@@ -34,5 +35,5 @@ def test_a_batch_whose_checksum_does_not_hold_is_refused():
 def test_an_assignment_is_read_back():
     places = [("t", 0), ("t", 3), ("longer name", 1)]
 
-    assert messages.assigned(messages.assignment(places)) == places
-    assert messages.assigned(b"") == []
+    assert consumer_protocol.assigned(consumer_protocol.assignment(places)) == places
+    assert consumer_protocol.assigned(b"") == []

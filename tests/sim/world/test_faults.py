@@ -3,11 +3,11 @@
 import attrs
 import pytest
 
-from odradek.sim.checkers.settled import unsettled
 from odradek.sim.plans.draw import draw_plan
 from odradek.sim.plans.plan import FaultPlan, NodePlan
 from odradek.sim.run import Run
 from odradek.sim.world import TOOK_EFFECT, faults
+from odradek.sim.world.settled import unsettled
 
 QUIET = attrs.evolve(draw_plan("1", within=True), faults=(), clients=(), safety_ms=4000)
 

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from odradek.core.quorum.image import PartitionImage
-from odradek.sim.checkers.settled import missing
+from odradek.sim.world.settled import missing
 
 
 def image(leader: int, isr: tuple[int, ...]):

@@ -2,7 +2,7 @@
 
 from odradek.core.effects import Append
 from odradek.core.log.config import Durability
-from odradek.sim.report.canon import canonical_text
+from odradek.sim.world.canon import canonical_text
 
 
 def test_equal_bytes_are_spelled_alike_whatever_holds_them():

@@ -3,8 +3,8 @@
 from pathlib import Path
 
 import odradek.sim
-from odradek.sim.checkers.reached import ALONE, ANYWHERE, unreached
 from odradek.sim.clients.intruders import REFUSED
+from odradek.sim.report.reached import ALONE, ANYWHERE, unreached
 
 
 def test_what_never_happened_is_named():

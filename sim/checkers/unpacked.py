@@ -6,9 +6,13 @@ again.
 """
 
 from functools import lru_cache
+from typing import Final
 
 from odradek.core.records.batch import check_crc
 from odradek.core.records.build import Record, records
+
+ABORT_KEY: Final = bytes(4)
+"""The key of an abort marker: version 0, type 0."""
 
 
 def unpack(batch: bytes) -> tuple[Record, ...] | None:
