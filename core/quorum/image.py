@@ -20,7 +20,7 @@ from odradek.core.quorum.tier_records import IncarnationRecord, TierRecord, tier
 from odradek.core.security.access import AccessRules
 from odradek.core.security.records import AccessRecord
 from odradek.core.security.sasl.records import CredentialRecord, Credentials
-from odradek.core.types import NO_TOPIC_ID, NodeId, TopicId, TopicPartition
+from odradek.core.types import NO_TOPIC_ID, NodeId, TopicId, TopicPartition, WallMs
 
 TOPIC_RESOURCE = 2
 BROKER_RESOURCE = 4
@@ -86,6 +86,30 @@ class TopicImage:
 
     def __repr__(self) -> str:
         return f"Topic({self.name!r}, {self.topic_id.hex()}, {self.partitions!r})"
+
+
+class DeletedTopic(NamedTuple):
+    """This value is the metadata that a topic in the trash had when it was deleted."""
+
+    name: str
+    topic_id: TopicId
+    deleted_at: WallMs
+    partitions: tuple[PartitionImage, ...]
+    settings: Mapping[str, str]
+    tiers: Mapping[int, Tier]
+    """The part of each partition that is in the object store, by the partition's number."""
+    mirror_records: tuple[AnyMirrorRecord, ...]
+
+    def records(self) -> Iterator[r.Metadata]:
+        """Yield the records that create the topic with this metadata."""
+        yield r.TopicRecord(name=self.name, topic_id=self.topic_id)
+        for number, partition in enumerate(self.partitions):
+            yield partition_record(self.topic_id, number, partition)
+        yield from self.mirror_records
+        for name, value in sorted(self.settings.items()):
+            yield r.ConfigRecord(resource_type=TOPIC_RESOURCE, resource_name=self.name, name=name, value=value)
+        for number, tier in self.tiers.items():
+            yield tier_record(TopicPartition(self.topic_id, number), tier)
 
 
 class ListenerAddress(NamedTuple):
@@ -157,6 +181,7 @@ class Image:
         "tiers",
         "topics",
         "topics_by_id",
+        "trash",
     )
 
     def __init__(self, cluster_id: str, access: AccessRules | None = None) -> None:
@@ -166,6 +191,8 @@ class Image:
         self.topics: dict[str, TopicImage] = {}
         """The topics by name. `topics_by_id` has the same objects by id."""
         self.topics_by_id: dict[TopicId, TopicImage] = {}
+        self.trash: dict[TopicId, DeletedTopic] = {}
+        """The deleted topics that can still be restored. A `TopicRecord` with the same id takes a topic out again."""
         self.colliding: dict[str, str] = {}
         """Maps a topic's name as metrics show it, where '.' and '_' are the same character, to its real name. It holds
         only names with one of these characters, and is used to reject a new topic whose name would collide."""
@@ -204,6 +231,7 @@ class Image:
             duplicate = TopicImage(topic.name, topic.topic_id)
             duplicate.partitions = topic.partitions.copy()
             image.topics[duplicate.name] = image.topics_by_id[duplicate.topic_id] = duplicate
+        image.trash = self.trash.copy()
         image.colliding = self.colliding.copy()
         image.partition_count = self.partition_count
         image.replica_counts, image.preferred_leader_counts = (
@@ -229,6 +257,7 @@ class Image:
         self.access.clear()
         self.topics.clear()
         self.topics_by_id.clear()
+        self.trash.clear()
         self.colliding.clear()
         self.partition_count = 0
         self.replica_counts.clear()
@@ -292,6 +321,8 @@ class Image:
             return self._remove_topic(record)
         if isinstance(record, r.ConfigRecord):
             self._set_config(record)
+        elif isinstance(record, r.EraseTopicRecord):
+            del self.trash[bytes(record.topic_id)]
         elif isinstance(record, TierRecord):
             self.tiers[TopicPartition(bytes(record.topic_id), record.partition_id)] = tier_in(record)
         elif isinstance(record, IncarnationRecord):
@@ -347,6 +378,9 @@ class Image:
                 features=_feature_records(controller.features),
             )
         yield from self.credentials.records()
+        for topic_id in sorted(self.trash):  # Before the other topics, one of which may have the same name.
+            yield from self.trash[topic_id].records()
+            yield r.RemoveTopicRecord(topic_id=topic_id, trashed_at=self.trash[topic_id].deleted_at)
         for topic_name in sorted(self.topics):
             topic = self.topics[topic_name]
             yield r.TopicRecord(name=topic.name, topic_id=topic.topic_id)
@@ -371,6 +405,7 @@ class Image:
         assert record.topic_id not in self.topics_by_id, record.name
         assert record.topic_id != NO_TOPIC_ID, record.name
         topic = TopicImage(record.name, bytes(record.topic_id))
+        self.trash.pop(topic.topic_id, None)
         self.topics[topic.name] = topic
         self.topics_by_id[topic.topic_id] = topic
         if collides(topic.name):
@@ -428,6 +463,8 @@ class Image:
     def _remove_topic(self, record: r.RemoveTopicRecord) -> TopicImage:
         topic = self.topics_by_id.pop(bytes(record.topic_id))
         del self.topics[topic.name]
+        if record.trashed_at >= 0:
+            self.trash[topic.topic_id] = self._as_deleted(topic, record.trashed_at)
         self._end_tiers(topic)
         self.configs.pop((TOPIC_RESOURCE, topic.name), None)
         self.mirrors.remove(topic.topic_id)
@@ -437,6 +474,18 @@ class Image:
         if collides(topic.name):
             del self.colliding[metric_name(topic.name)]
         return topic
+
+    def _as_deleted(self, topic: TopicImage, deleted_at: WallMs) -> DeletedTopic:
+        partitions = [TopicPartition(topic.topic_id, number) for number in range(len(topic.partitions))]
+        return DeletedTopic(
+            name=topic.name,
+            topic_id=topic.topic_id,
+            deleted_at=deleted_at,
+            partitions=tuple(topic.partitions),
+            settings=dict(self.settings(TOPIC_RESOURCE, topic.name)),
+            tiers={partition.partition: self.tiers[partition] for partition in partitions if partition in self.tiers},
+            mirror_records=tuple(self.mirrors.records_of(topic.topic_id)),
+        )
 
     def _end_reset_tier(self, record: AnyMirrorRecord) -> None:
         """If `record` resets a mirrored partition, drop that partition's tiered storage state. A reset discards the

@@ -89,6 +89,9 @@ written."""
 ERAS: Final = 5
 """The level that allows the metadata record that names the cluster's era."""
 
+TRASH: Final = 5
+"""The level from which the metadata keeps a deleted topic for a while, so that it can be restored."""
+
 
 def current(image: Image) -> int:
     """Return the cluster's level of the feature `odradek.version`, or `FIRST` if it has none. `FIRST` is never written

@@ -136,6 +136,11 @@ class Mirrors:
         if self.cluster is not None:
             yield self.cluster
         for topic_id in sorted(self.topics):
+            yield from self.records_of(topic_id)
+
+    def records_of(self, topic_id: TopicId) -> Iterator[AnyMirrorRecord]:
+        """Yield the records of one topic, which has none unless it is or was mirrored."""
+        if topic_id in self.topics:
             yield self.topics[topic_id]
             yield from (stored for _, stored in sorted(self.partitions[topic_id].items()))
 

@@ -160,6 +160,16 @@ class RemoveTopicRecord:
     """A topic was deleted, with its partitions and settings."""
 
     topic_id: bytes = uuid_()
+    trashed_at: int = int64(default=-1, tag=1000)
+    """The time of the deletion, if the topic goes to the trash (`Image.trash`); otherwise -1. Kafka lacks this
+    field."""
+
+
+@record(versions=(0, 0), flexible=0)
+class EraseTopicRecord:
+    """A deleted topic has left the trash, and can no longer be restored. Kafka lacks this record."""
+
+    topic_id: bytes = uuid_()
 
 
 @record(versions=(0, 0), flexible=0)
@@ -256,6 +266,7 @@ Metadata = (
     | AnyMirrorRecord
     | PartitionChangeRecord
     | RemoveTopicRecord
+    | EraseTopicRecord
     | FeatureLevelRecord
     | ProducerIdsRecord
     | BrokerRegistrationChangeRecord
@@ -288,6 +299,7 @@ _TYPES: Final[dict[int, tuple[Any, int]]] = {
     29: (UnregisterControllerRecord, 0),
     **TIERING_TYPES,
     1100: (EraRecord, 0),
+    1010: (EraseTopicRecord, 0),
 }
 """Maps each record type number to the record's class and the version that is written. That is the lowest version that
 has all fields used here."""

@@ -51,6 +51,7 @@ EXAMPLES = [
         partition_id=3, topic_id=TOPIC_ID, eligible_leader_replicas=(), last_known_elr=(2,), leader_recovery_state=1
     ),
     r.RemoveTopicRecord(topic_id=TOPIC_ID),
+    r.EraseTopicRecord(topic_id=TOPIC_ID),
     r.FeatureLevelRecord(name="metadata.version", feature_level=25),
     r.ProducerIdsRecord(broker_id=1, broker_epoch=9, next_producer_id=1000),
     r.BrokerRegistrationChangeRecord(broker_id=1, broker_epoch=9, fenced=-1, in_controlled_shutdown=1),
