@@ -61,6 +61,11 @@ class ControllerRegistration:
         )
 
     @property
+    def incarnation(self) -> bytes:
+        """The random id of this process."""
+        return self._request.incarnation_id
+
+    @property
     def is_in_image(self) -> bool:
         """Return whether this node's metadata image contains the registration with this process's incarnation id."""
         registered = self._broker.metadata.image.controllers.get(NodeId(self._request.controller_id))

@@ -9,6 +9,7 @@ of its requests (Kafka's guarantee), so a long poll would delay everything behin
       ▲               │                    │                          │
       └──── lost ─────┴─────── lost ───────┴───── lost, or unused ────┘
 
+In the greeting, the two nodes also introduce themselves (`Greeter`). A link repeats it if that introduction changes.
 With SASL, a link that is ready logs in before its first request, and again before its session ends.
 
 Invariant: every request ends exactly once, with its response or with the reason why there is none, and never inside
@@ -79,6 +80,24 @@ class Requester(Protocol):
         """Handle a request that has no response, and will get none."""
 
 
+class Greeter(Protocol):
+    """The greeter introduces this node on each connection, and checks the other node (see `metadata.admission`)."""
+
+    generation: int
+    """This number grows when the introduction changes."""
+
+    def introduction(self, lane: str) -> bytes:
+        """Return the encoded introduction for a connection of this lane."""
+
+    def accepts(self, response: bytes, out: Out) -> bool:
+        """Return whether requests may be sent to the node that has responded with this introduction."""
+
+
+def versions_request(introduction: bytes) -> ApiVersionsRequest:
+    """Return the ApiVersions request of a node."""
+    return ApiVersionsRequest(client_software_name=SOFTWARE, client_software_version=VERSION, introduction=introduction)
+
+
 class LinkStage(Enum):
     """The state of a lane's connection."""
 
@@ -125,6 +144,7 @@ class Link:
         "conn",
         "correlation_id",
         "failures",
+        "greeted_generation",
         "listener",
         "login_at",
         "queued",
@@ -154,6 +174,8 @@ class Link:
         """The version of the ApiVersions request that is in flight."""
         self.correlation_id = 0
         """The correlation id of the ApiVersions request that is in flight."""
+        self.greeted_generation = 0
+        """The `Greeter.generation` of the last introduction on this connection."""
         self.failures = 0
         """The number of consecutive connections that brought no response."""
         self.retry_at: Instant = 0
@@ -197,6 +219,7 @@ class Links:
         """The name of the first controller listener, which is the default listener for a request."""
         self._credentials: Mapping[str, OwnCredentials] = {}
         self._refusals = Repeats()
+        self.greeter: Greeter | None = None
 
     def secure(self, config: BrokerConfig, credentials: Mapping[str, "OwnCredentials"]) -> None:
         """Configure the security protocol of each listener, and the credentials for logging in to SASL listeners."""
@@ -271,7 +294,10 @@ class Links:
 
     def _send(self, link: Link, now: Now, out: Out) -> None:
         """Send the queued requests, as far as the bound on requests in flight allows."""
-        if link.login_at is None or now.mono < link.login_at:
+        if self.greeter is not None and self.greeter.generation != link.greeted_generation:
+            if not link.sent:
+                self._greet(link, now, out)
+        elif link.login_at is None or now.mono < link.login_at:
             self._transmit(link, link.queued, now, out)
         elif link.queued and not link.sent:
             self._log_in(LinkLogin(self, link, self._credentials[link.listener].attempt(now.wall)), now, out)
@@ -332,13 +358,21 @@ class Links:
         link = self._by_conn.get(conn)
         if link is not None:
             assert link.stage is LinkStage.DIALLING, link.stage
-            link.stage = LinkStage.GREETING
-            self._wake_at(link, now.mono + self.limits.dial_ms_max * MS)
-            self._request_versions(link, API_VERSIONS_VERSION, out)
+            link.login_at = now.mono if link.listener in self._credentials else None
+            self._greet(link, now, out)
+
+    def _greet(self, link: Link, now: Now, out: Out) -> None:
+        link.stage = LinkStage.GREETING
+        self._wake_at(link, now.mono + self.limits.dial_ms_max * MS)
+        self._request_versions(link, API_VERSIONS_VERSION, out)
 
     def _request_versions(self, link: Link, version: int, out: Out) -> None:
         link.api_versions_version, link.correlation_id = version, self._next_id()
-        hello = ApiVersionsRequest(client_software_name=SOFTWARE, client_software_version=VERSION)
+        introduction = b""
+        if self.greeter is not None:
+            introduction = self.greeter.introduction(link.address.lane)
+            link.greeted_generation = self.greeter.generation
+        hello = versions_request(introduction)
         frame = encode_request(API_VERSIONS, version, link.correlation_id, self._client_id, hello)
         out.do(Send(link.conn, frame))
 
@@ -376,10 +410,12 @@ class Links:
             out.note("another node is older", conn=link.conn, asked=requested_version)
             self._request_versions(link, min(requested_version - 1, max(0, ranges.get(API_VERSIONS, (0, 0))[1])), out)
             return
+        if self.greeter is not None and not self.greeter.accepts(body.introduction, out):
+            self._drop(link, None, RequestFailure.BROKEN, now, out)
+            return
 
         link.ranges = ranges
         link.stage = LinkStage.READY
-        link.login_at = now.mono if link.listener in self._credentials else None
         link.used_at = now.mono
         self._wake_at(link, now.mono + self.limits.link_idle_ms_max * MS)
 
@@ -425,6 +461,19 @@ class Links:
         link = self.links.get(LinkKey(lane, host, port))
         if link is not None and link.sent:
             self._drop(link, None, RequestFailure.BROKEN, now, out)
+
+    def forget(self, lane: str, host: str, port: int, out: Out) -> None:
+        """Close and remove a link whose last request has ended. A login that is in progress is dropped with it."""
+        link = self.links.pop(LinkKey(lane, host, port), None)
+        if link is None:
+            return
+        assert not link.queued
+        self._cancel(link)
+        for login_request in link.sent:
+            self._cancel(login_request)
+        if link.stage is not LinkStage.AWAY:
+            out.do(Close(link.conn))
+            self._leave(link)
 
     def _drop(self, link: Link, request: LinkRequest | None, why: RequestFailure, now: Now, out: Out) -> None:
         """Close the connection. `request` is the request that caused this, if any, and it ends with the reason

@@ -176,6 +176,12 @@ _QUORUM = (
         "if a majority did not fetch from it for the same time.",
         1,
     )._replace(loose=True),
+    _flag(
+        "controller.quorum.founding.requires.all.voters",
+        False,
+        "Whether empty controllers found a cluster only when all voters run and are empty. Set it where empty disks "
+        "are formatted automatically. Odradek's own setting.",
+    ),
     _int(
         "controller.quorum.election.backoff.max.ms",
         1000,

@@ -396,6 +396,8 @@ class Broker:
 
     def session_closed(self, conn: ConnId, now: Now, out: Out) -> None:
         """A session has ended: the features release what they keep for its connection."""
+        if self.metadata.admission is not None:
+            self.metadata.admission.closed(conn)
         for feature in self.features.hooks:
             feature.session_closed(self, conn, now, out)
 

@@ -27,7 +27,9 @@ from odradek.core.kernel.machine_settings import first_voters, metadata_log_conf
 from odradek.core.log import facts as log_facts
 from odradek.core.maintenance.retention import Retention
 from odradek.core.maintenance.scrub import Scrub
+from odradek.core.metadata.admission import Admission
 from odradek.core.metadata.metadata_log import METADATA_LOG, MetadataLog
+from odradek.core.metadata.stored_voters import contradiction
 from odradek.core.quorum.identity import Identity
 from odradek.core.quorum.records import Metadata
 from odradek.core.replica.context import NO_BROKER_EPOCH
@@ -155,6 +157,11 @@ class Life:
 
     def loaded(self, now: Now, out: Out) -> None:
         """The metadata on the disk was read (see `Publisher`): open every log that may belong to a topic of it."""
+        metadata = self._broker.metadata
+        assert metadata.raft is not None
+        if why := contradiction(metadata.raft.history, metadata.image.era, metadata.me, self._broker.config):
+            self.halt(why, out)
+            return
         self.stage = Stage.RECOVERING
         store = self._broker.store
         for name, config in self._catalog.expected_logs():
@@ -180,11 +187,13 @@ class Life:
         if BROKER_ROLE in broker.config.process_roles:
             request = registration(broker, self._identity.directory_id, self.logs_intact, self._rng)
             self._broker_registration = BrokerRegistration(broker, request, self)
+            incarnation = request.incarnation_id
         else:
             self._controller_registration = ControllerRegistration(broker, self._rng, self)
+            incarnation = self._controller_registration.incarnation
         self._catalog.load_losses(out)
         out.note(JOINING_QUORUM)
-        broker.metadata.begin(now, out)
+        broker.metadata.begin(Admission(broker, broker.metadata, incarnation, self), now, out)
 
     def controller_known(self, now: Now, out: Out) -> None:
         """There is an active controller (see `Publisher`): register with it at once."""
@@ -312,6 +321,11 @@ class Life:
     def refused(self, why: str, out: Out) -> None:
         """Halt because the cluster has rejected this broker (see `BrokerHost`)."""
         self.halt(why, out)
+
+    def not_admitted(self, why: str, out: Out) -> None:
+        """Halt because other nodes refuse this process, unless it has joined its cluster (see `AdmissionHost`)."""
+        if self.stage is not Stage.STOPPING and not self.is_current():
+            self.halt(why, out)
 
     def halt(self, why: str, out: Out) -> None:
         """Halt the node permanently. `why` is empty after a clean shutdown."""

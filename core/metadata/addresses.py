@@ -10,6 +10,11 @@ from odradek.core.raft.voters import Endpoint, Endpoints, VoterSet
 from odradek.core.types import NodeId
 
 
+def address_text(endpoint: Endpoint) -> str:
+    """Return an address as HOST:PORT."""
+    return f"[{endpoint.host}]:{endpoint.port}" if ":" in endpoint.host else f"{endpoint.host}:{endpoint.port}"
+
+
 def address_of(node: NodeId, reported: Endpoints, voters: VoterSet, config: BrokerConfig) -> Endpoint:
     """Return the address of controller `node` for this node's listener, or else the first of `reported`.
 

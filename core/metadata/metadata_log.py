@@ -29,8 +29,10 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.log import Log
 from odradek.core.log.store import log_name
 from odradek.core.metadata.addresses import address_of
+from odradek.core.metadata.admission import Admission
 from odradek.core.metadata.backing import Backing
 from odradek.core.metadata.controller_tasks import ControllerTasks
+from odradek.core.metadata.first_election import FirstElection
 from odradek.core.metadata.leaderless import LeaderlessWarning
 from odradek.core.metadata.loading import Loading, StoredMetadata
 from odradek.core.metadata.ports import MetadataServices
@@ -58,6 +60,7 @@ from odradek.core.raft.voters import Endpoint, Voter
 from odradek.core.records.build import Record, build
 from odradek.core.types import ConnId, FileName, Instant, NodeId, Now, Offset, TopicId, TopicPartition
 from odradek.core.wire.narrowing import narrowed
+from odradek.core.wire.quorum import VoteRequest
 
 METADATA_LOG: Final = log_name(TopicPartition(TOPIC_ID, PARTITION))
 
@@ -145,11 +148,13 @@ class MetadataLog:
         "_publisher",
         "_rng",
         "_torn_at",
+        "admission",
         "advice",
         "applied",
         "backing",
         "controller",
         "controller_tasks",
+        "first_election",
         "image",
         "leaderless",
         "log",
@@ -182,6 +187,9 @@ class MetadataLog:
         unless this node leads the quorum and has applied everything that was decided before."""
         self.controller_tasks: ControllerTasks | None = None
         """The background tasks of the active controller; None whenever `controller` is None."""
+        self.admission: Admission | None = None
+        """The check of other nodes; None until this node joins the quorum."""
+        self.first_election = FirstElection(broker, self)
         self.snapshots = Snapshots()
         self.tail = Tail()
         self.backing = Backing(broker, log, self.tail, self.snapshots)
@@ -245,13 +253,16 @@ class MetadataLog:
         """Report to the publisher that the metadata cannot be read (see `loading.MetadataWaiter`)."""
         self._publisher.lost(why, now, out)
 
-    def begin(self, now: Now, out: Out) -> None:
+    def begin(self, admission: Admission, now: Now, out: Out) -> None:
         """Start Raft, now that the data directory accepts appends."""
         assert self.raft is not None
         if self._torn_at is not None:
             out.note(TORN_EPOCH, level="warning", offset=self._torn_at, epoch=self.log.latest_epoch)
             self.log.truncate(self._torn_at, now, out)
+        self.admission = self._broker.links.greeter = admission
+        admission.look_for_original(now, out)
         self.raft.start(now, out)
+        self.first_election.expire(now, out)
         if self.controller_address is not None:
             # The controller was known before the restart, so the quorum does not report it as new.
             self._controller_known(now, out)
@@ -364,7 +375,7 @@ class MetadataLog:
 
     def _send_request(self, fact: ports.SendRequest, now: Now, out: Out) -> None:
         assert self.raft is not None
-        if not fact.endpoints:
+        if not fact.endpoints or (type(fact.body) is VoteRequest and self.first_election.must_wait):
             self.raft.on_no_response(fact.token, now, out)
             return
         address = address_of(fact.to, fact.endpoints, self.raft.voters, self._broker.config)
@@ -391,6 +402,8 @@ class MetadataLog:
             if batch.records:
                 self._publisher.publish(batch.records, now, out)
         self._publisher.image_changed()
+        if self.admission is not None:
+            self.admission.image_changed(out)
         self.advice.review(self.image, out)
         self.waiting.committed(self.applied, now, out)
         self.raft.applied(self.applied, now, out)

@@ -12,7 +12,8 @@ Invariant: an era with an id is stored only from the feature level `level.ERAS` 
 from enum import IntEnum
 from typing import Final, NamedTuple
 
-from odradek.core.wire.schema import array, int8, int32, int64, record, struct, uuid
+from odradek.core.quorum.identity import id_text
+from odradek.core.wire.schema import array, boolean, int8, int32, int64, record, struct, uuid
 
 NO_ERA_ID: Final = bytes(16)
 """The id of an era that has none yet, because the cluster is being founded or is below `level.ERAS`."""
@@ -64,6 +65,15 @@ class Era(NamedTuple):
     parent_end: tuple[int, int] = (0, 0)
     """The last epoch and the end offset of the parent's metadata log, on the disk from which this era began."""
 
+    def __str__(self) -> str:
+        origin = self.origin.name.lower().replace("_", " ")
+        return f"era {self.number} ({origin}, {id_text(self.id) if self.has_id else 'no id'})"
+
+    @property
+    def is_proposed_copy(self) -> bool:
+        """Whether this is a copy whose nodes may still have metadata from different moments."""
+        return self.origin is Origin.COPY and self.stage is EraStage.PROPOSED
+
     @property
     def has_id(self) -> bool:
         return self.id != NO_ERA_ID
@@ -90,6 +100,24 @@ class Era(NamedTuple):
         return Era(self.number + 1, era_id, origin, stage, self.certain().history[:LINEAGE_MAX], parent_end)
 
 
+def have_one_history(first: Era, second: Era) -> bool:
+    """Whether nodes of these eras may form one cluster: the eras are the same, or only recoveries lead from one to the
+    other. Where an id is missing, the origins must agree."""
+    older, newer = sorted((first, second), key=lambda era: era.number)
+    for position, ancestor in enumerate(newer.history):
+        if ancestor.number == older.number:
+            # The lineage counts too, because an operator may give one id to copies of different clusters.
+            return all(map(_may_be_same, newer.history[position:], older.history))
+        if ancestor.origin is Origin.COPY:
+            return False
+    # Earlier releases kept no lineage.
+    return newer.history[-1].origin is older.origin is Origin.EARLIER_RELEASE and not older.has_id
+
+
+def _may_be_same(first: Ancestor, second: Ancestor) -> bool:
+    return first.origin is second.origin and (first.id == second.id or NO_ERA_ID in (first.id, second.id))
+
+
 @struct
 class EraAncestor:
     number: int = int32()
@@ -108,6 +136,8 @@ class EraRecord:
     lineage: tuple[EraAncestor, ...] = array(EraAncestor)
     parent_epoch: int = int32()
     parent_end_offset: int = int64()
+    clears_image: bool = boolean()
+    """Whether all earlier metadata is void. The rest of the batch then has the whole image."""
 
 
 def era_record(era: Era) -> EraRecord:

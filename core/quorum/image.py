@@ -328,7 +328,7 @@ class Image:
         elif isinstance(record, IncarnationRecord):
             self.incarnation = bytes(record.incarnation)
         elif isinstance(record, EraRecord):
-            self.era = era_in(record)
+            self._enter_era(record)
         elif isinstance(record, AccessRecord):
             self.access.apply(record)
         elif isinstance(record, r.ProducerIdsRecord):
@@ -399,6 +399,11 @@ class Image:
         if self.producer_ids is not None:
             node_id, epoch, next_id = self.producer_ids
             yield r.ProducerIdsRecord(broker_id=node_id, broker_epoch=epoch, next_producer_id=next_id)
+
+    def _enter_era(self, record: EraRecord) -> None:
+        if record.clears_image:
+            self.clear()
+        self.era = era_in(record)
 
     def _add_topic(self, record: r.TopicRecord) -> TopicImage:
         assert record.name not in self.topics, record.name

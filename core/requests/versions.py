@@ -7,11 +7,12 @@ too.
 """
 
 from collections.abc import Iterator
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import Final
 
 from odradek.core.base.machine import Out
 from odradek.core.cluster.controllers import LANE as CONTROL
+from odradek.core.cluster.introduction import read_introduction
 from odradek.core.connections.session import Call, Handlers
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Broker
@@ -86,6 +87,15 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
             for name, level in sorted(finalized.items())
         ),
     )
+    peer = read_introduction(body.introduction)
+    if peer is None or broker.metadata.admission is None:
+        broker.reply(call, response, out)
+    else:
+        broker.metadata.admission.judge(call.session, peer, partial(_reply_to_node, broker, call, response), now, out)
+
+
+def _reply_to_node(broker: Broker, call: Call, response: ApiVersionsResponse, introduction: bytes, out: Out) -> None:
+    response.introduction = introduction
     broker.reply(call, response, out)
 
 

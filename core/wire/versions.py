@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from odradek.core.wire.schema import array, boolean, int16, int32, int64, message, string, struct
+from odradek.core.wire.schema import array, boolean, bytes_, int16, int32, int64, message, string, struct
 
 
 @message(key=18, versions=(0, 5), flexible=3)
@@ -13,6 +13,8 @@ class ApiVersionsRequest:
     client_software_version: str = string(since=3, ignorable=True)
     cluster_id: str | None = string(since=5, default=None, nullable=True, ignorable=True)
     node_id: int = int32(since=5, default=-1, ignorable=True)
+    introduction: bytes = bytes_(since=3, tag=1000, ignorable=True)
+    """Odradek's own field, which only nodes send to each other (see `cluster.introduction`)."""
 
 
 @struct
@@ -47,3 +49,5 @@ class ApiVersionsResponse:
     finalized_features_epoch: int = int64(since=3, default=-1, tag=1, ignorable=True)
     finalized_features: tuple[FinalizedFeatureKey, ...] = array(FinalizedFeatureKey, since=3, tag=2, ignorable=True)
     zk_migration_ready: bool = boolean(since=3, tag=3, ignorable=True)
+    introduction: bytes = bytes_(since=3, tag=1000, ignorable=True)
+    """Odradek's own field, which only nodes send to each other (see `cluster.introduction`)."""

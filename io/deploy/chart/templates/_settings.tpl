@@ -49,6 +49,7 @@ process.roles: broker,controller
 log.dirs: /var/lib/kafka/data
 http.listener: 0.0.0.0:9404
 controller.quorum.voters: {{ join "," $voters }}
+controller.quorum.founding.requires.all.voters: "true"
 controller.listener.names: CONTROLLER
 inter.broker.listener.name: BROKER
 listeners: CLIENT://:9092,CONTROLLER://:9093,BROKER://:9095,LOCAL://127.0.0.1:${env:LOCAL_PORT}

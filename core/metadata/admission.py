@@ -1,0 +1,310 @@
+"""`Admission` decides which other nodes may exchange requests with this one. All traffic between nodes passes it.
+
+A connection between nodes begins with ApiVersions, in which both sides introduce themselves. The connecting node sends
+nothing else until it is admitted, and introduces itself again when its era has changed. There are two rules:
+
+1. Both nodes belong to one history (`era.have_one_history`).
+2. A node is the process that responds at its known address. If a connection may come from another process, that
+   address is probed first. After a restart the new process itself responds there, and after a move nothing does. If a
+   different process responds, the newcomer is refused.
+
+Introductions precede the login, so they guard against mistakes and grant no rights. Earlier releases send none, and are
+admitted.
+
+Invariant: no request stops a node. A node stops only before it has joined its cluster, and only because of responses
+from addresses that its own settings or metadata name.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from copy import copy
+from functools import partial
+from typing import TYPE_CHECKING, Final, Protocol
+
+from odradek.core.base.machine import Out
+from odradek.core.base.observations import FaultKind, Observed
+from odradek.core.cluster.identity_probe import IdentityProbe, ProbeDone
+from odradek.core.cluster.introduction import Introduction, Verdict, may_meet, read_introduction
+from odradek.core.cluster.links import versions_request
+from odradek.core.cluster.neighbours import Neighbour
+from odradek.core.config.setting import shown
+from odradek.core.connections.session import Session
+from odradek.core.metadata.addresses import address_of, address_text
+from odradek.core.metadata.ports import MetadataServices
+from odradek.core.quorum import records as r
+from odradek.core.quorum.era import Era, EraRecord, era_in, era_record
+from odradek.core.raft.voters import Endpoint
+from odradek.core.types import Buffer, ConnId, NodeId, Now
+from odradek.core.wire.structs import encode_struct
+
+if TYPE_CHECKING:
+    from odradek.core.metadata.metadata_log import MetadataLog
+
+PROBE_LANE: Final = "identity-"
+"""The prefix of the lanes of identity probes."""
+PROBES_MAX: Final = 256
+"""The most connections that may wait for a probe. A further one is closed, and its node connects again."""
+RESTART_PROBE_MS: Final = 1_000
+"""The timeout of the probe for a process that claims its node's known address."""
+MOVE_PROBE_MS: Final = 4_000
+"""The timeout of the probe for a process at another address. It is below `Limits.dial_ms_max`."""
+REPORTED_MS: Final = 60_000
+"""For how long health reports a node after it was last refused."""
+
+OTHER_HISTORY: Final = FaultKind(
+    "other-history",
+    "The two were founded, recovered or copied separately, and exchange no data. If they are meant to be two clusters, "
+    "correct the addresses in their settings. Otherwise find out which side has the data that you need, and give the "
+    "nodes of the other side empty data directories.",
+)
+SECOND_PROCESS: Final = FaultKind(
+    "second-process",
+    "Stop the second process, or give it a node.id and an empty data directory of its own. To move a node, stop it "
+    "first. To make copied disks a cluster of their own, run `odradek log fork` on each.",
+)
+
+Respond = Callable[[bytes, Out], None]
+"""Sends the ApiVersions response, with this encoded introduction."""
+
+
+class AdmissionHost(Protocol):
+    """The host is the node that is being admitted by others."""
+
+    def not_admitted(self, why: str, out: Out) -> None:
+        """Stop the node with this message, unless it has already joined its cluster."""
+
+
+class Admission:
+    """This machine introduces one process to other nodes, and judges their introductions. It is the `Greeter` of the
+    node's links."""
+
+    __slots__ = (
+        "_admitted",
+        "_broker",
+        "_foreign_voters",
+        "_host",
+        "_metadata",
+        "_own",
+        "_probes_sent",
+        "_waiting",
+        "generation",
+    )
+
+    def __init__(
+        self, broker: MetadataServices, metadata: MetadataLog, incarnation: bytes, host: AdmissionHost
+    ) -> None:
+        self._broker = broker
+        self._metadata = metadata
+        self._host = host
+        self._admitted: dict[ConnId, Introduction] = {}
+        """The process at the other end of each admitted connection."""
+        self._foreign_voters: set[int] = set()
+        """The voters whose latest response came from another history."""
+        self._probes_sent = 0
+        self._waiting = 0
+        """The number of connections that wait for a probe."""
+        self.generation = 0
+        """Counts the changes of this node's history."""
+        # After a restart, most of the metadata is not yet known to be committed.
+        stored = [era_in(record) for record in metadata.tail if type(record) is EraRecord]
+        era = stored[-1].certain() if stored else metadata.image.era
+        has_topics = bool(metadata.image.topics) or any(type(record) is r.TopicRecord for record in metadata.tail)
+        self._own = Introduction(
+            cluster_id=broker.cluster_id,
+            node_id=broker.config.node_id,
+            directory_id=metadata.me.key.directory,
+            incarnation_id=incarnation,
+            addresses=self._own_addresses(),
+            has_history=has_topics or _is_history(era),
+            era=era_record(era),
+        )
+
+    # This process ------------------------------------------------------------------------------------------------
+
+    def _own_addresses(self) -> tuple[str, ...]:
+        config = self._broker.config
+        listeners = {listener.name: listener for listener in (*config.listeners, *config.advertised_listeners)}
+        endpoints = list(self._metadata.me.endpoints)
+        if listener := listeners.get(config.inter_broker_listener_name):
+            endpoints.append(Endpoint(listener.name, listener.host, listener.port))
+        return tuple(map(address_text, endpoints))
+
+    def _encoded(self, verdict: Verdict = Verdict.ADMITTED, is_probe: bool = False) -> bytes:
+        introduction = copy(self._own)
+        introduction.verdict = int(verdict)
+        introduction.is_probe = is_probe
+        return encode_struct(introduction, 0)
+
+    def image_changed(self, out: Out) -> None:
+        """Take over the era of the committed metadata, and close the connections of nodes that do not share it."""
+        image, own = self._metadata.image, self._own
+        is_new_era = image.era.number > own.era.number or (image.era.has_id and image.era.id != own.era.era_id)
+        if not is_new_era and (own.has_history or not image.topics):
+            return
+        own.era = era_record(image.era)
+        own.has_history = True
+        self.generation += 1
+        self._disconnect(lambda peer: not may_meet(own, peer), out)
+
+    def look_for_original(self, now: Now, out: Out) -> None:
+        """If this broker was last registered at another address, find out whether it still runs there. Copies of all
+        disks with static voters would otherwise form a quorum without ever meeting their original."""
+        config = self._broker.config
+        if config.alone:
+            return
+        previous = self._metadata.expected(elections=False).brokers.get(NodeId(config.node_id))
+        if previous is None:
+            return
+        for listener in previous.endpoints:
+            address = Endpoint(listener.name, listener.host, listener.port)
+            if listener.name == config.inter_broker_listener_name and address_text(address) not in self._own.addresses:
+                self.probe(address, MOVE_PROBE_MS, self._previous_address_probed, now, out)
+
+    def _previous_address_probed(self, found: Introduction | None, now: Now, out: Out) -> None:
+        if found is not None and found.verdict == Verdict.CLONE:
+            self._refused_as_second_process(found, out)
+
+    def probe(self, address: Endpoint, timeout_ms: int, done: ProbeDone, now: Now, out: Out) -> None:
+        """Request the introduction of the process that listens at `address`."""
+        self._probes_sent += 1
+        probe = IdentityProbe(self._broker.links, f"{PROBE_LANE}{self._probes_sent}", address, done)
+        probe.send(versions_request(self._encoded(is_probe=True)), timeout_ms, now, out)
+
+    # Connections to other nodes ----------------------------------------------------------------------------------
+
+    def introduction(self, lane: str) -> bytes:
+        """Return the introduction with which a connection of this lane begins. A probe must not wait to be admitted,
+        because two nodes may be probing each other."""
+        return b"" if lane.startswith(PROBE_LANE) else self._encoded()
+
+    def accepts(self, response: Buffer, out: Out) -> bool:
+        """Return whether requests may be sent to the node that has responded with this introduction."""
+        peer = read_introduction(response)
+        if peer is None:
+            return True
+        if peer.cluster_id != self._own.cluster_id:
+            return False
+        if peer.verdict == Verdict.OTHER_HISTORY or not may_meet(self._own, peer):
+            self._refused_by_other_history(peer, out)
+            return False
+        self._foreign_voters.discard(peer.node_id)
+        if peer.verdict != Verdict.ADMITTED:
+            self._refused_as_second_process(peer, out)
+        return peer.verdict == Verdict.ADMITTED
+
+    def _refused_by_other_history(self, peer: Introduction, out: Out) -> None:
+        assert self._metadata.raft is not None
+        voters = self._metadata.raft.voters
+        detail = self._report_other_history(peer, out)
+        if peer.node_id in voters.ids:
+            self._foreign_voters.add(peer.node_id)
+        if len(self._foreign_voters) >= voters.majority:
+            why = f"most voters have another history than this data directory: node {peer.node_id} {detail}."
+            self._host.not_admitted(f"{why} {OTHER_HISTORY.advice}", out)
+
+    def _refused_as_second_process(self, peer: Introduction, out: Out) -> None:
+        """Stop a clone, which would otherwise replace its original at the next restart of that. A process with a
+        directory of its own goes on trying, as in Kafka, because it may be meant as a replacement."""
+        detail = f"already runs in another process, so node {peer.node_id} at {_where(peer)} refuses this one"
+        out.emit(Observed(self._own.node_id, SECOND_PROCESS, detail, REPORTED_MS))
+        if peer.verdict == Verdict.CLONE:
+            self._host.not_admitted(f"node {self._own.node_id} {detail}. {SECOND_PROCESS.advice}", out)
+
+    def _report_other_history(self, peer: Introduction, out: Out) -> str:
+        own = self._own
+        detail = f"at {_where(peer)} is in {era_in(peer.era)}, but node {own.node_id} is in {era_in(own.era)}"
+        out.emit(Observed(peer.node_id, OTHER_HISTORY, detail, REPORTED_MS))
+        return detail
+
+    # Connections from other nodes --------------------------------------------------------------------------------
+
+    def judge(self, session: Session, peer: Introduction, respond: Respond, now: Now, out: Out) -> None:
+        """Decide on a node that has introduced itself, and call `respond`: at once, or after a probe."""
+        if peer.cluster_id != self._own.cluster_id:
+            # The quorum's requests have Kafka's error for this. A stranger gets no information about this node.
+            is_quorum = session.listener in self._broker.config.controller_listener_names
+            refusal = Introduction(era=EraRecord(), verdict=int(Verdict.OTHER_HISTORY))
+            respond(b"" if is_quorum or peer.is_probe else encode_struct(refusal, 0), out)
+            return
+        address = self._address_to_probe(peer)
+        if address is None:
+            self._decide(session, peer, self._own, respond, out)
+        elif self._waiting >= PROBES_MAX:
+            session.close(out)
+        else:
+            self._waiting += 1
+            timeout_ms = RESTART_PROBE_MS if address_text(address) in peer.addresses else MOVE_PROBE_MS
+            self.probe(address, timeout_ms, partial(self._probed, session, peer, respond), now, out)
+
+    def _address_to_probe(self, peer: Introduction) -> Endpoint | None:
+        """Return the known address of the peer's node, if there is a sign that another process may run there."""
+        node, image = NodeId(peer.node_id), self._metadata.image
+        if peer.is_probe or node == self._own.node_id or not may_meet(self._own, peer):
+            return None
+        connected = [other.incarnation_id for other in self._admitted.values() if other.node_id == node]
+        address = self._known_address(node)
+        if address is None or peer.incarnation_id in connected:
+            return None
+        broker = image.brokers.get(node)
+        registered = broker if broker is not None and not broker.fenced else image.controllers.get(node)
+        is_other_registered = registered is not None and registered.incarnation != peer.incarnation_id
+        has_moved = address_text(address) not in peer.addresses
+        return address if connected or is_other_registered or has_moved else None
+
+    def _known_address(self, node: NodeId) -> Endpoint | None:
+        """Return the address of a node as a voter, or else as a broker."""
+        assert self._metadata.raft is not None
+        voters = self._metadata.raft.voters
+        if endpoints := voters.endpoints_of(node):
+            return address_of(node, endpoints, voters, self._broker.config)._replace(name="")
+        listener = Neighbour(self._broker, node, PROBE_LANE).address
+        return None if listener is None else Endpoint(listener.name, listener.host, listener.port)
+
+    def _probed(
+        self, session: Session, peer: Introduction, respond: Respond, found: Introduction | None, now: Now, out: Out
+    ) -> None:
+        self._waiting -= 1
+        if not session.closing and self._decide(session, peer, found, respond, out) is Verdict.ADMITTED:
+            # If the former process was only paused, it must be admitted anew.
+            self._disconnect(partial(_are_rivals, peer), out)
+
+    def _decide(
+        self, session: Session, peer: Introduction, running: Introduction | None, respond: Respond, out: Out
+    ) -> Verdict:
+        """Send the verdict on `peer`. `running` is a process that is known to run: this one, or one that was probed."""
+        verdict = Verdict.ADMITTED
+        if not may_meet(self._own, peer):
+            verdict = Verdict.OTHER_HISTORY
+            if not peer.is_probe:
+                self._report_other_history(peer, out)
+        elif running is not None and _are_rivals(peer, running):
+            verdict = Verdict.CLONE if peer.directory_id == running.directory_id else Verdict.SECOND_PROCESS
+            detail = f"runs at {_where(running)}, and a second process with its id, at {_where(peer)}, was refused"
+            out.emit(Observed(peer.node_id, SECOND_PROCESS, f"{detail} (from {session.peer[0]})", REPORTED_MS))
+        elif not peer.is_probe:
+            self._admitted[session.conn] = peer
+        respond(self._encoded(verdict), out)
+        return verdict
+
+    def _disconnect(self, is_unwanted: Callable[[Introduction], bool], out: Out) -> None:
+        for conn in [conn for conn, peer in self._admitted.items() if is_unwanted(peer)]:
+            del self._admitted[conn]
+            self._broker.sessions[conn].close(out)
+
+    def closed(self, conn: ConnId) -> None:
+        """Forget a connection that has closed."""
+        self._admitted.pop(conn, None)
+
+
+def _is_history(era: Era) -> bool:
+    return era.has_id or era.number > 0
+
+
+def _are_rivals(first: Introduction, second: Introduction) -> bool:
+    """Whether these are two processes of one node."""
+    return first.node_id == second.node_id and first.incarnation_id != second.incarnation_id and may_meet(first, second)
+
+
+def _where(process: Introduction) -> str:
+    return shown(process.addresses[0]) if process.addresses else "an unknown address"

@@ -1,0 +1,62 @@
+"""At a start, this module compares the voters that are stored on the disk with those that the settings name.
+
+Stored voters take precedence, because the quorum may have changed since the settings were written. But a disk that was
+copied or moved would then call the nodes that it has left. So a node stops if the two cannot describe one quorum.
+"""
+
+from typing import Final
+
+from odradek.core.configs import BrokerConfig
+from odradek.core.metadata.addresses import address_text
+from odradek.core.quorum.era import Era
+from odradek.core.raft.history import VoterHistory
+from odradek.core.raft.voters import Voter, VoterSet
+
+FORK_ADVICE: Final = (
+    "If the disks were copied or moved, or are to have other voters, run 'odradek log fork DIR --config FILE --id ID' "
+    "on each, with the same ID."
+)
+
+
+def contradiction(stored: VoterHistory, era: Era, me: Voter, config: BrokerConfig) -> str | None:
+    """Return the message with which the node must stop, or None if its settings fit the stored voters."""
+    voters = stored.current
+    listed = voters.of(me.key.id)
+    if listed is None:
+        return None
+    static_ids = sorted(voter.id for voter in config.controller_quorum_voters)
+    # A recovery makes static voters dynamic, and the settings may still name the lost ones.
+    may_have_changed = stored.level > 0 and bool(listed.endpoints) and (era.number > 0 or len(voters.ids) > 1)
+    if static_ids and static_ids != list(voters.ids) and not may_have_changed:
+        return (
+            f"the data directory has the voters {list(voters.ids)}, but controller.quorum.voters names {static_ids}. "
+            f"{FORK_ADVICE} Otherwise restore the setting."
+        )
+    if len(voters.ids) == 1 or not _has_left(voters, me, config):
+        return None
+    return (
+        f"the data directory has this voter at {_addresses(listed)}, but its listener is {_addresses(me)}, and the "
+        f"settings name none of the stored voters ({voters_text(voters)}). {FORK_ADVICE} If only this node has moved, "
+        "name the others in controller.quorum.bootstrap.servers."
+    )
+
+
+def _has_left(voters: VoterSet, me: Voter, config: BrokerConfig) -> bool:
+    """Whether this voter has a new address, and its settings name a quorum that has that address and no stored one.
+    Settings that lack the new address may name an alias of the stored voters."""
+    own = {(endpoint.host, endpoint.port) for endpoint in me.endpoints}
+    stored = {(endpoint.host, endpoint.port) for voter in voters.voters for endpoint in voter.endpoints}
+    named = {(voter.host, voter.port) for voter in config.controller_quorum_voters}
+    named.update(config.controller_quorum_bootstrap_servers)
+    return not (own | named) & stored and (config.alone or bool(own & named))
+
+
+def _addresses(voter: Voter) -> str:
+    return address_text(voter.endpoints[0]) if voter.endpoints else "none"
+
+
+def voters_text(voters: VoterSet) -> str:
+    """Return the voters as ID@HOST:PORT, separated by commas. A voter without a listener has only its id."""
+    return ",".join(
+        f"{voter.key.id}@{_addresses(voter)}" if voter.endpoints else str(voter.key.id) for voter in voters.voters
+    )
