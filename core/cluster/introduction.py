@@ -14,7 +14,7 @@ from odradek.core.wire.structs import decode_struct
 INTRODUCTION_BYTES_MAX = 4096
 
 
-class Verdict(IntEnum):
+class NodeVerdict(IntEnum):
     """What a node has decided about the node that has connected to it."""
 
     ADMITTED = 0
@@ -42,7 +42,7 @@ class Introduction:
     is_probe: bool = boolean()
     """In a request: the sender only wants the receiver's introduction, and will send nothing else."""
     verdict: int = int8()
-    """In a response: the `Verdict` on the sender of the request."""
+    """In a response: the `NodeVerdict` on the sender of the request."""
 
 
 def read_introduction(data: Buffer) -> Introduction | None:

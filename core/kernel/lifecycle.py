@@ -27,7 +27,7 @@ from odradek.core.kernel.machine_settings import first_voters, metadata_log_conf
 from odradek.core.log import facts as log_facts
 from odradek.core.maintenance.retention import Retention
 from odradek.core.maintenance.scrub import Scrub
-from odradek.core.metadata.admission import Admission
+from odradek.core.metadata.admission import NodeAdmission
 from odradek.core.metadata.metadata_log import METADATA_LOG, MetadataLog
 from odradek.core.metadata.stored_voters import contradiction
 from odradek.core.quorum.identity import Identity
@@ -193,7 +193,7 @@ class Life:
             incarnation = self._controller_registration.incarnation
         self._catalog.load_losses(out)
         out.note(JOINING_QUORUM)
-        broker.metadata.begin(Admission(broker, broker.metadata, incarnation, self), now, out)
+        broker.metadata.begin(NodeAdmission(broker, broker.metadata, incarnation, self), now, out)
 
     def controller_known(self, now: Now, out: Out) -> None:
         """There is an active controller (see `Publisher`): register with it at once."""

@@ -1,4 +1,4 @@
-"""`Admission` decides which other nodes may exchange requests with this one. All traffic between nodes passes it.
+"""`NodeAdmission` decides which other nodes may exchange requests with this one. All traffic between nodes passes it.
 
 A connection between nodes begins with ApiVersions, in which both sides introduce themselves. The connecting node sends
 nothing else until it is admitted, and introduces itself again when its era has changed. There are two rules:
@@ -25,7 +25,7 @@ from typing import TYPE_CHECKING, Final, Protocol
 from odradek.core.base.machine import Out
 from odradek.core.base.observations import FaultKind, Observed
 from odradek.core.cluster.identity_probe import IdentityProbe, ProbeDone
-from odradek.core.cluster.introduction import Introduction, Verdict, may_meet, read_introduction
+from odradek.core.cluster.introduction import Introduction, NodeVerdict, may_meet, read_introduction
 from odradek.core.cluster.links import versions_request
 from odradek.core.cluster.neighbours import Neighbour
 from odradek.core.config.setting import shown
@@ -75,7 +75,7 @@ class AdmissionHost(Protocol):
         """Stop the node with this message, unless it has already joined its cluster."""
 
 
-class Admission:
+class NodeAdmission:
     """This machine introduces one process to other nodes, and judges their introductions. It is the `Greeter` of the
     node's links."""
 
@@ -130,7 +130,7 @@ class Admission:
             endpoints.append(Endpoint(listener.name, listener.host, listener.port))
         return tuple(map(address_text, endpoints))
 
-    def _encoded(self, verdict: Verdict = Verdict.ADMITTED, is_probe: bool = False) -> bytes:
+    def _encoded(self, verdict: NodeVerdict = NodeVerdict.ADMITTED, is_probe: bool = False) -> bytes:
         introduction = copy(self._own)
         introduction.verdict = int(verdict)
         introduction.is_probe = is_probe
@@ -162,7 +162,7 @@ class Admission:
                 self.probe(address, MOVE_PROBE_MS, self._previous_address_probed, now, out)
 
     def _previous_address_probed(self, found: Introduction | None, now: Now, out: Out) -> None:
-        if found is not None and found.verdict == Verdict.CLONE:
+        if found is not None and found.verdict == NodeVerdict.CLONE:
             self._refused_as_second_process(found, out)
 
     def probe(self, address: Endpoint, timeout_ms: int, done: ProbeDone, now: Now, out: Out) -> None:
@@ -185,13 +185,13 @@ class Admission:
             return True
         if peer.cluster_id != self._own.cluster_id:
             return False
-        if peer.verdict == Verdict.OTHER_HISTORY or not may_meet(self._own, peer):
+        if peer.verdict == NodeVerdict.OTHER_HISTORY or not may_meet(self._own, peer):
             self._refused_by_other_history(peer, out)
             return False
         self._foreign_voters.discard(peer.node_id)
-        if peer.verdict != Verdict.ADMITTED:
+        if peer.verdict != NodeVerdict.ADMITTED:
             self._refused_as_second_process(peer, out)
-        return peer.verdict == Verdict.ADMITTED
+        return peer.verdict == NodeVerdict.ADMITTED
 
     def _refused_by_other_history(self, peer: Introduction, out: Out) -> None:
         assert self._metadata.raft is not None
@@ -208,7 +208,7 @@ class Admission:
         directory of its own goes on trying, as in Kafka, because it may be meant as a replacement."""
         detail = f"already runs in another process, so node {peer.node_id} at {_where(peer)} refuses this one"
         out.emit(Observed(self._own.node_id, SECOND_PROCESS, detail, REPORTED_MS))
-        if peer.verdict == Verdict.CLONE:
+        if peer.verdict == NodeVerdict.CLONE:
             self._host.not_admitted(f"node {self._own.node_id} {detail}. {SECOND_PROCESS.advice}", out)
 
     def _report_other_history(self, peer: Introduction, out: Out) -> str:
@@ -224,7 +224,7 @@ class Admission:
         if peer.cluster_id != self._own.cluster_id:
             # The quorum's requests have Kafka's error for this. A stranger gets no information about this node.
             is_quorum = session.listener in self._broker.config.controller_listener_names
-            refusal = Introduction(era=EraRecord(), verdict=int(Verdict.OTHER_HISTORY))
+            refusal = Introduction(era=EraRecord(), verdict=int(NodeVerdict.OTHER_HISTORY))
             respond(b"" if is_quorum or peer.is_probe else encode_struct(refusal, 0), out)
             return
         address = self._address_to_probe(peer)
@@ -265,21 +265,21 @@ class Admission:
         self, session: Session, peer: Introduction, respond: Respond, found: Introduction | None, now: Now, out: Out
     ) -> None:
         self._waiting -= 1
-        if not session.closing and self._decide(session, peer, found, respond, out) is Verdict.ADMITTED:
+        if not session.closing and self._decide(session, peer, found, respond, out) is NodeVerdict.ADMITTED:
             # If the former process was only paused, it must be admitted anew.
             self._disconnect(partial(_are_rivals, peer), out)
 
     def _decide(
         self, session: Session, peer: Introduction, running: Introduction | None, respond: Respond, out: Out
-    ) -> Verdict:
+    ) -> NodeVerdict:
         """Send the verdict on `peer`. `running` is a process that is known to run: this one, or one that was probed."""
-        verdict = Verdict.ADMITTED
+        verdict = NodeVerdict.ADMITTED
         if not may_meet(self._own, peer):
-            verdict = Verdict.OTHER_HISTORY
+            verdict = NodeVerdict.OTHER_HISTORY
             if not peer.is_probe:
                 self._report_other_history(peer, out)
         elif running is not None and _are_rivals(peer, running):
-            verdict = Verdict.CLONE if peer.directory_id == running.directory_id else Verdict.SECOND_PROCESS
+            verdict = NodeVerdict.CLONE if peer.directory_id == running.directory_id else NodeVerdict.SECOND_PROCESS
             detail = f"runs at {_where(running)}, and a second process with its id, at {_where(peer)}, was refused"
             out.emit(Observed(peer.node_id, SECOND_PROCESS, f"{detail} (from {session.peer[0]})", REPORTED_MS))
         elif not peer.is_probe:

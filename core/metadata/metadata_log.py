@@ -29,7 +29,7 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.log import Log
 from odradek.core.log.store import log_name
 from odradek.core.metadata.addresses import address_of
-from odradek.core.metadata.admission import Admission
+from odradek.core.metadata.admission import NodeAdmission
 from odradek.core.metadata.backing import Backing
 from odradek.core.metadata.controller_tasks import ControllerTasks
 from odradek.core.metadata.first_election import FirstElection
@@ -187,7 +187,7 @@ class MetadataLog:
         unless this node leads the quorum and has applied everything that was decided before."""
         self.controller_tasks: ControllerTasks | None = None
         """The background tasks of the active controller; None whenever `controller` is None."""
-        self.admission: Admission | None = None
+        self.admission: NodeAdmission | None = None
         """The check of other nodes; None until this node joins the quorum."""
         self.first_election = FirstElection(broker, self)
         self.snapshots = Snapshots()
@@ -253,7 +253,7 @@ class MetadataLog:
         """Report to the publisher that the metadata cannot be read (see `loading.MetadataWaiter`)."""
         self._publisher.lost(why, now, out)
 
-    def begin(self, admission: Admission, now: Now, out: Out) -> None:
+    def begin(self, admission: NodeAdmission, now: Now, out: Out) -> None:
         """Start Raft, now that the data directory accepts appends."""
         assert self.raft is not None
         if self._torn_at is not None:

@@ -81,10 +81,17 @@ class LabCluster:
         for node in range(1, count + 1):
             self.up(node)
 
+    def config(self, node: int) -> dict[str, str]:
+        """Return the settings with which the node starts."""
+        return settings(node, self.roles, self.dynamic, **self.more) | self.node_settings.get(node, {})
+
+    def directory_id(self, node: int) -> bytes:
+        return b"directory of %3d" % node
+
     def up(self, node: int) -> Lab:
         """Start a process of the node, on the files that its last process left."""
-        identity = Identity("town", b"directory of %3d" % node)
-        config = settings(node, self.roles, self.dynamic, **self.more) | self.node_settings.get(node, {})
+        identity = Identity("town", self.directory_id(node))
+        config = self.config(node)
         limits = Limits(level_max=level.FIRST) if node in self.older else self.limits
         lab = Lab(self.files[node], config, limits, self.mono + node, identity, self.objects)
         self.labs[node] = lab
