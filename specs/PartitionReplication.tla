@@ -430,6 +430,14 @@ Crash(r, n) ==
     /\ Stops(r, "booting", n)
     /\ count' = [count EXCEPT !.crashes = @ + 1, !.losses = IF n < disk[r] THEN @ + 1 ELSE @]
 
+(* r has restarted, and begins with a high watermark that it had stored (see RestoredReplica).  The records known were
+   below its high watermark at some time.  Only the simulator takes this action, and supplies them. *)
+Recall(r, known) ==
+    /\ seen[r] = Nothing     \* defensive: it would be safe in any role
+    /\ IsCut(known, log[r])     \* defensive: no small model takes this action
+    /\ hw' = [hw EXCEPT ![r] = Len(known)]
+    /\ UNCHANGED <<controller, ask, late, phase, belief, log, disk, told, count>>
+
 (* The disk of r is replaced by an empty one. *)
 Wipe(r) ==
     /\ count.losses < MinIsr - 1

@@ -47,6 +47,7 @@ from odradek.core.log.rounds import (
 )
 from odradek.core.log.segment import Mark
 from odradek.core.log.tokens import Appended, Dropped, Removed, Rolled
+from odradek.core.log.watermarks import Watermarks
 from odradek.core.types import MS, FileName, Instant, Now, Offset, made
 
 INDEX_STORED_ENTRIES: Final = 64
@@ -95,6 +96,7 @@ class Committer:
         "stalled",
         "unfinished",
         "unscanned",
+        "watermarks",
         "writes_marker",
     )
 
@@ -107,6 +109,7 @@ class Committer:
         """Why appends are refused; empty while they are accepted."""
         self.recorder = Recorder(limits, rng, self.logs)
         self.fullness = Fullness(limits)
+        self.watermarks = Watermarks()
         self.journal_overdue = False
         """Whether a new journal is due, and had to wait because a frame of the old one was in flight."""
         self.indexes = IndexCache(limits.index_bytes_total)
@@ -171,6 +174,7 @@ class Committer:
         self.stalled.pop(name, None)
         self.recreated.pop(name, None)
         self.flushes.forget(name)
+        self.watermarks.forget(name)
         self.recorder.drop(name, files, now)
         if self.checkpoint is not None:
             self.checkpoint.steady(name, out)
@@ -366,6 +370,7 @@ class Committer:
         current = self.round
         if current is None or current.number != number:
             return
+        assert current.waiting > 0, number
         current.waiting -= 1
         if current.waiting == 0:
             self._end_round(current, now, out)
@@ -454,6 +459,8 @@ class Committer:
             due = other
         if (other := self.fullness.retry_due) is not None and (due is None or other < due):
             due = other
+        if (other := self.watermarks.deadline) is not None and (due is None or other < due):
+            due = other
         return due
 
     def wake(self, now: Now, out: Out) -> None:
@@ -468,6 +475,8 @@ class Committer:
             self.flush(self.logs[name], out)
         self._run_deferred(now, out)
         self.fullness.wake(now, out)
+        if self.watermarks.deadline is not None and self.watermarks.deadline <= now.mono:
+            self.watermarks.write(out)
 
     def flush(self, log: Log, out: Out) -> None:
         """Request a background sync of everything that the log has written."""
@@ -557,13 +566,14 @@ class Committer:
 
     def _close_further(self, now: Now, out: Out) -> None:
         if self.closing == "writing":
-            if self.round is not None or self._is_delayed(_is_writing):
+            if self.round is not None or self.watermarks.is_writing or self._is_delayed(_is_writing):
                 return
             self.closing = "syncing"
             self.dirty.clear()
             self._flush_all(out)
+            self.watermarks.write(out)
         if self.closing == "syncing":
-            if self._is_delayed(_is_unsynced):
+            if self.watermarks.is_writing or self._is_delayed(_is_unsynced):
                 return
             self.closing = "recording"
             # The next run must know at least the log starts that this one knows, even if the marker is lost.

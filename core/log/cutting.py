@@ -142,6 +142,8 @@ def _emit(log: Log, effects: list[Effect], was_durable: bool, now: Now, out: Out
 
 
 def _ends_at(log: Log, to: Offset) -> None:
+    assert log.start <= to <= log.end, (log.name, log.start, to, log.end)
+    assert not log.staged, log.name
     log.end = to
     log.cleaned = log.cleaned.cut(to)
     log.lagging = any(segment.written.position < segment.size for segment in log.segments[:-1])

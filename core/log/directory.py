@@ -14,6 +14,7 @@ from odradek.core.log.losses import LOSSES_FILE, SET_ASIDE_FOLDER
 from odradek.core.log.marker import MARKER
 from odradek.core.log.replay import Pictures
 from odradek.core.log.state import LogState
+from odradek.core.log.watermarks import WATERMARKS_FILE, Watermark
 from odradek.core.types import FileName, Offset
 
 
@@ -43,6 +44,7 @@ class Directory:
         "journals",
         "lost",
         "pictures",
+        "watermarks",
         "whole",
     )
 
@@ -53,6 +55,8 @@ class Directory:
         self.whole = True
         """Whether, as far as the directory shows, the logs hold every record that they acknowledged, under any
         durability."""
+        self.watermarks: dict[str, Watermark] = {}
+        """The stored high watermarks of the logs that are not open yet."""
         self.pictures = Pictures()
         self.journals: list[FileName] = []
         self.journal_id = 0
@@ -89,7 +93,7 @@ class Directory:
         return tuple(
             file
             for file in self.files.files
-            if file not in (MARKER, RESERVE, LOSSES_FILE)
+            if file not in (MARKER, RESERVE, LOSSES_FILE, WATERMARKS_FILE)
             and not file.startswith(SET_ASIDE_FOLDER)
             and not FILE_NAME.fullmatch(file)
             and not journal.JOURNAL_NAME.fullmatch(file)

@@ -38,13 +38,14 @@ from odradek.core.log.tier import CACHE, RemoteRecords, Tier, hold_back
 from odradek.core.log.tokens import Appended, AppendInfo, ProducersRead, Removed, Rolled, Stored
 from odradek.core.log.window import Window
 from odradek.core.records.batch import CONTROL_BIT, Header, parse, place, stamp
-from odradek.core.types import MS, NO_TIMESTAMP, Instant, Now, Offset, WallMs, made
+from odradek.core.types import MS, NO_EPOCH, NO_TIMESTAMP, Instant, Now, Offset, WallMs, made
 
 if TYPE_CHECKING:
     from odradek.core.log.fullness import Fullness
     from odradek.core.log.index_cache import IndexCache
     from odradek.core.log.producer_budget import ProducerBudget
     from odradek.core.log.recorder import Recorder
+    from odradek.core.log.watermarks import Watermarks
 
 __all__ = ["AppendInfo", "Appended", "Duplicate", "Log", "Probe", "Slice", "Unchecked"]
 
@@ -60,6 +61,7 @@ class LogDirectory(Protocol):
     refusal: str
     fullness: Fullness
     recorder: Recorder
+    watermarks: Watermarks
     indexes: IndexCache
     producers: ProducerBudget
     generations: Iterator[int]
@@ -137,7 +139,8 @@ class Log:
         self.durable: Offset = start
         """Records before this offset survive a power cut."""
         self.committed: Offset = start
-        """The log is not expected to be truncated below this offset.  Its replica sets it from the high watermark."""
+        """The records before this offset are known to be committed. The replica sets it from the high watermark. A
+        replicated log begins with the value that its last run has stored (see `watermarks`)."""
         self.flush_requested: Offset = start
         """A sync was requested for everything written before this offset, unless the log was truncated since."""
         self.extent: tuple[Offset, Offset] = (0, 0)
@@ -190,6 +193,17 @@ class Log:
         """The offset up to which this replica may acknowledge records under its durability setting. The high watermark
         can advance up to it."""
         return self.durable if self.config.durability is SYNC else self.written
+
+    @property
+    def committed_epoch(self) -> int:
+        """The leader epoch of the last record that is known to be committed; -1 if the log has no such record."""
+        return self.epochs.at(self.committed - 1) if self.committed > self.start else NO_EPOCH
+
+    def commit(self, high_watermark: Offset) -> None:
+        """Set `committed`, and have it stored for the next run. A log without other replicas need not store it."""
+        assert high_watermark <= self.end, (self.name, high_watermark, self.end)
+        self.committed = high_watermark
+        self.directory.watermarks.moved[self.name] = self
 
     @property
     def earliest(self) -> Offset:
@@ -475,6 +489,7 @@ class Log:
             return
         if segment.revision and mark.end <= segment.durable.end:
             return  # The mark belongs to the file that compaction has replaced.
+        assert mark.position <= segment.size, (self.name, mark, segment.size)
         segment.durable = mark
         segment.covered = max(segment.covered, mark.position)
         if segment is not self.active and mark.position == segment.size and not segment.index_stored:
@@ -483,6 +498,7 @@ class Log:
     def now_durable(self, end: Offset, out: Out) -> None:
         """Advance `durable` to `end`, because all earlier records are durable in the log's files or in the journal."""
         if end > self.durable:
+            assert end <= self.end or self.quarantined, (self.name, end, self.end)
             self.durable = end
             out.facts.append(made(LogMoved, (self.name,)))
 

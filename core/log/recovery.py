@@ -16,7 +16,7 @@ from odradek.core.base.machine import Out
 from odradek.core.base.notes import JOURNAL_DAMAGED, RECOVERING, TORN_FRAME
 from odradek.core.effects import Effect, List, Read, Remove, Replace, Sync
 from odradek.core.limits import Limits
-from odradek.core.log import journal
+from odradek.core.log import journal, watermarks
 from odradek.core.log.boot import Fault, Unrecoverable, Values, perform_or_fail
 from odradek.core.log.config import LogConfig
 from odradek.core.log.directory import Directory
@@ -36,6 +36,7 @@ from odradek.core.types import FileName, Now, Offset
 Opening = Generator[list[Effect], Values, Directory]
 
 MARKER_IS_DAMAGED: Final = "the clean-shutdown marker is damaged: the logs are complete, and are read again"
+WATERMARKS_ARE_DAMAGED: Final = "the stored high watermarks are damaged: they are learned from the other replicas again"
 
 
 # The directory -----------------------------------------------------------------------------------------------------
@@ -68,6 +69,7 @@ def open_directory(boot_id: str, limits: Limits, out: Out) -> Opening:
     if isinstance(done, Fault):
         raise Unrecoverable(f"the clean-shutdown marker cannot be replaced: {done.why}")
 
+    yield from _read_watermarks(directory, out)
     tails = TailFiles(directory.files, directory.journal_id, out)
     if states is not None:
         directory.clean = {name: decode_state(data) for name, data in states.items()}
@@ -95,6 +97,19 @@ def open_directory(boot_id: str, limits: Limits, out: Out) -> Opening:
     tails.warn_of_leftovers()
     yield from _finish_removals(directory)
     return directory
+
+
+def _read_watermarks(directory: Directory, out: Out) -> Generator[list[Effect], Values, None]:
+    """Read the stored high watermarks. They are only lower bounds, so the node can do without a damaged file."""
+    file = watermarks.WATERMARKS_FILE
+    if file not in directory.files:
+        return
+    [data] = yield [Read(file, 0, directory.files[file], None)]
+    stored = None if isinstance(data, Fault) else watermarks.decode(data)
+    if stored is None:
+        out.note(WATERMARKS_ARE_DAMAGED, level="warning", file=file)
+    else:
+        directory.watermarks = stored
 
 
 def _make_durable(journals: list[FileName]) -> Generator[list[Effect], Values, None]:

@@ -39,6 +39,7 @@ from odradek.core.log.rounds import (
 )
 from odradek.core.log.segment import Segment
 from odradek.core.log.tokens import Appended, Dropped, ProducersRead, Removed, Rolled, Stored
+from odradek.core.log.watermarks import WatermarksStored
 from odradek.core.types import FileName, Instant, Now, TopicPartition
 
 
@@ -65,6 +66,7 @@ TOKENS: Final = frozenset(
         Removed,
         ReserveTaken,
         Vouched,
+        WatermarksStored,
         BootStep,
     }
 )
@@ -187,6 +189,8 @@ class Store:
         directory = self.directory
         assert directory is not None
         directory.pictures.logs.pop(log.name, None)
+        if (watermark := directory.watermarks.pop(log.name, None)) is not None:
+            self.committer.watermarks.restore(log, watermark)
         if directory.clean is not None:
             directory.clean.pop(log.name, None)
         for file in files_of(log):
@@ -322,6 +326,8 @@ class Store:
         committer = self.committer
         if committer.dirty or committer.closing or committer.recorder.urgent:
             committer.settle(now, out)
+        if committer.watermarks.moved:
+            committer.watermarks.schedule(now)
         if committer.producers.added > committer.producers.spare:
             committer.producers.enforce(out)
 
@@ -378,9 +384,9 @@ class Store:
             committer.reserve_taken(out)
         elif type(token) is MarkerWritten:
             committer.marked(out)
-        elif type(token) is Vouched:
-            return
-        else:
+        elif type(token) is WatermarksStored:
+            committer.watermarks.written()
+        elif type(token) is not Vouched:
             assert type(token) in (Stored, Dropped), token
             if type(token) is Stored:
                 self._stored(token)
@@ -401,6 +407,8 @@ class Store:
             committer.fullness.refused(now, out)
         elif why == "ENOSPC" and type(token) is Stored:
             self._not_stored(token, out)
+        elif why == "ENOSPC" and type(token) is WatermarksStored:
+            committer.watermarks.refused(now)
         elif why == "ENOSPC" and type(token) is Vouched:
             out.note("the clean-shutdown marker was not updated, the disk is full")
         elif type(token) is ProducersRead:

@@ -245,7 +245,8 @@ class Follower:
             return
         high_watermark = max(self.log.start, min(self.leader_high_watermark, self.log.written))
         if high_watermark > self.high_watermark:
-            self.high_watermark = self.log.committed = high_watermark
+            self.high_watermark = high_watermark
+            self.log.commit(high_watermark)
             self.poke(out)
 
     def _charge_throttle(self, throttle: Throttle, size: int, high_watermark: Offset, now: Now) -> None:

@@ -153,7 +153,7 @@ class Leader:
     # Metadata ----------------------------------------------------------------------------------------------------
 
     def start(self, now: Now, out: Out, committed: Offset = 0) -> None:
-        """Begin to lead. `committed` is the high watermark that this node knew as a follower.
+        """Begin to lead. `committed` is the high watermark that this node knew as a follower, or has stored.
 
         With a single replica, every record in the log is committed that is as safe as the topic's durability setting
         promises. With more replicas, records beyond `committed` are committed once the whole ISR has fetched
@@ -164,6 +164,7 @@ class Leader:
         self.epoch_start_offset, self.leading_since = log.end, now.mono
         alone = self.replicas == (self.context.id,)
         self.high_watermark = log.committed = max(log.start, log.acked_end if alone else min(committed, log.acked_end))
+        assert self.high_watermark <= log.end or log.quarantined, (log.name, self.high_watermark, log.end)
         self._assigned(now, out)
 
     @property
@@ -211,6 +212,8 @@ class Leader:
     def _assigned(self, now: Now, out: Out) -> None:
         if self.followers is None and self.replicas != (self.context.id,):
             self.followers = Followers(self.partition, self.context, self.log.end, self.log.written)
+            if self.high_watermark > self.log.start:
+                self.log.commit(self.high_watermark)  # An only replica has not stored it.
             if self.log.written < self.log.end:
                 out.note("replication begins with appends in flight", level="debug", log=self.log.name)
         if self.followers is not None:
@@ -272,6 +275,7 @@ class Leader:
                 for listener in list(self.listeners):
                     listener.poke(self.partition, out)
             if followers is not None:
+                log.commit(self.high_watermark)
                 followers.committed(high_watermark, out)
         if followers is not None and log.written > followers.end:
             followers.grown(log.written, out)
@@ -323,6 +327,7 @@ class Leader:
     def cut(self, base: Offset, out: Out) -> None:
         """Handle the removal of the records from the offset `base` on, after the disk became full. Waits for those
         records fail with KAFKA_STORAGE_ERROR."""
+        assert base >= self.high_watermark, (self.log.name, base, self.high_watermark)
         self._begin_epoch()
         self.epoch_start_offset = min(self.epoch_start_offset, base)
         if self.followers is not None:

@@ -119,7 +119,7 @@ class Replicas:
                 self._update_electable(current, state, now, out)
             return current
 
-        high_watermark = 0 if current is None else current.high_watermark
+        high_watermark = log.committed if current is None else current.high_watermark
         self.drop(partition, ErrorCode.NOT_LEADER_OR_FOLLOWER, out)
         replica: Leader | Follower
         if state.leader == self.context.id:
@@ -127,6 +127,7 @@ class Replicas:
             replica.reports_high_watermark = reports_high_watermark
         else:
             replica = Follower(partition, name, log, state.leader_epoch, self.context, self._reads)
+        assert log.name not in self.by_log, log.name
         self.by_partition[partition] = self.by_log[log.name] = replica
         if log.latest_epoch > state.leader_epoch:
             # The CRC of a batch does not cover its epoch, so recovery cannot see this damage.

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.log import index, journal, marker, state
+from odradek.core.log import index, journal, marker, state, watermarks
 from odradek.core.maintenance import scrub
 from odradek.core.metadata import snapshots
 from odradek.core.offline.ports import Row
@@ -27,7 +27,12 @@ def reader_of(path: Path) -> Reader | None:
     """The reader for a file, chosen by its name; None for segments, and for files that are not a node's."""
     if journal.JOURNAL_NAME.fullmatch(f"journal/{path.name}"):
         return _journal
-    by_name = {ELECTION_FILE: _vote, marker.MARKER: _marker, scrub.SCRUB_FILE: _scrub}
+    by_name = {
+        ELECTION_FILE: _vote,
+        marker.MARKER: _marker,
+        scrub.SCRUB_FILE: _scrub,
+        watermarks.WATERMARKS_FILE: _watermarks,
+    }
     return by_name.get(path.name) or {".index": _index, ".checkpoint": _snapshot}.get(path.suffix)
 
 
@@ -52,6 +57,14 @@ def _index(path: Path) -> Iterator[Row]:
     yield {"kind": "index", **summary._asdict()}
     for number in range(len(entries)):
         yield {"kind": "entry", **entries.entry(number)._asdict()}
+
+
+def _watermarks(path: Path) -> Iterator[Row]:
+    stored = watermarks.decode(path.read_bytes())
+    if stored is None:
+        raise _damaged("the file of high watermarks")
+    for name, watermark in stored.items():
+        yield {"kind": "high_watermark", "log": name, **watermark._asdict()}
 
 
 def _snapshot(path: Path) -> Iterator[Row]:

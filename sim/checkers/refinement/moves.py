@@ -114,6 +114,13 @@ class Moves:
             raise self._wrong(f"{self.here} acts as the process of epoch {epoch}, after that of {self.part.reg}")
         self.part = self.part._replace(phase="up", reg=epoch)
 
+    def recalls(self, known: Sequence[Value], high_watermark: int) -> None:
+        """Explain the high watermark of a new process, as far as one of the logs in `known` allows. Earlier processes
+        knew these as committed."""
+        count = min(high_watermark, max([alike([batches, self.part.log]) for batches in known], default=0))
+        if count > self.part.hw:
+            self.take("Recall", self.here, self.part.log[:count])
+
     def learns(self, ctl: Value, high_watermark: int) -> None:
         """Take the specification's actions by which the replica learns `ctl`, the controller's new state of the
         partition. Its high watermark is first lowered to `high_watermark` if necessary, because a new role may begin

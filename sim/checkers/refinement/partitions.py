@@ -326,6 +326,8 @@ class PartitionWalk:
             moves.registers(goal.reg)
         if role.shown.local_start:
             moves.relies_on_bucket(self._only_in_bucket(role, first), goal)
+        if role.deaths:
+            moves.recalls([tuple(batches[first:]) for batches in role.known], goal.hw)
         if moves.leads:
             moves.produces(goal.log)
             if goal.seen["epoch"] == moves.part.seen["epoch"]:

@@ -149,7 +149,19 @@ class Loss(Enum):
 class Role:
     """This class maps one node's replica of a partition, across restarts."""
 
-    __slots__ = ("_fingerprint", "_own", "cut_by", "deaths", "emptied_at", "kept", "log", "loss", "shown", "stale")
+    __slots__ = (
+        "_fingerprint",
+        "_own",
+        "cut_by",
+        "deaths",
+        "emptied_at",
+        "kept",
+        "known",
+        "log",
+        "loss",
+        "shown",
+        "stale",
+    )
 
     def __init__(self) -> None:
         self.log = Copy()
@@ -164,6 +176,9 @@ class Role:
         self.stale: list[list[Value]] = []
         """The log as it was before each truncation after which nothing is durable yet. A power cut may bring these
         records back: if the file grew and the new bytes were lost, the truncated bytes may appear in their place."""
+        self.known: list[list[Value]] = []
+        """The batches that were below the high watermark at the end of each process, and before each truncation. A
+        stored high watermark may cover no others."""
         self.kept: Log | None = None
         """The log of this process, once it was read."""
         self.emptied_at = 0
@@ -197,6 +212,7 @@ class Role:
         log = replica.log
         self.kept = log
         if log.quarantined:
+            self._keep_known()
             self.shown = self.shown.damaged(node.broker.epoch)
             return
         if log.start and not log.segments:
@@ -236,9 +252,14 @@ class Role:
         was = self.shown
         if was.length > now.length:
             self.stale.append(was.batches[: was.length])
+            self._keep_known()
         if self.stale and not self.deaths:
             durable = self.log.batches.at(self.log.disk)
             self.stale = [old_log for old_log in self.stale if alike([old_log, now.batches]) >= durable]
+
+    def _keep_known(self) -> None:
+        if self.shown.high_watermark:
+            self.known.append(self.shown.batches[: self.shown.high_watermark])
 
     def before_removal(self) -> Shown:
         """Return the replica's final state, in the step in which its node removed it. Within that step it may still
@@ -252,6 +273,7 @@ class Role:
     def dies(self, power: bool) -> None:
         """Record that the process has ended. The replica keeps its last state until the next process has read the
         files."""
+        self._keep_known()
         self.log.dies(power)
         if self.shown is not ABSENT:
             self.deaths.append(power)
