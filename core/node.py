@@ -14,7 +14,7 @@ from random import Random
 from typing import Any
 
 from odradek.core import events as ev
-from odradek.core.base.facts import HighWatermarkMoved, IsrProposed, ReplicaDamaged, Returned, Soon
+from odradek.core.base.facts import HighWatermarkMoved, IsrProposed, LeaderDisputed, ReplicaDamaged, Returned, Soon
 from odradek.core.base.machine import FileToken, Out
 from odradek.core.base.observations import Observed
 from odradek.core.base.work import CallbackTask
@@ -129,6 +129,7 @@ class Node:
             Observed: self.broker.observations.record,
             CallUnblocked: self._call_unblocked,
             IsrProposed: self._isr_changes.propose,
+            LeaderDisputed: life.leader_disputed,
             ReplicaDamaged: self._damaged.found,
             log_facts.AppendsUndone: self._appends_undone,
             log_facts.LogQuarantined: self._log_quarantined,

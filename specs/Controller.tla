@@ -41,8 +41,8 @@ CONSTANTS
     Brokers,
     First,      \* the replicas at the beginning
     Target,     \* the small model: those that a reassignment wants
-    Acts,       \* what may happen in the small model, of "learn", "restart", "fence", "leave", "isr", "elect",
-                \* "reassign", "failover", "return", "damage", "ease", "replace", "force", "recover"
+                \* Acts (see Elections) has some of "learn", "restart", "fence", "leave", "isr", "elect",
+                \* "reassign", "failover", "return", "damage", "ease", "replace", "force", "recover", "compare"
     MaxLog      \* bound of the small model: decisions
 
 VARIABLES
@@ -223,6 +223,15 @@ Elect(l) ==
     /\ \E s \in Becomes([Draft EXCEPT !.leader = l], Draft.isr, {}, Live(Draft)) :
            s.leader = l /\ Decide(s)     \* defensive: any other result is a valid election, too
 
+(* The logs of a partition without a leader are compared.  Those of short lack committed records, and l leads. *)
+Compare(short, l) ==
+    /\ Draft.leader = None
+    /\ \E s \in Becomes(Compared(Draft, short, Live(Draft), l), {}, {}, Live(Draft)) :
+           s.leader = l /\ Decide(s)     \* defensive: any other result is a valid election, too
+
+(* The leader lacks records that a follower knows as committed.  No member of its ISR stays eligible. *)
+GiveWay == \E s \in Becomes(Draft, {}, Draft.isr, {}) : Decide(s)
+
 (* An operator requests an unclean election.  A replica that has lost its log is elected only if all candidates have.
    The code then prefers the longest reported log, or the one that has been fresh for longest; here it may be any. *)
 ElectUnclean(l) ==
@@ -309,6 +318,7 @@ NextBroker ==
 NextPartition ==
     \/ "isr" \in Acts /\ \E l \in Brokers, k \in 1 .. high, isr \in (SUBSET Brokers) \ {{}} : AlterIsr(l, k, isr)
     \/ "damage" \in Acts /\ \E b \in Brokers : GiveUp(b)
+    \/ "compare" \in Acts /\ (GiveWay \/ \E short \in SUBSET Draft.elr, l \in Draft.replicas \union {None} : Compare(short, l))
     \/ "ease" \in Acts /\ Ease
     \/ "elect" \in Acts /\ \E l \in Brokers : Elect(l)
     \/ "force" \in Acts /\ \E l \in Brokers : ElectUnclean(l)

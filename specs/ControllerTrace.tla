@@ -49,6 +49,8 @@ TraceAllows(k) ==
         \/ name = "GiveUp"   /\ GiveUp(w(1))
         \/ name = "Ease"     /\ Ease
         \/ name = "Elect"    /\ Elect(w(1))
+        \/ name = "Compare"  /\ Compare(w(1), w(2))
+        \/ name = "GiveWay"  /\ GiveWay
         \/ name = "ElectUnclean" /\ ElectUnclean(w(1))
         \/ name = "RecoverQuorum" /\ RecoverQuorum(w(1), w(2), w(3))
         \/ name = "Cancel"   /\ Cancel

@@ -16,6 +16,7 @@ CONSTANTS
     MinIsr,     \* min.insync.replicas
     Sync,       \* TRUE: durability sync; FALSE: replicated
     Unclean,    \* TRUE: unclean.leader.election.enable
+    Acts,       \* what may happen in the small model; with "compare", logs are compared (see RestoredReplica)
     Bug         \* "none", or what is planted
 
 Min2(a, b) == IF a < b THEN a ELSE b
@@ -31,22 +32,29 @@ Eligible(p, isr, all, lost) ==
 Whole(p, isr, all, lost) == IF isr # {} THEN isr ELSE Eligible(p, isr, all, lost)
 
 (* The possible leaders among live.  The leader of p stays if it can.  If no replica is complete, the partition waits for
-   its last leader.  Without Sync, a live replica that has reported a longer log then takes its place; the reports are not
-   modelled.  The election may also wait for a replica that is not live, because its broker is starting. *)
+   its last leader.  A live replica that has reported a longer log then takes its place; the reports are not modelled.
+   Any election without an ISR may wait for the comparison.  Brokers up to release 0.4.0 report only without Sync. *)
 Leaders(p, isr, all, lost, live) ==
     LET whole == Whole(p, isr, all, lost)
         able  == whole \intersect live
         last  == IF whole = {} THEN p.last \intersect all \intersect live ELSE {}
         waits == IF ~Unclean /\ all \ live # {} THEN {None} ELSE {}
-    IN  CASE p.leader \in able                     -> {p.leader}
+        compares == "compare" \in Acts /\ isr = {}
+    IN  (IF compares THEN {None} ELSE {}) \union
+        CASE p.leader \in able                     -> {p.leader}
           [] able # {}                             -> able
-          [] last # {}                             -> IF Sync THEN last ELSE (all \intersect live) \union waits
+          [] last # {}                             -> IF Sync /\ ~compares THEN last ELSE (all \intersect live) \union waits
           [] Unclean /\ all \intersect live # {}   -> all \intersect live
           [] OTHER                                 -> {None}
 
 (* The possible leaders when an operator requests an unclean election (KIP-460): any live replica, if there is no better one. *)
 ForcedLeaders(p, all, live) ==
     LET usual == Leaders(p, p.isr, all, {}, live) IN IF usual = {None} THEN all \intersect live ELSE usual \ {None}
+
+(* p after a comparison: the logs of short lack committed records.  If an eligible replica is live, the winner l has all of
+   its log, and so is eligible too. *)
+Compared(p, short, live, l) ==
+    [p EXCEPT !.elr = (@ \ short) \union (IF (@ \ short) \intersect live = {} THEN {} ELSE {l} \ (short \union {None}))]
 
 LastLeaders(p) == IF p.last # {} THEN p.last ELSE {p.leader}
 

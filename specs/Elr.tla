@@ -37,7 +37,7 @@ EXTENDS Elections, TLC
 
 CONSTANTS
     Replicas,   \* brokers that have a replica
-    Acts,       \* what may happen in the small model, of "fence", "isr", "full", "stop", "kill", "visit", "replace", "rot", "force";
+                \* Acts (see Elections) has some of "fence", "isr", "full", "stop", "kill", "visit", "replace", "rot", "force", "compare";
                 \* the other actions are always on
     MaxEpoch, MaxRecords,       \* bounds of the small model
     MaxCrashes, MaxLosses       \* crashes, and how many of them lose records
@@ -132,6 +132,17 @@ Replace(r, l) ==
     /\ count' = [count EXCEPT !.crashes = @ + 1, !.losses = @ + 1]
     /\ Settle(ctl.isr \ {r}, {r}, Replicas \ (fenced \union {r}), l)
     /\ UNCHANGED <<seen, pos, told>>
+
+(* The logs are compared, and l leads.  No disk goes back in time here, so all eligible replicas stay so.  A replica
+   reports its log only when it knows that it no longer leads. *)
+Compare(l) ==
+    LET live == Replicas \ fenced
+        p    == Compared(ctl, {}, live, l)
+    IN  /\ ctl.leader = None
+        /\ p = ctl \/ \E r \in (ctl.elr \intersect live) : seen[r] = Follower /\ has[r] \subseteq has[l]
+        /\ l \in Leaders(p, {}, Replicas, {}, live)
+        /\ ctl' = Settled(p, {}, Replicas, {}, l)
+        /\ UNCHANGED <<fenced, up, sure, mute, seen, pos, logs, told, count>>
 
 (* An operator requests an unclean election, and so gives up the records that l lacks.  Former leaders commit no more. *)
 ElectUnclean(l) ==
@@ -280,6 +291,7 @@ Next ==
            \/ "stop" \in Acts /\ Stop(r)
            \/ "kill" \in Acts /\ Kill(r)
            \/ "visit" \in Acts /\ Visit(r)
+           \/ "compare" \in Acts /\ Compare(r)
            \/ "rot" \in Acts /\ Rot(r)
            \/ "force" \in Acts /\ ElectUnclean(r)
     \/ \E f \in Replicas, l \in Replicas : Copy(f, l)
@@ -327,5 +339,6 @@ ElectedAfterCrashes == count.crashes = 2 /\ told # {} /\ ctl.leader = None /\ ct
 DamageMended     == told # {} /\ rot \ rot' # {}
 IsrGrows         == told # {} /\ ctl'.isr \ ctl.isr # {}
 DiskReplaced     == told # {} /\ \E r \in up' \ up : has'[r] # has[r]
+OutsiderElected  == told # {} /\ ctl.leader = None /\ ctl'.leader \notin ctl.elr \union {None}
 AckGivenUp       == told \ told' # {}
 =============================================================================

@@ -58,6 +58,7 @@ TraceAllows(k) ==
         \/ name = "GiveUp"   /\ GiveUp(w(1), w(2))
         \/ name = "Replace"  /\ Replace(w(1), w(2))
         \/ name = "Rot"      /\ Rot(w(1))
+        \/ name = "Compare"  /\ Compare(w(1))
         \/ name = "ElectUnclean" /\ ElectUnclean(w(1))
         \/ name = "Fence"    /\ Fence(w(1), w(2))
         \/ name = "AlterIsr" /\ AlterIsr(w(1), w(2), w(3))

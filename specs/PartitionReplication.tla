@@ -53,7 +53,7 @@ EXTENDS Elections, Sequences, TLC
 
 CONSTANTS
     Replicas,   \* brokers that have a replica
-    Acts,       \* what may happen in the small model, of "fence", "elect", "isr", "lag", "resign", "follow", "late",
+                \* Acts (see Elections) has some of "fence", "elect", "isr", "lag", "resign", "follow", "late",
                 \* "wipe", "damage", "shorten", "force", "recover", "tier"; the other actions are always on
     MaxEpoch, MaxRecords, MaxCrashes, MaxChanges    \* bounds of the small model
 

@@ -40,6 +40,13 @@ class IsrProposed(NamedTuple):
     isr: tuple[IsrMember, ...]
 
 
+class LeaderDisputed(NamedTuple):
+    """This fact reports that the leader of `leader_epoch` lacks records that the follower here knows as committed."""
+
+    partition: TopicPartition
+    leader_epoch: int
+
+
 class ReplicaDamaged(NamedTuple):
     """This fact reports that the log of this node's replica is quarantined: it is known to be damaged, and is not
     served.

@@ -16,8 +16,10 @@ from __future__ import annotations
 
 from typing import Final
 
+from odradek.core.base.disk_faults import DAMAGED_DISK, HEALED_FAULT_MS
 from odradek.core.base.facts import ReplicaDamaged
 from odradek.core.base.machine import Out
+from odradek.core.base.observations import Observed
 from odradek.core.cluster.links import RequestFailure
 from odradek.core.cluster.ports import ClusterServices
 from odradek.core.errors import ErrorCode
@@ -102,6 +104,8 @@ class DamagedReplicas:
         me, topic = self._broker.config.node_id, image.topics_by_id[partition.topic_id].name
         text = COPIED if any(node != me for node in (*state.isr, *state.elr)) else ALONE
         out.note(text, level="error", topic=topic, partition=partition.partition, log=log.name, why=log.quarantined)
+        if text is COPIED:  # Otherwise the partition itself is reported until it is repaired.
+            out.emit(Observed(me, DAMAGED_DISK, "has found a damaged log on its disk", HEALED_FAULT_MS))
 
     def _needs_report(self, partition: TopicPartition) -> bool:
         """Return whether the controller must be told that this replica is damaged.

@@ -18,12 +18,13 @@ from typing import Any, Final, Protocol
 
 from odradek.core.base.machine import Out
 from odradek.core.cluster.links import RequestFailure
-from odradek.core.cluster.out_of_sync import OutOfSyncLogs
+from odradek.core.cluster.log_reports import LogReports
 from odradek.core.cluster.ports import ClusterServices
 from odradek.core.config.node import protocol_code
 from odradek.core.errors import ErrorCode
 from odradek.core.quorum.brokers import EMPTY_DIRECTORY, FATAL_REGISTRATION_ERRORS, rejection_message
 from odradek.core.quorum.features import supported
+from odradek.core.quorum.log_ends import REPORTS_LOGS
 from odradek.core.quorum.placement import machine_feature
 from odradek.core.raft.leader import RaftLeader
 from odradek.core.types import MS, NO_OFFSET, Instant, NodeId, Now
@@ -78,11 +79,10 @@ class BrokerRegistration:
         "_confirmed_at",
         "_host",
         "_in_flight",
-        "_is_report_due",
         "_leave_by",
         "_no_response_since",
         "_sent_at",
-        "out_of_sync",
+        "log_reports",
         "request",
         "state",
     )
@@ -92,13 +92,11 @@ class BrokerRegistration:
         self._host = host
         self._in_flight = False
         """Whether a registration or a heartbeat is in flight."""
-        self._is_report_due = False
-        """Whether there are log ends to report that no heartbeat has carried yet."""
         self._leave_by: Instant = 0
         """The time at which a controlled shutdown ends even without the controller's permission."""
         self._no_response_since: Instant = 0
         """During a controlled shutdown: since when no controller has responded without an error."""
-        self.out_of_sync = OutOfSyncLogs(broker)
+        self.log_reports = LogReports(broker)
         """The logs whose ends the heartbeats report."""
         self.request = request
         """The registration request of this process (see the function `registration`)."""
@@ -146,10 +144,10 @@ class BrokerRegistration:
         if self.state is not RegistrationState.GONE and not self._in_flight:
             self._send_next(now, out)
 
-    def report_log_ends(self, now: Now, out: Out) -> None:
-        """Send a heartbeat with the log ends now, or as soon as the request in flight has its response."""
-        self._is_report_due = True
-        self.poke(now, out)
+    def report_logs(self, now: Now) -> None:
+        """Send the next heartbeat early if the controller needs the report of a log."""
+        if self.state is RegistrationState.IN and not self._in_flight and self.log_reports.are_urgent():
+            self._schedule(0, now)
 
     def leave(self, within_ms: int, now: Now, out: Out) -> None:
         """Hand over the partitions that this broker leads, and stop: when the controller allows it, or after
@@ -173,13 +171,12 @@ class BrokerRegistration:
         self._in_flight, self._sent_at = True, now.mono
         body: Any = self.request
         if self.state is not RegistrationState.AWAY:
-            self._is_report_due = False
             body = BrokerHeartbeatRequest(
                 broker_id=config.node_id,
                 broker_epoch=self._broker.epoch,
                 current_metadata_offset=metadata.applied - 1,
                 want_shut_down=self.state is RegistrationState.LEAVING,
-                log_ends=self.out_of_sync.report(out),
+                log_ends=self.log_reports.take(),
             )
         self._broker.controllers.send_request(body, config.broker_session_timeout_ms // 2, self, now, out)
         if self.state is RegistrationState.LEAVING:
@@ -250,9 +247,12 @@ class BrokerRegistration:
             self._broker.replicas.leadership.session_renewed(now, out)
 
     def _schedule_heartbeat(self, now: Now) -> None:
-        """Set the timer for the next heartbeat. No heartbeat is needed if the active controller is in this process."""
-        if self._broker.metadata.controller is None:
-            self._schedule(0 if self._is_report_due else self._broker.config.broker_heartbeat_interval_ms, now)
+        """Set the timer for the next heartbeat. If the active controller is in this process, heartbeats are needed only
+        for the reports of logs."""
+        if self.log_reports.are_urgent():
+            self._schedule(0, now)
+        elif self._broker.metadata.controller is None or self.log_reports.are_needed():
+            self._schedule(self._broker.config.broker_heartbeat_interval_ms, now)
 
     def _join(self, now: Now, out: Out) -> None:
         self.state = RegistrationState.IN
@@ -280,6 +280,7 @@ def registration(broker: ClusterServices, directory_id: bytes, whole: bool, rng:
         and {*directory.names, *broker.store.logs} <= {broker.metadata.log.name}
     ):
         previous_epoch = EMPTY_DIRECTORY
+    features = (*supported(broker.limits), *machine_feature(config.broker_machine), REPORTS_LOGS)
     return BrokerRegistrationRequest(
         broker_id=config.node_id,
         cluster_id=broker.cluster_id,
@@ -294,7 +295,7 @@ def registration(broker: ClusterServices, directory_id: bytes, whole: bool, rng:
             BrokerRegistrationRequestFeature(
                 name=name, min_supported_version=version_min, max_supported_version=version_max
             )
-            for name, version_min, version_max in supported(broker.limits) + machine_feature(config.broker_machine)
+            for name, version_min, version_max in features
         ),
         rack=config.broker_rack,
         log_dirs=(directory_id,),

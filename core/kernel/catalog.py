@@ -25,6 +25,7 @@ from odradek.core.log.log import Log
 from odradek.core.log.losses import LOSSES_FILE, SET_ASIDE_FOLDER
 from odradek.core.log.store import log_name, partition_of
 from odradek.core.metadata.metadata_log import METADATA_LOG, known_topics
+from odradek.core.quorum import level
 from odradek.core.quorum.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image
 from odradek.core.quorum.image import TopicImage as Described
 from odradek.core.quorum.names import INTERNAL_TOPICS
@@ -337,6 +338,7 @@ class Catalog:
             # A controller of an earlier release marks an unclean election only with `recovering`.
             unmarked = state.recovering and state.unclean_epoch < 0
             replica.unclean_epoch = state.leader_epoch if unmarked else state.unclean_epoch
+            replica.guards_committed = level.reached(self._image, level.UNCLEAN_EPOCHS)
             replica.keep_records = self._keep_records
             return None
         # A last leader that returns with an empty log has no sign of a loss.  A replica with records reports their cut.

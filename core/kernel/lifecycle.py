@@ -14,10 +14,14 @@ from random import Random
 from typing import TYPE_CHECKING
 
 from odradek.core import events as ev
+from odradek.core.base.disk_faults import FAILED_SYNC, HEALED_FAULT_MS
+from odradek.core.base.facts import LeaderDisputed
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import JOINING_QUORUM, READY
+from odradek.core.base.observations import Observed
 from odradek.core.cluster.catch_up import CatchUp
 from odradek.core.cluster.controller_registration import ControllerRegistration
+from odradek.core.cluster.log_reports import leaves_no_leader
 from odradek.core.cluster.registration import BrokerRegistration, registration
 from odradek.core.config.node import BROKER_ROLE
 from odradek.core.effects import Halt
@@ -237,6 +241,9 @@ class Life:
         broker = self._broker
         self.stage = Stage.SERVING
         out.note(READY, cluster_id=broker.cluster_id, node_id=broker.config.node_id, clean=self.clean)
+        if broker.store.directory is not None and broker.store.directory.had_failed:
+            detail = "has restarted because a write or a sync of its disk failed"
+            out.emit(Observed(broker.config.node_id, FAILED_SYNC, detail, HEALED_FAULT_MS))
         self.image_changed()
 
     def image_changed(self) -> None:
@@ -263,13 +270,19 @@ class Life:
             if own is None or own.fenced:
                 # The cluster has fenced this broker, or removed its registration.
                 self._broker_registration.poke(now, out)
-            elif broker.metadata.controller is None and self._broker_registration.out_of_sync.is_report_due(records):
-                self._broker_registration.report_log_ends(now, out)
+            elif leaves_no_leader(records):
+                self._broker_registration.report_logs(now)
         elif self.stage is Stage.STOPPING and list(broker.metadata.image.brokers) == [broker.config.node_id]:
             raft = broker.metadata.raft
             broker.outdated = raft is not None and list(raft.voters.ids) == [broker.config.node_id]
             if broker.outdated:
                 out.note("metadata committed while stopping, no more requests are taken")
+
+    def leader_disputed(self, fact: LeaderDisputed, now: Now, out: Out) -> None:
+        """Report to the controller that the leader of a partition lacks committed records."""
+        assert self._broker_registration is not None, "only a broker has followers"
+        self._broker_registration.log_reports.add_dispute(fact.partition, fact.leader_epoch)
+        self._broker_registration.report_logs(now)
 
     def replaced(self, now: Now, out: Out) -> None:
         """Apply the whole image, because a snapshot has replaced it (see `Publisher`)."""

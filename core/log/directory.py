@@ -39,6 +39,7 @@ class Directory:
         "damaged",
         "dropped_tails",
         "files",
+        "had_failed",
         "has_gaps",
         "journal_id",
         "journals",
@@ -57,6 +58,8 @@ class Directory:
         durability."""
         self.watermarks: dict[str, Watermark] = {}
         """The stored high watermarks of the logs that are not open yet."""
+        self.had_failed = False
+        """Whether the last run ended because a write or a sync failed."""
         self.pictures = Pictures()
         self.journals: list[FileName] = []
         self.journal_id = 0

@@ -112,6 +112,7 @@ class Log:
         "traffic",
         "undone_epoch",
         "undone_removals",
+        "was_in_sync",
         "windows",
         "written",
     )
@@ -141,6 +142,8 @@ class Log:
         self.committed: Offset = start
         """The records before this offset are known to be committed. The replica sets it from the high watermark. A
         replicated log begins with the value that its last run has stored (see `watermarks`)."""
+        self.was_in_sync = False
+        """Whether the replica has been in the ISR since this process opened the log."""
         self.flush_requested: Offset = start
         """A sync was requested for everything written before this offset, unless the log was truncated since."""
         self.extent: tuple[Offset, Offset] = (0, 0)

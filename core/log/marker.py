@@ -19,6 +19,9 @@ from crc32c import crc32c
 from odradek.core.types import FileName
 
 MARKER: Final[FileName] = "clean"
+FAILURE_MARKER: Final[FileName] = "disk-failed"
+"""The name that a driver gives to the marker when a write or a sync fails. Before the next run begins, that driver
+drops the cached pages of the directory, because some may never have reached the disk."""
 _HEAD: Final = struct.Struct(">4sqI")
 _ITEM: Final = struct.Struct(">HI")
 _CRC: Final = struct.Struct(">I")

@@ -22,7 +22,7 @@ from odradek.core.log.config import LogConfig
 from odradek.core.log.directory import Directory
 from odradek.core.log.inventory import Inventory, base_of, revision_of
 from odradek.core.log.log import Log, LogDirectory
-from odradek.core.log.marker import MARKER, open_marker, read_marker, shows_clean_shutdown
+from odradek.core.log.marker import FAILURE_MARKER, MARKER, open_marker, read_marker, shows_clean_shutdown
 from odradek.core.log.replay import LogPicture
 from odradek.core.log.revisions import leftovers
 from odradek.core.log.scanner import LogOpening, Scanner, restored_log
@@ -36,6 +36,9 @@ from odradek.core.types import FileName, Now, Offset
 Opening = Generator[list[Effect], Values, Directory]
 
 MARKER_IS_DAMAGED: Final = "the clean-shutdown marker is damaged: the logs are complete, and are read again"
+SYNC_HAD_FAILED: Final = (
+    "a write or a sync failed in the last run: the cached pages were dropped, and the logs are read from the disk"
+)
 WATERMARKS_ARE_DAMAGED: Final = "the stored high watermarks are damaged: they are learned from the other replicas again"
 
 
@@ -69,6 +72,10 @@ def open_directory(boot_id: str, limits: Limits, out: Out) -> Opening:
     if isinstance(done, Fault):
         raise Unrecoverable(f"the clean-shutdown marker cannot be replaced: {done.why}")
 
+    if directory.files.drop(FAILURE_MARKER):
+        directory.had_failed = True
+        out.note(SYNC_HAD_FAILED, level="warning")
+        yield from perform_or_fail([Remove(FAILURE_MARKER, None)], f"{FAILURE_MARKER} cannot be removed")
     yield from _read_watermarks(directory, out)
     tails = TailFiles(directory.files, directory.journal_id, out)
     if states is not None:

@@ -5,9 +5,9 @@ stored watermark is only a lower bound of what was committed. A node without rep
 
     magic 4s | (name bytes u16 | leader epoch i32 | offset i64 | name)* | CRC-32C u32
 
-A log may change without the file: by a power cut, a repair, or an earlier release, which ignores the file. So each entry
-also has the leader epoch of the last committed record. Two logs that have a record of the same epoch at the same offset
-are equal up to that record (KIP-101).
+A log may change without the file: by a power cut, a repair, or an earlier release, which ignores the file. So each
+entry also has the leader epoch of the last committed record. Two logs that have a record of the same epoch at the same
+offset are equal up to that record (KIP-101).
 
 Invariant: a log gets a stored watermark only for the very records that were committed.
 """

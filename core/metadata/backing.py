@@ -22,6 +22,11 @@ from odradek.core.services import DiskServices
 from odradek.core.types import MS, NO_EPOCH, Now, Offset
 from odradek.core.wire.schema import Records
 
+COMMITTED_METADATA_CUT = (
+    "the quorum has lost metadata that this node knew as committed, because a voter went back in time while this node"
+    " was absent: check the latest changes of topics, settings and ACLs"
+)
+
 
 class Backing:
     """Presents the metadata log on disk to Raft. It implements `raft.ports.RaftLog`, where its methods are
@@ -87,6 +92,8 @@ class Backing:
         if probe is not None:
             self._look_up(probe, out)
             return False
+        if to < self.log.committed:
+            out.note(COMMITTED_METADATA_CUT, level="error", to=to, committed=self.log.committed)
         self.log.truncate(to, now, out)
         self.tail.cut(self.log.end)
         return True

@@ -2,8 +2,7 @@
 
 * It fences brokers whose sessions expire.  A killed broker is detected sooner: its connections close, and it either
   does not fetch metadata again in time, or its address refuses connections (`process_probe`).
-* It limits how long elections wait for brokers that are starting. If a power cut has struck all replicas of a
-  partition, such a broker may have the longest log, and has not reported its end yet (`quorum.log_ends`).
+* It compares the logs that brokers report, for the partitions without an ISR (`log_comparison`).
 * It periodically moves leadership back to the preferred replicas.
 * It tracks how much of the metadata each broker knows, so that a response or a controlled shutdown can wait until all
   live brokers know a decision.
@@ -20,6 +19,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import BROKER_FENCED, NODE_GONE
 from odradek.core.errors import Refused
+from odradek.core.metadata.log_comparison import LogComparison
 from odradek.core.metadata.ports import MetadataServices
 from odradek.core.metadata.process_probe import ProcessProbe
 from odradek.core.quorum.liveness import Liveness
@@ -36,8 +36,6 @@ ELECTION_PAUSE_MS: Final = 100
 REFETCH_DIVISOR: Final = 2
 """After its connection has closed, a node must fetch metadata again within the heartbeat interval divided by this
 number."""
-
-STARTING_TIMED_OUT: Final = "elections no longer wait for brokers that have registered and are not ready yet"
 
 
 class PropagationWait(NamedTuple):
@@ -65,8 +63,8 @@ class ControllerTasks:
         "_liveness",
         "_metadata",
         "_propagation_waits",
-        "_starting_deadline",
         "_term_start_offset",
+        "log_comparison",
     )
 
     def __init__(self, broker: MetadataServices, metadata: MetadataLog, now: Now) -> None:
@@ -92,8 +90,7 @@ class ControllerTasks:
         self._fetch_deadlines: dict[NodeId, Instant] = {}
         """The time by which each node must fetch metadata again, if its connection has closed or was not opened yet.
         This detects a killed process early: the kernel closes its connections at once, and no fetch follows."""
-        self._starting_deadline: Instant | None = None
-        """The time at which elections stop waiting for the brokers that are starting."""
+        self.log_comparison = LogComparison(metadata, has_served=broker.ready)
         for node in metadata.image.live_brokers():
             if node != config.node_id:
                 self._miss(node, config.broker_heartbeat_interval_ms, now)
@@ -102,7 +99,8 @@ class ControllerTasks:
     def _schedule(self) -> None:
         """Set the timer to the next time at which something is due."""
         dues = [self._balance_at, *(wait.due for wait in self._propagation_waits), *self._fetch_deadlines.values()]
-        dues += [due for due in (self._liveness.deadline, self._starting_deadline) if due is not None]
+        if self._liveness.deadline is not None:
+            dues.append(self._liveness.deadline)
         self._broker.timers.set(self, min(dues))
 
     def expire(self, now: Now, out: Out) -> None:
@@ -110,8 +108,6 @@ class ControllerTasks:
         self._expire_propagation_waits(now, out)
         try:
             self._fence(now, out)
-            if self._starting_deadline is not None and self._starting_deadline <= now.mono:
-                self._elect_without_starting_brokers(now, out)
             if self._balance_at <= now.mono:
                 self._balance(now, out)
         except Refused as refused:
@@ -134,11 +130,7 @@ class ControllerTasks:
 
     def start_sessions(self, now: Now) -> None:
         """Give a session to every other broker that is not fenced: at the beginning of the term, and after a decision
-        was lost that may have fenced one. Also let elections wait for every broker that is still starting."""
-        assert self._metadata.controller is not None
-        # The keys of this table are the brokers that have registered again, and were not unfenced since.
-        for node in self._metadata.controller.image.last_served_epochs:
-            self.broker_is_starting(node, now)
+        was lost that may have fenced one."""
         for registration in self._metadata.image.brokers.values():
             if (
                 registration.node_id != self._broker.config.node_id
@@ -209,35 +201,6 @@ class ControllerTasks:
                 metadata.propose(decision.records, None, now, out)
 
     # Elections ---------------------------------------------------------------------------------------------------
-
-    def broker_is_starting(self, node: NodeId, now: Now) -> None:
-        """Let elections wait for a broker that has registered and is still fenced.
-
-        All starting brokers share the deadline of the first. So brokers that keep restarting cannot prolong the wait.
-        A broker that dies while it is starting is waited for until that deadline.
-        """
-        controller = self._metadata.controller
-        assert controller is not None
-        if not controller.starting_brokers:
-            self._starting_deadline = now.mono + self._broker.config.broker_session_timeout_ms * MS
-        controller.starting_brokers |= {node}
-        self._schedule()
-
-    def broker_has_started(self, node: NodeId) -> None:
-        """Stop waiting for a broker, because it is unfenced. The deadline stays, so that the elections take place even
-        if the unfencing is never committed."""
-        assert self._metadata.controller is not None
-        self._metadata.controller.starting_brokers -= {node}
-
-    def _elect_without_starting_brokers(self, now: Now, out: Out) -> None:
-        """Hold the elections that still wait, because the starting brokers have taken too long."""
-        controller = self._metadata.controller
-        assert controller is not None
-        if controller.starting_brokers:
-            out.note(STARTING_TIMED_OUT, brokers=sorted(controller.starting_brokers))
-        controller.starting_brokers = frozenset()
-        self._starting_deadline = None
-        self._elect(now, out, preferred=False)
 
     def _balance(self, now: Now, out: Out) -> None:
         """Move leadership back to the preferred replicas."""

@@ -23,7 +23,6 @@ from odradek.core.base.notes import UNCLEAN_ELECTION
 from odradek.core.base.work import Computation
 from odradek.core.cluster.advice import Advice
 from odradek.core.cluster.links import RequestFailure
-from odradek.core.cluster.out_of_sync import log_end
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.log import Log
@@ -401,6 +400,8 @@ class MetadataLog:
             self.applied = batch.end
             if batch.records:
                 self._publisher.publish(batch.records, now, out)
+        if len(self.raft.voters.ids) > 1 and self.log.committed < self.applied <= self.log.end:
+            self.log.commit(self.applied)
         self._publisher.image_changed()
         if self.admission is not None:
             self.admission.image_changed(out)
@@ -559,7 +560,7 @@ class MetadataLog:
         rng = Random(self._rng.getrandbits(64))
         labels: list[DecisionAction] | None = None if self.written is None else []
         self.controller = Controller(draft, self._broker.config, self._broker.limits, rng, labels, self._voter_ids)
-        self.controller.log_ends = LogEnds(NodeId(self._broker.config.node_id), partial(log_end, self._broker.store))
+        self.controller.log_ends = LogEnds()
 
     def _voter_ids(self) -> tuple[NodeId, ...]:
         assert self.raft is not None

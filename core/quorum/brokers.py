@@ -5,7 +5,8 @@ Each decision includes the changes to the broker's partitions. `liveness` tracks
 The `previous_broker_epoch` of a registration shows whether the broker's logs are complete (KIP-966). It is the last
 epoch of the broker if the logs have everything that they ever acknowledged: after a clean stop, or after a kill if the
 system was not restarted. Otherwise it is -1, or `EMPTY_DIRECTORY`. An older epoch counts too, if the broker was not
-unfenced in any later one.
+unfenced in any later one. A disk that was restored from a snapshot makes the same claim, so the claim only keeps a
+replica eligible. Its log is still compared with the others before it leads (`comparison`).
 
 Invariant: a broker that is fenced or shutting down leads no partition and is in no ISR.
 """
@@ -72,7 +73,8 @@ def register(
     same = old is not None and old.incarnation == request.incarnation_id
     _check(view, request, old, alive and not same)
 
-    changes = PartitionChanges(view._replace(starting_brokers=view.starting_brokers | {node_id}))
+    changes = PartitionChanges(view)
+    changes.registers(node_id, feature_ranges(request.features))
     if old is not None and same:
         # The response was lost, or the process registers new values: it is still the same process.
         broker_epoch, fenced, leaving = old.epoch, old.fenced, old.in_controlled_shutdown
@@ -153,23 +155,29 @@ def _restart(
     could notice a difference, and a single node can then start without writing a record for each partition.
     """
     node_id = NodeId(request.broker_id)
-    has_new_disk = old is not None and old.log_dirs not in ((), request.log_dirs)
-    if request.previous_broker_epoch == EMPTY_DIRECTORY and node_id in view.image.replica_counts:
-        has_new_disk = True
-    if has_new_disk:
+    is_emptied = has_new_disk(view.image, request)
+    if is_emptied:
         view.label(None, "Replace", node_id, broker_epoch, caught_up)
     else:
         view.label(None, "Return" if caught_up else "Register", node_id, broker_epoch)
-    kept = old is not None and not has_new_disk and _covers_all_writes(view.image, old, request.previous_broker_epoch)
+    kept = old is not None and not is_emptied and _covers_all_writes(view.image, old, request.previous_broker_epoch)
     live = _other_live_brokers(view.image, node_id)
-    for topic, number, partition in _having(view.image, node_id, has_new_disk):
-        if has_new_disk:
+    for topic, number, partition in _having(view.image, node_id, is_emptied):
+        if is_emptied:
             changes.emptied(topic, number, node_id, live)
         elif not (kept and caught_up and partition.replicas == (node_id,) and partition.leader == node_id):
             whole = kept or (old is not None and changes.election_settings(topic).synced)
             changes.leave(topic, number, node_id, live, whole)
     if caught_up:
         _elect_missing_leaders(view.image, changes, live | {node_id})
+
+
+def has_new_disk(image: Image, request: BrokerRegistrationRequest) -> bool:
+    """Return whether a registering broker has lost the disk that it had."""
+    if request.previous_broker_epoch == EMPTY_DIRECTORY and request.broker_id in image.replica_counts:
+        return True
+    old = image.brokers.get(NodeId(request.broker_id))
+    return old is not None and old.log_dirs not in ((), request.log_dirs)
 
 
 def _covers_all_writes(image: Image, old: RegisteredBroker, previous_epoch: int) -> bool:

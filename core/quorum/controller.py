@@ -80,7 +80,6 @@ class Controller:
         "image",
         "labels",
         "log_ends",
-        "starting_brokers",
     )
 
     def __init__(
@@ -100,9 +99,7 @@ class Controller:
         """If this is a list, it receives the actions of the formal specification that the last decision stands for, so
         that a checker can compare the two."""
         self.log_ends: LogEnds | None = None
-        """Where the logs of out-of-sync replicas end. The caller sets and updates this; decisions only read it."""
-        self.starting_brokers: frozenset[NodeId] = frozenset()
-        """The brokers for whose log ends an election may wait (see `log_ends`). The caller updates this too."""
+        """What the brokers have reported about their logs. The caller updates this; decisions only read it."""
         self._static = config
         self._config = config
         self._layers: tuple[dict[str, str], dict[str, str]] = ({}, {})
@@ -314,6 +311,4 @@ class Controller:
     def _view(self) -> View:
         if self.labels:
             self.labels.clear()  # The last decision was written to the log, or never will be.
-        return View(
-            self.image, self.config(), self._limits, self._rng, self.labels, self.log_ends, self.starting_brokers
-        )
+        return View(self.image, self.config(), self._limits, self._rng, self.labels, self.log_ends)

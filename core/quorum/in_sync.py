@@ -75,8 +75,8 @@ def _alter_one(
     _check_eligible(image, states)
 
     changes.label(topic, number, "AlterIsr", leader, wanted.partition_epoch, states)
-    lost = None if leader in isr else leader
-    able = live if lost is None else live - {leader}
+    lost = () if leader in isr else (leader,)
+    able = live.difference(lost)
     new = changes.change(topic, number, old._replace(isr=isr, recovering=recovering), able, lost=lost)
     if new.leader != leader:
         # The leader has resigned, or the reassignment that removes it is complete.  It learns the new state from the

@@ -86,6 +86,10 @@ SHARE_STATE_EPOCHS: Final = 4
 whose state was reset. Nodes of level 3 report 0, so a partition leader cannot tell in which epoch the state was
 written."""
 
+UNCLEAN_EPOCHS: Final = 4
+"""The level from which every controller marks an unclean election in `PartitionImage.unclean_epoch`. Below it, a
+follower cannot tell such an election from a leader whose disk went back in time."""
+
 ERAS: Final = 5
 """The level that allows the metadata record that names the cluster's era."""
 

@@ -3,7 +3,8 @@ partition.
 
 A caller states the ISR and the replicas that it wants. `settled` derives the rest: the end of a reassignment (KIP-455),
 the eligible leader replicas (ELR, KIP-966), and the leader. `PartitionChanges` collects the results of one decision as
-metadata records. A replica is called whole if it has all committed records.
+metadata records. A replica is called whole if it has all committed records. An election without an ISR is left to
+`comparison`, unless an operator requests an unclean one.
 
 Invariants:
 
@@ -22,6 +23,7 @@ from typing import Any, NamedTuple
 from odradek.core.configs import BrokerConfig, topic_config, with_dynamic
 from odradek.core.quorum import records as r
 from odradek.core.quorum.image import BROKER_RESOURCE, NO_LEADER, TOPIC_RESOURCE, PartitionImage, TopicImage
+from odradek.core.quorum.log_ends import REPORTS_LOGS
 from odradek.core.quorum.view import View
 from odradek.core.types import NodeId, TopicId, TopicPartition
 
@@ -52,15 +54,23 @@ class ElectionSettings(NamedTuple):
 
 class PartitionChanges:
     """This class collects the changes that one decision makes to partitions. It produces one record for each partition,
-    however often the decision changed that partition."""
+    however often the decision changed that partition. `has_compared` is set by `comparison`."""
 
-    __slots__ = ("_after", "_default_settings", "_settings_by_topic", "_view")
+    __slots__ = ("_after", "_default_settings", "_has_compared", "_reporting", "_settings_by_topic", "_view")
 
-    def __init__(self, view: View) -> None:
+    def __init__(self, view: View, has_compared: bool = False) -> None:
         self._view = view
+        self._has_compared = has_compared
+        self._reporting = {node for node, broker in view.image.brokers.items() if REPORTS_LOGS in broker.features}
+        """The brokers that report their logs, so that their election can wait for a comparison."""
         self._after: dict[tuple[TopicId, int], PartitionImage] = {}
         self._settings_by_topic: dict[TopicId, ElectionSettings] = {}
         self._default_settings = terms_of({}, view.config)
+
+    def registers(self, node_id: NodeId, features: Container[tuple[str, int, int]]) -> None:
+        """Take into account that this decision registers a broker with these features."""
+        if REPORTS_LOGS in features:
+            self._reporting.add(node_id)
 
     def election_settings(self, topic: TopicImage) -> ElectionSettings:
         """Return the settings of the topic that matter for elections."""
@@ -88,20 +98,21 @@ class PartitionChanges:
         wanted: PartitionImage,
         live: Container[NodeId],
         election: Electable | None = None,
-        lost: NodeId | None = None,
+        lost: Container[NodeId] = (),
     ) -> PartitionImage:
         """Give a partition the ISR and the replicas of `wanted`, as far as the rules allow, and elect a leader among
         the brokers in `live` (see `settled`). Returns the new state, with the epochs that it will have in the metadata
         image. If `election` is None, the topic's settings determine whether the election may be unclean."""
         settings = self.election_settings(topic)
         old = self.partition(topic, number)
+        elects_at_once = self._has_compared or election is Electable.UNCLEAN or len(wanted.replicas) == 1
+        uncompared = () if elects_at_once else self._reporting
         if election is None:
             election = Electable.UNCLEAN if settings.unclean else Electable.ONLINE
         longest_log = None
-        if self._view.log_ends is not None and (not settings.synced or is_undecidable(old)):
+        if self._view.log_ends is not None and old.leader == NO_LEADER:
             longest_log = partial(self._view.log_ends.longest, self._view.image, TopicPartition(topic.topic_id, number))
-        starting = () if settings.synced or settings.unclean else self._view.starting_brokers
-        new = settled(old, wanted, settings.min_insync, live, election, lost, longest_log, starting)
+        new = settled(old, wanted, settings.min_insync, live, election, lost, longest_log, uncompared)
         if new != old:
             first = topic.partitions[number]
             elected = new.leader_epoch > first.leader_epoch
@@ -124,7 +135,7 @@ class PartitionChanges:
         """
         old = self.partition(topic, number)
         wanted = old._replace(isr=tuple([node for node in old.isr if node != node_id]))
-        self.change(topic, number, wanted, live, lost=None if whole else node_id)
+        self.change(topic, number, wanted, live, lost=() if whole else (node_id,))
 
     def emptied(self, topic: TopicImage, number: int, node_id: NodeId, live: Container[NodeId]) -> None:
         """Remove from the ISR and the ELR a replica whose broker has an empty disk now.
@@ -133,13 +144,13 @@ class PartitionChanges:
         records. (Kafka elects the last leader all the same, and the others truncate their logs to its empty one.)
         """
         wanted = _without_log(self.partition(topic, number), node_id)
-        self.change(topic, number, wanted._replace(empty=(*wanted.empty, node_id)), live, lost=node_id)
+        self.change(topic, number, wanted._replace(empty=(*wanted.empty, node_id)), live, lost=(node_id,))
 
     def damaged(self, topic: TopicImage, number: int, node_id: NodeId, live: Container[NodeId]) -> None:
         """Remove from the ISR and the eligible leader replicas a replica that is about to delete its damaged log. It is
         marked as catching up, so that it does not lead before it is in the ISR again while others may have more
         records. Unlike in `emptied`, it is not assumed to have no records."""
-        self.change(topic, number, _without_log(self.partition(topic, number), node_id), live, lost=node_id)
+        self.change(topic, number, _without_log(self.partition(topic, number), node_id), live, lost=(node_id,))
 
     def records(self) -> list[r.Metadata]:
         """Return the metadata records that apply the collected changes."""
@@ -192,31 +203,33 @@ def settled(
     min_insync: int,
     live: Container[NodeId],
     election: Electable,
-    lost: NodeId | None,
+    lost: Container[NodeId],
     longest_log: LongestLog | None = None,
-    starting: Container[NodeId] = (),
+    uncompared: Container[NodeId] = (),
 ) -> PartitionImage:
     """Return the new state of the partition `old` after its ISR, replicas or leader recovery state are changed to those
     of `wanted`.
 
     A reassignment is completed if its new replicas are in sync. If the ISR falls below `min_insync`, the replicas that
-    leave it become eligible leader replicas (ELR), except for the broker `lost`, whose log may lack records. The leader
+    leave it become eligible leader replicas (ELR), except for those in `lost`, whose logs may lack records. The leader
     is chosen from the brokers in `live`. A change of the leader, or the removal of a replica, begins a new leader
-    epoch. If no replica is sure to have all committed records, the election waits for the replicas in `starting`.
+    epoch. If the ISR is empty and the choice falls on a broker in `uncompared`, the partition gets no leader yet.
     """
     isr, replicas, adding, removing = _reassigned(wanted)
     enough = min(min_insync, len(replicas))
     elr: tuple[NodeId, ...] = ()
     if len(isr) < enough:
         complete_replicas = (*old.isr, *wanted.elr)
-        elr = tuple([node for node in replicas if node in complete_replicas and node not in isr and node != lost])
+        elr = tuple([node for node in replicas if node in complete_replicas and node not in isr and node not in lost])
     added = [node for node in replicas if node not in old.replicas]
     catching_up = tuple([node for node in (*wanted.catching_up, *added) if node in replicas and node not in isr])
     empty = tuple([node for node in catching_up if node in (*wanted.empty, *added)])
     last = wanted.last_known_elr or (old.leader,)
     new = PartitionImage(replicas, isr, NO_LEADER, 0, 0, (), (), elr, last, False, catching_up, empty)
     new = new._replace(last_known_elr=_last_resort(new))
-    leader, clean = _elected(old.leader, new, live, election, longest_log, starting)
+    leader, clean = _elected(old.leader, new, live, election, longest_log)
+    if not isr and leader in uncompared:
+        leader, clean = NO_LEADER, True
 
     returned = new.last_known_elr == (leader,) and not (isr or elr or catching_up)
     recovering = wanted.recovering
@@ -290,7 +303,6 @@ def _elected(
     live: Container[NodeId],
     election: Electable,
     longest_log: LongestLog | None,
-    starting: Container[NodeId],
 ) -> tuple[NodeId, bool]:
     """Return the leader of `new`, and whether it has every record that was ever committed. `before` is the current
     leader."""
@@ -301,18 +313,12 @@ def _elected(
         return before if stays else able[0], True
     back = [node for node in new.last_known_elr if node in live]
     running = [node for node in replicas if node in live]
+    with_log = [node for node in running if node not in new.catching_up]
     if not whole and back and not is_undecidable(new):
-        if longest_log is None:
-            return back[0], False
-        with_log = [node for node in replicas if node not in new.catching_up]
-        if election is not Electable.UNCLEAN and any(node in starting and node not in live for node in with_log):
-            return NO_LEADER, True  # That replica may have the longest log, and will report it soon.
-        return longest_log(back[0], [node for node in with_log if node in live]), False
+        return back[0] if longest_log is None else longest_log(back[0], with_log), False
     if election is Electable.UNCLEAN and running:
         best = min(running, key=lambda node: _unclean_rank(new, node))
-        if longest_log is not None and is_undecidable(new):
-            best = longest_log(best, back)
-        return best, False
+        return best if longest_log is None else longest_log(best, with_log or back), False
     return NO_LEADER, True
 
 

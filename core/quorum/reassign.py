@@ -80,7 +80,9 @@ def _alter_one(
     old = changes.partition(topic, target.partition_index)
     if target.replicas is None:
         changes.label(topic, target.partition_index, "Cancel")
-        changes.change(topic, target.partition_index, _cancelled(old, changes.election_settings(topic).unclean), live)
+        allows_unclean = changes.election_settings(topic).unclean
+        election = Electable.UNCLEAN if allows_unclean else Electable.ONLINE
+        changes.change(topic, target.partition_index, _cancelled(old, allows_unclean), live, election)
         return
     check_assignment(view.image.brokers, target.replicas, None)
     size = len([node for node in old.replicas if node not in old.removing])

@@ -11,7 +11,7 @@ from odradek.core.limits import Limits
 from odradek.core.quorum.image import Image
 from odradek.core.quorum.log_ends import LogEnds
 from odradek.core.quorum.records import Metadata
-from odradek.core.types import NodeId, TopicPartition
+from odradek.core.types import TopicPartition
 
 Reply = TypeVar("Reply")
 
@@ -37,9 +37,7 @@ class View(NamedTuple):
     """If a checker compares the controller with its TLA+ specification, this list collects the specification's action
     for each decision. Otherwise it is None."""
     log_ends: LogEnds | None = None
-    """Where the logs of out-of-sync replicas end. Only the active controller knows that."""
-    starting_brokers: frozenset[NodeId] = frozenset()
-    """The brokers that have registered a moment ago, and have not reported the ends of their logs yet."""
+    """What the brokers have reported about their logs. Only the active controller knows that."""
 
     def label(self, partition: TopicPartition | None, action: str, *witnesses: Any) -> None:
         """Record which action of `specs/Controller.tla` is being decided. Does nothing if `labels` is None."""

@@ -142,6 +142,9 @@ def on_fetch_response(raft: Raft, token: Token, response: f.FetchResponse, now: 
             out.note("fetched metadata refused", why=str(refused), at=raft.log.end)
             raft.back_off(token, now)
         role.leader_high_watermark = part.high_watermark
+        # A new leader's high watermark may lag, but all earlier commits lie before its own first record.
+        if raft.log.last_epoch == raft.epoch and raft.log.end >= part.high_watermark:
+            raft.confirmation.confirm()
         _commit(raft, role, out)
 
 

@@ -78,7 +78,9 @@ def vote_request(
     return q.VoteRequest(cluster_id=cluster, voter_id=voter.id, topics=(topic,))
 
 
-def vote_response(known_leader: KnownLeader, code: ErrorCode, granted: bool) -> q.VoteResponse:
+def vote_response(
+    known_leader: KnownLeader, code: ErrorCode, granted: bool, is_unconfirmed: bool = False
+) -> q.VoteResponse:
     part = q.VoteResponsePartitionData(
         partition_index=PARTITION,
         error_code=code,
@@ -87,7 +89,9 @@ def vote_response(known_leader: KnownLeader, code: ErrorCode, granted: bool) -> 
         vote_granted=granted,
     )
     topic = q.VoteResponseTopicData(topic_name=TOPIC, partitions=(part,))
-    return q.VoteResponse(topics=(topic,), node_endpoints=_nodes(q.VoteResponseNodeEndpoint, known_leader))
+    return q.VoteResponse(
+        topics=(topic,), node_endpoints=_nodes(q.VoteResponseNodeEndpoint, known_leader), is_unconfirmed=is_unconfirmed
+    )
 
 
 # BeginQuorumEpoch, EndQuorumEpoch -------------------------------------------------------------------------------------

@@ -23,6 +23,7 @@ from odradek.core.errors import Broken, ErrorCode, Refused
 from odradek.core.limits import Limits
 from odradek.core.raft import following, leading, reconfig, voting
 from odradek.core.raft.ballot import Ballot, ElectionStored, VoteState
+from odradek.core.raft.confirmation import Confirmation
 from odradek.core.raft.history import VoterHistory
 from odradek.core.raft.leader import RaftLeader
 from odradek.core.raft.messages import KnownLeader
@@ -75,6 +76,7 @@ class Raft:
         "bootstrap",
         "cluster",
         "config",
+        "confirmation",
         "deadline",
         "has_refused_a_static_quorum",
         "high_watermark",
@@ -118,6 +120,7 @@ class Raft:
         self.bootstrap = bootstrap
         """The addresses at which to look for the leader, besides the voters (`controller.quorum.bootstrap.servers`)."""
         self.peers = Peers()
+        self.confirmation = Confirmation(config.election_timeout_ms)
         self.high_watermark: Offset = 0
         """The high watermark: every record below it is committed."""
         self.applied_to: Offset = 0
@@ -413,6 +416,7 @@ class Raft:
         """A majority voted for this replica: begin to lead."""
         leader = RaftLeader(self.epoch, self.log.end, now, self.limits.raft_observers)
         self._become(leader, self.ballot.election._replace(leader=self.key.id), out)
+        self.confirmation.confirm()
         self.log.begin_epoch(self.epoch)
         try:
             leading.begin(self, leader, granting, now, out)
@@ -470,6 +474,8 @@ class Raft:
         """Count this replica's vote for itself.  A replica that is being removed has no vote."""
         if self.is_voter:
             poll.count(self.my_voter_key(), True)
+            if not self.confirmation.is_confirmed:
+                poll.unconfirmed.add(self.my_voter_key())
 
     def my_voter_key(self) -> ReplicaKey:
         """Return the key under which the voter set lists this node, or the replica's own key if the node is not

@@ -88,11 +88,15 @@ class RaftFollower:
 class Poll:
     """A poll is the tally of one election or pre-vote: which voters granted, rejected, or could not be reached."""
 
-    __slots__ = ("granted", "rejected", "unreachable")
+    __slots__ = ("granted", "rejected", "replaced", "unconfirmed", "unreachable")
 
     def __init__(self) -> None:
         self.granted: dict[ReplicaKey, None] = {}
         self.rejected: dict[ReplicaKey, None] = {}
+        self.unconfirmed: set[ReplicaKey] = set()
+        """The voters that have not caught up since they started (see `confirmation`)."""
+        self.replaced: set[ReplicaKey] = set()
+        """The voters that count as having rejected because their node has another disk now."""
         self.unreachable: dict[ReplicaKey, None] = {}
         """The voters that could not be reached. The request is sent to them again, and they may still respond."""
 

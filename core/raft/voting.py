@@ -30,6 +30,8 @@ REFUSES_STATIC_QUORUM: Final = (
     "a vote is refused: the candidate has a static quorum, but this node has no controller.quorum.voters"
 )
 
+WITHOUT_ALL_VOTERS: Final = "the election goes on although not every voter has compared its log with this one"
+
 Due = tuple[Instant | None, ...]
 """The `act` function of each role returns these times, at which more work will be due. None entries are ignored."""
 
@@ -69,7 +71,14 @@ def act_unattached(raft: Raft, role: Unattached, now: Now, out: Out) -> Due:
 def act_prospective(raft: Raft, role: Prospective, now: Now, out: Out) -> Due:
     """Do the pending work of a replica in a pre-vote: become a candidate if a majority has granted it, give up if it is
     lost or has timed out, and otherwise request the missing pre-votes."""
-    if role.poll.won(raft.voters):
+    has_majority = role.poll.won(raft.voters)
+    wait_until = None
+    if has_majority and raft.log.end > 0:  # The first election of a new cluster waits for no voter.
+        wait_until = raft.confirmation.wait_until(role, raft.voters, now.mono)
+    if has_majority and (wait_until is None or wait_until <= now.mono):
+        if wait_until is not None:
+            missing = [voter.key.id for voter in raft.voters.voters if voter.key not in role.poll.granted]
+            out.note(WITHOUT_ALL_VOTERS, voters=missing)
         raft.become_candidate(now, out)
     elif role.poll.lost(raft.voters) or role.deadline <= now.mono:
         raft.become_unattached(raft.epoch, now, out)
@@ -79,7 +88,7 @@ def act_prospective(raft: Raft, role: Prospective, now: Now, out: Out) -> Due:
             raft.role.deadline = min(raft.role.deadline, _backoff(raft, now))
     else:
         _request_votes(raft, role.poll, True, now, out)
-    return (role.deadline,)
+    return (role.deadline, wait_until)
 
 
 def act_candidate(raft: Raft, role: Candidate, now: Now, out: Out) -> Due:
@@ -161,7 +170,8 @@ def vote(raft: Raft, request: q.VoteRequest, ticket: Any, now: Now, out: Out) ->
         )
         return
     code, granted = _vote(raft, request.voter_id, part, now, out)
-    raft.ballot.send(SendResponse(ticket, m.vote_response(raft.known_leader, code, granted)), out)
+    is_unconfirmed = granted and part.pre_vote and not raft.confirmation.is_confirmed
+    raft.ballot.send(SendResponse(ticket, m.vote_response(raft.known_leader, code, granted, is_unconfirmed)), out)
 
 
 def _vote(raft: Raft, voter: int, part: q.VoteRequestPartitionData, now: Now, out: Out) -> tuple[ErrorCode, bool]:
@@ -302,12 +312,15 @@ def on_vote_response(raft: Raft, token: Token, response: q.VoteResponse, now: No
         # Another replica runs on that node now; the voter itself will never respond.
         if isinstance(role, Prospective | Candidate) and voter is not None:
             role.poll.count(voter.key, False)
+            role.poll.replaced.add(voter.key)
         return
     endpoints = tuple(Endpoint("", e.host, e.port) for e in response.node_endpoints if e.node_id == part.leader_id)
     if apply_leader_info(raft, token, part.error_code, NodeId(part.leader_id), part.leader_epoch, endpoints, now, out):
         return
     if isinstance(role, Prospective | Candidate) and role is raft.role and voter is not None:
         role.poll.count(voter.key, part.vote_granted)
+        if response.is_unconfirmed:
+            role.poll.unconfirmed.add(voter.key)
 
 
 def unreachable(raft: Raft, token: Token) -> None:

@@ -4,13 +4,14 @@ A follower chooses its next fetch position, and applies the leader's response: i
 tail, or empties its log and replicates it again. `fetcher` sends the requests and routes the responses.
 
 Invariant: a response changes something only if the log is still as it was when the fetch was sent. Where the logs
-diverge, this log is truncated before anything else from the leader is applied (KAFKA-14704).
+diverge, this log is truncated before anything else from the leader is applied (KAFKA-14704). Records that this
+replica knows as committed are truncated only after an unclean election or a new era.
 """
 
 from collections.abc import Callable
-from typing import Any, Protocol
+from typing import Any, Final, Protocol
 
-from odradek.core.base.facts import ReplicaDamaged
+from odradek.core.base.facts import LeaderDisputed, ReplicaDamaged
 from odradek.core.base.machine import FileReader, Out
 from odradek.core.base.notes import REPLICA_COPIED_AGAIN, REPLICA_CUT, REPLICA_FETCH_REFUSED, REPLICA_MISSED_TOMBSTONES
 from odradek.core.effects import Read
@@ -26,6 +27,10 @@ from odradek.core.replica.view import ReadListener
 from odradek.core.types import NO_EPOCH, Instant, Now, Offset, TopicPartition
 from odradek.core.wire.fetch import EpochEndOffset, FetchPartition, PartitionData
 from odradek.core.wire.schema import INT64_MAX, maker
+
+LEADER_LACKS_COMMITTED: Final = (
+    "the leader lacks committed records: this replica keeps them, and the leader must give way"
+)
 
 _position = maker(FetchPartition)
 
@@ -43,6 +48,7 @@ class Follower:
     __slots__ = (
         "_append_refused",
         "_copying",
+        "_disputes_leader",
         "_errors",
         "_kept",
         "_leader_start",
@@ -59,6 +65,7 @@ class Follower:
         "epoch",
         "failure",
         "fenced",
+        "guards_committed",
         "high_watermark",
         "keep_records",
         "leader_high_watermark",
@@ -111,6 +118,10 @@ class Follower:
         self.listeners: dict[ReadListener, None] = {}
         self._reads = reads
         self._errors = 0
+        self.guards_committed = False
+        """Whether `unclean_epoch` shows every unclean election, so that this follower may refuse a truncation."""
+        self._disputes_leader = False
+        """Whether this follower has refused to truncate committed records."""
         self._copying = False
         """Whether the log was empty at some time in this leader epoch, and has not caught up with the leader since.
 
@@ -204,7 +215,8 @@ class Follower:
             self._refused(ErrorCode(data.error_code), data, now, out)
             return
         if data.diverging_epoch is not None:
-            if not self.must_be_emptied:  # Otherwise the back-off grows until the controller has responded.
+            # While the follower waits for the controller, the back-off grows.
+            if not (self.must_be_emptied or self._disputes_leader):
                 self._errors = 0
             self._diverged(data.diverging_epoch, now, out)
             return
@@ -411,9 +423,29 @@ class Follower:
         `leader_epoch_end` is the leader's last epoch that is not above this log's last one.  If this log then ends in
         an epoch that the leader does not have, there is another round (KIP-279).
         """
-        self.cut_to = self.log.common_end(leader_epoch_end.epoch, leader_epoch_end.end_offset)
+        to = self.log.common_end(leader_epoch_end.epoch, leader_epoch_end.end_offset)
+        if self._must_keep(to):
+            self._dispute_leader(to, now, out)
+            return
+        self.cut_to = to
         self._kept = False
         self._cut(now, out)
+
+    def _must_keep(self, first: Offset) -> bool:
+        """Whether the records from `first` on include committed ones that no unclean election has given up."""
+        log = self.log
+        return self.guards_committed and first < log.committed and log.committed_epoch >= max(0, self.unclean_epoch)
+
+    def _dispute_leader(self, common_end: Offset, now: Now, out: Out) -> None:
+        """Keep the log, and have the controller replace the leader (see `quorum.comparison`)."""
+        if not self._disputes_leader:
+            self._disputes_leader = True
+            offsets = {"first_offset": common_end, "committed": self.log.committed}
+            out.note(
+                LEADER_LACKS_COMMITTED, level="error", topic=self.name, partition=self.partition.partition, **offsets
+            )
+            out.emit(LeaderDisputed(self.partition, self.epoch))
+        self._back_off(now)
 
     def _may_be_committed(self, first: Offset) -> bool:
         """Whether the records from `first` on may have been committed. The high watermark alone does not decide this:

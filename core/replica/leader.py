@@ -11,9 +11,11 @@ durability, a power failure loses none of them.
 from collections.abc import Callable, Iterable
 from typing import NamedTuple, Protocol
 
+from odradek.core.base.disk_faults import HEALED_FAULT_MS, WENT_BACK
 from odradek.core.base.facts import HighWatermarkMoved, IsrProposed
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import ISR_CHANGE_REFUSED, ISR_CHANGE_REQUESTED
+from odradek.core.base.observations import Observed
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.config import SYNC
 from odradek.core.log.log import Log
@@ -94,6 +96,7 @@ class Leader:
         "name",
         "partition",
         "partition_epoch",
+        "predecessor",
         "replicas",
         "reports_high_watermark",
         "start_guard",
@@ -132,6 +135,8 @@ class Leader:
         the end of what is written, or of what is durable under `sync`."""
         self.epoch_start_offset: Offset = log.start
         """Where the log ended when this epoch began."""
+        self.predecessor: tuple[NodeId, Offset] | None = None
+        """The leader that this replica followed in sync until its election, and the high watermark at that time."""
         self.leading_since: Instant = 0
         """When this node began to lead in this epoch."""
         self.reports_high_watermark = False
@@ -428,6 +433,8 @@ class Leader:
         """Record the progress that a replica's fetch reports, if its log agrees with this one up to the fetch offset.
         Returns the state of the follower. Raises `Refused` like `admit`, with nothing changed."""
         follower = self.admit(node, broker_epoch, position.current_leader_epoch)
+        if broker_epoch != follower.broker_epoch:
+            self._observe_return(follower, position, out)
         end = position.fetch_offset
         if (
             not self.log.start <= end <= self.log.end
@@ -458,6 +465,18 @@ class Leader:
         else:
             self.review(now, out)
         return follower
+
+    def _observe_return(self, follower: Progress, position: FetchPartition, out: Out) -> None:
+        """Report a follower whose first fetch shows that it has lost committed records which it had synced. A damaged
+        replica requests no bytes, and is reported by its own node."""
+        had = min(follower.end, self.high_watermark)
+        if self.predecessor is not None and self.predecessor[0] == follower.node:
+            had = self.predecessor[1]
+            self.predecessor = None
+        missing = had - max(position.fetch_offset, self.log.start)
+        if missing > 0 and position.partition_max_bytes > 0 and self.log.config.durability is SYNC:
+            detail = f"has returned without committed records that it had before: {missing} offsets of one partition"
+            out.emit(Observed(follower.node, WENT_BACK, detail, HEALED_FAULT_MS))
 
     def review(self, now: Now, out: Out) -> None:
         """Request another ISR if it should change, and determine for which followers the high watermark waits (see

@@ -105,6 +105,7 @@ class Replicas:
         With `reports_high_watermark`, a new `Leader` reports each change of its high watermark to the rest of the node.
         After assigning all changed partitions, call `Following.settle`, which sends the fetches of new followers.
         """
+        log.was_in_sync |= self.context.id in state.isr
         current = self.by_partition.get(partition)
         # A feature may keep an elected replica from leading for a while (see `RoleChange.retry`).
         begins_to_lead = isinstance(current, Follower) and state.leader == self.context.id
@@ -120,11 +121,14 @@ class Replicas:
             return current
 
         high_watermark = log.committed if current is None else current.high_watermark
+        followed = self.following.by_partition.get(partition)
         self.drop(partition, ErrorCode.NOT_LEADER_OR_FOLLOWER, out)
         replica: Leader | Follower
         if state.leader == self.context.id:
             replica = Leader(partition, name, log, state, self.context, min_isr)
             replica.reports_high_watermark = reports_high_watermark
+            if followed is not None and followed[1].electable:
+                replica.predecessor = (followed[0], high_watermark)
         else:
             replica = Follower(partition, name, log, state.leader_epoch, self.context, self._reads)
         assert log.name not in self.by_log, log.name

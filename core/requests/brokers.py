@@ -18,7 +18,7 @@ from odradek.core.quorum.image import Image
 from odradek.core.quorum.records import Metadata
 from odradek.core.quorum.view import Decision
 from odradek.core.requests.decisions import SPREAD_MS, respond
-from odradek.core.types import NodeId, Now
+from odradek.core.types import NodeId, Now, TopicPartition
 from odradek.core.wire.brokers import (
     BrokerHeartbeatRequest,
     BrokerHeartbeatResponse,
@@ -50,23 +50,13 @@ def register(broker: Broker, call: Call, now: Now, out: Out) -> None:
             raise Refused(ErrorCode.DUPLICATE_BROKER_REGISTRATION, f"A later process of broker {node} is registered.")
         decision = controller.register(body, metadata.log.end, controller_tasks.alive(node), is_local)
         controller_tasks.renew_session(node, decision.reply.broker_epoch, call.session.conn, now)
-        if is_local:
-            controller_tasks.broker_has_started(node)
-        elif restarts or _returns_without_known_directories(controller.image, node):
-            controller_tasks.broker_is_starting(node, now)
+        controller_tasks.log_comparison.on_registration(controller.image, body, out)
         out.note("broker registers", broker=body.broker_id, broker_epoch=decision.reply.broker_epoch)
         levels = controller.bootstrap(body).records
         users = _first_users(broker, controller.image, levels, out)
         return Decision((*levels, *users, *decision.records), decision.reply)
 
     respond(broker, call, decide, now, out)
-
-
-def _returns_without_known_directories(image: Image, node: NodeId) -> bool:
-    """Return whether a broker has replicas, and no registration that names its data directories. It was unregistered,
-    or an earlier release has registered it. It may still have its logs, as after any other restart."""
-    old = image.brokers.get(node)
-    return node in image.replica_counts and (old is None or not old.log_dirs)
 
 
 def _first_users(broker: Broker, image: Image, levels: tuple[Metadata, ...], out: Out) -> tuple[Metadata, ...]:
@@ -100,16 +90,15 @@ def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
     body: BrokerHeartbeatRequest = call.body
     metadata = broker.metadata
     node = NodeId(body.broker_id)
+    reported: list[TopicPartition] = []
 
     def decide(controller: Controller) -> Decision[BrokerHeartbeatResponse]:
         controller_tasks = metadata.controller_tasks
         assert controller_tasks is not None
         assert controller.log_ends is not None
-        controller.log_ends.receive(controller.image, body)
+        reported.extend(controller.log_ends.receive(controller.image, body, now.mono))
         decision = controller.heartbeat(body, controller_tasks.handover_known(node, body.broker_epoch))
         controller_tasks.renew_session(node, body.broker_epoch, call.session.conn, now)
-        if not decision.reply.is_fenced:
-            controller_tasks.broker_has_started(node)
         if not controller_tasks.knows_its_fencing(node, body.current_metadata_offset + 1):
             decision.reply.is_caught_up = False
             out.note("broker may not have read that it was fenced", level="debug", broker=node)
@@ -118,6 +107,8 @@ def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
         return decision
 
     respond(broker, call, decide, now, out)
+    if metadata.controller_tasks is not None:
+        metadata.controller_tasks.log_comparison.on_heartbeat(body, reported, now, out)
 
 
 def unregister(broker: Broker, call: Call, now: Now, out: Out) -> None:

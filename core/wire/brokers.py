@@ -49,14 +49,28 @@ class BrokerRegistrationResponse:
 
 
 @struct
+class ReportedEpoch:
+    """A leader epoch of a reported log, and its first offset."""
+
+    epoch: int = int32()
+    start_offset: int = int64()
+
+
+@struct
 class ReportedLogEnd:
-    """The end of a log outside the ISR. Kafka has no such field, and a controller that does not know it skips it."""
+    """The report of a log (see `quorum.log_ends.ReplicaLog`). `end_offset` is -1 if the log is damaged. Kafka has no
+    such field, and a controller that does not know it, or its tagged fields, skips them."""
 
     topic_id: bytes = uuid()
     partition_index: int = int32()
     current_leader_epoch: int = int32()
     last_epoch: int = int32()
     end_offset: int = int64()
+    start_offset: int = int64(tag=0)
+    committed_epoch: int = int32(default=-1, tag=1)
+    committed_offset: int = int64(tag=2)
+    epochs: tuple[ReportedEpoch, ...] = array(ReportedEpoch, tag=3)
+    was_in_sync: bool = boolean(tag=4)
 
 
 @message(key=63, versions=(0, 2), flexible=0)

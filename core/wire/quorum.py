@@ -65,6 +65,8 @@ class VoteResponse:
     error_code: int = int16()
     topics: tuple[VoteResponseTopicData, ...] = array(VoteResponseTopicData)
     node_endpoints: tuple[VoteResponseNodeEndpoint, ...] = array(VoteResponseNodeEndpoint, since=1, tag=0)
+    is_unconfirmed: bool = boolean(tag=1000)
+    """Whether the voter has not caught up since its start (see `raft.confirmation`). Kafka has no such field."""
 
 
 @struct

@@ -70,6 +70,9 @@ class System(Protocol):
     def start_write_back(self, fd: int, /) -> None:
         """Like `write_back` for the whole file, but without waiting for the disk."""
 
+    def drop_cached_pages(self, fd: int, /) -> None:
+        """Remove the clean pages of a file from the page cache, if the system can. Raises OSError."""
+
     def send_file(self, to: int, fd: int, at: int, size: int, /) -> int:
         """Send at most `size` bytes of the file `fd`, from position `at`, to the non-blocking socket `to`. Returns the
         number of bytes sent, or 0 at the end of the file.

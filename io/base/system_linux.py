@@ -33,6 +33,10 @@ def write_back(fd: int, at: int, size: int, /, flags: int = WRITE_AND_WAIT) -> N
         raise OSError(code, os.strerror(code))
 
 
+def drop_cached_pages(fd: int, /) -> None:
+    os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
+
+
 def start_write_back(fd: int, /) -> None:
     write_back(fd, 0, 0, WRITE_ONLY)  # The size 0 means up to the end of the file.
 

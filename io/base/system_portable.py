@@ -117,6 +117,12 @@ def start_write_back(fd: int, /) -> None:
     """Do nothing, like `write_back`."""
 
 
+def drop_cached_pages(fd: int, /) -> None:
+    """Do nothing on a system without `posix_fadvise`, such as macOS."""
+    if hasattr(os, "posix_fadvise"):
+        os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
+
+
 def send_file(to: int, fd: int, at: int, size: int, /) -> int:
     """Read a piece of the file and write it to the socket. sendfile is not used: if it is interrupted, Python on macOS
     does not report how much was sent."""

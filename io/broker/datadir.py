@@ -16,6 +16,7 @@ from odradek.core.wire.primitives import WireError
 from odradek.core.wire.structs import decode_struct, encode_struct
 from odradek.io.base.properties import BadProperties, parse
 from odradek.io.base.system import system
+from odradek.io.broker.failed_sync import drop_unwritten_pages
 from odradek.io.broker.files import LOST_AND_FOUND
 
 MARKER = "meta.properties"
@@ -36,6 +37,7 @@ class DataDir:
         self.lock = _lock(path)
         try:
             self.identity = read_identity(path, node_id)
+            _undo_failed_sync(path)
         except BaseException:
             self.release()
             raise
@@ -103,6 +105,13 @@ def _make(path: str) -> None:
         raise Unusable(f"the data directory {path} is not writable: change its owner, {ANOTHER}")
     with contextlib.suppress(OSError):
         _sync_directory(os.path.dirname(os.path.abspath(path)))
+
+
+def _undo_failed_sync(path: str) -> None:
+    try:
+        drop_unwritten_pages(path)
+    except OSError as error:
+        raise Unusable(f"a sync in {path} has failed again ({error}): check or replace the disk") from None
 
 
 def _check_ours(path: str) -> None:

@@ -11,7 +11,6 @@ background).  A sync in flight does not delay the completion of a later append o
 that it does not need.
 """
 
-import contextlib
 import errno
 import os
 from collections import deque
@@ -20,8 +19,8 @@ from typing import Any, Protocol
 
 from odradek.core.effects import Append, List, Read, Remove, Replace, Sync, Truncate
 from odradek.core.events import Done, Event, Failed
-from odradek.core.log.marker import MARKER
 from odradek.core.types import Buffer, FileName, made
+from odradek.io.broker.failed_sync import record_failure
 from odradek.io.broker.files import NO_DESCRIPTOR, Files, OpenFile, check, parents
 from odradek.io.broker.syncing import CloseJob, Health, Job, ReplaceJob, Syncer, SyncJob
 
@@ -67,7 +66,7 @@ class Disk:
         self.root = root
         self.descriptors = descriptors
         """The budget of descriptors that files and connections share. Connections have priority (`make_way`)."""
-        self.health = Health(self._remove_marker)
+        self.health = Health(lambda: record_failure(root))
         self.files = Files(root, descriptors)
         self.commit = Syncer("commit", self.files, self.health, wake)
         """The thread that replaces files, and performs all syncs except those that are requested as background
@@ -327,13 +326,6 @@ class Disk:
         self.files.close()
 
     # Details -----------------------------------------------------------------------------------------------------
-
-    def _remove_marker(self) -> None:
-        """Remove the marker file that tells the next broker process that the operating system has not restarted, so
-        that unsynced writes are still in the page cache (see `events.Started`). After a disk failure such writes may be
-        lost at any time, so the next process must not assume that the logs are complete."""
-        with contextlib.suppress(OSError):
-            os.unlink(os.path.join(self.root, MARKER))
 
     def _submit_queued(self) -> None:
         self.owed = False

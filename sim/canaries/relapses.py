@@ -225,7 +225,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.quorum.partitions", "if longest_log is None:", "if True:", "AckedSurvives"
     ),
     "longer-log-in-a-heartbeat": _without(
-        "core.cluster.registration", "self.out_of_sync.report(out)", "()", "AckedSurvives"
+        "core.cluster.registration", "self.log_reports.take()", "()", "AckedSurvives"
     ),
     "journal-gone-before-the-sync": _without(
         "core.log.write_back", " and file in files:", " and False:", "QuarantineKeepsJournaledRecords"

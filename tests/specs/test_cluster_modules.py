@@ -18,6 +18,7 @@ HOME = Path(specs.__path__[0])
 
 COUNTS = {
     "Controller": (11_194, 1839, 11),
+    "Controller_compare": (1354, 240, 7),
     "Controller_damage": (43_182, 5553, 7),
     "Controller_ease": (1705, 314, 9),
     "Controller_failover": (6755, 1063, 11),
@@ -28,6 +29,7 @@ COUNTS = {
     "Controller_replace": (76_567, 4196, 9),
     "Controller_return": (22_323, 3082, 12),
     "Elr": (38_577, 3726, 21),
+    "Elr_compare": (2859, 340, 12),
     "Elr_force": (3054, 386, 12),
     "Elr_full": (556, 62, 9),
     "Elr_kill": (14_668, 2091, 13),
@@ -71,6 +73,11 @@ COUNTS = {
     "PartitionReplication_tier": (3480, 490, 17),
     "PartitionReplication_unclean": (54_437, 6274, 20),
     "PartitionReplication_wipe": (3294, 467, 17),
+    "RestoredReplica": (9874, 2126, 17),
+    "RestoredReplica_alone": (9887, 1620, 15),
+    "RestoredReplica_diverged": (3983, 830, 12),
+    "RestoredReplica_one": (8454, 1584, 15),
+    "RestoredVoter": (3478, 429, 10),
 }
 """States generated, distinct states, depth.  specs/README.md says which of them TLC has confirmed."""
 

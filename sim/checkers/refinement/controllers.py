@@ -49,7 +49,7 @@ def module(brokers: frozenset[int], settings: ElectionSettings) -> Spec:
     config = read_config(path.with_suffix(".cfg"))
     config.properties = []
     given = {"Brokers": set(brokers), "None": NO_ONE, "First": set(), "Sync": settings.synced}
-    given |= {"MinIsr": settings.min_insync, "Unclean": settings.unclean}
+    given |= {"MinIsr": settings.min_insync, "Unclean": settings.unclean, "Acts": {"compare"}}
     return Spec.load(path, config, given)
 
 
@@ -138,8 +138,8 @@ class Decided:
             self._forget()
 
     def _witnesses(self, label: DecisionAction, now: dict[str, Value]) -> tuple[Any, ...]:
-        if label.action in ("Elect", "ElectUnclean"):
-            return (now["leader"],)
+        if label.action in ("Elect", "ElectUnclean", "Compare"):
+            return (*label.witnesses, now["leader"])
         if label.action != "AlterIsr":
             return label.witnesses
         leader, epoch, isr = label.witnesses

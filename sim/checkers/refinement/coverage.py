@@ -76,6 +76,7 @@ UNSEEN: Final[dict[str, dict[str, str]]] = {
         "Decide([Draft EXCEPT !.reg[b] = e, !.leaving = @ \\ {b}])": "a planted bug",
         "GiveUp": AFTER_DAMAGE,
         **dict.fromkeys(("ElectUnclean", "RecoverQuorum"), BY_OPERATOR),
+        "GiveWay": "it needs a restored disk while the other replicas are absent",
         "Ease": "only the workload `insync` lowers min.insync.replicas",
         "Unclean \\/ isr # {}": "simulated clusters have unclean elections switched off",
     },

@@ -11,8 +11,8 @@ leader knows when it requests an ISR change, are checked against PartitionReplic
 what AlterIsr needs. When a replica loses its log, `ctl.last` is taken from the controller.
 
 Replicas is the set of all brokers; a broker without a replica is in neither the ISR nor the ELR. Elr has no action for
-a reassignment, a preferred election, a recovered quorum or a change of settings. In those cases its invariants check
-the new state, and the specification Controller checks the step.
+a reassignment, a preferred election, a recovered quorum, a change of settings, or a replica that is found to lack
+committed records. In those cases its invariants check the new state, and Controller checks the step.
 
 A broker that has lost nothing may still register as unclean. It is then treated as if it had lost power. The
 registration of a process may also arrive after its machine has lost power. The crash is then treated as coming after
@@ -51,7 +51,7 @@ with the real controller. Only the specification's actions set them."""
 def module(brokers: frozenset[int], terms: ElectionSettings) -> Spec:
     """The specification for some brokers and settings; its coverage counts over all runs of this process."""
     given = {"Replicas": set(brokers), "None": NO_ONE, "Sync": terms.synced}
-    given |= {"MinIsr": terms.min_insync, "Unclean": terms.unclean}
+    given |= {"MinIsr": terms.min_insync, "Unclean": terms.unclean, "Acts": {"compare"}}
     return Spec.load(Path(specs.__path__[0]) / "Elr.tla", constants=given)
 
 
@@ -128,7 +128,7 @@ class Eligible:
         state = {"ctl": Fn({**walk["ctl"], **seen["ctl"]}), "fenced": seen["fenced"]}
         if label.action in ("Register", "Return", "Replace"):
             state |= {name: walk[name] | {label.witnesses[0]} for name in ("up", "sure")}
-        if label.action in ("Replace", "RecoverQuorum"):
+        if label.action in ("Replace", "RecoverQuorum", "Compare", "GiveWay"):
             # Each replica that is no longer eligible counts as crashed.
             lost = (walk["ctl"]["isr"] | walk["ctl"]["elr"]) - seen["ctl"]["isr"] - seen["ctl"]["elr"]
             state["count"] = Fn({**walk["count"], "crashes": walk["count"]["crashes"] + len(lost)})
@@ -188,6 +188,10 @@ class Eligible:
                 return [("AlterIsr", (asks, frozenset([member.broker_id for member in isr]), leader)), *late]
             case "GiveUp", (broker,) if broker in walk["ctl"]["isr"] | walk["ctl"]["elr"]:
                 return [("Rot", (broker,)), ("GiveUp", (broker, leader)), *self._late(broker)]
+            case "Compare", (incomplete,) if not incomplete:
+                follower = Fn({"epoch": 0, "isr": frozenset()})
+                walk.stand({"seen": function(dict.fromkeys(self.brokers, follower))})
+                return [("Compare", (leader,))]
             case "ElectUnclean", ():
                 return [("ElectUnclean", (leader,))]
         return None

@@ -5,6 +5,7 @@ from typing import Final, NamedTuple
 from odradek.core.errors import ErrorCode
 from odradek.core.quorum.image import NO_LEADER
 from odradek.core.quorum.leaders import UNCLEAN
+from odradek.core.quorum.log_ends import REPORTS_LOGS
 from odradek.core.wire.brokers import BrokerHeartbeatRequest, ReportedLogEnd
 from odradek.core.wire.placement import ElectLeadersRequest
 from odradek.sim.walkthroughs.replication.peers import ONLY_CONTROLLER, RealNode
@@ -90,8 +91,8 @@ def only_current_log_ends_count(sandbox: Sandbox) -> None:
 
 def election_waits_for_starting_brokers(sandbox: Sandbox) -> None:
     """If no replica is complete, the election waits for a broker that has registered and is not ready yet, because it
-    may have the longest log. It does not wait longer than `broker.session.timeout.ms`, even if that broker keeps
-    registering, and not at all if an operator requests an unclean election."""
+    may have the longest log. It does not wait longer than a third of `broker.session.timeout.ms`, even if that broker
+    keeps registering, and not at all if an operator requests an unclean election."""
     timeouts = {"broker.session.timeout.ms": SESSION_MS, "broker.heartbeat.interval.ms": SESSION_MS // 4}
     controller = RealNode(sandbox, {**ONLY_CONTROLLER, **timeouts, "durability": "interval"})
     last_leader, slow, third = brokers = [ScriptedBroker(controller, node).join() for node in LONGEST_ON_BROKER_3]
@@ -102,6 +103,7 @@ def election_waits_for_starting_brokers(sandbox: Sandbox) -> None:
         return controller.image.topics[TOPIC].partitions[0].leader
 
     for broker in reversed(brokers):
+        broker.features[REPORTS_LOGS[0]] = REPORTS_LOGS[1:]
         broker.register(previous_broker_epoch=-1)  # A broker registers like this after a power cut.
     for broker in sandbox.rng.sample([last_leader, third], 2):
         _report(broker, cases)
@@ -112,7 +114,7 @@ def election_waits_for_starting_brokers(sandbox: Sandbox) -> None:
     elif ending == "operator":
         third.caller.expect(ElectLeadersRequest(election_type=UNCLEAN, topic_partitions=None))
     else:
-        for _ in range(4):
+        for _ in range(2):
             sandbox.expect("the leader before the deadline", leader(), NO_LEADER)
             slow.register(previous_broker_epoch=-1)
             sandbox.sleep(SESSION_MS // 4 + 50)

@@ -10,11 +10,9 @@ NO_LEADER: Final = -1
 class ModelPartition:
     """The state that a partition must have. After a change of its fields, `elect` derives the consequences."""
 
-    def __init__(self, replicas: Sequence[int], min_isr: int, allows_unclean: bool, starting: Set[int]) -> None:
+    def __init__(self, replicas: Sequence[int], min_isr: int, allows_unclean: bool) -> None:
         self.min_isr = min_isr
         self.allows_unclean = allows_unclean
-        self.starting = starting
-        """The brokers that are starting, if this partition waits for them. The caller keeps this set up to date."""
         self.replicas = list(replicas)
         self.original = set(replicas)
         """The replicas from before the current reassignment."""
@@ -114,8 +112,6 @@ class ModelPartition:
         returned = [node for node in self.awaited if node in live]
         partly_copied = (self.catching_up - self.empty).intersection(self.awaited)
         candidates = [] if self.complete or len(partly_copied) > 1 else returned
-        if not unclean and not self.starting.isdisjoint(set(self.replicas) - self.catching_up):
-            candidates = []  # One of these brokers may have a longer log.
         if unclean and not candidates:
             with_log = self._in_order(live - self.catching_up)
             copying = [node for node in self.order_of_loss if node in live & self.catching_up]

@@ -40,8 +40,6 @@ class ModelledController:
         self.admin = Caller(self.node, PORT)
         self.brokers = {node: ScriptedBroker(self.node, node).join() for node in BROKERS}
         self.live = set(BROKERS)
-        self.starting: set[int] = set()
-        """The brokers that have registered again, and were not unfenced since."""
         self.partitions: dict[NamedPartition, ModelPartition] = {}
         for name in TOPICS:
             assignment = [rng.sample(BROKERS, 3) for _ in range(PARTITIONS)]
@@ -52,8 +50,7 @@ class ModelledController:
             }
             self.admin.expect(assigned_topic(name, assignment, settings))
             for index, replicas in enumerate(assignment):
-                starting = self.starting if name == "replicated" else set()
-                self.partitions[name, index] = ModelPartition(replicas, 2, name == "unclean", starting)
+                self.partitions[name, index] = ModelPartition(replicas, 2, name == "unclean")
 
     def compare(self, operation: str) -> None:
         for topic in self.admin.call(DescribeTopicPartitionsRequest(cursor=None)).topics:
@@ -89,20 +86,17 @@ class ModelledController:
         self.brokers[node].heartbeat()
         if node not in self.live:
             self.live.add(node)
-            self.starting.discard(node)
             self._elect_missing_leaders()
 
     def restart_broker(self) -> None:
         broker = self.brokers[self.rng.choice(BROKERS)]
         is_clean = self.sandbox.happens(0.3)
         broker.register(previous_broker_epoch=broker.epoch if is_clean else UNCLEAN_SHUTDOWN)
-        self.starting.add(broker.node)
         self._leave(broker.node, TOPICS if is_clean else ("sync",))
 
     def empty_disk(self) -> None:
         node = self.rng.choice(BROKERS)
         self.brokers[node].register(previous_broker_epoch=EMPTY_DISK)
-        self.starting.add(node)
         self.live.discard(node)
         for model in self.partitions.values():
             if node in model.replicas:
@@ -118,7 +112,6 @@ class ModelledController:
             self._leave(node, ())
             self.compare("unregister")
             self.brokers[node].register()
-            self.starting.add(node)
 
     def crash_controller(self) -> None:
         """Write enough settings to cause a snapshot, from which the next process must restore the partitions."""
@@ -126,9 +119,6 @@ class ModelledController:
             replicas = ",".join(f"0:{self.rng.randrange(10**9)}" for _ in range(99))
             self.admin.expect(alteration(TOPIC_RESOURCE, "sync", {"leader.replication.throttled.replicas": replicas}))
         self.node.crash()
-        # The new controller does not wait for a broker whose earlier registration was removed by UnregisterBroker.
-        self.starting.intersection_update(self.node.image.last_served_epochs)
-        self._elect_missing_leaders()
 
     def _leave(self, node: int, intact_topics: tuple[str, ...]) -> None:
         self.live.discard(node)

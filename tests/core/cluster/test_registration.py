@@ -272,23 +272,3 @@ def test_a_broker_that_has_left_ignores_answers_and_sends_nothing(desk: Desk) ->
     desk.membership.poke(desk.now, desk.out)
     desk.waits(HEARTBEAT_MS)
     assert (desk.told, desk.asked, desk.membership.state) == (["left"], [], RegistrationState.GONE)
-
-
-# Reporting log ends --------------------------------------------------------------------------------------------------
-
-
-def test_log_ends_are_reported_in_one_early_heartbeat(joined: Desk) -> None:
-    joined.membership.report_log_ends(joined.now, joined.out)
-    joined.heartbeat()
-    joined.waits(HEARTBEAT_MS - 1)
-
-    assert joined.asked == []
-
-
-def test_a_report_of_log_ends_follows_the_heartbeat_in_flight_without_a_pause(joined: Desk) -> None:
-    joined.waits(HEARTBEAT_MS)
-    joined.membership.report_log_ends(joined.now, joined.out)
-    joined.heartbeat()
-    joined.waits(0)
-
-    assert isinstance(joined.takes(), BrokerHeartbeatRequest)

@@ -270,4 +270,5 @@ def test_every_token_of_this_folder_is_known() -> None:
     assert {token.__name__ for token in TOKENS} == {
         *("Appended", "BootStep", "Dropped", "FileSynced", "FlushedBehind", "FrameSynced", "FrameWritten"),
         *("MarkerWritten", "ProducersRead", "Removed", "ReserveTaken", "Rolled", "Stored", "Vouched"),
+        "WatermarksStored",
     }

@@ -5,7 +5,7 @@ from types import SimpleNamespace as Fake
 import pytest
 
 from odradek.core.quorum.image import PartitionImage
-from odradek.core.quorum.log_ends import REPORTED_LOGS_MAX, LogEnd, LogEnds
+from odradek.core.quorum.log_ends import REPORTED_LOGS_MAX, LogEnds
 from odradek.core.quorum.partitions import Electable, settled
 from odradek.core.types import TopicPartition
 from odradek.core.wire.brokers import BrokerHeartbeatRequest, ReportedLogEnd
@@ -19,21 +19,21 @@ LEADERLESS = PartitionImage((1, 2, 3), (), -1, LEADER_EPOCH, 0, last_known_elr=(
 class Reports:
     """The reports at a controller.  Broker 1 is the last leader; its log ends at offset 50, in epoch 5."""
 
-    def __init__(self, own_id=0, own_end=None):
+    def __init__(self):
         brokers = {node: Fake(epoch=BROKER_EPOCH) for node in (1, 2, 3)}
-        self.image = Fake(brokers=brokers, partition=lambda _: LEADERLESS)
-        self.log_ends = LogEnds(own_id, lambda _: own_end)
+        self.image = Fake(brokers=brokers, partition=lambda _: LEADERLESS, partition_count=2000)
+        self.log_ends = LogEnds()
         self.heartbeat(1, ends_at(5, 50))
 
     def heartbeat(self, node, *logs, broker_epoch=BROKER_EPOCH):
         request = BrokerHeartbeatRequest(broker_id=node, broker_epoch=broker_epoch, log_ends=logs)
-        self.log_ends.receive(self.image, request)
+        self.log_ends.receive(self.image, request, 0)
 
     def elected(self, state=LEADERLESS, live=(1, 2, 3), election=Electable.ONLINE):
         def longest(last_leader, others):
             return self.log_ends.longest(self.image, PARTITION, last_leader, others)
 
-        return settled(state, state, 2, live, election, None, longest).leader
+        return settled(state, state, 2, live, election, (), longest).leader
 
 
 def ends_at(last_epoch, offset, leader_epoch=LEADER_EPOCH, index=0):
@@ -93,15 +93,12 @@ def test_only_a_heartbeat_of_the_registered_process_withdraws_a_report(reports, 
 
 
 def test_a_last_leader_is_not_judged_by_a_report_from_an_earlier_leader_epoch(reports):
+    reports.heartbeat(1)
     reports.heartbeat(1, ends_at(5, 50, LEADER_EPOCH - 1))
     assert reports.elected() == 1
 
 
-def test_the_log_in_the_controllers_own_process_needs_no_report():
-    assert Reports(3, LogEnd(5, 51)).elected() == 3
-
-
 def test_logs_beyond_the_bound_of_a_report_are_ignored(reports):
     others = [ends_at(5, 60, index=index + 1) for index in range(REPORTED_LOGS_MAX)]
-    reports.heartbeat(2, *others, ends_at(5, 60))
-    assert reports.elected() == 1
+    reports.heartbeat(3, *others, ends_at(5, 70))
+    assert reports.elected() == 2

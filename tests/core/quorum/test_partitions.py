@@ -29,7 +29,7 @@ def settle(
     least: int = 2,
     **wanted: object,
 ) -> PartitionImage:
-    return settled(old, old._replace(**wanted), least, live, election, None if lost is None else NodeId(lost))  # type: ignore[arg-type]
+    return settled(old, old._replace(**wanted), least, live, election, () if lost is None else (NodeId(lost),))  # type: ignore[arg-type]
 
 
 def test_a_replica_that_leaves_a_large_isr_has_to_catch_up() -> None:
@@ -187,4 +187,4 @@ def test_the_record_makes_the_partition_that_was_decided(
 def test_an_unclean_election_prefers_the_replica_that_lost_its_log_first(order_of_loss) -> None:
     old = PartitionImage((1, 2, 3), (), -1, 0, 0, catching_up=order_of_loss)
 
-    assert settled(old, old, 2, {1, 2, 3}, Electable.UNCLEAN, None).leader == order_of_loss[0]
+    assert settled(old, old, 2, {1, 2, 3}, Electable.UNCLEAN, ()).leader == order_of_loss[0]

@@ -2,6 +2,7 @@
 
 from typing import Any
 
+from odradek.core.log.watermarks import WATERMARKS_FILE
 from odradek.core.maintenance.compaction.choice import purge_end
 from odradek.core.records.batch import ZSTD, scan
 from odradek.core.records.build import Record, build
@@ -119,7 +120,9 @@ def test_a_copy_goes_on_beyond_the_high_watermark_of_a_leader_that_has_just_rest
     topic.write("c=1", "a", LARGE)
     topic.town.request(first, altering(TOPIC, "t", min_insync_replicas="2"))
     topic.town.kill(first)
+    topic.town.files[first].pop(WATERMARKS_FILE, None)
     topic.bring_back(first)
+    assert topic.town.run(6_000, lambda: topic.state.leader == first)
     assert topic.town.labs[first].node.broker.leader_of("t", 0).high_watermark == 0
     topic.bring_back(second)
     assert topic.read(second) == "0:b=1 2:c=1"

@@ -5,8 +5,6 @@ from copy import deepcopy
 import pytest
 
 from odradek.core.base.notes import UNCLEAN_ELECTION
-from odradek.core.cluster.out_of_sync import REPORT_IS_INCOMPLETE
-from odradek.core.metadata.controller_tasks import STARTING_TIMED_OUT
 from odradek.core.quorum.image import NO_LEADER
 from odradek.core.quorum.log_ends import REPORTED_LOGS_MAX
 from odradek.core.wire.topics import (
@@ -62,8 +60,8 @@ def test_the_longer_log_leads_after_the_last_leader_has_lost_power(kept, partiti
         assert sum(replica.log.end for replica in cluster.labs[node].node.broker.replicas.by_log.values()) == end
     elections = [note.fields for note in cluster.labs[1].notes if note.text == UNCLEAN_ELECTION]
     assert (elections[0]["leader"], elections[0]["waited_for"]) == (leader, [2])
-    warnings = [note for note in cluster.labs[3].notes if note.text == REPORT_IS_INCOMPLETE]
-    assert len(warnings) == (partitions > REPORTED_LOGS_MAX)
+    states = cluster.labs[1].node.broker.metadata.image.topics["t"].partitions
+    assert all(state.leader != NO_LEADER for state in states)
 
 
 def with_a_starting_broker():
@@ -88,28 +86,12 @@ def test_the_election_waits_for_the_longer_log_of_a_broker_that_is_starting():
 
 
 @pytest.mark.parametrize("controller_restarts", [False, True])
-def test_the_wait_for_a_starting_broker_ends_after_the_session_timeout(controller_restarts):
+def test_the_wait_for_a_starting_broker_ends_within_the_session_timeout(controller_restarts):
     cluster = with_a_starting_broker()
     if controller_restarts:
         cluster.kill(1)
         cluster.up(1)
 
-    cluster.run(cluster.labs[1].node.broker.config.broker_session_timeout_ms + 3_000)
+    cluster.run(cluster.labs[1].node.broker.config.broker_session_timeout_ms)
 
     assert partition(cluster).leader == 2
-    assert cluster.labs[1].noted(STARTING_TIMED_OUT)
-
-
-def test_the_wait_also_ends_for_a_broker_whose_earlier_registration_names_no_directory():
-    cluster = after_the_power_cut(kept=1)
-    controller = cluster.labs[1].node.broker.metadata.controller
-    controller.image.brokers[3] = controller.image.brokers[3]._replace(log_dirs=())
-    cluster.up(3)
-    assert cluster.run(5_000, lambda: controller.image.brokers[3].log_dirs)
-    cluster.kill(3)
-    assert controller.starting_brokers == {3}
-
-    cluster.run(cluster.labs[1].node.broker.config.broker_session_timeout_ms + 3_000)
-
-    assert not controller.starting_brokers
-    assert cluster.labs[1].noted(STARTING_TIMED_OUT)
