@@ -41,8 +41,13 @@ def _unannounced(module: str, old: str, new: str, *rules: str) -> Relapse:
     return _without(module, old, new, *rules)._replace(later_fixes=(edit,))
 
 
-ELECTS_AT_ONCE: Final = Edit("odradek.core.quorum.partitions", "node in starting and node not in live", "False")
-"""With this edit, an election does not wait for the log ends of the brokers that are starting."""
+ELECTS_AT_ONCE: Final = Edit("odradek.core.quorum.partitions", "if not isr and leader in uncompared:", "if False:")
+"""With this edit, an election without an ISR does not wait for the reports of the logs."""
+
+IGNORES_LOG_ENDS: Final = Edit(
+    "odradek.core.quorum.log_ends", "if state is None or preferred not in", "if True or 0 in"
+)
+"""With this edit, an unclean election does not prefer a longer log."""
 
 KEEPS_OLD_FETCHES: Final = Edit("odradek.core.cluster.links", "if link is not None and link.sent:", "if False:")
 """With this edit, a follower waits for a fetch that it has sent to a broker's previous process."""
@@ -177,7 +182,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.metadata.loading", "if header.next_offset == log.end and", "if False and", "StepAllowed"
     )._replace(later_fixes=(KEEPS_OLD_FETCHES,)),
     "repaired-and-passed-over": _without(
-        "core.quorum.partitions", "longest_log is not None and is_undecidable(new)", "False", "AckedSurvives"
+        "core.quorum.partitions", "return best if longest_log is None", "return best if True", "AckedSurvives"
     ),
     "successor-of-a-wiped-controller": _without(
         "sim.checkers.refinement.eligible", " or live_last_leaders or", " or", "StepAllowed"
@@ -222,11 +227,11 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.raft.voting", "if _is_mistaken_for_a_static_voter(raft, part):", "if False:", "StaleLeaderResigns"
     ),
     "last-leader-with-the-shortest-log": _without(
-        "core.quorum.partitions", "if longest_log is None:", "if True:", "AckedSurvives"
+        "core.quorum.partitions", "back[0] if longest_log is None", "back[0] if True", "AckedSurvives"
     ),
     "longer-log-in-a-heartbeat": _without(
         "core.cluster.registration", "self.log_reports.take()", "()", "AckedSurvives"
-    ),
+    )._replace(later_fixes=(ELECTS_AT_ONCE,)),
     "journal-gone-before-the-sync": _without(
         "core.log.write_back", " and file in files:", " and False:", "QuarantineKeepsJournaledRecords"
     ),
@@ -337,7 +342,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "False",
         "CandidateCompleteness",
         "EveryoneFinishes",
-    )._replace(later_fixes=(Edit("odradek.core.quorum.partitions", "if longest_log is None:", "if True:"),)),
+    )._replace(later_fixes=(ELECTS_AT_ONCE, IGNORES_LOG_ENDS)),
     "killed-before-reading-its-epoch": _without(
         "core.quorum.brokers", "image.last_served_epochs.get(old.node_id, old.epoch)", "old.epoch", "AckedSurvives"
     )._replace(later_fixes=(ELECTS_AT_ONCE,)),
@@ -481,7 +486,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
     ),
     "wiped-under-a-dead-leader": _without(
         "core.quorum.partitions", "= catching_up.index(node) if", "= 0 if", "AckedSurvives"
-    )._replace(later_fixes=(Edit("odradek.core.quorum.log_ends", "if end is None:", "if True:"),)),
+    )._replace(later_fixes=(IGNORES_LOG_ENDS,)),
     "sole-voter-runs-in-a-loop": _without(
         "core.raft.raft", "max(retry_at, self.election_deadline(now))", "None", "RecoveredVoterLeads"
     ),

@@ -122,7 +122,7 @@ def test_a_copy_goes_on_beyond_the_high_watermark_of_a_leader_that_has_just_rest
     topic.town.kill(first)
     topic.town.files[first].pop(WATERMARKS_FILE, None)
     topic.bring_back(first)
-    assert topic.town.run(6_000, lambda: topic.state.leader == first)
+    assert topic.town.run(20_000, lambda: topic.town.ready and topic.state.leader == first)
     assert topic.town.labs[first].node.broker.leader_of("t", 0).high_watermark == 0
     topic.bring_back(second)
     assert topic.read(second) == "0:b=1 2:c=1"
