@@ -10,6 +10,7 @@ from odradek.core.log.config import Durability
 from odradek.core.log.facts import DirectoryFailed
 from odradek.core.log.log import AppendInfo, Duplicate
 from odradek.core.log.marker import MARKER, OPEN
+from odradek.sim.world.disk import File
 from tests.core.log.log_world import CONFIG, World, batch, run_but
 
 
@@ -298,7 +299,8 @@ def undone_in_a_new_segment():
     file = world.log("t").segments[1].file
     written = b"".join(world.disk.queues[file][0].chunks)
     world.step(file)
-    world.disk.files[file].platter = written  # The kernel wrote it back before a merged write ran out of space.
+    # The kernel wrote it back before a merged write ran out of space.
+    world.disk.files.setdefault(file, File()).platter = bytearray(written)
     world.disk.capacity = 1 << 40
     return world, run_but(world, file, Remove)
 

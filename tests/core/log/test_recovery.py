@@ -11,7 +11,7 @@ from odradek.core.effects import Sync
 from odradek.core.log import journal
 from odradek.core.log.config import Durability
 from odradek.core.records.batch import place
-from tests.core.log.disk_model import File
+from odradek.sim.world.disk import File
 from tests.core.log.log_world import CONFIG, TINY, World, batch, run_but
 
 
@@ -69,7 +69,7 @@ def planted(world: World, epoch: int) -> None:
     file = world.disk.files["t/00000000000000000000.log"]
     assert file.cache is not None
     file.cache += data
-    file.platter = bytes(file.cache)
+    file.platter = bytearray(file.cache)
 
 
 @pytest.mark.parametrize("epoch", [0, 1, 2, 3])
@@ -98,7 +98,7 @@ def test_a_batch_of_an_older_epoch_below_the_durable_boundary_is_rot() -> None:
     file = world.disk.files["t/00000000000000000000.log"]
     assert file.cache is not None
     place(file.cache, 2, 1, world.headers("t")[0].size)  # the CRC does not cover the epoch
-    file.platter = bytes(file.cache)
+    file.platter = bytearray(file.cache)
     assert "a batch of epoch 1 behind one of epoch 2" in world.kill().log("t").quarantined
 
 
@@ -322,7 +322,7 @@ def test_a_journal_that_has_replaced_others_is_damaged_if_only_its_first_frame_i
     salt = int(file.rpartition("-")[2], 16)
     frames = [b"".join(journal.frame(salt, number, []).chunks) for number in (1, 2)]  # Neither proves the other.
     stored = world.disk.files[file]
-    stored.cache, stored.platter = bytearray(b"".join(frames)), b"".join(frames)
+    stored.cache, stored.platter = bytearray(b"".join(frames)), bytearray(b"".join(frames))
     world.disk.flip(file, 0)
     if kept:
         world.disk.files.update(oldest)
@@ -342,7 +342,7 @@ def with_a_broken_journal_and_a_newer_one(newer_content: bytes) -> World:
     number = int(journal.JOURNAL_NAME.fullmatch(file)[1])
     newer = world.disk.files[journal.journal_file(number + 1, 1)] = File()
     newer.cache = bytearray(newer_content)
-    newer.platter = newer_content
+    newer.platter = bytearray(newer_content)
     return world
 
 
@@ -378,10 +378,10 @@ def test_after_a_torn_frame_only_a_described_log_drops_its_first_file(may_lack_i
     torn = world.disk.files[world.store.committer.recorder.file]
     last = torn.cache.rindex(b"OJF1")
     torn.cache[last:last] = b"torn"
-    torn.platter = bytes(torn.cache)
+    torn.platter = bytearray(torn.cache)
     stray = world.disk.files["t/00000000000000000004.log"] = File()
     stray.cache = batch(2)
     place(stray.cache, 4, 0)
-    stray.platter = bytes(stray.cache)
+    stray.platter = bytearray(stray.cache)
     log = world.power().log("t")
     assert (log.start, log.end, log.quarantined) == (*extent, "")

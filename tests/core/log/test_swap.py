@@ -14,7 +14,7 @@ from odradek.core.log.config import Durability
 from odradek.core.maintenance.compaction.copying import clean
 from odradek.core.records.batch import check_all, scan
 from odradek.core.records.build import records
-from tests.core.log.disk_model import File
+from odradek.sim.world.disk import File
 from tests.core.log.log_world import World
 from tests.support.compacting import job_over, keyed
 from tests.support.lab import MemoryFiles
@@ -35,7 +35,7 @@ def compact(world: World, revision: int, rng: Random) -> bool:
     assert not result.damage
     for name in list(files)[len(inputs) :]:
         file = world.disk.files[name] = File()
-        file.cache, file.platter = files[name], bytes(files[name])
+        file.cache, file.platter = files[name], bytearray(files[name])
     swap.replace(log, revision, result.outputs, result.clean_end, result.horizon, world.now)
     return True
 

@@ -6,7 +6,7 @@ from crc32c import crc32c
 from odradek.core.effects import Append, Read, Remove, Replace, Sync, Truncate
 from odradek.core.events import Failed
 from odradek.core.log.tail_files import LEFT_OVER
-from tests.core.log.disk_model import File
+from odradek.sim.world.disk import File
 from tests.core.log.log_world import World, world_with_a_journaled_batch
 
 
@@ -19,7 +19,8 @@ def world_with_damage_before_a_synced_batch():
     world, file = world_with_a_journaled_batch()
     damaged_at = len(file.cache) - 1
     file.cache += (4).to_bytes(8, "big") + file.cache[len(file.platter) + 8 :]  # the same records at offset 4
-    acknowledged = file.platter = bytes(file.cache)
+    acknowledged = bytes(file.cache)
+    file.platter = bytearray(acknowledged)
     world.disk.flip(world.log("t").active.file, damaged_at)
     return world, acknowledged
 
