@@ -27,10 +27,11 @@ from tests.support.scraping import wait_until
 from tests.support.small_disk import on_a_small_disk
 
 INSTALLS = "needs a package index; .ci/run installs the package in the same way"
+AS_PRINTED = "needs a package index; tests/shipping/test_readme.py runs it as printed"
 BUCKET = "a session runs no URL but those of local servers; tests/io/tools/test_from_bucket.py has these commands"
 CLUSTER = "needs a Kubernetes cluster; tests/shipping installs the chart, and renders the values of this page"
 NOT_RUN = {
-    ("README.md", "pip install '.[test]'"): "runs this test suite",
+    ("README.md", "python3 -m venv .venv && . .venv/bin/activate && pip install '.[test]'"): AS_PRINTED,
     ("docs/using/getting-started.md", "python3 -m venv"): INSTALLS,
     ("docs/using/iceberg.md", "export PYICEBERG"): "has URLs of files; the scenario configures such a catalog",
     ("docs/operating/compiled.md", "pip install"): "compiles for minutes; .ci/run does it, and tests the build",

@@ -7,8 +7,6 @@ import tomllib
 import venv
 from pathlib import Path
 
-import pytest
-
 from tests.shipping.programs import ROOT, output_of
 from tests.support.peers import need
 
@@ -25,14 +23,14 @@ def install_and_check(requirement, home, *, compiler, expected_build):
     return output_of(python, "-P", Path(__file__).with_name("installed.py"), expected_build, cwd=home, env=variables)
 
 
-@pytest.mark.parametrize(("compiler", "build"), [(True, "kernel"), (False, "pure")])
-def test_a_git_url_installs_with_and_without_a_compiler(source, tmp_path, compiler, build):
+def test_a_git_url_installs_with_a_compiler(source, tmp_path):
+    """`test_readme.py` installs the sources without one."""
     need("git", "cc")
     for command in (["init"], ["add", "."], ["commit", "--no-gpg-sign", "--message=Copy"]):
         output_of("git", "-c", "user.name=tests", "-c", "user.email=", *command, cwd=source)
     requirement = f"git+{source.as_uri()}"
 
-    assert "serves records" in install_and_check(requirement, tmp_path, compiler=compiler, expected_build=build)
+    assert "serves records" in install_and_check(requirement, tmp_path, compiler=True, expected_build="kernel")
 
 
 def test_a_compiled_wheel_from_the_sdist_installs_without_a_compiler(source, tmp_path):

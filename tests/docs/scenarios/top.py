@@ -4,7 +4,7 @@ from tests.docs.scenarios.records import values
 
 
 def readme(page):
-    page.replace("pip install . && ", "")
+    page.replace("python3 -m venv .venv && . .venv/bin/activate && pip install . && ", "")
     assert "ready on" in page.step()
     page.replace("pip install . confluent-kafka pytest", "true")
     page.run("Examples")
