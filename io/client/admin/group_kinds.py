@@ -163,7 +163,7 @@ def _describe_streams(link: Link, names: tuple[str, ...]) -> _Descriptions:
             tasks = m.assignment.active_tasks
             assigned = _partitions((t, task.partitions) for task in tasks for t in sources.get(task.subtopology_id, ()))
             members.append(Member(m.member_id, m.instance_id, m.client_id, m.client_host, assigned))
-        yield group, "", members
+        yield group, group.assignor_name or "", members
 
 
 def _partitions(topics: Iterable[tuple[str, Iterable[int]]]) -> tuple[TopicPartition, ...]:

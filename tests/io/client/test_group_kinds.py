@@ -1,7 +1,7 @@
 """Groups of each type at one broker, some of which cannot be read.  `tests/jvm/test_own_client.py` has real ones."""
 
 from odradek.core.errors import ErrorCode
-from odradek.core.wire import commits, consumer_groups, groups
+from odradek.core.wire import commits, consumer_groups, groups, streams
 from odradek.io.client import Partition, TopicPartition
 from odradek.io.client.admin.groups import Group, Member, Position, groups_at, states_at
 from odradek.io.client.admin.lag import lag_of, offsets_in
@@ -78,3 +78,15 @@ def test_a_replica_that_is_being_added_does_not_make_a_partition_under_replicate
 
     assert partition.is_under_replicated()
     assert not partition.is_under_replicated(adding=(3,))
+
+
+def test_a_streams_group_is_described_with_its_assignor():
+    class WithStreams(Coordinator):
+        def ask(self, request, highest=None):
+            if isinstance(request, streams.StreamsGroupDescribeRequest):
+                return streams.StreamsGroupDescribeResponse(
+                    groups=[streams.DescribedGroup(group_id="app", assignor_name="sticky")]
+                )
+            return super().ask(request, highest)
+
+    assert states_at(WithStreams())["app"].group.strategy == "sticky"
