@@ -47,8 +47,12 @@ TXN_MODULES: Final = ("TxnCoordinator", "TxnPartition", "TxnOffsets")
 WORKLOAD_OF: Final = {**dict.fromkeys(TXN_MODULES, "transactions"), "Compaction": "compaction", "Tiering": "tiering"}
 
 EPILOG: Final = """\
-A seed becomes a plan (settings, clients, faults), the plan one run of the whole broker in simulated time, with every
-step checked.  The same seed takes the same steps on every machine.
+to test a service of your own, without writing a scenario:
+
+  sim service billing.py --topic orders --records samples.jsonl --group billing
+
+The other commands test the broker.  A seed becomes a plan (settings, clients, faults), and the plan one run in
+simulated time, with every step checked.  The same seed takes the same steps on every machine.
 
   sim run                             a random seed; its number is printed first
   sim run --seed 7                    that one
@@ -69,10 +73,6 @@ and to see whether the simulator can be trusted:
   sim mutate log --seeds 1..10        changes of core/log made by machine: how many are found
   sim fleet --seeds 1..100 --jobs 2   many seeds, one table; --search 50 then varies those that reached rare states
   sim walkthroughs --seeds 1..3       the promises of the manual, each on a small cluster
-
-to test a service of your own, without writing a scenario:
-
-  sim service billing.py --topic orders --records samples.jsonl --group billing
 
 exit codes: 0 all is well, 1 the node crashed, 2 a rule does not hold, 3 the run never finished, 64 no such command
 """
@@ -105,7 +105,7 @@ def parser() -> Parser:
     """Build the parser with all subcommands."""
     top = Parser(
         prog="sim",
-        description="One seed, one whole run of the broker, every step checked.",
+        description="Test your own service, or the broker itself, against faults that a seed repeats.",
         epilog=EPILOG,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
@@ -117,6 +117,7 @@ def parser() -> Parser:
         command.set_defaults(act=act)
         return command
 
+    add_service_options(add("service", run_service, "test your own service against a simulated cluster with faults"))
     add_run_options(add("run", run_seed, "run one seed with all checks", "Without --seed: a random seed."))
     add_explain_options(add("explain", explain_seed, "show a run, one line for each step"))
     add_shrink_options(add("shrink", shrink_seed, "make a failing plan as small as it gets"))
@@ -127,7 +128,6 @@ def parser() -> Parser:
     add_mutate_options(add("mutate", mutate_core, "change the core by machine, and count the changes that seeds find"))
     add_fleet_options(add("fleet", fleet_seeds, "run many seeds, print one table"))
     add_walkthroughs_options(add("walkthroughs", walk_through, "play the scripted checks of the manual's promises"))
-    add_service_options(add("service", run_service, "test your own service against a simulated cluster with faults"))
     return top
 
 
