@@ -11,8 +11,6 @@ from odradek.core.requests.decisions import SPREAD_MS
 from odradek.core.types import NO_TOPIC_ID
 from odradek.core.wire.commits import (
     OffsetCommitRequest,
-    OffsetCommitRequestPartition,
-    OffsetCommitRequestTopic,
     OffsetFetchRequest,
     OffsetFetchRequestGroup,
     OffsetFetchRequestTopics,
@@ -39,7 +37,7 @@ from odradek.core.wire.offsets import (
     ListOffsetsRequest,
     ListOffsetsTopic,
 )
-from odradek.core.wire.produce import PartitionProduceData, ProduceRequest, TopicProduceData
+from odradek.core.wire.produce import ProduceRequest
 from odradek.core.wire.producers import InitProducerIdRequest
 from odradek.core.wire.topics import (
     CreatableTopic,
@@ -48,6 +46,8 @@ from odradek.core.wire.topics import (
     DeleteTopicsRequest,
     DeleteTopicState,
 )
+from odradek.sim.clients import messages
+from odradek.sim.clients.messages import produced
 from tests.support.lab import Client, Lab
 
 TS = 1_700_000_000_000
@@ -89,17 +89,7 @@ def deletion(name: str) -> DeleteTopicsRequest:
 def production(
     name: str, data: bytes | None, index: int = 0, acks: int = -1, topic_id: bytes = NO_TOPIC_ID, timeout_ms: int = 1000
 ) -> ProduceRequest:
-    part = PartitionProduceData(index=index, records=data)
-    return ProduceRequest(
-        acks=acks,
-        timeout_ms=timeout_ms,
-        topic_data=(TopicProduceData(name=name, topic_id=topic_id, partition_data=(part,)),),
-    )
-
-
-def produced(response: Any) -> Any:
-    """The only partition of a Produce response."""
-    return response.responses[0].partition_responses[0]
+    return messages.produce((name, index), data, acks, topic_id, timeout_ms)
 
 
 def produce(client: Client, name: str, data: bytes | None, index: int = 0, version: int = 12, **more: Any) -> Any:
@@ -249,13 +239,9 @@ def find(client: Client, group: str) -> None:
 def committing(
     group: str, name: str, offset: int, index: int = 0, generation: int = -1, member: str = "", metadata: str = ""
 ) -> OffsetCommitRequest:
-    part = OffsetCommitRequestPartition(partition_index=index, committed_offset=offset, committed_metadata=metadata)
-    return OffsetCommitRequest(
-        group_id=group,
-        generation_id_or_member_epoch=generation,
-        member_id=member,
-        topics=(OffsetCommitRequestTopic(name=name, partitions=(part,)),),
-    )
+    request = messages.commit(messages.Membership(group, member, generation), {(name, index): offset})
+    request.topics[0].partitions[0].committed_metadata = metadata
+    return request
 
 
 def commit(client: Client, group: str, name: str, offset: int, index: int = 0, **more: Any) -> int:

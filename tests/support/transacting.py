@@ -7,11 +7,10 @@ from typing import Any
 from odradek.core import effects as ef
 from odradek.core.features.transactions.feature import TRANSACTIONS
 from odradek.core.features.transactions.shard import TxnShard
-from odradek.core.records.batch import scan
-from odradek.core.records.build import records
 from odradek.core.wire import transactions as wire
 from odradek.core.wire.producers import InitProducerIdRequest
 from odradek.core.wire.topics import CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest
+from odradek.sim.clients import txn_messages
 from tests.support.exchanges import batch, booted, coordinating, create, fetch, produced, production
 from tests.support.lab import Client, Lab
 from tests.support.lab_cluster import LabCluster
@@ -173,13 +172,7 @@ def visible(client: Client, index: int = 0, offset: int = 0, **more: Any) -> lis
     """What a consumer with read_committed gets from "t"."""
     found = []
     while (data := fetch(client, "t", offset, index, isolation=1, **more)).records:
-        view, aborted = memoryview(bytes(data.records)), list(data.aborted_transactions)
-        for at, header in scan(view):
-            offset = header.next_offset
-            mine = [txn for txn in aborted if txn.producer_id == header.producer_id and txn.first_offset < offset]
-            if header.is_control:
-                aborted = [txn for txn in aborted if txn not in mine]
-            elif not mine:
-                found += [record.value for record in records(view[at : at + header.size])]
+        delivered, offset = txn_messages.committed(data, offset)
+        found += [record.value for record in delivered]
     assert data.error_code == 0
     return found

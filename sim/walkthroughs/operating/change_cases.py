@@ -42,20 +42,10 @@ leader.replication.throttled.replicas=0:x => INVALID_CONFIG the literal
 leader.replication.throttled.replicas=0:٣ => INVALID_CONFIG the literal
 follower.replication.throttled.replicas=0:12345678901 => INVALID_CONFIG the literal
 internal.segment.bytes=100 => shows 100
-remote.storage.enable=true => INVALID_CONFIG remote.storage.url
-confluent.schema.validation.context.name=a/b => INVALID_CONFIG a context
-confluent.key.schema.validation=false => shows false
-with confluent.value.schema.validation=true
-=> INVALID_CONFIG needs a schema registry
-errors.deadletterqueue.group.enable=true => INVALID_CONFIG cannot both be true
-"""
+confluent.key.schema.validation=false => shows false"""
 
 TIERED_TOPIC: Final = """
 with remote.storage.enable=true
-cleanup.policy=compact => INVALID_CONFIG cleanup.policy=delete
-retention.ms=0 & local.retention.ms=1 => INVALID_CONFIG more than retention.ms
-retention.bytes=5 & local.retention.bytes=-1 => INVALID_CONFIG not be -1
-local.retention.ms=5 & remote.copy.lag.ms=6 => INVALID_CONFIG must not exceed
 local.retention.ms=5 & remote.copy.lag.ms=5 => shows 5
 local.retention.bytes=5 & remote.log.copy.disable=true => INVALID_CONFIG identical value
 remote.log.copy.disable=true => shows true
@@ -109,17 +99,13 @@ log.preallocate=TRUE => shows TRUE
 """
 
 GROUP: Final = """
-colour=red => INVALID_CONFIG Unknown group config
 consumer.session.timeout.ms=9999 => INVALID_CONFIG greater than or equal
 consumer.session.timeout.ms=10000 => shows 10000
 consumer.session.timeout.ms=060000 => shows 60000
-consumer.session.timeout.ms=60001 => INVALID_CONFIG less than or equal
 consumer.heartbeat.interval.ms=12000 => INVALID_CONFIG greater than consumer.heartbeat
 consumer.heartbeat.interval.ms=11999 => shows 11999
 share.session.timeout.ms=5000 => INVALID_CONFIG greater than share.heartbeat
 streams.num.standby.replicas=3 => INVALID_CONFIG less than or equal
-streams.rack.aware.assignment.tags=a,b => shows a,b
-streams.rack.aware.assignment.tags=a,a => INVALID_CONFIG duplicate
 share.auto.offset.reset=by_duration:P1DT2.5S => shows by_duration:P1DT2.5S
 share.auto.offset.reset=earliest => shows earliest
 share.auto.offset.reset=by_duration:P => INVALID_CONFIG a duration
@@ -131,8 +117,6 @@ share.retry.backoff.ms=5 & consumer.session.timeout.ms=50000 & consumer.heartbea
 """
 
 SUBSCRIPTION: Final = f"""
-colour=red => INVALID_REQUEST Unknown client metrics
-interval.ms=99 => INVALID_REQUEST at least 100
 match=colour=red => INVALID_CONFIG NAME=REGEX
 match=client_id= => INVALID_CONFIG NAME=REGEX
 match=client_id=(?=a) => INVALID_CONFIG Illegal

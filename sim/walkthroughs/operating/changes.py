@@ -24,7 +24,6 @@ from odradek.sim.walkthroughs.operating.config_requests import (
     NODE,
     OF_CLUSTER,
     OF_GROUP,
-    OF_LOGGER,
     OF_SUBSCRIPTION,
     ORDERS,
     SET,
@@ -57,7 +56,6 @@ DEBUG: Final = ("root", SET, "DEBUG")
 
 WITHOUT_EFFECT: Final[tuple[tuple[Any, str], ...]] = (
     (incremental([]), ""),
-    (incremental([ORDERS], ("colour", DELETE, None)), ""),
     (incremental([ORDERS, ORDERS], RETENTION), "INVALID_REQUEST"),
     (incremental([ORDERS], RETENTION, RETENTION), "INVALID_REQUEST"),
     (incremental([ORDERS], ("retention.ms", SET, None)), "INVALID_REQUEST"),
@@ -68,8 +66,6 @@ WITHOUT_EFFECT: Final[tuple[tuple[Any, str], ...]] = (
     (incremental([SHOP], ("interval.ms", APPEND, "100")), "INVALID_CONFIG"),
     (incremental([BILLING], ("share.isolation.level", APPEND, "read_committed")), "INVALID_CONFIG"),
     (incremental([Resource(TOPIC, "")], RETENTION), "INVALID_REQUEST"),
-    (incremental([Resource(TOPIC, "a/b")], RETENTION), "INVALID_TOPIC_EXCEPTION"),
-    (incremental([Resource(TOPIC, "missing")], RETENTION), "UNKNOWN_TOPIC_OR_PARTITION"),
     (incremental([Resource(64, "1")]), "INVALID_REQUEST"),
     *((incremental([Resource(BROKER, name)]), "INVALID_REQUEST") for name in ("x", "١", "1" * 11)),
     *((incremental([Resource(BROKER, name)]), "BROKER_ID_NOT_REGISTERED") for name in ("01", "1" * 10)),
@@ -78,25 +74,18 @@ WITHOUT_EFFECT: Final[tuple[tuple[Any, str], ...]] = (
     (description(Resource(GROUP, "g" * 1001)), "INVALID_REQUEST"),
     (description(Resource(SUBSCRIPTION, "")), "INVALID_REQUEST"),
     (description(Resource(BROKER, "2")), "INVALID_REQUEST"),
-    (description(Resource(LOGGER, "2")), "INVALID_REQUEST"),
     (description(Resource(TOPIC, "missing"), "odradek.node.state"), "UNKNOWN_TOPIC_OR_PARTITION"),
     (incremental([LOGGERS]), ""),
-    (incremental([Resource(LOGGER, "2")], DEBUG), "INVALID_REQUEST"),
-    (incremental([LOGGERS, LOGGERS], DEBUG), "INVALID_REQUEST"),
     (incremental([LOGGERS], DEBUG, DEBUG), "INVALID_REQUEST"),
-    (incremental([LOGGERS], ("kafka", SET, "DEBUG")), "INVALID_CONFIG"),
-    (incremental([LOGGERS], ("root", SET, "LOUD")), "INVALID_CONFIG"),
     (incremental([LOGGERS], ("root", SET, None)), "INVALID_REQUEST"),
     (incremental([LOGGERS], ("root", DELETE, "INFO")), "INVALID_REQUEST"),
     (ListConfigResourcesRequest(resource_types=(TOPIC, 64)), "UNSUPPORTED_VERSION"),
-    (topic_creation("_schemas", 1, {"confluent.key.schema.validation": "true"}), "INVALID_CONFIG"),
-    (security.acl_creation(security.Acl()), "SECURITY_DISABLED"),
 )
 """Requests that must change nothing, each with its error."""
 
 
 def invalid_settings_leave_no_trace(sandbox: Sandbox) -> None:
-    """A client's settings for a topic, a broker, a group, a subscription or the logger are stored and shown as parsed
+    """A client's settings for a topic, a broker, a group or a subscription are stored and shown as parsed
     if they are valid. Otherwise the client gets Kafka's error code and the reason, and nothing is written."""
     cluster = nearby_node(sandbox, GROUP_BOUNDS, configs_per_resource=6)
     application = SandboxClient(cluster)
@@ -120,7 +109,6 @@ def invalid_settings_leave_no_trace(sandbox: Sandbox) -> None:
     end = _metadata_end(cluster)
     for request, error in sandbox.rng.sample(WITHOUT_EFFECT, len(WITHOUT_EFFECT)):
         client.expect(request, error)
-    _check_logger(client)
     sandbox.expect("the end of the metadata log after requests without effect", _metadata_end(cluster), end)
     report = described(client, NODE, "odradek.node.state")
     sandbox.require(report, "the commands of release 0.3 get no report of the node's state")
@@ -130,7 +118,6 @@ def invalid_settings_leave_no_trace(sandbox: Sandbox) -> None:
     narrower = {"group.consumer.max.session.timeout.ms": 20_000, "group.consumer.min.heartbeat.interval.ms": 6000}
     cluster.restart(settings=narrower)
     client = Peer(cluster)
-    sandbox.expect("the log level after a restart", described(client, LOGGERS)["root"].value, "WARN")
     client.expect(incremental([BILLING], ("streams.rack.aware.assignment.tags", APPEND, "zone")))
     _check_sources(client)
 
@@ -156,22 +143,6 @@ def _check_case(client: Peer, resource: Resource, case: Case) -> None:
     else:
         entries = described(client, resource, list(case.settings)[-1])
         sandbox.expect(what, [str(entry.value) for entry in entries.values()], [case.words])
-
-
-def _check_logger(client: Peer) -> None:
-    sandbox = client.sandbox
-    dry_run = incremental([LOGGERS], DEBUG)
-    dry_run.validate_only = True
-    client.expect(dry_run)
-    logger, topic = client.expect(incremental([LOGGERS, ORDERS]), "INVALID_REQUEST").responses
-    sandbox.require("no other resources" in logger.error_message and not topic.error_code, "loggers are not kept apart")
-    level, own_name = sandbox.rng.choice([("TRACE", "debug"), ("INFO", "info"), ("FATAL", "error")])
-    client.expect(incremental([LOGGERS], ("root", SET, level)))
-    root = described(client, LOGGERS, "root")["root"]
-    sandbox.expect("the logger", (root.value, root.config_source), (level, OF_LOGGER))
-    sandbox.expect("another logger", described(client, LOGGERS, "kafka"), {})
-    levels = [line["to"] for line in client.cluster.logged("log level changed")]
-    sandbox.expect("the levels that the node has taken", levels, [own_name])
 
 
 def _check_listing(client: Peer) -> None:

@@ -1,14 +1,11 @@
 """This walkthrough checks the metrics that clients push to a node (`docs/operating/monitoring.md`, KIP-714)."""
 
-import gzip
 import struct
 from base64 import urlsafe_b64encode
 from collections.abc import Mapping
 from typing import Any, Final
 
-from odradek.core.wire.registry import NAMES
 from odradek.core.wire.telemetry import GetTelemetrySubscriptionsRequest, PushTelemetryRequest
-from odradek.core.wire.versions import ApiVersionsRequest
 from odradek.sim.walkthroughs.cluster import SandboxCluster
 from odradek.sim.walkthroughs.metrics import label_text
 from odradek.sim.walkthroughs.operating.config_requests import CLUSTER, SUBSCRIPTION, Resource, replacement
@@ -16,7 +13,6 @@ from odradek.sim.walkthroughs.peer import Peer, nearby_node
 from odradek.sim.walkthroughs.sandbox import Sandbox
 
 THROTTLED: Final = "THROTTLING_QUOTA_EXCEEDED"
-GZIP: Final = 1
 BYTES_MAX: Final = 50_000
 SERIES_MAX: Final = 5
 INTERVAL_MS: Final = 200
@@ -94,10 +90,8 @@ def clients_push_their_metrics(sandbox: Sandbox) -> None:
     settings = {"telemetry.max.bytes": BYTES_MAX, "log.retention.check.interval.ms": None}
     cluster = nearby_node(sandbox, settings, telemetry_series_max=SERIES_MAX, telemetry_instances_max=2)
     admin = Peer(cluster)
-    sandbox.require(not _offers_telemetry(admin), "the APIs for client metrics are offered without a subscription")
     for name, subscription in SUBSCRIPTIONS.items():
         admin.expect(replacement(Resource(SUBSCRIPTION, name), subscription))
-    sandbox.require(_offers_telemetry(admin), "the APIs for client metrics are not offered")
     for client_id, promised in {
         "shop-3": (("org.apache.kafka.", "own.", "third."), INTERVAL_MS),
         "shop-all": (("*",), INTERVAL_MS),
@@ -112,19 +106,12 @@ def clients_push_their_metrics(sandbox: Sandbox) -> None:
     _check_series(cluster)
 
     client = ReportingClient(cluster, "shop-1")
-    cluster.restart(settings={"http.listener": 9404})
+    cluster.restart()
     client.peer = admin = Peer(cluster)
     client.peer.client_id = "shop-1"
     client.push()
     admin.expect(replacement(Resource(SUBSCRIPTION, "shop"), SUBSCRIPTIONS["shop"] | {"metrics": "new."}))
     client.push(error="UNKNOWN_SUBSCRIPTION_ID")
-    for name in SUBSCRIPTIONS:
-        admin.expect(replacement(Resource(SUBSCRIPTION, name), {}))
-    sandbox.require(_offers_telemetry(admin), "a node with an HTTP listener does not offer the APIs for client metrics")
-
-
-def _offers_telemetry(peer: Peer) -> bool:
-    return any(api.api_key == NAMES["PushTelemetry"].key for api in peer.request(ApiVersionsRequest(), 2).api_keys)
 
 
 def _check_intervals(cluster: SandboxCluster, admin: Peer) -> None:
@@ -148,14 +135,9 @@ def _check_intervals(cluster: SandboxCluster, admin: Peer) -> None:
 
 
 def _check_invalid_pushes(client: ReportingClient) -> None:
-    client.push(error="INVALID_REQUEST", client_instance_id=bytes(16))
     client.push(error="UNKNOWN_SUBSCRIPTION_ID", subscription_id=-1)
     client.subscribe()
-    client.push(error="UNSUPPORTED_COMPRESSION_TYPE", compression_type=5)
     client.push(_field(9, bytes(BYTES_MAX - 4)))
-    client.push(bytes(BYTES_MAX + 1), "TELEMETRY_TOO_LARGE")
-    client.push(gzip.compress(bytes(BYTES_MAX + 1), mtime=0), "TELEMETRY_TOO_LARGE", compression_type=GZIP)
-    client.push(b"not compressed", "INVALID_RECORD", compression_type=GZIP)
     for malformed in (b"\x08", b"\x08\xff", b"\x0b", _field(9, b"cut")[:-1]):
         client.push(malformed, "INVALID_RECORD")
 

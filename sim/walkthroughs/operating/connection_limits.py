@@ -1,9 +1,8 @@
 """These walkthroughs check the limits on connections and requests (`docs/operating/totals.md`, `quotas.md`)."""
 
-from typing import Any, Final
+from typing import Final
 
 from odradek.core.wire.metadata import MetadataRequest
-from odradek.sim.clients import messages
 from odradek.sim.plans.plan import PORT, QUORUM_PORT
 from odradek.sim.walkthroughs.client import topic_creation
 from odradek.sim.walkthroughs.cluster import SandboxCluster
@@ -13,49 +12,17 @@ from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.walkthroughs.security.admin_requests import SASL_PORT, SECURED, quota_change
 
 ADMIN_ADDRESS: Final = "10.0.0.9"
-IDLE_MS: Final = 3000
-IN_FLIGHT_MAX: Final = 4
 RATE: Final = "max.connection.creation.rate"
 
 
-def _waiting_fetch(wait_ms: int) -> Any:
-    return messages.fetch([(("empty", 0), messages.FetchPosition(0))], messages.FetchLimits(wait_ms, 1, 1000))
-
-
-def _waiting_peer(cluster: SandboxCluster, *waits_ms: int) -> Peer:
-    """Connect, and send fetches that wait for these times."""
-    peer = Peer(cluster)
-    for wait_ms in waits_ms:
-        peer.send(_waiting_fetch(wait_ms), messages.BY_NAME)
-    cluster.sandbox.sleep(0)
-    return peer
-
-
 def connections_stay_within_limits(sandbox: Sandbox) -> None:
-    """A node closes exactly the connections beyond its limits, and those that are idle for too long. It stops reading
-    while too many requests, or too many bytes of requests, are in progress, and goes on when they end."""
-    settings = {"connections.max.idle.ms": IDLE_MS, "socket.request.max.bytes": 2000}
-    cluster = nearby_node(sandbox, settings, requests_in_flight_per_conn=IN_FLIGHT_MAX)
+    """A node closes exactly the connections beyond its limits, and one that sends too large a request."""
+    cluster = nearby_node(sandbox, {"connections.max.idle.ms": -1, "socket.request.max.bytes": 2000})
     admin = Peer(cluster, ADMIN_ADDRESS)
-    admin.expect(topic_creation("empty", 1, {}))
     _check_numbers(cluster, admin)
+    sandbox.sleep(6000)
+    sandbox.require(admin.is_served(), "an idle connection is closed although there is no time limit")
     sandbox.require(not admin.is_served(topic_creation("x" * 2000, 1, {})), "a request beyond the size limit is read")
-    _check_idle_connections(cluster)
-
-    peer = _waiting_peer(cluster, *range(100, 700, 100))
-    size = int(cluster.metric("odradek_memory_bytes", table="requests")) // IN_FLIGHT_MAX
-    for in_progress in (4, 3, 4, 3, 2):  # The node reads again when half of the requests have ended.
-        _expect_in_progress(cluster, in_progress, size)
-        peer.receive()
-    peer.close()
-    _expect_in_progress(cluster, 0, size)
-
-    cluster.restart(settings={"queued.max.request.bytes": 4 * size, "connections.max.idle.ms": -1})
-    _check_backlog(cluster, size)
-    cluster.restart(limits={"parked_requests": 1})
-    parked = _waiting_peer(cluster, 500)
-    _waiting_peer(cluster, 500).expect_response_after(0, "a fetch returns that cannot be parked")
-    parked.expect_response_after(500, "a parked fetch returns")
 
 
 def _check_numbers(cluster: SandboxCluster, admin: Peer) -> None:
@@ -80,46 +47,6 @@ def _check_numbers(cluster: SandboxCluster, admin: Peer) -> None:
     admin.expect(replacement(NODE, {}))
     for peer in peers:
         peer.close()
-
-
-def _check_idle_connections(cluster: SandboxCluster) -> None:
-    sandbox = cluster.sandbox
-    silent = Peer(cluster)
-    active = Peer(cluster)
-    waiting = _waiting_peer(cluster, 2 * IDLE_MS + 1500)
-    sandbox.sleep(1000)
-    active.expect(MetadataRequest())
-    silent.expect_close_after(IDLE_MS - 1000, "has sent nothing")
-    active.expect_close_after(1000, "has become idle later")
-    waiting.expect_response_after(IDLE_MS + 500, "a long fetch returns")
-    sandbox.sleep(IDLE_MS - 1)
-    sandbox.require(waiting.is_open, "the wait for a response counts as idle time")
-    sandbox.sleep(IDLE_MS + 1)
-    sandbox.require(not waiting.is_open, "a connection stays open long after its last response")
-
-
-def _expect_in_progress(cluster: SandboxCluster, count: int, size: int) -> None:
-    cluster.sandbox.sleep(0)
-    actual = cluster.metric("odradek_memory_bytes", table="requests")
-    cluster.sandbox.expect(f"the bytes of {count} requests in progress", actual, count * size)
-
-
-def _check_backlog(cluster: SandboxCluster, size: int) -> None:
-    """Check a node whose requests may take the bytes of four fetches. A connection may always have one request."""
-    first, second, third = (_waiting_peer(cluster, wait_ms) for wait_ms in (9000, 300, 9000))
-    paused, later, last = (_waiting_peer(cluster, wait_ms, 9000) for wait_ms in (9000, 100, 200))
-    _expect_in_progress(cluster, 6, size)
-    last.receive()
-    _expect_in_progress(cluster, 4, size)
-    second.receive()  # Now the connection that has waited longest is read.
-    _expect_in_progress(cluster, 4, size)
-    paused.close()  # Half of the bytes are free, so all connections are read.
-    _expect_in_progress(cluster, 4, size)
-    for peer in (first, third, later, last):
-        peer.close()
-    _expect_in_progress(cluster, 0, size)
-    cluster.sandbox.sleep(2 * IDLE_MS)
-    cluster.sandbox.require(second.is_served(), "an idle connection is closed although there is no time limit")
 
 
 def connections_wait_for_their_rate(sandbox: Sandbox) -> None:

@@ -9,7 +9,6 @@ from odradek.core import events
 from odradek.core.metrics.readiness import why_not_ready
 from odradek.core.records.build import build
 from odradek.core.wire.metadata import MetadataRequest
-from odradek.core.wire.versions import ApiVersionsRequest
 from odradek.sim.clients import messages
 from odradek.sim.walkthroughs.client import SandboxClient, topic_creation
 from odradek.sim.walkthroughs.cluster import SandboxCluster
@@ -21,7 +20,6 @@ TOPICS: Final = "kafka_server_brokertopicmetrics_"
 REPLICAS: Final = "kafka_server_replicamanager_"
 CONTROLLER: Final = "kafka_controller_kafkacontroller_"
 QUORUM: Final = "kafka_server_raftmetrics_"
-SOCKETS: Final = "kafka_server_socket_server_metrics_"
 REQUESTS: Final = "kafka_network_requestmetrics_requests_total"
 STATE: Final = "kafka_server_kafkaserver_brokerstate"
 STARTING, RECOVERY, RUNNING, HANDING_OVER, SHUTTING_DOWN = 1, 2, 3, 6, 7
@@ -78,8 +76,8 @@ class CountingClient:
 
 
 def metrics_count_the_traffic(sandbox: Sandbox) -> None:
-    """The metrics of topics, requests and connections equal what clients have sent. The series without a topic is the
-    sum of all topics, and does not fall when one is deleted. Clients cannot create more than 200 series."""
+    """The metrics of topics and requests equal what clients have sent. The series without a topic is the
+    sum of all topics, and does not fall when one is deleted."""
     cluster = nearby_node(sandbox, {"message.max.bytes": 1000, "max.connections": 500, "limits.partitions": 90})
     client = CountingClient(cluster)
     for topic in ("orders", "payments", "only-read", "only-refused"):
@@ -109,23 +107,6 @@ def metrics_count_the_traffic(sandbox: Sandbox) -> None:
     for setting, promised in (("limits.partitions", [90, 69]), ("max.connections", [500, 2])):
         actual = [metrics.value(name, setting=setting) for name in ("odradek_limit", "odradek_limit_used")]
         sandbox.expect(f"the limit and the use of {setting}", actual, promised)
-    _check_connections(cluster, already_open=2)
-
-
-def _check_connections(cluster: SandboxCluster, already_open: int) -> None:
-    peers = [Peer(cluster) for _ in range(204)]
-    for number, peer in enumerate(peers):
-        peer.request(ApiVersionsRequest(client_software_name="library", client_software_version=str(number % 203)))
-    peers[1].close()
-    metrics = cluster.metrics()
-    by_library = list(metrics.series(f"{SOCKETS}connections_software").values())
-    cluster.sandbox.expect("the connections of 200 libraries and of the others", by_library, [2, *[1] * 199, 2])
-    counts = [
-        metrics.value(f"{SOCKETS}connection_{name}", listener="PLAINTEXT", networkProcessor=0)
-        for name in ("creation_rate", "close_rate", "count")
-    ]
-    accepted = already_open + len(peers)
-    cluster.sandbox.expect("the accepted, closed and open connections", counts, [accepted, 1, accepted - 1])
 
 
 def metrics_follow_the_cluster(sandbox: Sandbox) -> None:

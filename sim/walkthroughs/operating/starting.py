@@ -1,19 +1,15 @@
-"""This walkthrough starts a node with valid, invalid and foreign settings (`docs/operating/configuration.md`)."""
+"""This walkthrough starts a node with the settings of a Kafka broker (`docs/operating/configuration.md`)."""
 
 from typing import Final
 
-from odradek.core.configs import ConfigError
 from odradek.core.wire.consumer_groups import ConsumerGroupDescribeRequest
 from odradek.core.wire.metadata import MetadataRequest
 from odradek.sim.walkthroughs.cluster import SandboxCluster
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR, errors_in
 from odradek.sim.walkthroughs.members import ConsumerMember
-from odradek.sim.walkthroughs.operating import start_cases
-from odradek.sim.walkthroughs.operating.cases import Case, cases_in
 from odradek.sim.walkthroughs.operating.config_requests import DEFAULT, NODE, STATIC, described
 from odradek.sim.walkthroughs.peer import Peer, nearby_node
 from odradek.sim.walkthroughs.sandbox import Sandbox
-from odradek.sim.world.host import Host
 
 KAFKA_FILE: Final = {
     "node.id": None,
@@ -58,19 +54,12 @@ ASSIGNORS: Final = {
 
 
 def settings_are_checked_at_the_start(sandbox: Sandbox) -> None:
-    """A node refuses invalid settings, and those that promise a protection which it lacks. It names each with the
-    reason. It starts with Kafka's other settings, warns of those that a user would miss, and describes them all."""
+    """A node starts with the file of a Kafka broker, describes all its settings without their secrets, and offers the
+    assignors that it names. `tests/core/config/test_start_cases.py` has the files that a node refuses."""
     cluster = nearby_node(sandbox, KAFKA_FILE)
     _check_description(cluster)
     cluster.stop()
     host = cluster.hosts["w1"]
-    for table in (start_cases.VALUES, start_cases.TOPOLOGY, start_cases.FOREIGN, start_cases.SECURITY):
-        for case in cases_in(table):
-            _check_case(sandbox, host, case)
-    for case in cases_in(start_cases.BUCKET):
-        settings = {f"remote.storage.{name}": value for name, value in case.settings.items()}
-        _check_case(sandbox, host, case._replace(settings=settings))
-
     host.edits = {"offsets.topic.replication.factor": "2", "node.id": "1", "broker.id": None}
     cluster.start()
     entries = described(Peer(cluster), NODE, "transaction.state.log.replication.factor", "broker.id")
@@ -107,21 +96,3 @@ def _check_description(cluster: SandboxCluster) -> None:
     values = [synonym.value for entry in entries.values() for synonym in entry.synonyms]
     sandbox.require("secret" not in values, "a synonym shows a secret")
     sandbox.require("unstable.api.versions.enable" not in entries, "an internal setting of Kafka is listed")
-
-
-def _check_case(sandbox: Sandbox, host: Host, case: Case) -> None:
-    host.edits = dict.fromkeys(host.plan.lives[0].config) | case.settings
-    outcome, message = _outcome_of_start(host)
-    if outcome != case.outcome or case.words not in f"{message}$":
-        sandbox.expect(f"a start with {str(case.settings)[-400:]}", (outcome, message), (case.outcome, case.words))
-
-
-def _outcome_of_start(host: Host) -> tuple[str, str]:
-    """Read a machine's settings as its next process would, and return what that process reports about them."""
-    try:
-        config = host.config()
-    except ConfigError as error:
-        return "refuses", f"{error.name}: {error.message}"
-    if config.warnings:
-        return "warns", "; ".join(f"{name}: {reason}" for name, reason in config.warnings)
-    return ("ignores", ", ".join(config.without_effect)) if config.without_effect else ("accepts", "")

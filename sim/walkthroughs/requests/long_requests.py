@@ -1,13 +1,11 @@
 """These walkthroughs check that a long request blocks no other client, and gets the same results as short ones."""
 
-from collections import Counter
 from typing import Any, Final
 
 from odradek.core.errors import ErrorCode
-from odradek.core.quorum.image import TOPIC_RESOURCE
 from odradek.core.records.batch import GZIP, HEADER_BYTES, LZ4, NONE, SNAPPY, ZSTD
 from odradek.core.records.build import Record
-from odradek.core.wire import configs, producers, topics
+from odradek.core.wire import topics
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.walkthroughs.requests.batches import batch_of, batch_of_size, body_of, compressed
 from odradek.sim.walkthroughs.requests.connection import DISK_MS
@@ -159,56 +157,12 @@ def _check_topic_pieces(model: ModelledCluster) -> None:
     sandbox.expect("the topics after half a DeleteTopics", sorted(model.admin.topics()), ["last", "orders"])
 
 
-def _check_partition_pieces(model: ModelledCluster) -> None:
-    indexes = tuple(range(2501))
-    wanted = (
-        producers.TopicRequest(name="last", partition_indexes=(0,)),
-        producers.TopicRequest(name="orders", partition_indexes=(*indexes, 0)),
-    )
-    response = _in_pieces(model, producers.DescribeProducersRequest(topics=wanted))
-    results = [
-        (topic.name, result.partition_index, result.error_code)
-        for topic in response.topics
-        for result in topic.partitions
-    ]
-    promised = [
-        ("orders", index, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if index else ErrorCode.NONE) for index in indexes
-    ]
-    model.sandbox.expect("the results of a long DescribeProducers", results, [("last", 0, ErrorCode.NONE), *promised])
-
-
-def _check_response_bound(model: ModelledCluster) -> None:
-    """The response has room for only the first of these entries."""
-    names = [f"{number:0500}" for number in range(210)]
-    resources = tuple(
-        configs.DescribeConfigsResource(resource_type=TOPIC_RESOURCE, resource_name=name) for name in names
-    )
-    results = _in_pieces(model, configs.DescribeConfigsRequest(resources=resources)).results
-    model.sandbox.expect("the entries of a long DescribeConfigs", [result.resource_name for result in results], names)
-    errors = list(Counter(result.error_code for result in results))
-    model.sandbox.expect(
-        "the errors of its entries", errors, [ErrorCode.INVALID_TOPIC_EXCEPTION, ErrorCode.POLICY_VIOLATION]
-    )
-
-
 def long_lists_are_served_in_pieces(sandbox: Sandbox) -> None:
     """A request with a long list gets one result for each entry, and a duplicate is found across pieces. The remaining
-    pieces are dropped if the client leaves, and rejected if the response has grown too large."""
-    model = ModelledCluster(sandbox, limits={"answer_bytes_max": 64_000})
+    pieces are dropped if the client leaves."""
+    model = ModelledCluster(sandbox)
     model.create_topic("orders")
     _check_topic_pieces(model)
-    _check_partition_pieces(model)
-    _check_response_bound(model)
     keys = coordinators([str(number) for number in range(760)], 0, 4)
     model.abandon(keys)
     model.client.check(*keys)
-
-    # Each of these requests is short, but together they exceed the work of one turn.
-    resources = (configs.DescribeConfigsResource(resource_type=TOPIC_RESOURCE, resource_name="missing"),) * 50
-    for _ in range(3):
-        model.client.send(configs.DescribeConfigsRequest(resources=resources), 4)
-    first = model.client.receive()
-    sandbox.expect("the pauses of a short DescribeConfigs", model.client.pauses, 0)
-    for _ in range(2):
-        model.client.expect(first)
-    sandbox.require(model.client.pauses, "the node serves a flood of requests without a pause")

@@ -15,7 +15,7 @@ from odradek.core.wire.placement import ListPartitionReassignmentsRequest
 from odradek.core.wire.primitives import WireError
 from odradek.core.wire.registry import APIS, ApiSchema
 from odradek.core.wire.schema import Field, shape
-from odradek.core.wire.versions import ApiVersion, ApiVersionsRequest, ApiVersionsResponse
+from odradek.core.wire.versions import ApiVersionsRequest
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.plans.plan import QUORUM_PORT
 from odradek.sim.walkthroughs.requests.batches import padded, unsigned_varint
@@ -146,7 +146,7 @@ def advertised_versions_are_served(sandbox: Sandbox) -> None:
     has an impossible length, or if its API or version is not advertised, the connection is closed."""
     rng = sandbox.rng
     model = ModelledCluster(sandbox)
-    _check_negotiation(model)
+    _check_features(model)
     model.admin.create_topic("orders")
     model.admin.commit("orders", ("orders", 0), 0)
     model.admin.request(FindCoordinatorRequest(key_type=1, coordinator_keys=("orders",)))
@@ -304,33 +304,3 @@ def _check_features(model: ModelledCluster) -> None:
     sandbox.expect(
         "the features for a tool that requests the release", names, [*supported, f"{RELEASE_QUERY}={VERSION}"]
     )
-
-
-def _check_negotiation(model: ModelledCluster) -> None:
-    """ApiVersions checks the name of the client's software (KIP-511), and the node that it expects (KIP-1242). A client
-    with a newer version learns which versions it can use."""
-    sandbox = model.sandbox
-    cluster_id = model.host.identity.cluster_id
-
-    def check(client: ReferenceConnection, version: int, error: ErrorCode, **fields: Any) -> None:
-        request = ApiVersionsRequest(**{"client_software_name": "app", "client_software_version": "1", **fields})
-        sandbox.expect(f"the error for {request}", client.check(request, ANY, version).error_code, error)
-
-    valid = ("a", "Kafka-4.4")
-    for text in (*valid, "", "-a", "a.", "a b", "éa", "aéa", "aé"):
-        field = sandbox.rng.choice(["client_software_name", "client_software_version"])
-        check(model.client, 3, ErrorCode.NONE if text in valid else ErrorCode.INVALID_REQUEST, **{field: text})
-    check(model.client, 2, ErrorCode.NONE)
-    check(model.client, 5, ErrorCode.NONE, cluster_id=cluster_id, node_id=1)
-    check(model.client, 5, ErrorCode.INVALID_REQUEST, cluster_id=cluster_id)
-    check(model.client, 5, ErrorCode.INVALID_REQUEST, node_id=1)
-    check(model.client, 5, ErrorCode.REBOOTSTRAP_REQUIRED, cluster_id=cluster_id, node_id=2)
-    check(model.client, 5, ErrorCode.REBOOTSTRAP_REQUIRED, cluster_id="another", node_id=1)
-    check(ReferenceConnection(model.cluster, port=QUORUM_PORT), 5, ErrorCode.NONE, cluster_id=cluster_id, node_id=2)
-    usable = ApiVersion(api_key=ApiKey.API_VERSIONS, max_version=APIS[ApiKey.API_VERSIONS].settled)
-    fallback = Exchange(
-        ApiVersionsRequest(), ApiVersionsResponse(error_code=ErrorCode.UNSUPPORTED_VERSION, api_keys=(usable,)), 0
-    )
-    frame = pack(">hhih", ApiKey.API_VERSIONS, usable.max_version + 1, 0, -1)
-    _check_frame(model, fallback, frame, "a newer version", is_valid=True)
-    _check_features(model)

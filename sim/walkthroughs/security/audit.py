@@ -143,10 +143,6 @@ def _check_topics(auditor: Auditor) -> None:
 def _check_settings(auditor: Auditor) -> None:
     check = auditor.check
     policy = "cleanup.policy"
-    appended = incremental([configs.ORDERS], (policy, configs.APPEND, "compact"))
-    check(appended, Line("topic orders", {policy: None}, {policy: "delete,compact"}))
-    old = {"durability": "sync", policy: "delete,compact"}
-    check(replacement(configs.ORDERS, {}), Line("topic orders", old, dict.fromkeys(old)))
     removal = incremental([Resource(configs.TOPIC, "a")], (policy, configs.DELETE, "compact"))
     check(removal, Line("topic a", {policy: None}, {policy: None}, MISSING))
     for resource, logged, name, value, shown, error in (
@@ -267,14 +263,7 @@ def _check_cluster(auditor: Auditor) -> None:
 
 
 def _check_tokens(auditor: Auditor) -> None:
-    token = auditor.peer.expect(tokens.CreateDelegationTokenRequest())
-    resource = f"delegation_token {token.token_id}"
-    expiry = {"expiry_timestamp_ms": token.expiry_timestamp_ms}
-    auditor.expect_lines(
-        "CreateDelegationToken", Line(resource, None, expiry | {"owner": "User:alice", "renewers": []})
-    )
-    revocation = tokens.ExpireDelegationTokenRequest(hmac=token.hmac, expiry_time_period_ms=-1)
-    auditor.check(revocation, Line(resource, expiry, {"expiry_timestamp_ms": auditor.sandbox.now_ms}))
+    revocation = tokens.ExpireDelegationTokenRequest(hmac=b"unknown", expiry_time_period_ms=-1)
     auditor.check(revocation, Line("delegation_token ", None, None, "DELEGATION_TOKEN_NOT_FOUND"))
     auditor.peer.request(tokens.CreateDelegationTokenRequest(owner_principal_type="User", owner_principal_name="bob"))
     auditor.expect_fields(

@@ -10,7 +10,6 @@ import attrs
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.wire import scram, tokens
 from odradek.core.wire.metadata import MetadataRequest
-from odradek.core.wire.sasl import SaslAuthenticateRequest, SaslHandshakeRequest
 from odradek.sim.walkthroughs.cluster import SandboxCluster
 from odradek.sim.walkthroughs.peer import Peer, error_of, nearby_node
 from odradek.sim.walkthroughs.sandbox import Sandbox
@@ -50,7 +49,6 @@ def users_log_in_with_their_passwords(sandbox: Sandbox) -> None:
     rng = sandbox.rng
     cluster = nearby_node(sandbox, SECURED | {"limits.scram.credentials": CREDENTIALS_MAX}, metadata_snapshot_bytes=500)
     admin = Peer(cluster)
-    _check_invalid_credentials(admin)
     secret = salted(SHA_256, "secret", b"salt", 4096)
     keys = sha256(hmac.digest(secret, b"Client Key", "sha256")).digest() + hmac.digest(secret, b"Server Key", "sha256")
     admin.expect(user_changes(upsertion("alice", salted_password=STORED_KEYS + keys)))
@@ -66,29 +64,6 @@ def users_log_in_with_their_passwords(sandbox: Sandbox) -> None:
             admin = Peer(cluster)
         _check_users(admin, passwords, rng.choices(SCRAM_USERS, k=rng.randrange(4)))
     logged_in(cluster, "alice").expect(tokens.CreateDelegationTokenRequest(), "DELEGATION_TOKEN_AUTH_DISABLED")
-    _check_scram_messages(cluster)
-
-
-def _check_scram_messages(cluster: SandboxCluster) -> None:
-    """A user may name itself as the authorization id, and a session without an end cannot be renewed."""
-    peer = Peer(cluster, port=SASL_PORT)
-    peer.expect(SaslHandshakeRequest(mechanism="SCRAM-SHA-256"))
-    peer.expect(SaslAuthenticateRequest(auth_bytes=b"n,a=alice,n=alice,r=nonce"))
-    peer.expect(SaslAuthenticateRequest(auth_bytes=b"no proof"), "SASL_AUTHENTICATION_FAILED")
-    logged_in(cluster, "alice").expect(SaslHandshakeRequest(mechanism="PLAIN"), "ILLEGAL_SASL_STATE")
-
-
-def _check_invalid_credentials(admin: Peer) -> None:
-    for change in (
-        *(upsertion(name) for name in ("", "a\nb", "x" * 256)),
-        *(upsertion("alice", iterations=count) for count in (4095, 16_385)),
-        *(upsertion("alice", salt=bytes(size)) for size in (0, 257)),
-        *(upsertion("alice", salted_password=given) for given in (STORED_KEYS, bytes(len(STORED_KEYS) + 64))),
-        scram.ScramCredentialDeletion(name="", mechanism=SHA_256),
-    ):
-        admin.expect(user_changes(change), "UNACCEPTABLE_CREDENTIAL")
-    admin.expect(user_changes(upsertion("alice", 3)), "UNSUPPORTED_SASL_MECHANISM")
-    admin.expect(user_changes(upsertion("alice"), upsertion("alice", SHA_512)), "DUPLICATE_RESOURCE")
 
 
 def _change_users(admin: Peer, passwords: Passwords) -> None:

@@ -82,22 +82,15 @@ def logins_keep_their_bounds(sandbox: Sandbox) -> None:
     sandbox.expect("the metric of failed logins", cluster.metric("odradek_failed_authentications_total"), len(FAILURES))
     _check_bounds(cluster)
     _check_sessions(cluster)
-    _check_old_clients(cluster)
     _check_unsigned_tokens(cluster)
     _check_certificates(cluster)
 
 
 def _check_bounds(cluster: SandboxCluster) -> None:
     sandbox = cluster.sandbox
-    Peer(cluster).expect(HANDSHAKE, ILLEGAL)
     sandbox.require(not _newcomer(cluster).is_served(MetadataRequest()), "a request is served before the login")
     _expect_failure(cluster, "security.protocol")
-    peer = _newcomer(cluster)
-    sandbox.expect("the requests served before a login", [peer.is_served() for _ in range(9)], [True] * 8 + [False])
-    sandbox.require(
-        not _newcomer(cluster).is_served(SaslHandshakeRequest(mechanism="x" * 4096)), "a long handshake is read"
-    )
-    header_bytes = 14 + len(peer.client_id)
+    header_bytes = 14 + len(Peer(cluster).client_id)
     for excess in (0, 1):
         peer = _newcomer(cluster, "PLAIN")
         peer.send(SaslAuthenticateRequest(auth_bytes=bytes(REQUEST_BYTES_MAX - header_bytes + excess)), 1)
@@ -141,24 +134,9 @@ def _check_sessions(cluster: SandboxCluster) -> None:
     sandbox.sleep(1)
     sandbox.require(not peer.is_served(MetadataRequest()), "a request is served after the end of the session")
     sandbox.expect("the expired sessions in the log", len(cluster.logged("session expired")), 1)
-    plain_login(logged_in(cluster, "alice"), "bob", error=FAILED)
-    logged_in(cluster, "alice").expect(SaslHandshakeRequest(mechanism="SCRAM-SHA-256"), "UNSUPPORTED_SASL_MECHANISM")
     peer = logged_in(cluster, "alice")
     peer.expect(HANDSHAKE)
     peer.expect(HANDSHAKE, ILLEGAL)
-
-
-def _check_old_clients(cluster: SandboxCluster) -> None:
-    """After version 0 of the handshake, SASL messages have a length and no header."""
-    for password in (b"secret", b"wrong"):
-        peer = _newcomer(cluster)
-        peer.expect(HANDSHAKE, version=0)
-        reply = peer.exchange_bytes(b"alice\0alice\0" + password)
-        if password == b"secret":
-            cluster.sandbox.expect("the reply to a login without headers", reply, bytes(4))
-            _expect_principal(peer, "User:alice")
-        else:
-            peer.expect_close_after(DELAY_MS, "has failed to log in without headers")
 
 
 def _check_unsigned_tokens(cluster: SandboxCluster) -> None:

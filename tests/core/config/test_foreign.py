@@ -63,68 +63,12 @@ def test_all_that_kafka_knows_is_accepted_at_its_defaults() -> None:
     assert set(ignored) - BROKER.keys() == written.keys() - BROKER.keys()
 
 
-TLS = {"listeners": "SSL://:1"}
 SASL = {"listeners": "A://:1", "listener.security.protocol.map": "A: SASL_SSL,"}
 
 
 def test_tuning_and_kafkas_defaults_are_ignored_without_a_warning() -> None:
     given = {name: row.default for name, row in UNIMPLEMENTED.items() if row.default is not None}
     assert parse_broker(SASL | given | {"num.io.threads": "2"}).warnings == ()
-
-
-@pytest.mark.parametrize(
-    ("beside", "name", "text", "why"),
-    [
-        ({}, "create.topics", "orders:1:1", "neither Kafka nor"),
-        ({}, "a b", "1", "neither Kafka nor"),
-        ({}, "confluent.reporter.class", "x", "neither Kafka nor"),
-        ({}, "num.partition", "3", "did you mean num.partitions?"),
-        ({}, "cfg.default.replication.factor", "1", "Bitnami"),
-        ({}, "cfg.listeners", "PLAINTEXT://:1", "Bitnami"),
-        ({"min.insync.replicas": "2"}, "cfg.min.insync.replicas", "2", "Bitnami"),
-        ({}, "ssl.crl.location", "x", "neither Kafka nor"),
-        (TLS, "ssl.enabled.mechanisms", "PLAIN,SSL", "did you mean sasl.enabled.mechanisms?"),
-        (TLS, "sasl.login.class", "x", "loads none"),
-        (SASL, "sasl.mechanism", "PLAIN", "neither Kafka nor"),
-        ({}, "listener.name.a.num.partitions", "2", "single listener"),
-        ({}, "advertised.host.name", "h", "use advertised.listeners"),
-        ({"process.roles": "broker,controller"}, "zookeeper.connect", "z:1", "no ZooKeeper"),
-        ({}, "metric.reporters", "com.example.Reporter", "no reporter is loaded"),
-        ({"log.dirs": "/a"}, "metadata.log.dir", "/b", "in the data directory"),
-        ({}, "num.io.threads", "0", "at least 1"),
-        ({}, "super.users", "User:a,User:b", "semicolons"),
-    ],
-)
-def test_what_kafka_would_ignore_is_a_warning(beside: dict[str, str], name: str, text: str, why: str) -> None:
-    ((warned, reason),) = parse_broker(beside | {name: text}).warnings
-    assert warned == name
-    assert why in reason
-
-
-@pytest.mark.parametrize(
-    ("beside", "name", "text"),
-    [
-        ({}, "zookeeper.connect", "z:1"),
-        ({}, "min.insync.replica", "2"),
-        ({}, "cfg.default.replication.factor", "3"),
-        ({}, "cfg.log.dirs", "/volume"),
-        ({}, "authoriser.class.name", "x"),
-        ({}, "cfg.listeners", "SASL_SSL://:1"),
-        ({}, "create.topic.policy.class.name", "x"),
-        ({}, "remote.log.storage.system.enable", "true"),
-        ({}, "listener.name.a.max.connections", "5"),
-        ({"broker.rack": "${env:RACK}"}, "config.providers", "env"),
-        (TLS, "ssl.crl.location", "x"),
-        (TLS, "ssl.client.auths", "required"),
-        (TLS, "listener.name.ssl.ssl.clientauth", "required"),
-        (TLS, "ssl.engine.factory.class", "x"),
-        (SASL, "listener.name.a.plain.sasl.login.class", "x"),
-    ],
-)
-def test_what_promises_security_or_durability_is_refused(beside: dict[str, str], name: str, text: str) -> None:
-    with pytest.raises(ConfigError, match="not supported") as caught:
-        parse_broker(beside | {name: text})
-    assert caught.value.name == name
 
 
 def test_the_directory_for_metadata_is_the_data_directory_unless_a_broker_names_another() -> None:

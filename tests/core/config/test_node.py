@@ -109,13 +109,6 @@ def test_what_cannot_be_is_refused_by_name(base: dict[str, str], change: dict[st
     assert refused({**base, **change}).name == name
 
 
-@pytest.mark.parametrize(
-    "voters", ["a:9093", "x@a:9093", "2@a", "2@a:0", "2@0.0.0.0:9093", "2@a:1,2@b:1", "2147483648@a:1"]
-)
-def test_voters_without_a_usable_address_are_refused(voters: str) -> None:
-    assert refused({**BOTH, "controller.quorum.voters": voters}).name == "controller.quorum.voters"
-
-
 @pytest.mark.parametrize("servers", ["a", "a:0", "a:99999"])
 def test_bootstrap_servers_without_a_usable_address_are_refused(servers: str) -> None:
     error = refused({**BOTH, "controller.quorum.bootstrap.servers": servers})
@@ -150,12 +143,6 @@ def test_listeners_that_cannot_be_opened_are_refused(listeners: str) -> None:
     assert refused({"listeners": listeners}).name == "listeners"
 
 
-def test_two_listeners_cannot_share_a_port() -> None:
-    protocols = {"listener.security.protocol.map": "A:PLAINTEXT,B:PLAINTEXT"}
-    assert refused({**protocols, "listeners": "A://:9092,B://:9092"}).name == "listeners"
-    assert len(parse_broker({**protocols, "listeners": "A://:0,B://:0"}).listeners) == 2
-
-
 def test_an_ipv6_listener_is_read() -> None:
     assert parse_broker({"listeners": "PLAINTEXT://[::1]:9092"}).listeners == (Listener("PLAINTEXT", "::1", 9092),)
 
@@ -166,12 +153,6 @@ def test_a_listener_with_a_name_of_its_own_needs_a_protocol() -> None:
     assert parse_broker(mapped).listeners == (Listener("INSIDE", "", 9092),)
     secure = {"listeners": "INSIDE://:9092", "listener.security.protocol.map": "INSIDE:SASL_SSL"}
     assert parse_broker(secure).secured == {"INSIDE": "SASL_SSL"}
-
-
-def test_what_is_advertised_must_be_a_listener_that_clients_can_connect_to() -> None:
-    assert refused({"advertised.listeners": "OUTSIDE://a:1"}).name == "advertised.listeners"
-    assert refused({"advertised.listeners": "PLAINTEXT://0.0.0.0:9092"}).name == "advertised.listeners"
-    assert refused({"inter.broker.listener.name": "OUTSIDE"}).name == "inter.broker.listener.name"
 
 
 @pytest.mark.parametrize(

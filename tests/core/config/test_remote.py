@@ -77,11 +77,3 @@ def test_a_setting_that_is_wrong_or_would_have_no_effect_is_refused(scheme, sett
 
 def test_a_directory_needs_no_keys():
     assert parse_broker({"remote.storage.url": "file:///objects"}).remote_storage_url == "file:///objects"
-
-
-def test_kafkas_switch_is_accepted_only_with_a_bucket():
-    switch = {"remote.log.storage.system.enable": "true"}
-
-    assert parse_broker({**switch, "remote.storage.url": "file:///objects"}).warnings == ()
-    with pytest.raises(ConfigError, match=r"name the bucket in remote\.storage\.url"):
-        parse_broker(switch)

@@ -15,37 +15,10 @@ OF_THREE = {
 }
 
 
-@pytest.mark.parametrize(
-    ("texts", "why"),
-    [
-        (ONE | {"sasl.enabled.mechanisms": "PLAIN,GSSAPI"}, "GSSAPI .* use SCRAM-SHA-512"),
-        (ONE | {"sasl.jaas.config": "com.sun.security.auth.module.Krb5LoginModule required;"}, "GSSAPI"),
-        (ONE | {"sasl.enabled.mechanisms": "MD5"}, "not a mechanism"),
-        (ONE | {"sasl.enabled.mechanisms": "PLAIN"}, "no users"),
-        (ONE | {"listener.name.sasl_ssl.ssl.client.auth": "yes"}, "must be one of"),
-        (ONE | {"listener.name.sasl_ssl.ssl.client.aut": "required"}, "not supported"),
-        (ONE | {"sasl.server.callback.handler.class": "my.Handler"}, "must be one of"),
-        (ONE | {"security.inter.broker.protocol": "SSL"}, "no listener has"),
-        ({"listeners": "PLAINTEXT://127.0.0.1:9092,SSL://127.0.0.2:9092"}, "own port"),
-        (OF_THREE, "needs sasl.username"),
-        (OF_THREE | {"sasl.mechanism.inter.broker.protocol": "PLAIN"}, "not in sasl.enabled"),
-        (OF_THREE | {"listener.security.protocol.map": ""}, "C has no protocol"),
-    ],
-)
-def test_the_error_says_what_to_do(texts, why):
-    with pytest.raises(ConfigError, match=why):
-        parse_broker(texts)
-
-
 @pytest.mark.parametrize("more", [{}, {KEYS_URL: ""}, {KEYS_URL: "file:/k", UNSIGNED: "true"}])
 def test_tokens_need_keys(more):
     with pytest.raises(ConfigError, match="needs the keys"):
         parse_broker(ONE | {"sasl.enabled.mechanisms": "OAUTHBEARER"} | more)
-
-
-def test_a_setting_that_no_listener_uses_is_reported():
-    texts = {"ssl.client.auth": "none", "listener.name.x.ssl.client.auth": "required"}
-    assert parse_broker(ONE | texts).without_effect == ("listener.name.x.ssl.client.auth",)
 
 
 def test_the_option_listen_keeps_the_name_of_a_listener_with_security():

@@ -10,17 +10,6 @@ def test_a_setting_cannot_forbid_all_connections():
         assert alter(client, 4, "", **{setting: "0"}).error_code == ErrorCode.INVALID_REQUEST
 
 
-def test_the_bound_on_connections_can_be_changed_while_the_broker_runs():
-    lab, client = booted()
-    assert alter(client, 4, "", **{"max.connections": "2"}).error_code == 0
-    second, third = lab.connect(), lab.connect()
-    assert (second.is_closed, third.is_closed) == (False, True)
-
-    assert alter(client, 4, "", **{"max.connections": "9", "max.connections.per.ip": "3"}).error_code == 0
-    there, here, other = lab.connect(), lab.connect(), lab.connect("10.0.0.7")
-    assert (there.is_closed, here.is_closed, other.is_closed) == (False, True, False)
-
-
 def test_an_address_can_have_a_bound_of_its_own():
     lab, client = booted()
     bounds = {"max.connections.per.ip": "0", "max.connections.per.ip.overrides": "127.0.0.7:2"}

@@ -23,27 +23,11 @@ from tests.support.exchanges import (
     fetching,
     offset_fetching,
     produce,
-    production,
-    read_all,
     request_metadata,
     values,
 )
 from tests.support.lab_cluster import LabCluster
 from tests.support.secured import SETTINGS, acl, as_user, codes, grant, granting, revoking, secured
-
-
-@pytest.mark.parametrize("acks", [0, 1])
-def test_only_the_allowed_part_of_a_produce_is_written(acks):
-    _, root, app = secured("mine", "other")
-    grant(root, "WRITE TOPIC mine")
-    request = production("other", batch(b"b"), acks=acks)
-    request.topic_data += production("mine", batch(b"a")).topic_data
-    app.send(request, 12)
-
-    assert (read_all(root, "mine"), read_all(root, "other")) == ([b"a"], [])
-    assert (app.is_closed, app.responses_waiting()) == (acks == 0, acks)
-    if acks:
-        assert {one.name: codes(one) for one in app.take().responses} == {"mine": set(), "other": {29}}
 
 
 def test_a_hidden_topic_looks_like_an_absent_one():

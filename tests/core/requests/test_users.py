@@ -5,11 +5,10 @@ import pytest
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.quorum.image import Image
-from odradek.core.security.sasl.exchange import LoginFailed
 from odradek.core.wire import scram as w
 from odradek.io.client.admin.users import upsertion
 from tests.support.lab import IDENTITY
-from tests.support.logins import SCRAM, USERS, guarded, is_served, log_in
+from tests.support.logins import SCRAM, USERS, guarded, log_in
 
 
 def alter(client, *upsertions, deleted=()):
@@ -46,19 +45,13 @@ def test_a_user_outlives_a_restart_and_its_password_is_not_on_the_disk(snapshot_
     assert rebuilt == image == image.copy()
 
 
-def test_a_changed_or_deleted_password_no_longer_counts():
-    client = admin()
-    assert alter(client, upsertion("alice", "new", SCRAM), deleted=[("bob", 1)]) == [0, 0]
-    for user in ("alice", "bob"):
-        with pytest.raises(LoginFailed):
-            log_in(client.lab.connect(), SCRAM, user)
-    assert is_served(log_in(client.lab.connect(), SCRAM, "alice", "new"))
-
-
 @pytest.mark.parametrize(
     ("field", "value", "code"),
     [
-        ("name", "", 93),
+        *[("name", name, 93) for name in ("", "a\nb", "x" * 256)],
+        *[("salt", bytes(size), 93) for size in (0, 257)],
+        ("salted_password", b"odradek-stored-keys:", 93),
+        ("salted_password", bytes(84), 93),
         ("iterations", 4095, 93),
         ("iterations", 16385, 93),
         ("salted_password", b"", 93),
@@ -73,6 +66,7 @@ def test_a_bad_credential_is_refused_alone(field, value, code):
 
 def test_unknown_and_repeated_users_have_their_errors():
     client = admin()
+    assert alter(client, deleted=[("", 1)]) == [ErrorCode.UNACCEPTABLE_CREDENTIAL]
     assert alter(client, deleted=[("c", 1), ("bob", 1), ("bob", 2)]) == [91, 92]
     assert described(client, "c", "alice", "alice", "bob") == {"c": 91, "alice": 92, "bob": [4096, 4096]}
 

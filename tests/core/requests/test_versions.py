@@ -112,7 +112,7 @@ def test_the_response_header_never_has_tags(version: int) -> None:
 
 
 @pytest.mark.parametrize(
-    ("name", "software"), [("", "1"), ("x", ""), ("a b", "1"), ("-x", "1"), ("x", "1-"), ("ä", "1")]
+    ("name", "software"), [("", "1"), ("x", ""), ("a b", "1"), ("-x", "1"), ("x", "1-"), ("ä", "1"), ("aäa", "1")]
 )
 def test_an_impossible_client_name_is_refused(name: str, software: str) -> None:
     _, client = booted()
@@ -146,3 +146,13 @@ def test_a_client_that_expects_another_broker_begins_again(cluster_id: str | Non
     )
     answer = client.take()
     assert (answer.error_code, bool(answer.api_keys)) == (code, not code)
+
+
+def test_a_controller_listener_does_not_compare_the_expected_node() -> None:
+    cluster = LabCluster(1)
+    assert cluster.run(10_000, lambda: cluster.ready)
+    cluster_id = cluster.labs[1].node.broker.metadata.image.cluster_id
+    request = ApiVersionsRequest(
+        client_software_name="a", client_software_version="1", cluster_id=cluster_id, node_id=2
+    )
+    assert cluster.request(1, request, 5, among_nodes=True).error_code == 0

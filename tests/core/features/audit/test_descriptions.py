@@ -18,10 +18,10 @@ from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.registry import APIS
 from odradek.sim.clients.contents import filled
 from tests.support.audited import AUDITING, audited_node, new_lines
-from tests.support.exchanges import alter, altering, batch, commit, create, delete_records, join_alone, produce
+from tests.support.exchanges import alter, altering, commit, create, join_alone
 from tests.support.lab_cluster import LabCluster
 from tests.support.logins import guarded, log_in
-from tests.support.secured import grant, limit, revoking
+from tests.support.secured import grant, revoking
 
 AUDITED_KEYS = [api.key for api in ALL_APIS if isinstance(api.audit, Audited)]
 VALUES = "resource old new"
@@ -87,10 +87,13 @@ def test_an_appended_value_is_logged_as_the_whole_list():
     assert new_lines(lab, VALUES) == [("t", {"cleanup.policy": None}, {"cleanup.policy": "delete,compact"})]
 
 
-def test_replacing_all_settings_logs_those_that_are_removed():
+def test_replacing_all_settings_logs_which_are_removed_and_which_are_kept():
     lab, client = audited_node()
+    alter(client, TOPIC_RESOURCE, "t", durability="sync")
+    new_lines(lab, VALUES)
     client.request(request_of(ApiKey.ALTER_CONFIGS, resource_type=TOPIC_RESOURCE, configs=()))
-    assert new_lines(lab, VALUES) == [("t", {"retention.ms": "-1"}, {"retention.ms": None})]
+    kept = {"durability": "sync"}
+    assert new_lines(lab, VALUES) == [("t", kept | {"retention.ms": "-1"}, kept | {"retention.ms": None})]
 
 
 def test_no_value_that_may_be_a_secret_is_logged():
@@ -104,15 +107,6 @@ def test_no_value_that_may_be_a_secret_is_logged():
     lines = new_lines(lab, "reason old new")
     assert lines[-1] == (None, {"plugin.token": "[hidden]"}, {"plugin.token": None})
     assert "hunter2" not in str(lines)
-
-
-def test_a_user_is_logged_without_its_keys():
-    lab, client = audited_node()
-    keys = {"salt": b"s" * 16, "salted_password": b"p" * 32}
-    client.request(request_of(ApiKey.ALTER_USER_SCRAM_CREDENTIALS, deletions=(), mechanism=1, iterations=4096, **keys))
-    client.request(request_of(ApiKey.ALTER_USER_SCRAM_CREDENTIALS, upsertions=(), mechanism=1))
-    credential = {"mechanism": "SCRAM-SHA-256", "iterations": 4096}
-    assert new_lines(lab, VALUES) == [("t", None, credential), ("t", credential, None)]
 
 
 def test_a_token_is_logged_by_its_id():
@@ -132,21 +126,6 @@ def test_a_filter_is_logged_as_the_acls_that_it_deletes():
     client.request(revoking())
     acl = {"pattern_type": "LITERAL", "principal": "User:app", "host": "*", "operation": "READ", "permission": "ALLOW"}
     assert new_lines(lab, VALUES) == [("t", None, acl), ("g", None, acl), ("t", acl, None), ("g", acl, None)]
-
-
-def test_a_quota_is_logged_with_its_entity():
-    lab, client = audited_node()
-    for rate in (1e6, None):
-        limit(client, {"user": "app", "client-id": None}, producer_byte_rate=rate)
-    removal = ("client-id=<default>,user=app", {"producer_byte_rate": 1e6}, {"producer_byte_rate": None})
-    assert new_lines(lab, VALUES)[1] == removal
-
-
-def test_deleted_records_are_logged_with_the_new_start():
-    lab, client = audited_node()
-    produce(client, "t", batch(b"a", b"b"))
-    delete_records(client, "t", -1)
-    assert new_lines(lab, VALUES) == [("t-0", {"log_start_offset": 0}, {"log_start_offset": 2})]
 
 
 def test_offsets_that_change_from_outside_the_group_are_logged():

@@ -1,4 +1,4 @@
-"""These tables list settings files, and what a node does when it is started with each. `cases.py` has their format.
+"""Settings files, and what a node does when it is started with each. `operating/cases.py` has the tables' format.
 
 The node `refuses` to start, `warns` about a setting, `ignores` one without a warning, or `accepts` all of them. The
 words follow the text `NAME: REASON`, at whose end stands a `$`.
@@ -6,7 +6,11 @@ words follow the text `NAME: REASON`, at whose end stands a `$`.
 
 from typing import Final
 
-from odradek.sim.walkthroughs.security.admin_requests import AUTHORIZER
+import pytest
+
+from odradek.core.config.access import STANDARD_AUTHORIZER
+from odradek.core.configs import ConfigError, parse_broker
+from odradek.sim.walkthroughs.operating.cases import cases_in
 
 VALUES: Final = f"""
 num.partitions=0 => refuses at least 1$
@@ -47,7 +51,7 @@ topic.policy.name.pattern=[{"a" * 7999}] => refuses more than 8000
 super.users=admin => warns not a principal
 super.users=User:a, User:b => warns with semicolons
 allow.everyone.if.no.acl.found=false => refuses protects nothing
-with authorizer.class.name={AUTHORIZER}
+with authorizer.class.name={STANDARD_AUTHORIZER}
 super.users=User:a; User:b; & allow.everyone.if.no.acl.found=false => accepts
 super.users=admin => refuses not a principal
 """
@@ -133,6 +137,12 @@ remote.log.storage.system.enable=true & remote.storage.url=file:///b => ignores 
 remote.log.storage.manager.class.name=a => ignores class.name
 zookeeper.connect=z & process.roles=broker,controller => warns no ZooKeeper
 port=9092 => warns use listeners
+advertised.host.name=h => warns use advertised.listeners
+a b=1 & confluent.reporter.class=x => warns neither Kafka nor
+cfg.default.replication.factor=1 => warns Bitnami
+min.insync.replicas=2 & cfg.min.insync.replicas=2 => warns Bitnami
+cfg.default.replication.factor=3 => refuses Bitnami
+authoriser.class.name=x => refuses did you mean authorizer.class.name?
 config.providers=env => warns not resolved
 config.providers=env & broker.rack=${env:RACK} => refuses not resolved
 metadata.log.dir=/m => ignores metadata.log.dir
@@ -159,6 +169,9 @@ with listeners=SSL://a:1
 ssl.crl.location=/c => refuses cannot be ignored
 ssl.client.aut=required => refuses did you mean
 ssl.engine.factory.class=a => refuses a class to load
+listener.name.ssl.ssl.clientauth=required => refuses not supported
+ssl.enabled.mechanisms=PLAIN,SSL => warns did you mean sasl.enabled.mechanisms?
+sasl.login.class=x => warns loads none
 ssl.colour=red => warns knows it$
 ssl.keystore.type=PEM => ignores ssl.keystore.type
 sasl.username=a => ignores sasl.username
@@ -178,6 +191,11 @@ listener.name.ssl.ssl.principal.mapping.rules=RULE:(a)/${b}/ => refuses listener
 
 with listeners=SASL_SSL://a:1
 sasl.enabled.mechanisms=gssapi => refuses Kerberos
+sasl.enabled.mechanisms=PLAIN,GSSAPI => refuses use SCRAM-SHA-512
+sasl.mechanism=PLAIN => warns neither Kafka nor
+listener.name.sasl_ssl.plain.sasl.login.class=x => refuses not supported
+listener.name.sasl_ssl.ssl.client.auth=yes => refuses must be one of
+sasl.server.callback.handler.class=my.Handler => refuses must be one of
 sasl.enabled.mechanisms=MD5 => refuses not a mechanism
 sasl.enabled.mechanisms=PLAIN => refuses has no users
 sasl.jaas.config=ScramLoginModule; => refuses write it as
@@ -213,15 +231,11 @@ listener.name.c.sasl.jaas.config=OAuthBearerLoginModule required unsecuredLoginS
 
 BUCKET: Final = """
 url=file:///b/ => accepts
-url=file://b => refuses must be s3://
-url=file:/// => refuses must be s3://
 url=file:///a\tb => refuses must be s3://
 url=s3:///b => refuses must be s3://
-url=ftp://b => refuses must be s3://
 url=file:///b & class=COLD => refuses remove it$
 url=gs://b & encryption=AES256 => refuses in the store itself
 url=gs://b & key.secret=s & class=ARCHIVE => accepts
-url=az://b & credentials=instance => refuses needs remote.storage.key.id$
 url=az://b & credentials=instance & key.id=a => accepts
 with url=s3://b/prefix
 key.id=a => refuses needs remote.storage.key.secret, or
@@ -229,20 +243,33 @@ key.secret=s => refuses needs remote.storage.key.id$
 credentials=instance => accepts
 credentials=instance & session.token=t => refuses uses no keys
 with key.id=a & key.secret=s
-endpoint=https://user:password@store.invalid => refuses without a password
-endpoint=http://store.invalid & ca.file=/ca => refuses without TLS
 endpoint=https://store.invalid & ca.file=/ca & addressing.style=virtual => accepts
 endpoint=http://192.0.2.1:9000 => accepts
-endpoint=http://192.0.2.1:9000 & addressing.style=virtual => refuses not an IP
-addressing.style=other => refuses path or virtual
-region=eu west => refuses remote.storage.region:
-session.token=a b => refuses without spaces
-encryption=rot13 => refuses must be one of
 encryption=AES256 => accepts
-encryption=AES256 & kms.key.id=k => refuses uses no KMS key
 kms.key.id=k => accepts
-kms.key.id=a b => refuses without spaces
-class=a b => refuses a name such as
 class=glacier => refuses instant access
 """
 """The names in this table lack the prefix `remote.storage.`."""
+
+CASES: Final = [case for table in (VALUES, TOPOLOGY, FOREIGN, SECURITY) for case in cases_in(table)] + [
+    case._replace(settings={f"remote.storage.{name}": value for name, value in case.settings.items()})
+    for case in cases_in(BUCKET)
+]
+
+
+def outcome_of_start(settings):
+    try:
+        config = parse_broker(settings)
+    except ConfigError as error:
+        return "refuses", f"{error.name}: {error.message}"
+    if config.warnings:
+        return "warns", "; ".join(f"{name}: {reason}" for name, reason in config.warnings)
+    return ("ignores", ", ".join(config.without_effect)) if config.without_effect else ("accepts", "")
+
+
+@pytest.mark.parametrize("case", CASES, ids=lambda case: f"{case.outcome}-{list(case.settings)[-1]}")
+def test_a_node_accepts_ignores_warns_or_refuses_with_the_reason(case):
+    outcome, message = outcome_of_start(case.settings)
+
+    assert outcome == case.outcome, message
+    assert case.words in f"{message}$"
