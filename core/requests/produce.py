@@ -179,8 +179,8 @@ class ProduceCall:
 
 
 def serve(broker: Broker, call: Call, now: Now, out: Out, guard: TxnGuard | None = None) -> None:
-    """Handle a Produce request (key 0). A request with a transactional id is first passed to `txn_produce`, which calls
-    this function again with a `guard`."""
+    """Handle a Produce request (key 0). A request with a transactional id is first passed to
+    `transactions/produce.py`, which calls this function with a `guard`."""
     body: ProduceRequest = call.body
     if body.transactional_id is not None and guard is None:
         broker.delegates[call.api_key](broker, call, now, out)

@@ -13,41 +13,62 @@ from odradek.io.base.signals import endings
 from odradek.io.base.system_support import UNIX, USE_WSL
 from odradek.io.base.words import command_first, suggestion
 
-COMMANDS = {
-    "serve": ("odradek.io.cli.serve", "run a broker"),
-    "dev": ("odradek.io.cli.dev", "run a broker, the schema registry and the console on this machine"),
-    "run": ("odradek.io.cli.run", "run a command, such as a test suite, with a broker of its own"),
-    "console": ("odradek.io.cli.console", "serve web pages for a cluster"),
-    "format": ("odradek.io.cli.format", "format the data directory of a node in a cluster"),
-    "random-uuid": ("odradek.io.cli.random_uuid", "print a new id for a cluster or a directory"),
-    "cluster": ("odradek.io.cli.cluster", "describe a cluster, or run one on this machine"),
-    "broker": ("odradek.io.cli.broker", "list brokers; show and change their settings"),
-    "topic": ("odradek.io.cli.topic", "create, list, describe, alter and delete topics"),
-    "partition": ("odradek.io.cli.partition", "show and change the replicas and leaders of partitions"),
-    "log": ("odradek.io.cli.log", "dump, verify and repair the files of a node, without a broker"),
-    "acl": ("odradek.io.cli.acl", "grant, list and remove the rights of principals"),
-    "quota": ("odradek.io.cli.quota", "set, list and remove the quotas of users, clients and addresses"),
-    "schema": ("odradek.io.cli.schema", "list, show, register and check schemas"),
-    "registry": ("odradek.io.cli.registry", "run a schema registry"),
-    "produce": ("odradek.io.cli.produce", "write records"),
-    "consume": ("odradek.io.cli.consume", "read records"),
-    "sql": ("odradek.io.cli.sql", "query topics with SQL"),
-    "export": ("odradek.io.cli.export", "write a topic into Parquet files"),
-    "group": ("odradek.io.cli.group", "list, describe, explain, reset and delete consumer groups"),
-    "user": ("odradek.io.cli.user", "create, alter, list and delete SCRAM users"),
-    "token": ("odradek.io.cli.tokens", "create, list, renew and expire delegation tokens"),
-    "lag": ("odradek.io.cli.lag", "monitor the lag of consumer groups, for Prometheus and Burrow's clients"),
-    "backup": ("odradek.io.cli.backup", "save topics and the offsets of groups to files"),
-    "restore": ("odradek.io.cli.restore", "write a backup into a cluster"),
-    "mirror": ("odradek.io.cli.mirror", "copy a running cluster with the same offsets, and take over from it"),
-    "fault": ("odradek.io.cli.fault", "let a broker fail on request, for tests"),
-    "compile": ("odradek.io.cli.compile", "compile the path of small requests, for a faster broker"),
-    "shims": ("odradek.io.cli.shims.install", "write kafka-topics.sh and Kafka's other tools, without Java"),
-    "txn": ("odradek.io.cli.txn", "list, describe and abort transactions, and find those that hang"),
-    "profile": ("odradek.io.cli.profile", "save clusters under names, and choose one"),
-    "completion": ("odradek.io.cli.completion", "print the script with which bash, zsh or fish completes commands"),
-    "version": ("odradek.io.cli.version", "show the release of this command, or of each node of a cluster"),
+COMMANDS_BY_TASK = {
+    "Start and test": {
+        "serve": ("odradek.io.cli.serve", "run a broker"),
+        "dev": ("odradek.io.cli.dev", "run a broker, the schema registry and the console on this machine"),
+        "run": ("odradek.io.cli.run", "run a command, such as a test suite, with a broker of its own"),
+        "fault": ("odradek.io.cli.fault", "let a broker fail on request, for tests"),
+    },
+    "Read and write records": {
+        "produce": ("odradek.io.cli.produce", "write records"),
+        "consume": ("odradek.io.cli.consume", "read records"),
+        "sql": ("odradek.io.cli.sql", "query topics with SQL"),
+        "export": ("odradek.io.cli.export", "write a topic into Parquet files"),
+    },
+    "Manage topics and applications": {
+        "topic": ("odradek.io.cli.topic", "create, list, describe, alter and delete topics"),
+        "group": ("odradek.io.cli.group", "list, describe, explain, reset and delete consumer groups"),
+        "txn": ("odradek.io.cli.txn", "list, describe and abort transactions, and find those that hang"),
+        "schema": ("odradek.io.cli.schema", "list, show, register and check schemas"),
+    },
+    "Operate a cluster": {
+        "cluster": ("odradek.io.cli.cluster", "describe a cluster, or run one on this machine"),
+        "broker": ("odradek.io.cli.broker", "list brokers; show and change their settings"),
+        "partition": ("odradek.io.cli.partition", "show and change the replicas and leaders of partitions"),
+        "format": ("odradek.io.cli.format", "format the data directory of a node in a cluster"),
+        "random-uuid": ("odradek.io.cli.random_uuid", "print a new id for a cluster or a directory"),
+    },
+    "Control access": {
+        "user": ("odradek.io.cli.user", "create, alter, list and delete SCRAM users"),
+        "token": ("odradek.io.cli.tokens", "create, list, renew and expire delegation tokens"),
+        "acl": ("odradek.io.cli.acl", "grant, list and remove the rights of principals"),
+        "quota": ("odradek.io.cli.quota", "set, list and remove the quotas of users, clients and addresses"),
+    },
+    "Copy and recover data": {
+        "backup": ("odradek.io.cli.backup", "save topics and the offsets of groups to files"),
+        "restore": ("odradek.io.cli.restore", "write a backup into a cluster"),
+        "mirror": ("odradek.io.cli.mirror", "copy a running cluster with the same offsets, and take over from it"),
+        "log": ("odradek.io.cli.log", "dump, verify and repair the files of a node, without a broker"),
+    },
+    "Run a service beside a cluster": {
+        "console": ("odradek.io.cli.console", "serve web pages for a cluster"),
+        "registry": ("odradek.io.cli.registry", "run a schema registry"),
+        "lag": ("odradek.io.cli.lag", "monitor the lag of consumer groups, for Prometheus and Burrow's clients"),
+    },
+    "Set up this installation": {
+        "profile": ("odradek.io.cli.profile", "save clusters under names, and choose one"),
+        "completion": ("odradek.io.cli.completion", "print the script with which bash, zsh or fish completes commands"),
+        "shims": ("odradek.io.cli.shims.install", "write kafka-topics.sh and Kafka's other tools, without Java"),
+        "compile": ("odradek.io.cli.compile", "compile the path of small requests, for a faster broker"),
+        "version": ("odradek.io.cli.version", "show the release of this command, or of each node of a cluster"),
+    },
 }
+"""The module and the summary of each command, under the headings of `odradek --help`."""
+
+COMMANDS = {name: command for commands in COMMANDS_BY_TASK.values() for name, command in commands.items()}
+
+SIMULATOR = "To test your own service against simulated faults, use the separate command sim: see sim --help."
 
 NEED_UNIX = (
     *(["serve"], ["dev"], ["run"], ["format"], ["log"], ["compile"]),
@@ -80,6 +101,8 @@ def main(argv: list[str] | None = None) -> int:
         return 0
     if name not in COMMANDS:
         advice = f"use one of {', '.join(COMMANDS)}{suggestion(name, COMMANDS)}"
+        if name == "sim":
+            advice = "the simulator is a separate command: run sim --help"
         print(f"odradek: no command {ascii(name)[:80]}: {advice}", file=sys.stderr)
         return 2
     if not UNIX and any(argv[: len(words)] == words for words in NEED_UNIX):
@@ -115,6 +138,8 @@ def _use_build() -> bool:
 
 
 def usage() -> str:
-    """The list of commands."""
-    lines = [f"  {name:<12} {text}" for name, (_, text) in COMMANDS.items()]
-    return "\n".join(["usage: odradek COMMAND [OPTIONS]", "", *lines, "", "odradek COMMAND --help shows the options."])
+    """Return the list of commands, grouped by task."""
+    lines = ["usage: odradek COMMAND [OPTIONS]"]
+    for task, commands in COMMANDS_BY_TASK.items():
+        lines += ["", f"{task}:", *[f"  {name:<12} {text}" for name, (_, text) in commands.items()]]
+    return "\n".join([*lines, "", SIMULATOR, "odradek COMMAND --help shows the options."])

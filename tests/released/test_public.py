@@ -6,10 +6,12 @@ import sys
 import tarfile
 from importlib import import_module
 from pathlib import Path
+from typing import get_args
 
 import pytest
 
 import odradek.io
+from odradek.core import effects, events
 from odradek.io.moved import present_name
 
 HERE = Path(__file__).parent
@@ -28,6 +30,11 @@ def released_modules() -> list[str]:
     with tarfile.open(HERE / "format-2" / "release.tar.xz") as release:
         paths = [name.removesuffix(".py").removesuffix("/__init__") for name in release.getnames()]
     return [f"odradek.{path.replace('/', '.')}" for path in paths if path.startswith("io/")]
+
+
+def test_every_event_and_effect_of_a_driver_is_listed():
+    for module, union in ((effects, effects.Effect), (events, events.Event)):
+        assert {kind.__name__ for kind in get_args(union)} <= set(PUBLIC[module.__name__])
 
 
 def test_no_released_module_leaves_the_list():

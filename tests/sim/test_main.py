@@ -183,3 +183,7 @@ def test_every_command_explains_itself(name, capsys):
 
     assert ended.value.code == 0
     assert name in capsys.readouterr().out
+
+
+def test_the_help_begins_with_the_command_for_a_users_service():
+    assert command.parser().format_help().split("  COMMAND\n")[1].split()[0] == "service"

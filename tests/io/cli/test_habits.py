@@ -142,3 +142,12 @@ def test_an_option_with_two_different_values_gets_one_warning(capsys, line, repe
 
     warning = f"odradek: warning: {repeated} is given more than once: only its last value is used\n"
     assert tuple(capsys.readouterr()) == ("", warning if repeated else "")
+
+
+def test_the_help_groups_all_commands_and_names_the_simulator(odradek):
+    _, *groups, ending = odradek.ok("--help").out.split("\n\n")
+
+    assert all(group.splitlines()[0].endswith(":") for group in groups)
+    assert [line.split()[0] for group in groups for line in group.splitlines()[1:]] == list(COMMANDS)
+    assert "sim --help" in ending
+    assert "sim --help" in odradek("sim").err
