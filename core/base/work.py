@@ -229,8 +229,7 @@ class Computation(Generic[T]):
         self.partial: Sliced[Any] | None = None
 
     def advance(self, now: Now, out: Out) -> bool:
-        """Continue the computation within the budget of this turn (all steps with the same time, which share a budget
-        of work). Returns whether it is done."""
+        """Continue the computation within the budget of this turn. Returns whether it is done."""
         if self._scheduler.left <= 0:
             return False
         self.partial = self.partial or self._begin()

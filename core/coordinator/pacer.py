@@ -50,8 +50,7 @@ class Pacer:
         self.jobs.pop(job, None)
 
     def expire(self, now: Now, out: Out) -> None:
-        """Run slices of the queued jobs until the budget of this turn (all steps with the same time, which share a
-        budget of work) is used up."""
+        """Run slices of the queued jobs until the budget of this turn is used up."""
         budget, jobs = self._budget, self.jobs
         if now.mono != self._at:
             self._at, budget.left = now.mono, self._per_step

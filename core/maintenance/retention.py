@@ -35,8 +35,7 @@ class Retention:
         self._broker.timers.set(self, now.mono + self._broker.config.log_retention_check_interval_ms * MS)
 
     def expire(self, now: Now, out: Out) -> None:
-        """Apply retention to every replica's log, spread over several turns if necessary (a turn is all steps with the
-        same time, which share a budget of work)."""
+        """Apply retention to every replica's log, spread over several turns if necessary."""
         scheduler = self._broker.scheduler
         sweep = Sweep(scheduler, self._broker.replicas.by_partition, self._visit, lambda now, out: self._schedule(now))
         scheduler.run(self, sweep, now, out)

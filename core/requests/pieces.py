@@ -1,9 +1,9 @@
 """This module serves a request that has a long list as several short requests, called pieces, and joins their
 responses.
 
-One long request would otherwise block the node for all clients.  Each piece runs in a turn (all steps with the same
-time, which share a budget of work) of the scheduler in `base/work.py`, and looks like an ordinary request to its
-handler.  An API opts in by declaring `InPieces`, with the work of one entry.
+One long request would otherwise block the node for all clients.  Each piece runs in a turn of the scheduler in
+`base/work.py`, and looks like an ordinary request to its handler.  An API opts in by declaring `InPieces`, with the
+work of one entry.
 
 Invariant: a handler, and the authorization before it, sees one piece at a time, and the next only after it has
 responded.  Entries that name the same resource are in the same piece.

@@ -5,8 +5,7 @@ The form of a request is the bytes that stay the same from one request to the ne
 `acks` and the topic (`ProduceForm`).  A frame that matches it is not decoded, and gets a prepared response.
 
 The fast path handles no errors.  A request that would be rejected takes the general path (`produce.py`).  So does a
-request whose records cannot be checked within the current turn (all steps with the same time, which share a budget of
-work), and any response that is not a plain success.
+request whose records cannot be checked within the current turn, and any response that is not a plain success.
 
 Invariant: a client and the disk get the same bytes on both paths.  Only the form is cached: topic, leader, rights and
 quotas are looked up in each step.

@@ -1,5 +1,4 @@
-"""This module encodes a response with one long list part by part, so that the work can be spread over several turns (a
-turn is all steps with the same time, which share a budget of work).
+"""This module encodes a response with one long list part by part, so that the work can be spread over several turns.
 
 Each part is encoded as a small response of its own, and the bytes of its entries are cut out.  They are located by
 comparing that response with the same response without entries.  At the end, all parts are spliced into an empty

@@ -11,9 +11,8 @@ A deposed leader must not deliver a record that its successor has finished. So a
 finished before the request arrived is acquired only after a later state request to the share coordinator has succeeded.
 That success is the proof that there was no successor.
 
-A session may have more partitions than the node can examine in one turn (all steps with the same time, which share a
-budget of work). They are therefore divided into pages, and a call examines one page at a time. The records of a
-response are all from one page.
+A session may have more partitions than the node can examine in one turn. They are therefore divided into pages, and a
+call examines one page at a time. The records of a response are all from one page.
 
 Invariant: an acknowledgement succeeds only when it is stored. A call gets exactly one response.
 """

@@ -1,8 +1,7 @@
 """This module appends the batches of an AppendMirrors request to one partition.
 
-An append may take several steps. It pauses when the budget of the turn (all steps with the same time, which share a
-budget of work) is used up, and when a batch needs a checkpoint in the metadata first: for a new leader epoch of the
-source, or for a producer id that this cluster may issue.
+An append may take several steps. It pauses when the budget of the turn is used up, and when a batch needs a checkpoint
+in the metadata first: for a new leader epoch of the source, or for a producer id that this cluster may issue.
 
 Invariant: every step checks all conditions again. So a batch is appended only at the end offset that the mirror
 expected, in the mirror's generation, and to a log that has not been reset since.

@@ -86,8 +86,8 @@ class MirrorAppendCall:
         self.response = w.AppendMirrorsResponse(topics=tuple(topics))
 
     def advance(self, now: Now, out: Out) -> bool:
-        """Append the request's batches until the work budget of the turn (all steps with the same time, which share a
-        budget of work) is used up. Returns whether the task is done."""
+        """Append the request's batches until the work budget of the turn is used up. Returns whether the task is
+        done."""
         while self.ready:
             if self.broker.scheduler.left <= 0:
                 return False
