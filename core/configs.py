@@ -167,6 +167,8 @@ class BrokerConfig(NamedTuple):
     log_roll_ms: int
     log_set_aside_bytes: int
     log_set_aside_ms: int
+    log_trash_bytes: int
+    log_trash_ms: int
     log_scrub_interval_ms: int
     log_scrub_io_max_bytes_per_second: int
     log_segment_bytes: int

@@ -115,6 +115,19 @@ class Remove(NamedTuple):
     then: Any
 
 
+class Link(NamedTuple):
+    """Give a file the second name `to`, which does not exist yet, without copying it (a hard link).
+
+    The node emits this only for a driver that sets `Started.links`.  The new name exists before any later effect is
+    performed, and it is durable before a later sync of changed bytes completes.  The node then only removes `file`, and
+    syncs or removes `to`.  `Failed` means that there is no second name, and says nothing about the data directory.
+    """
+
+    file: FileName
+    to: FileName
+    then: Any
+
+
 class List(NamedTuple):
     """List the data directory. `Done.value` is a sorted tuple of (file name, size in bytes) for every file."""
 
@@ -261,7 +274,7 @@ class Halt(NamedTuple):
     why: str
 
 
-_OnFiles = Append | Sync | Read | Truncate | Replace | Remove | List | Clean | StopCleaning
+_OnFiles = Append | Sync | Read | Truncate | Replace | Remove | Link | List | Clean | StopCleaning
 ObjectEffect = PutObject | GetObject | DeleteObject | ListObjects
 Effect = _OnFiles | ObjectEffect | LookUpSchema | Dial | Send | Close | Pause | Resume | Taken | Note | Halt
 

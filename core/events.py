@@ -21,6 +21,8 @@ class Started(NamedTuple):
     boot_id: str = ""
     cleans: bool = False
     """Whether the driver performs `Clean`.  If not, compacted topics keep all their records."""
+    links: bool = False
+    """Whether the driver performs `Link`.  If not, a replica that is emptied or moved leaves no copy in the trash."""
 
 
 class Opened(NamedTuple):

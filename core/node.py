@@ -310,6 +310,8 @@ class Node:
 
     def _space_measured(self, event: ev.SpaceMeasured, now: Now, out: Out) -> None:
         self.broker.space = event._replace(usable=self.store.committer.fullness.usable_bytes(event.usable))
+        if self.broker.trash is not None:
+            self.broker.trash.space_changed(now, out)
 
     def _certificate_loaded(self, event: ev.CertificateLoaded, now: Now, out: Out) -> None:
         self.broker.certificates[event.listener] = event
@@ -327,6 +329,8 @@ class Node:
 
     def _space_changed(self, fact: log_facts.SpaceChanged, now: Now, out: Out) -> None:
         self.broker.replicas.space_changed(fact.full, now, out)
+        if self.broker.trash is not None:
+            self.broker.trash.space_changed(now, out)
         if fact.full:
             for feature in self.broker.features.hooks:
                 feature.disk_full(self.broker, out)

@@ -65,7 +65,7 @@ class LogReports:
             partition = self._pass.popleft()
             if partition in self._leader_epochs:
                 log = self._broker.store.logs.get(log_name(partition))
-                reports.append(_describe(partition, self._leader_epochs[partition], log))
+                reports.append(describe_log(partition, self._leader_epochs[partition], log))
         return tuple(reports)
 
     def _search(self) -> None:
@@ -93,7 +93,7 @@ def leaves_no_leader(records: Iterable[Metadata]) -> bool:
     return any(isinstance(record, PARTITION_RECORDS) and record.leader == NO_LEADER for record in records)
 
 
-def _describe(partition: TopicPartition, leader_epoch: int, log: Log | None) -> ReportedLogEnd:
+def describe_log(partition: TopicPartition, leader_epoch: int, log: Log | None) -> ReportedLogEnd:
     """Build the report of one log. `log` is None if the disk has no file of it."""
     report = ReportedLogEnd(
         topic_id=partition.topic_id,

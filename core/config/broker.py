@@ -410,10 +410,27 @@ _LOG = (
     _long(
         "log.set.aside.ms",
         7 * 24 * _HOUR_MS,
-        "Records that are cut after an unclean election are kept for this many milliseconds. An Odradek setting.",
+        "Records that a node discards by its own judgement, as after an unclean election, stay in the trash for this "
+        "many milliseconds. An Odradek setting.",
         0,
         dynamic=True,
     ),
+    _long(
+        "log.trash.bytes",
+        -1,
+        "The most bytes in the trash of a node, besides those of log.set.aside.bytes; -1: half of the disk. An Odradek "
+        "setting.",
+        -1,
+        dynamic=True,
+    ),
+    _long(
+        "log.trash.ms",
+        _HOUR_MS,
+        "A deleted topic or a moved replica stays in the trash for this many milliseconds; 0: it is erased at once. An "
+        "Odradek setting.",
+        0,
+        dynamic=True,
+    )._replace(scope=Scope.CLUSTER, kept_when_replaced=True),
     _long(
         "log.scrub.interval.ms",
         7 * 24 * _HOUR_MS,

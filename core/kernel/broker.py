@@ -49,6 +49,7 @@ from odradek.core.wire.frames import encode_response
 if TYPE_CHECKING:
     from odradek.core.connections.authenticator import Authenticator
     from odradek.core.kernel.features import Features
+    from odradek.core.trash.trash import Trash
 
 RETURN_WORK = 10
 """The units of work (see `work`) that are charged for one callback that `Broker.hand_back` has deferred."""
@@ -114,6 +115,7 @@ class Broker:
         "identity",
         "limits",
         "links",
+        "links_files",
         "log_level",
         "metadata",
         "observations",
@@ -136,6 +138,7 @@ class Broker:
         "timers",
         "topics",
         "topics_by_id",
+        "trash",
         "uncreated",
         "uncreated_reported",
     )  # fmt: skip
@@ -196,6 +199,10 @@ class Broker:
         self.pacer = Pacer(self.timers, limits.shard_work_per_step)
         self.compaction_enabled = False
         """Whether this node compacts its logs."""
+        self.links_files = False
+        """Whether the driver performs the effect `Link`."""
+        self.trash: Trash | None = None
+        """What this node has discarded; None until `open_trash` is called."""
         self.access = AccessRules()
         """The committed ACLs and quotas: this object is a part of the metadata image."""
         self.authorizer = Authorizer(config, limits, self.access)
@@ -223,6 +230,14 @@ class Broker:
         self._tickets = 0
 
     # Finding things ----------------------------------------------------------------------------------------------
+
+    def open_trash(self) -> Trash:
+        """Return the node's trash, which is created at its first use."""
+        if self.trash is None:
+            from odradek.core.trash.trash import Trash  # noqa: PLC0415 - start-up time
+
+            self.trash = Trash(self)
+        return self.trash
 
     def coordinator_of(self, topic: str) -> ShardHosts[Any] | None:
         """The coordinator whose state is in this topic; None for other topics."""

@@ -8,21 +8,20 @@ Invariant: every topic of the image is in `broker.topics`, and every partition t
 
 from collections.abc import Iterable, Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from odradek.core.base.facts import ReplicaDamaged
 from odradek.core.base.machine import Out
-from odradek.core.base.notes import REPLICA_REMOVED
 from odradek.core.base.work import Sweep
 from odradek.core.cluster.neighbours import Neighbour
 from odradek.core.configs import TopicConfig, apply_dynamic, topic_config
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Broker
+from odradek.core.kernel.discards import Discards
 from odradek.core.kernel.features import ReplicaHooks, RoleChange
 from odradek.core.kernel.machine_settings import log_config, replica_config
 from odradek.core.log.config import Durability, LogConfig
 from odradek.core.log.log import Log
-from odradek.core.log.losses import LOSSES_FILE, SET_ASIDE_FOLDER
 from odradek.core.log.store import log_name, partition_of
 from odradek.core.metadata.metadata_log import METADATA_LOG, known_topics
 from odradek.core.quorum import level
@@ -31,6 +30,7 @@ from odradek.core.quorum.image import TopicImage as Described
 from odradek.core.quorum.names import INTERNAL_TOPICS
 from odradek.core.quorum.records import (
     ConfigRecord,
+    EraseTopicRecord,
     Metadata,
     PartitionChangeRecord,
     PartitionRecord,
@@ -40,7 +40,6 @@ from odradek.core.quorum.records import (
     TopicRecord,
 )
 from odradek.core.replica.context import ReplicaContext
-from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.replicas import Replicas
 from odradek.core.replica.throttle import throttled
@@ -48,9 +47,6 @@ from odradek.core.replica.topic import Topic
 from odradek.core.security.records import AccessRecord
 from odradek.core.security.sasl.records import CredentialRecord
 from odradek.core.types import NodeId, Now, TopicId, TopicPartition
-
-if TYPE_CHECKING:
-    from odradek.core.replica.set_aside import SetAside
 
 REPLICATION: Final = "replica"
 """The lane (a separate connection to another node, see `cluster.links`) for the fetches of followers."""
@@ -62,7 +58,7 @@ NOT_ABOUT_BROKERS: Final = AccessRecord | CredentialRecord | ProducerIdsRecord
 """Records that cannot affect an ISR. After any other record that is neither about a topic nor a feature's own, every
 leader checks its ISR."""
 
-PARTITION_FORGOTTEN: Final = "the recovered quorum lacks a partition: it is not served, and its log stays on the disk"
+PARTITION_FORGOTTEN: Final = "the recovered quorum lacks a partition: it is not served, and its log stays in the trash"
 
 CONFIGS_MAX: Final = 64
 """The largest number of distinct topic configurations that are cached."""
@@ -81,11 +77,11 @@ class Catalog:
         "_dynamic",
         "_hooks",
         "_image",
-        "_known_topics",
         "_last_log_config",
         "_static",
         "_why_limits_unused",
         "compacts",
+        "discards",
     )  # fmt: skip
 
     def __init__(self, broker: Broker, image: Image) -> None:
@@ -108,8 +104,7 @@ class Catalog:
         """The latest log configuration, which is reused while the next ones are equal to it."""
         self.compacts = False
         """Whether any topic has had the cleanup policy `compact` since the start."""
-        self._known_topics: dict[TopicId, str] = {}
-        """Topics in the metadata log on this disk, kept until the logs of deleted ones are removed."""
+        self.discards = Discards(broker, image)
         replication, leadership = (partial(Neighbour, broker, lane=lane) for lane in (REPLICATION, LEADERSHIP))
         broker.replicas = Replicas(self._context, replication, leadership, broker)
 
@@ -126,58 +121,23 @@ class Catalog:
         assert broker.store.directory is not None
         self.reconfigure_broker()
         expected = broker.metadata.expected(elections=False)
-        self._known_topics = known_topics(broker.metadata)
-        configs: dict[str, LogConfig] = {}
+        deleted = self._image.trash | expected.trash
+        names = {topic_id: topic.name for topic_id, topic in deleted.items()} | known_topics(broker.metadata)
+        self.discards.knew(names, expected.era.number)
+        configs: dict[TopicId, LogConfig] = {}
         logs = []
         for name in broker.store.directory.names:
             partition = partition_of(name)
             if partition is None or name == METADATA_LOG:
                 continue
-            topic = self._known_topics.get(partition.topic_id, "")
-            if topic not in configs:
-                settings = self._config_with_overrides(expected.settings(TOPIC_RESOURCE, topic))
-                configs[topic] = self._log_config(settings, topic)
-            logs.append((name, configs[topic]))
+            topic_id = partition.topic_id
+            if topic_id not in configs:
+                topic = names.get(topic_id, "")
+                in_trash = expected.trash.get(topic_id)
+                overrides = expected.settings(TOPIC_RESOURCE, topic) if in_trash is None else in_trash.settings
+                configs[topic_id] = self._log_config(self._config_with_overrides(overrides), topic)
+            logs.append((name, configs[topic_id]))
         return logs
-
-    def load_losses(self, out: Out) -> None:
-        """Read what earlier runs recorded about records that were lost in elections."""
-        assert self._broker.store.directory is not None
-        files = self._broker.store.directory.files
-        kept = {file: files.get(file) for file in files.files if file.startswith(SET_ASIDE_FOLDER)}
-        if kept or LOSSES_FILE in files:
-            self._set_aside().load(files.get(LOSSES_FILE), kept, out)
-
-    def _set_aside(self) -> "SetAside":
-        replicas = self._broker.replicas
-        if replicas.set_aside is None:
-            from odradek.core.replica.set_aside import SetAside  # noqa: PLC0415 (most nodes never need it)
-
-            replicas.set_aside = SetAside(self._broker)
-        return replicas.set_aside
-
-    def _keep_records(self, follower: Follower, now: Now, out: Out) -> None:
-        self._set_aside().keep(follower, now, out)
-
-    def delete_strays(self, now: Now, out: Out) -> None:
-        """Remove the logs of deleted topics. A log of an unknown topic is only reported, and stays on the disk."""
-        store = self._broker.store
-        for name in (*store.strays, *store.logs):
-            partition = partition_of(name)
-            if name == METADATA_LOG or (partition is not None and partition.topic_id in self._image.topics_by_id):
-                continue
-            if partition is not None and partition.topic_id in self._known_topics:
-                topic = self._known_topics[partition.topic_id]
-                out.note("log of a deleted topic removed", topic=topic, **self._content_of(name))
-                store.delete(name, now, out)
-            else:
-                out.note("log of an unknown topic left alone", log=name)
-        self._known_topics.clear()
-
-    def _content_of(self, name: str) -> dict[str, object]:
-        """Return the fields for a note that describe which records are lost when this log is deleted."""
-        log = self._broker.store.logs.get(name)
-        return {"log": name} if log is None else {"log": name, "start": log.start, "end": log.end, "bytes": log.size}
 
     # The metadata ------------------------------------------------------------------------------------------------
 
@@ -185,12 +145,15 @@ class Catalog:
         """Apply the whole image: after a start, or when a snapshot replaced it."""
         self.reconfigure_broker()
         self._warn_of_unusable_settings(out)
-        for topic_id in [
-            known_id for known_id in self._broker.topics_by_id if known_id not in self._image.topics_by_id
-        ]:
-            self._remove_topic(topic_id, now, out)
+        for topic in list(self._broker.topics.values()):
+            current = self._image.topics_by_id.get(topic.id)
+            if current is None or current.name != topic.name:  # It may have been restored under another name.
+                self.discards.knew({topic.id: topic.name})
+                self._remove_topic(topic.id, now, out)
         for name in sorted(self._image.topics):
             self._apply_topic(self._image.topics[name], None, now, out)
+        self.discards.review(now, out)
+        self._trash_changed(None, now, out)
         self._broker.replicas.following.settle(now, out)
 
     def publish(self, records: tuple[Metadata, ...], now: Now, out: Out) -> None:
@@ -202,11 +165,16 @@ class Catalog:
         for record in records:
             if isinstance(record, RemoveTopicRecord):
                 touched.pop(bytes(record.topic_id), None)
-                self._remove_topic(bytes(record.topic_id), now, out)
+                for log in self._remove_topic(bytes(record.topic_id), now, out):
+                    self.discards.topic_deleted(bytes(record.topic_id), log, now, out)
+            elif isinstance(record, EraseTopicRecord):
+                self.discards.topic_erased(bytes(record.topic_id), now, out)
+                self._trash_changed(bytes(record.topic_id), now, out)
             elif isinstance(record, (PartitionChangeRecord, PartitionRecord)):
                 touched.setdefault(bytes(record.topic_id), {})[record.partition_id] = None
             elif isinstance(record, TopicRecord):
                 touched[bytes(record.topic_id)] = {}
+                self._trash_changed(bytes(record.topic_id), now, out)
             elif isinstance(record, ConfigRecord):
                 configured[record.resource_type, record.resource_name] = None
             elif (owner := self._owner_of(record)) is not None:
@@ -284,7 +252,7 @@ class Catalog:
         """Stop serving the partitions of a topic from the index `count` on.
 
         A topic loses partitions only if the quorum was recovered from metadata that is older than their creation. Their
-        logs stay on the disk, because nothing has deleted those records.
+        logs stay in the trash, because nothing has deleted those records.
         """
         while len(topic.leaders) > count:
             topic.leaders.pop()
@@ -306,6 +274,7 @@ class Catalog:
         broker = self._broker
         partition = TopicPartition(topic_image.topic_id, index)
         name = log_name(partition)
+        self.discards.take_back(name)
         log = broker.store.logs.get(name)
         if log is None:
             log = broker.store.create(name, log_settings, now)
@@ -339,12 +308,12 @@ class Catalog:
             unmarked = state.recovering and state.unclean_epoch < 0
             replica.unclean_epoch = state.leader_epoch if unmarked else state.unclean_epoch
             replica.guards_committed = level.reached(self._image, level.UNCLEAN_EPOCHS)
-            replica.keep_records = self._keep_records
+            replica.keep_records = self.discards.keep_records
             return None
         # A last leader that returns with an empty log has no sign of a loss.  A replica with records reports their cut.
         seems_unused = state.last_leader_returned and log.end == 0
         if state.recovering and state.unclean_epoch >= 0 and replica is not previous and not seems_unused:
-            self._set_aside().elected(replica, state.unclean_epoch, now, out)
+            broker.open_trash().losses.elected(replica, state.unclean_epoch, now, out)
         log.traffic = topic.traffic
         return replica
 
@@ -357,40 +326,40 @@ class Catalog:
             self._broker.replicas.following.settle(now, out)
 
     def _remove_replica(self, partition: TopicPartition, now: Now, out: Out) -> None:
-        """Drop the replica of a partition that is not assigned to this node, and delete its log if there is one."""
-        name = log_name(partition)
+        """Drop the replica of a partition that is not assigned to this node, and discard its log if there is one."""
         self._drop(partition, ErrorCode.NOT_LEADER_OR_FOLLOWER, out)
-        if name in self._broker.store.logs:
-            topic = self._image.topics_by_id[partition.topic_id].name
-            out.note(REPLICA_REMOVED, topic=topic, partition=partition.partition, **self._content_of(name))
-            self._broker.store.delete(name, now, out)
+        self.discards.replica_moved(partition, now, out)
+
+    def _trash_changed(self, topic_id: TopicId | None, now: Now, out: Out) -> None:
+        for feature in self._broker.features.hooks:
+            feature.trash_changed(self._broker, topic_id, now, out)
 
     def _drop(self, partition: TopicPartition, code: ErrorCode, out: Out) -> None:
         self._broker.replicas.drop(partition, code, out)
         for hooks in self._hooks:
             hooks.dropped(self._broker, partition)
 
-    def _remove_topic(self, topic_id: TopicId, now: Now, out: Out) -> None:
-        """Remove a deleted topic: fail the requests that wait for it, then delete its files."""
+    def _remove_topic(self, topic_id: TopicId, now: Now, out: Out) -> list[Log]:
+        """Stop serving a deleted topic, and fail the requests that wait for it. Returns its logs on this node."""
         broker = self._broker
         topic = broker.topics_by_id.pop(topic_id, None)
         if topic is None:
-            return
+            return []
         del broker.topics[topic.name]
         broker.deleted_traffic.add(topic.traffic)
         broker.copied.add(topic.copied)
-        deleted_bytes = 0
+        logs = []
         for index in range(len(topic.leaders)):
             if topic.name in broker.coordinators:
                 broker.coordinators[topic.name].leaderless(index, now, out)
             partition = TopicPartition(topic_id, index)
             self._drop(partition, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, out)
             if log_name(partition) in broker.store.logs:
-                deleted_bytes += broker.store.logs[log_name(partition)].size
-                broker.store.delete(log_name(partition), now, out)
+                logs.append(broker.store.logs[log_name(partition)])
         for feature in broker.features.hooks:
-            feature.topic_deleted(broker, topic.name, now, out)
-        out.note("topic deleted", topic=topic.name, partitions=len(topic.leaders), bytes=deleted_bytes)
+            feature.topic_deleted(broker, topic, now, out)
+        out.note("topic deleted", topic=topic.name, partitions=len(topic.leaders), bytes=sum(log.size for log in logs))
+        return logs
 
     # Settings ----------------------------------------------------------------------------------------------------
 

@@ -28,7 +28,7 @@ from odradek.core.records.validate import Accepted
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.topic import Topic
-from odradek.core.types import ConnId, Now, Offset, TopicPartition, WallMs
+from odradek.core.types import ConnId, Now, Offset, TopicId, TopicPartition, WallMs
 
 State = TypeVar("State")
 
@@ -106,8 +106,11 @@ class FeatureHooks(ABC, Generic[State]):
     def broker_ready(self, broker: Broker) -> None:
         """The partitions have their roles, and the broker is about to serve its first clients."""
 
-    def topic_deleted(self, broker: Broker, name: str, now: Now, out: Out) -> None:
+    def topic_deleted(self, broker: Broker, topic: Topic, now: Now, out: Out) -> None:
         """A topic was deleted, and its replicas here are dropped."""
+
+    def trash_changed(self, broker: Broker, topic_id: TopicId | None, now: Now, out: Out) -> None:
+        """The topic with this id may have left the trash, restored or erased. With None, any topic may have."""
 
     def session_closed(self, broker: Broker, conn: ConnId, now: Now, out: Out) -> None:
         """A connection of a client or of another node has closed."""

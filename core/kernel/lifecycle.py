@@ -122,6 +122,7 @@ class Life:
         assert self.stage is Stage.NEW, self.stage
         self.stage = Stage.OPENING
         self._broker.compaction_enabled = event.cleans and self._broker.config.log_cleaner_enable
+        self._broker.links_files = event.links
         self._broker.store.begin(now, out, event.boot_id)
 
     def directory_opened(self, fact: log_facts.DirectoryOpened, now: Now, out: Out) -> None:
@@ -130,6 +131,7 @@ class Life:
         store = self._broker.store
         assert store.directory is not None
         self.stage = Stage.LOADING
+        store.directory.tail_bytes_left = self._broker.config.log_set_aside_bytes
         self.clean = store.directory.clean is not None or not fact.names
         self._opening_logs[METADATA_LOG] = None
         store.open(METADATA_LOG, metadata_log_config(), now, out)
@@ -195,12 +197,13 @@ class Life:
         else:
             self._controller_registration = ControllerRegistration(broker, self._rng, self)
             incarnation = self._controller_registration.incarnation
-        self._catalog.load_losses(out)
+        self._catalog.discards.load(now, out)
         out.note(JOINING_QUORUM)
         broker.metadata.begin(NodeAdmission(broker, broker.metadata, incarnation, self), now, out)
 
     def controller_known(self, now: Now, out: Out) -> None:
         """There is an active controller (see `Publisher`): register with it at once."""
+        self._poke_trash(now)
         if self._controller_registration is not None:
             self._controller_registration.poke(now, out)
         if self._broker_registration is not None:
@@ -219,7 +222,6 @@ class Life:
         if not broker.ready:
             if not self.logs_intact:
                 broker.store.vouch(out)
-            self._catalog.delete_strays(now, out)
             broker.ready = True
             broker.clocked.append(broker.replicas)
             Retention(broker).begin(now)
@@ -228,6 +230,11 @@ class Life:
             self._ready(out)
         self.scrub.configure(now)
         self._poke_cleaner(now)
+
+    def _poke_trash(self, now: Now) -> None:
+        """Have deleted topics checked for their expiry, also on a node that has none of their logs."""
+        if self._broker.metadata.image.trash:
+            self._broker.open_trash().schedule(now)
 
     def _poke_cleaner(self, now: Now) -> None:
         if self.cleaner is None and self._broker.compaction_enabled and self._catalog.compacts:
@@ -262,6 +269,7 @@ class Life:
         """Apply committed metadata records (see `Publisher`). A stopping broker applies them too, because it must not
         write to partitions that other brokers now lead."""
         broker = self._broker
+        self._poke_trash(now)
         if broker.ready and self._broker_registration is not None:
             self._catalog.publish(records, now, out)
             self.scrub.configure(now)

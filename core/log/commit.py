@@ -70,6 +70,7 @@ class Committer:
 
     __slots__ = (
         "batches",
+        "before_reset",
         "checkpoint",
         "closing",
         "closing_frame",
@@ -110,6 +111,8 @@ class Committer:
         self.recorder = Recorder(limits, rng, self.logs)
         self.fullness = Fullness(limits)
         self.watermarks = Watermarks()
+        self.before_reset: Callable[[Log, Now, Out], None] = lambda log, now, out: None
+        """Is called with a log that is about to be emptied, so that the trash can keep its files."""
         self.journal_overdue = False
         """Whether a new journal is due, and had to wait because a frame of the old one was in flight."""
         self.indexes = IndexCache(limits.index_bytes_total)

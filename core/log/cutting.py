@@ -93,6 +93,7 @@ def undo(log: Log, base: Offset, now: Now, out: Out) -> None:
 
 def reset(log: Log, start: Offset, now: Now, out: Out) -> None:
     """Remove all records of the log, and let it begin at the offset `start`. This implements `Log.reset`."""
+    log.directory.before_reset(log, now, out)
     log.generation = next(log.directory.generations)
     log.lagging = False
     log.quarantined = ""

@@ -10,10 +10,11 @@ from typing import NamedTuple
 from odradek.core.log import journal
 from odradek.core.log.fullness import RESERVE
 from odradek.core.log.inventory import FILE_NAME, Inventory
-from odradek.core.log.losses import LOSSES_FILE, SET_ASIDE_FOLDER
+from odradek.core.log.losses import LOSSES_FILE
 from odradek.core.log.marker import MARKER
 from odradek.core.log.replay import Pictures
 from odradek.core.log.state import LogState
+from odradek.core.log.trash_names import TRASH_FOLDERS
 from odradek.core.log.watermarks import WATERMARKS_FILE, Watermark
 from odradek.core.types import FileName, Offset
 
@@ -45,6 +46,7 @@ class Directory:
         "journals",
         "lost",
         "pictures",
+        "tail_bytes_left",
         "watermarks",
         "whole",
     )
@@ -71,6 +73,8 @@ class Directory:
         """By log, why it must be quarantined after the attempt to write its journaled bytes back."""
         self.dropped_tails: dict[str, DroppedTail] = {}
         """By log, what this recovery has removed from its end."""
+        self.tail_bytes_left = 0
+        """How many more bytes of dropped tails this recovery may copy to the trash."""
 
     @property
     def may_lack_records(self) -> bool:
@@ -97,7 +101,7 @@ class Directory:
             file
             for file in self.files.files
             if file not in (MARKER, RESERVE, LOSSES_FILE, WATERMARKS_FILE)
-            and not file.startswith(SET_ASIDE_FOLDER)
+            and not file.startswith(TRASH_FOLDERS)
             and not FILE_NAME.fullmatch(file)
             and not journal.JOURNAL_NAME.fullmatch(file)
         )

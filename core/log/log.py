@@ -9,7 +9,7 @@ Invariant: start <= end, durable <= written <= end; segments ascend, and each en
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from random import Random
 from typing import TYPE_CHECKING, Final, Protocol
 
@@ -66,6 +66,7 @@ class LogDirectory(Protocol):
     producers: ProducerBudget
     generations: Iterator[int]
     removing: int
+    before_reset: Callable[[Log, Now, Out], None]
 
     def steady(self, log: Log, now: Now, out: Out) -> None: ...
 

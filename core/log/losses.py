@@ -1,17 +1,17 @@
 """This module defines the list that a node keeps of the records that were lost in leader elections, and its file
 format.
 
-After a downgrade, earlier releases of Odradek leave `LOSSES_FILE` and `SET_ASIDE_FOLDER` alone, as they do with every
-file that they do not know.
+Release 0.4.0 removes a listed file that is outside its own folder. So a file in the trash is stored under the key
+`trash_file`, which that release ignores after a downgrade.
 """
 
 import json
 from typing import Final, NamedTuple
 
+from odradek.core.log.trash_names import TRASH_FOLDER
 from odradek.core.types import FileName, Offset, WallMs
 
 LOSSES_FILE: Final[FileName] = "losses.json"
-SET_ASIDE_FOLDER: Final = "set-aside/"
 
 UNKNOWN_END: Final = -1
 
@@ -60,6 +60,9 @@ class LossList:
     def encode(self) -> bytes:
         """The content of the file."""
         entries = [loss._asdict() for loss in self.by_number.values()]
+        for entry in entries:
+            if entry["file"].startswith(TRASH_FOLDER):
+                entry.update(trash_file=entry["file"], file="")
         counts = {"last_number": self.last_number, "unlisted": self.unlisted}
         return json.dumps({"losses": entries, "reported_epochs": self.reported_epochs, **counts}).encode()
 
@@ -70,6 +73,7 @@ def decode(data: bytes) -> LossList | None:
     try:
         found = json.loads(bytes(data))
         for entry in found["losses"]:
+            entry["file"] = str(entry.get("trash_file", entry["file"]))
             losses.by_number[int(entry["number"])] = Loss._make(entry[field] for field in Loss._fields)
         losses.last_number = int(found["last_number"])
         losses.unlisted = int(found["unlisted"])

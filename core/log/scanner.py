@@ -21,6 +21,7 @@ from odradek.core.effects import Effect, Read, Remove, Sync, Truncate
 from odradek.core.log.boot import Fault, Values, perform_or_fail
 from odradek.core.log.config import LogConfig
 from odradek.core.log.directory import Directory, DroppedTail
+from odradek.core.log.dropped_tails import save_tail
 from odradek.core.log.log import Log, LogDirectory
 from odradek.core.log.marker import MARKER, OPEN
 from odradek.core.log.producer_table import decode as decode_producers
@@ -28,6 +29,7 @@ from odradek.core.log.replay import LogPicture
 from odradek.core.log.segment import Mark, Segment, index_file, log_file
 from odradek.core.log.state import LogState
 from odradek.core.log.torn_batch import why_not_torn
+from odradek.core.log.trash_names import Origin, Reason
 from odradek.core.records.batch import HEADER_BYTES, LENGTH_MIN, MAGIC, Header, check_crc, parse
 from odradek.core.records.thin import is_thinned
 from odradek.core.types import FileName, Now, Offset
@@ -397,6 +399,9 @@ class Scanner:
         effects: list[Effect] = []
         directory = self.directory
         log = self.log
+        later = [(self._file(base), 0) for base in directory.files.bases(self.name) if base > segment.base]
+        origin = Origin(self.now.wall, Reason.TAIL, self.name, log.end)
+        yield from save_tail(directory, origin, [(segment.file, segment.size), *later])
         kept = segment.base in log.bases and segment.size > 0
         if kept:
             # Synced, because a power cut could restore the tail below bytes that later segments prove.  That would look

@@ -27,7 +27,7 @@ from odradek.core.types import Buffer, FileName
 TAIL_FILE_NAME: Final = r"([^/]+/[^/]+\.log)\.(\d+)\.(\d+)\.([0-9a-f]{8})\.tail"
 """A pattern whose groups are the segment, the journal, the position and the checksum."""
 
-LEFT_OVER: Final = "an interrupted recovery has left records that their log may lack: dump and remove the file"
+LEFT_OVER: Final = "an interrupted recovery has left records that their log may lack: see `odradek trash list`"
 
 
 class TailFile(NamedTuple):
@@ -81,7 +81,7 @@ class TailFiles:
         self._files.drop(tail_file.name)
 
     def warn_of_leftovers(self) -> None:
-        """Log the tail files that this recovery has not released. They stay until the operator removes them.
+        """Log the tail files that this recovery has not released. The node then moves them to the trash.
 
         A tail file remains if it is damaged, if the journal is damaged, or if an earlier version of Odradek, which does
         not know tail files, has completed the interrupted recovery.

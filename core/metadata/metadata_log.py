@@ -395,7 +395,7 @@ class MetadataLog:
                 elif isinstance(record, r.PartitionChangeRecord) and record.leader_recovery_state == r.RECOVERING:
                     self._report_unclean(record, out)
                 topic = self.image.apply(record)
-                if isinstance(record, r.PartitionRecord) and record.leader_epoch > 0:
+                if isinstance(record, r.PartitionRecord) and record.leader_epoch == record.unclean_epoch > 0:
                     self._report_skipped_epochs(record, topic, out)
             self.applied = batch.end
             if batch.records:

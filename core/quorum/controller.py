@@ -21,7 +21,7 @@ from odradek.core.quorum.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image, fe
 from odradek.core.quorum.log_ends import LogEnds
 from odradek.core.quorum.settings import Altered, Replacement, ResourceChange
 from odradek.core.quorum.view import Decision, DecisionAction, View
-from odradek.core.types import NodeId
+from odradek.core.types import NodeId, WallMs
 from odradek.core.wire.brokers import (
     BrokerHeartbeatRequest,
     BrokerHeartbeatResponse,
@@ -132,9 +132,12 @@ class Controller:
         ids are zero."""
         return topics.create(self._view(), wanted, validate_only)
 
-    def delete_topics(self, wanted: Iterable[DeleteTopicState]) -> Decision[tuple[DeletableTopicResult, ...]]:
-        """Decide DeleteTopics v1-6. For versions before 6, pass one `DeleteTopicState` for each topic name."""
-        return topics.delete(self._view(), wanted)
+    def delete_topics(
+        self, wanted: Iterable[DeleteTopicState], at: WallMs = -1
+    ) -> Decision[tuple[DeletableTopicResult, ...]]:
+        """Decide DeleteTopics v1-6. For versions before 6, pass one `DeleteTopicState` for each topic name.
+        `at` is the present time, without which the topics do not go to the trash."""
+        return topics.delete(self._view(), wanted, at)
 
     def create_partitions(
         self, wanted: Sequence[CreatePartitionsTopic], validate_only: bool = False

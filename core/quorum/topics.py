@@ -5,7 +5,7 @@ The caller authorizes the requests.
 Invariant: nothing here changes the image; each function returns the records that do, and the result for each topic.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from odradek.core.config.node import BROKER_ROLE
 from odradek.core.config.schemas import check_topic_schemas, enabled_validation, has_registry
@@ -19,7 +19,15 @@ from odradek.core.quorum import records as r
 from odradek.core.quorum.describe import effective_topic
 from odradek.core.quorum.era import Era
 from odradek.core.quorum.identity import new_topic_id
-from odradek.core.quorum.image import TOPIC_RESOURCE, Image, PartitionImage, TopicImage, is_true, partition_record
+from odradek.core.quorum.image import (
+    TOPIC_RESOURCE,
+    DeletedTopic,
+    Image,
+    PartitionImage,
+    TopicImage,
+    is_true,
+    partition_record,
+)
 from odradek.core.quorum.names import (
     INTERNAL_TOPICS,
     METADATA_TOPIC,
@@ -32,7 +40,7 @@ from odradek.core.quorum.names import (
 )
 from odradek.core.quorum.placement import Placer, assigned
 from odradek.core.quorum.view import Decision, View
-from odradek.core.types import NO_TOPIC_ID, TopicId
+from odradek.core.types import NO_TOPIC_ID, TopicId, WallMs
 from odradek.core.wire.topics import (
     CreatableTopic,
     CreatableTopicConfigs,
@@ -44,6 +52,8 @@ from odradek.core.wire.topics import (
 )
 
 FACTOR_MAX = 32_767
+TRASH_PARTITIONS_MAX = 20_000
+"""The most partitions of deleted topics that the trash keeps, unless the last deletion alone had more."""
 
 
 class _Batch:
@@ -290,7 +300,12 @@ def _check_partition_limits(view: View, count: int, batch: _Batch, internal: boo
     """
     if batch.partitions + count > view.limits.partitions_per_request:
         raise _too_many(view.limits.partitions_per_request)
-    if not internal and view.image.partition_count + batch.partitions + count > view.limits.partitions_max:
+    if not internal:
+        _check_cluster_limit(view, count, batch.partitions)
+
+
+def _check_cluster_limit(view: View, count: int, created_before: int = 0) -> None:
+    if view.image.partition_count + created_before + count > view.limits.partitions_max:
         raise Refused(
             ErrorCode.POLICY_VIOLATION,
             f"The cluster has {view.image.partition_count} partitions and may have {view.limits.partitions_max}; "
@@ -317,9 +332,9 @@ def _shown(view: View, overrides: dict[str, str]) -> tuple[CreatableTopicConfigs
     )
 
 
-def delete(view: View, wanted: Iterable[DeleteTopicState]) -> Decision[tuple[DeletableTopicResult, ...]]:
+def delete(view: View, wanted: Iterable[DeleteTopicState], at: WallMs) -> Decision[tuple[DeletableTopicResult, ...]]:
     """Decide DeleteTopics v1-6; requests before version 6 identify topics only by name.  Internal topics cannot be
-    deleted (docs/using/topics.md)."""
+    deleted (docs/using/topics.md).  `at` is the present time."""
     counts: dict[tuple[str | None, TopicId], int] = {}
     unique: dict[tuple[str | None, TopicId], DeleteTopicState] = {}
     for state in wanted:
@@ -340,7 +355,29 @@ def delete(view: View, wanted: Iterable[DeleteTopicState]) -> Decision[tuple[Del
             results.append(_outcome(topic.name, topic.topic_id, ErrorCode.NONE, None))
         except Refused as refused:
             results.append(_outcome(state.name, key[1], refused.code, refused.message))
-    return Decision(tuple(r.RemoveTopicRecord(topic_id=topic_id) for topic_id in gone), tuple(results))
+    has_trash = view.config.log_trash_ms > 0 and level.reached(view.image, level.TRASH)
+    removals = [r.RemoveTopicRecord(topic_id=topic_id, trashed_at=at if has_trash else -1) for topic_id in gone]
+    return Decision((*_displaced_from_trash(view.image, gone), *removals), tuple(results))
+
+
+def _displaced_from_trash(image: Image, deleted: Iterable[TopicId]) -> Iterator[r.EraseTopicRecord]:
+    """Yield the records that erase the oldest topics in the trash, as far as the newly deleted ones need their room."""
+    added = sum(len(image.topics_by_id[topic_id].partitions) for topic_id in deleted)
+    excess = added + sum(len(topic.partitions) for topic in image.trash.values()) - TRASH_PARTITIONS_MAX
+    if not added or excess <= 0:
+        return
+    for topic in sorted(image.trash.values(), key=lambda topic: topic.deleted_at):
+        yield r.EraseTopicRecord(topic_id=topic.topic_id)
+        excess -= len(topic.partitions)
+        if excess <= 0:
+            return
+
+
+def check_restored(view: View, name: str, topic: DeletedTopic) -> None:
+    """Raise `Refused` unless the rules for new topics allow this deleted topic to come back with the name `name`."""
+    _check_name(view.image, name, _Batch(view))
+    _check_cluster_limit(view, len(topic.partitions))
+    topic_policy.check_new_topic(view, name, len(topic.partitions[0].replicas), topic.settings)
 
 
 def _deletable(view: View, wanted: DeleteTopicState) -> TopicImage:

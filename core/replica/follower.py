@@ -141,7 +141,7 @@ class Follower:
         """The leader epoch of the last unclean election. Records of earlier epochs may be committed although the leader
         lacks them."""
         self.keep_records: Callable[[Follower, Now, Out], None] | None = None
-        """A callback that is run before a truncation that may remove committed records. It saves the records from the
+        """A callback that is run before every truncation that removes records. It saves the records from the
         offset `cut_to` on, and then calls `records_kept`."""
         self._kept = False
         """Whether the records that the pending truncation to `cut_to` removes have been saved by `keep_records`."""
@@ -447,15 +447,16 @@ class Follower:
             out.emit(LeaderDisputed(self.partition, self.epoch))
         self._back_off(now)
 
-    def _may_be_committed(self, first: Offset) -> bool:
+    def may_be_committed(self, first: Offset) -> bool:
         """Whether the records from `first` on may have been committed. The high watermark alone does not decide this:
-        it lags, and a restart forgets it. But a leader that was elected cleanly has every committed record."""
+        it lags. But a leader that was elected cleanly has every committed record."""
         log = self.log
-        return first < log.end and (first < self.high_watermark or 0 <= log.epochs.at(first) < self.unclean_epoch)
+        return first < log.end and (
+            first < max(self.high_watermark, log.committed) or 0 <= log.epochs.at(first) < self.unclean_epoch
+        )
 
     def records_kept(self, now: Now, out: Out) -> None:
-        """Carry out the pending truncation, which may remove committed records. `keep_records` calls this once it has
-        recorded the loss and saved as many of the records as it could."""
+        """Carry out the pending truncation. `keep_records` calls this once it has saved what it could."""
         self._kept = True
         self._cut(now, out)
 
@@ -477,7 +478,7 @@ class Follower:
             self.cut_to = None
             self._announce_emptying(now, out)
             return
-        if self.keep_records is not None and not self._kept and self._may_be_committed(max(to, log.start)):
+        if self.keep_records is not None and not self._kept and max(to, log.start) < log.end:
             self.keep_records(self, now, out)
             return
         if empties_log:

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from itertools import islice
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import Final, Protocol
 
 from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode
@@ -24,9 +24,6 @@ from odradek.core.replica.leader import Leader
 from odradek.core.replica.leadership import Leadership
 from odradek.core.replica.throttle import Throttle
 from odradek.core.types import MS, Instant, NodeId, Now, TopicPartition
-
-if TYPE_CHECKING:
-    from odradek.core.replica.set_aside import SetAside
 
 REVIEWS_PER_STEP: Final = 1_000
 
@@ -60,7 +57,6 @@ class Replicas:
         "following",
         "leader_throttle",
         "leadership",
-        "set_aside",
     )
 
     def __init__(
@@ -77,9 +73,6 @@ class Replicas:
         self.by_log: dict[str, Leader | Follower] = {}
         self.leader_throttle = Throttle()
         self.follower_throttle = Throttle()
-        self.set_aside: SetAside | None = None
-        """The object that saves the records which replicas must truncate after an unclean election; None on a node that
-        has never lost records in that way."""
         self._reads = reads
         self._review_at: Instant | None = None
         """When to check next whether followers keep up; None while no leader here has followers."""
@@ -230,8 +223,6 @@ class Replicas:
         """Review every replica, because the disk has become full or has space again. While it is full, other replicas
         should lead and form the ISR, where there are any."""
         self.context.disk_full = full
-        if full and self.set_aside is not None:
-            self.set_aside.disk_full(out)
         for replica in list(self.by_partition.values()):
             if isinstance(replica, Leader):
                 replica.review(now, out)

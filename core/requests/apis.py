@@ -96,6 +96,7 @@ _CREATION_AUDIT: Final = NotAudited("a topic that it creates is recorded as Crea
 _LEVEL_BY_SETTING: Final = AnyLevel("the controller checks the level of each setting")
 _ACL_LIMIT: Final = BoundedBy("the limits on the entries and the comparisons of one request")
 _TOKEN_LIMIT: Final = BoundedBy("the limit on the number of tokens")
+_TRASH_LIMIT: Final = BoundedBy("the limits on the entries of the trash and of one request")
 _PARTITION_COUNT: Final = BoundedBy("the number of partitions")
 
 
@@ -127,6 +128,24 @@ def _describe_log_dirs() -> Handler:
     from odradek.core.requests.log_dirs import describe_log_dirs
 
     return describe_log_dirs
+
+
+def _describe_trash() -> Handler:
+    from odradek.core.requests.trash import describe_trash
+
+    return describe_trash
+
+
+def _restore_topics() -> Handler:
+    from odradek.core.requests.trash import restore_topics
+
+    return restore_topics
+
+
+def _empty_trash() -> Handler:
+    from odradek.core.requests.trash import empty_trash
+
+    return empty_trash
 
 
 def _dismiss_losses() -> Handler:
@@ -440,6 +459,18 @@ APIS: Final = (
     Api(ApiKey.DESCRIBE_NODE_STATE, Lazy(_describe_node_state), Listeners.BOTH, THIS_NODE,
         rights=(on_cluster(Operation.DESCRIBE_CONFIGS),),
         quota=REQUEST_TIME, level=STORES_NOTHING, work=_PARTITION_COUNT, order=IN_ORDER, audit=READS_ONLY),
+    Api(ApiKey.DESCRIBE_TRASH, Lazy(_describe_trash), Listeners.CLIENTS, THIS_NODE,
+        rights=(on_cluster(Operation.DESCRIBE),),
+        quota=REQUEST_TIME, level=STORES_NOTHING, work=_TRASH_LIMIT, order=IN_ORDER, audit=READS_ONLY),
+    Api(ApiKey.RESTORE_TOPICS, Lazy(_restore_topics), Listeners.BOTH, ACTIVE_CONTROLLER,
+        rights=(on_cluster(Operation.ALTER), on_each_topic(Operation.CREATE, instead=Operation.CREATE)),
+        quota=PartitionQuota(mutations.restored_with_topic, rejects_since=0),
+        level=Level(level.TRASH, "Restoring a topic"), work=_PARTITION_COUNT, order=IN_ORDER, audit=AUDITED),
+    Api(ApiKey.EMPTY_TRASH, Lazy(_empty_trash), Listeners.BOTH,
+        AnsweredBy(controller=True, unless=lambda request: not request.topic_ids),
+        rights=(on_cluster(Operation.ALTER),),
+        quota=REQUEST_TIME, level=AnyLevel("below level 5 the trash has only files"), work=_TRASH_LIMIT,
+        order=IN_ORDER, audit=AUDITED),
 
     # From nodes to the active controller.
     Api(ApiKey.BROKER_REGISTRATION, brokers.register, Listeners.CONTROLLERS, THIS_NODE,

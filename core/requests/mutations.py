@@ -75,6 +75,15 @@ def deleted_with_topic(broker: Broker, entry: Any, existing: int | None) -> int:
     return existing or 0
 
 
+def restored_with_topic(broker: Broker, entry: Any, existing: int | None) -> int:
+    """The partitions that an entry of RestoreTopics brings back."""
+    deleted = broker.metadata.image.trash.get(bytes(entry.deleted_id))
+    if deleted is not None:
+        return len(deleted.partitions)
+    numbers = [copy.partition_index for report in entry.brokers for copy in report.copies]
+    return _if_valid(broker, 1 + max(numbers, default=0))
+
+
 def added_to_topic(broker: Broker, entry: Any, existing: int | None) -> int:
     """The partitions that an entry of CreatePartitions creates."""
     return 0 if existing is None else _if_valid(broker, entry.count - existing)

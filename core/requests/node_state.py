@@ -22,7 +22,7 @@ from odradek.core.config.address import Address
 from odradek.core.config.node import CONTROLLER_ROLE
 from odradek.core.connections.session import Call, Session
 from odradek.core.kernel.broker import Broker
-from odradek.core.log.losses import Loss
+from odradek.core.log.losses import Loss, LossList
 from odradek.core.quorum.image import BROKER_RESOURCE, NO_LEADER
 from odradek.core.quorum.names import INTERNAL_TOPICS
 from odradek.core.security.acl import Operation, ResourceType
@@ -45,7 +45,7 @@ def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
 
 def _report(broker: Broker, session: Session) -> str:
-    return json.dumps(_state(broker, partial(_visible_name, broker, session)))
+    return json.dumps(_state(broker, partial(visible_topic_name, broker, session)))
 
 
 def as_setting(broker: Broker, session: Session, request: DescribeConfigsRequest) -> DescribeConfigsResponse:
@@ -56,7 +56,7 @@ def as_setting(broker: Broker, session: Session, request: DescribeConfigsRequest
     return DescribeConfigsResponse(results=(result,))
 
 
-def _visible_name(broker: Broker, session: Session, name: str) -> str:
+def visible_topic_name(broker: Broker, session: Session, name: str) -> str:
     """Return the name of a topic, or a placeholder if the client may not describe it. The placeholder ends with a part
     of the topic's id, so that the entries of different topics stay apart and those from different nodes match."""
     if name in INTERNAL_TOPICS or broker.authorizer.allows(session, Operation.DESCRIBE, ResourceType.TOPIC, name):
@@ -67,8 +67,8 @@ def _visible_name(broker: Broker, session: Session, name: str) -> str:
 
 def _visible_loss(loss: Loss, visible_name: Callable[[str], str]) -> Loss:
     """Return the report of records lost in an unclean election, as this client may see it. If the client may not
-    describe the topic, its name is hidden, and so is the path of the file with the saved records, which contains that
-    name."""
+    describe the topic, its name is hidden, and so is the path of the file with the saved records, which may contain
+    that name."""
     topic = visible_name(loss.topic)
     return loss if topic == loss.topic else loss._replace(topic=topic, file=loss.file and HIDDEN_NAME)
 
@@ -76,9 +76,9 @@ def _visible_loss(loss: Loss, visible_name: Callable[[str], str]) -> Loss:
 def _state(broker: Broker, visible_name: Callable[[str], str]) -> dict[str, object]:
     metadata, raft = broker.metadata, broker.metadata.raft
     assert raft is not None, "it exists before any connection is accepted"
-    replicas, set_aside = broker.replicas.by_partition, broker.replicas.set_aside
+    replicas = broker.replicas.by_partition
     damaged = [key for key, replica in replicas.items() if replica.log.quarantined]
-    losses = [] if set_aside is None else set_aside.losses.undismissed
+    losses = LossList() if broker.trash is None else broker.trash.losses.stored
     return {
         "node": broker.config.node_id,
         "directory": raft.key.directory.hex(),
@@ -95,8 +95,8 @@ def _state(broker: Broker, visible_name: Callable[[str], str]) -> dict[str, obje
         "certificates": list(broker.certificates.values()),
         "shortfalls": metadata.advice.shortfalls,
         **_of_features(broker, visible_name),
-        "losses": [_visible_loss(loss, visible_name) for loss in losses],
-        "unlisted_losses": 0 if set_aside is None else set_aside.losses.unlisted,
+        "losses": [_visible_loss(loss, visible_name) for loss in losses.undismissed],
+        "unlisted_losses": losses.unlisted,
         "observations": [
             [observed.node, observed.kind.name, observed.detail, observed.kind.advice]
             for observed in broker.observations.current.values()

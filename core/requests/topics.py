@@ -64,7 +64,14 @@ def delete_topics(broker: Broker, call: Call, now: Now, out: Out) -> None:
     topics = body.topics if call.version >= 6 else tuple(DeleteTopicState(name=name) for name in body.topic_names)
     blank = tuple(DeletableTopicResult(name=topic.name, topic_id=topic.topic_id) for topic in topics)
     settle(
-        broker, call, lambda controller: controller.delete_topics(topics), blank, _deleted, now, out, body.timeout_ms
+        broker,
+        call,
+        lambda controller: controller.delete_topics(topics, now.wall),
+        blank,
+        _deleted,
+        now,
+        out,
+        body.timeout_ms,
     )
 
 

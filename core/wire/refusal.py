@@ -96,6 +96,7 @@ LISTS: Final[dict[int, tuple[Answered, ...]]] = {
     ApiKey.DELETE_SHARE_GROUP_OFFSETS: (Answered("topics", "responses", "topic_name"),),
     ApiKey.DESCRIBE_TOPIC_PARTITIONS: (Answered("topics", "topics", "name"),),
     ApiKey.ALTER_MIRRORS: (Answered("topics", "topics", "name"),),
+    ApiKey.RESTORE_TOPICS: (Answered("topics", "topics", "name"),),
     ApiKey.APPEND_MIRRORS: _TOPICS,
     ApiKey.DESCRIBE_SHARE_WAITS: (Answered("topics", "topics", "name", _INDEXES),),
 }

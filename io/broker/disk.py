@@ -17,7 +17,7 @@ from collections import deque
 from collections.abc import Callable
 from typing import Any, Protocol
 
-from odradek.core.effects import Append, List, Read, Remove, Replace, Sync, Truncate
+from odradek.core.effects import Append, Link, List, Read, Remove, Replace, Sync, Truncate
 from odradek.core.events import Done, Event, Failed
 from odradek.core.types import Buffer, FileName, made
 from odradek.io.broker.failed_sync import record_failure
@@ -107,6 +107,7 @@ class Disk:
             Truncate: self.truncate,
             Replace: self.replace,
             Remove: self.remove,
+            Link: self.link,
             List: self.list,
         }
         """The method that performs each type of effect."""
@@ -227,6 +228,21 @@ class Disk:
             self.files.unpin(file)
         self.owed = True
         self.syncs[True].setdefault(effect.file, SyncJob(None, 0, (), [])).thens.append(effect.then)
+
+    def link(self, effect: Link) -> None:
+        """Make a hard link at once. Both threads sync its directories, so that no later sync overtakes that."""
+        if self.health.dead:
+            self.events.append(Failed(effect.then, "EIO"))
+            return
+        self._write_pending(effect.file)
+        try:
+            self.files.link(effect.file, effect.to)
+        except OSError as error:
+            self.events.append(Failed(effect.then, errno.errorcode.get(error.errno or 0, "EIO")))
+            return
+        self.owed = True
+        self.syncs[False].setdefault(effect.to, SyncJob(None, 0, (), []))
+        self.syncs[True].setdefault(effect.to, SyncJob(None, 0, (), [])).thens.append(effect.then)
 
     def list(self, effect: List) -> None:
         """List the directory; all effects requested before are visible."""

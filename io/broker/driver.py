@@ -158,7 +158,7 @@ class Hub:
     async def run(self) -> str:
         """Run until the node halts; returns the reason, '' after a clean stop.  The hub cannot be used again."""
         try:
-            self._round([], Started(system.boot_id(), cleans=True))
+            self._round([], Started(system.boot_id(), cleans=True, links=True))
             while self.why is None:
                 with trio.CancelScope() as self.timer:
                     self.armed = None

@@ -218,6 +218,26 @@ class Files:
             self._remove_directory(above)
         return file
 
+    def link(self, name: FileName, to: FileName) -> None:
+        """Give a file the second name `to`, and create the directories of that name."""
+        check(name)
+        check(to)
+        source_path, _, source_name = name.rpartition("/")
+        target_path, _, target_name = to.rpartition("/")
+        with contextlib.ExitStack() as stack:
+            source = self.open_directory(source_path)
+            stack.callback(os.close, source)
+            self.make_directories(to)
+            target = self.open_directory(target_path)
+            stack.callback(os.close, target)
+            try:
+                os.link(source_name, target_name, src_dir_fd=source, dst_dir_fd=target, follow_symlinks=False)
+            except OSError:
+                if target_path:
+                    self._remove_directory(target_path)
+                raise
+        self.changed_entry(target_path)
+
     def _remove_directory(self, path: str) -> None:
         above, _, last = path.rpartition("/")
         fd = self.open_directory(above)

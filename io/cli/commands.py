@@ -48,6 +48,7 @@ COMMANDS_BY_TASK = {
     "Copy and recover data": {
         "backup": ("odradek.io.cli.backup", "save topics and the offsets of groups to files"),
         "restore": ("odradek.io.cli.restore", "write a backup into a cluster"),
+        "trash": ("odradek.io.cli.trash", "list what was deleted or discarded, and restore a deleted topic"),
         "mirror": ("odradek.io.cli.mirror", "copy a running cluster with the same offsets, and take over from it"),
         "log": ("odradek.io.cli.log", "dump, verify and repair the files of a node, without a broker"),
     },

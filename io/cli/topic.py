@@ -107,7 +107,7 @@ def delete(argv: list[str]) -> int:
     """Run `odradek topic delete`, which deletes topics with their records."""
     parser = Parser(
         f"{PROG} delete",
-        "Delete topics with all their records.  This cannot be undone.",
+        "Delete topics with all their records.  `odradek trash restore` undoes this, by default within an hour.",
         "examples:\n  odradek topic delete events\n  odradek topic delete events logs --if-exists",
     )
     parser.add_argument("names", nargs="+", metavar="NAME")

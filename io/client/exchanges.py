@@ -168,6 +168,14 @@ from odradek.core.wire.transactions import (
     WriteTxnMarkersRequest,
     WriteTxnMarkersResponse,
 )
+from odradek.core.wire.trash import (
+    DescribeTrashRequest,
+    DescribeTrashResponse,
+    EmptyTrashRequest,
+    EmptyTrashResponse,
+    RestoreTopicsRequest,
+    RestoreTopicsResponse,
+)
 from odradek.core.wire.versions import ApiVersionsRequest, ApiVersionsResponse
 
 
@@ -199,6 +207,12 @@ class Ask(Protocol):
     def __call__(self, body: DescribeNodeStateRequest, **how: Unpack[Options]) -> DescribeNodeStateResponse: ...
     @overload
     def __call__(self, body: DismissLossesRequest, **how: Unpack[Options]) -> DismissLossesResponse: ...
+    @overload
+    def __call__(self, body: DescribeTrashRequest, **how: Unpack[Options]) -> DescribeTrashResponse: ...
+    @overload
+    def __call__(self, body: RestoreTopicsRequest, **how: Unpack[Options]) -> RestoreTopicsResponse: ...
+    @overload
+    def __call__(self, body: EmptyTrashRequest, **how: Unpack[Options]) -> EmptyTrashResponse: ...
     @overload
     def __call__(self, body: ListOffsetsRequest, **how: Unpack[Options]) -> ListOffsetsResponse: ...
     @overload

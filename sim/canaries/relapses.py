@@ -131,7 +131,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.replica.follower", "if not self.log.quarantined:", "if False:", "TruncationSurvivesBadReads"
     ),
     "set-aside-without-an-index": _without(
-        "core.replica.set_aside", " and probe.is_index:", " and False:", "TruncationSurvivesBadReads"
+        "core.trash.cuts", " and probe.is_index:", " and False:", "TruncationSurvivesBadReads"
     ),
     "truncation-of-an-emptied-log": _without(
         "core.replica.follower",

@@ -39,6 +39,7 @@ BASE_SETTINGS: Final[Settings] = {
     "process.roles": "broker,controller",
     "controller.listener.names": "CONTROLLER",
     "durability": "sync",
+    "log.trash.ms": 0,
     "auto.create.topics.enable": "false",
     "offsets.topic.num.partitions": 1,
     "transaction.state.log.num.partitions": 1,

@@ -9,6 +9,7 @@ a fault beyond the budget was injected. Nothing larger than a sector is written 
 
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager
+from copy import deepcopy
 from random import Random
 from typing import Final
 
@@ -148,6 +149,18 @@ class Disk:
             file.cache = None
             _forget_corruption(file, 0)
             self.unreadable.pop(name, None)
+
+    def link(self, name: FileName, to: FileName) -> bool:
+        """Give a file a second name, with the same unsynced changes and the same damage. Return False if the file does
+        not exist. The two names share no later change, because a node only removes the first."""
+        check(to)
+        file = self.files.get(name)
+        if file is None or file.cache is None:
+            return False
+        self.files[to] = deepcopy(file)
+        if name in self.unreadable:
+            self.unreadable[to] = list(self.unreadable[name])
+        return True
 
     def listing(self) -> tuple[tuple[FileName, int], ...]:
         return tuple(sorted((name, len(file.cache)) for name, file in self.files.items() if file.cache is not None))

@@ -11,14 +11,14 @@ from collections.abc import Callable
 from random import Random
 from typing import Any
 
-from odradek.core.effects import Append, List, Read, Remove, Replace, Sync, Truncate
+from odradek.core.effects import Append, Link, List, Read, Remove, Replace, Sync, Truncate
 from odradek.core.events import Done, Event, Failed
 from odradek.core.types import FileName, Instant, made
 from odradek.sim.world import World
 from odradek.sim.world.disk import MISREAD, Disk
 from odradek.sim.world.randomness import between, skewed
 
-DiskEffect = Append | Sync | Read | Truncate | Replace | Remove | List
+DiskEffect = Append | Sync | Read | Truncate | Replace | Remove | Link | List
 US = 1000
 NOT_DELIVERED = 1 << 62
 
@@ -107,6 +107,9 @@ class TimedDisk:
 
     def submit(self, effect: DiskEffect) -> None:
         """Submit an effect. Its completion is delivered later."""
+        if type(effect) is Link:
+            self._link(effect)
+            return
         lane = self.lanes[getattr(effect, "file", "")]
         now = self.world.now
         self.numbers += 1
@@ -131,6 +134,17 @@ class TimedDisk:
         if self.on_pending is not None and isinstance(effect, Append):
             watcher, self.on_pending = self.on_pending, None
             watcher()
+
+    def _link(self, effect: Link) -> None:
+        """Perform a link at once, as the contract demands. The new name lacks the appends that are still pending."""
+        is_linked = not self.fatal_error and self.disk.link(effect.file, effect.to)
+        life = self.life
+
+        def complete() -> None:
+            if life == self.life:
+                self.deliver(Done(effect.then) if is_linked else Failed(effect.then, "ENOENT"))
+
+        self.world.at(max(self.world.now + US, self.hung_until), self.name, complete)
 
     @property
     def pending(self) -> int:

@@ -227,7 +227,7 @@ class Host:
         self.timed_disk.failed = False
         self.timed_disk.trusts_failed_fsync = self.timed_disk.fsync_failed
         self.disk.number_at_start = self.disk.number
-        self.post(ev.Started(self.boot_id, cleans=self.worker is not None))
+        self.post(ev.Started(self.boot_id, cleans=self.worker is not None, links=True))
 
     @property
     def boot_id(self) -> str:

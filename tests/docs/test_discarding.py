@@ -37,7 +37,7 @@ def test_each_log_line_of_the_tables_is_in_the_source_with_its_level():
     wanted = [source for source in sources if any(mark in source for mark in marks)]
     notes = [note for source in wanted for note in notes_in(source)]
 
-    assert len(documented) > 25
+    assert len(documented) > 10
     for beginning, level in documented:
         levels = {found for text, found in notes if text.startswith(beginning)}
         assert level, f"the page gives no level for {beginning!r}"

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from odradek.core.log.losses import SET_ASIDE_FOLDER
+from odradek.core.log.trash_names import TRASH_FOLDER
 from odradek.io.testing import SERVE, Cluster
 from tests.docs.scenarios.records import values
 from tests.support.losses import SHORT_SESSIONS, cut_after_an_election, run_command
@@ -25,7 +25,7 @@ def test_the_last_release_reads_the_new_metadata_and_leaves_losses_alone(tmp_pat
         cut_after_an_election(cluster)
         run_command(cluster, "partition", "reassign", "events:0=1,2,3", "--wait")  # Node 1 is marked as catching up.
         losses = run_command(cluster, "partition", "losses")
-        assert SET_ASIDE_FOLDER in losses
+        assert TRASH_FOLDER in losses
 
         restart(old)
         assert values(cluster.bootstrap_servers, "events") == [b"kept"]

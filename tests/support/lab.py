@@ -102,7 +102,7 @@ class Lab:
     # Running -----------------------------------------------------------------------------------------------------
 
     def boot(self, boot_id: str = "", cleans: bool = False) -> "Lab":
-        self.feed(ev.Started(boot_id, cleans))
+        self.feed(ev.Started(boot_id, cleans, links=True))
         assert self.node.broker.ready, (self.node.stage, self.halted, self.notes[-3:])
         return self
 
@@ -189,6 +189,8 @@ class Lab:
                 files[file] = bytearray(data)
             case ef.Remove(file):
                 files.pop(file, None)
+            case ef.Link(file, to) if file in files:
+                files[to] = bytearray(files[file])
             case ef.List():
                 return tuple(sorted((name, len(data)) for name, data in files.items()))
             case ef.Sync(file):

@@ -1,4 +1,4 @@
-"""This module describes changes of the cluster's nodes, voters and feature levels to the audit log."""
+"""This module describes changes of the cluster's nodes, voters, feature levels and trash to the audit log."""
 
 from collections.abc import Iterable, Iterator
 from typing import Any, Final
@@ -51,6 +51,23 @@ def _dismiss_losses(node: AuditServices, request: Any) -> Iterator[Change]:
     yield Change("broker", str(node.config.node_id), dismissed, None)
 
 
+def _in_trash(node: AuditServices, topic_id: bytes) -> dict[str, Value]:
+    deleted = newest_image(node).trash.get(topic_id)
+    return {"id": id_text(topic_id), "deleted_topic": None if deleted is None else deleted.name}
+
+
+def _restore_topics(node: AuditServices, request: Any) -> Iterator[Change]:
+    for topic in request.topics:
+        yield Change("topic", topic.name, None, _in_trash(node, bytes(topic.deleted_id)), topic.name)
+
+
+def _empty_trash(node: AuditServices, request: Any) -> Iterator[Change]:
+    for topic_id in map(bytes, request.topic_ids):
+        yield Change("trash", id_text(topic_id), _in_trash(node, topic_id), None)
+    for path in request.paths:
+        yield Change("trash", path, {"broker": node.config.node_id}, None)
+
+
 DESCRIPTIONS: Final[dict[int, Description]] = {
     ApiKey.UPDATE_FEATURES: Description(_update_features),
     ApiKey.ADD_RAFT_VOTER: Description(_add_voter),
@@ -58,4 +75,8 @@ DESCRIPTIONS: Final[dict[int, Description]] = {
     ApiKey.UNREGISTER_BROKER: Description(_unregister_broker),
     ApiKey.UNREGISTER_CONTROLLER: Description(_unregister_controller),
     ApiKey.DISMISS_LOSSES: Description(_dismiss_losses),
+    ApiKey.RESTORE_TOPICS: Description(
+        _restore_topics, lambda response: [(topic.name, topic) for topic in response.topics]
+    ),
+    ApiKey.EMPTY_TRASH: Description(_empty_trash),
 }

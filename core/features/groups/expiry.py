@@ -9,6 +9,7 @@ cannot be read, nor while an open transaction may replace it.
 from odradek.core.coordinator.out import Budget
 from odradek.core.features.groups.kinds import AnyGroup
 from odradek.core.features.groups.ledger import TopicAndPartition
+from odradek.core.features.groups.offset_deletion import TRASH_PREFIX
 from odradek.core.features.groups.schema import LedgerChange, OffsetCommitValue, OffsetKey, offset_change
 from odradek.core.features.groups.shard_context import ShardContext
 from odradek.core.types import NO_TIMESTAMP
@@ -70,19 +71,25 @@ def log_dropped_offsets(ctx: ShardContext, tombstones: list[LedgerChange], why: 
     dropped: dict[tuple[str, str], list[str]] = {}
     for change in tombstones:
         key = change.name
-        if isinstance(key, OffsetKey) and (value := ctx.ledger.offsets_of(key.group).get((key.topic, key.partition))):
+        if not isinstance(key, OffsetKey) or key.topic.startswith(TRASH_PREFIX):  # It was logged at the deletion.
+            continue
+        if value := ctx.ledger.offsets_of(key.group).get((key.topic, key.partition)):
             dropped.setdefault((key.group, key.topic), []).append(f"{key.partition}:{value.offset}")
     for (group_id, topic), offsets in dropped.items():
         ctx.out.note("committed offsets dropped", group=group_id[:255], topic=topic, offsets=",".join(offsets), why=why)
 
 
 def _candidates(group: AnyGroup, partitions: list[TopicAndPartition]) -> list[TopicAndPartition]:
-    """The offsets that may expire in the current state of the group."""
+    """The offsets that may expire in the current state of the group. Those in the trash go with their topic."""
     topics = group.retained()
     if topics is None:
         return []
     retained = frozenset(topics)
-    return [partition for partition in partitions if partition[0] not in retained]
+    return [
+        partition
+        for partition in partitions
+        if partition[0] not in retained and not partition[0].startswith(TRASH_PREFIX)
+    ]
 
 
 def _has_expired(ctx: ShardContext, group: AnyGroup, value: OffsetCommitValue) -> bool:

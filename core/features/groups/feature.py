@@ -15,7 +15,8 @@ from odradek.core.features.groups.config import group_config
 from odradek.core.features.groups.service import GroupCoordinator
 from odradek.core.kernel.broker import Broker
 from odradek.core.quorum.names import OFFSETS_TOPIC
-from odradek.core.types import Now
+from odradek.core.replica.topic import Topic
+from odradek.core.types import Now, TopicId
 
 if TYPE_CHECKING:
     from odradek.core.metrics.metric import Table
@@ -41,8 +42,11 @@ class GroupsFeature(Feature["GroupCoordinator"]):
 
         return TABLES
 
-    def topic_deleted(self, broker: Broker, name: str, now: Now, out: Out) -> None:
-        self.of(broker).topic_deleted(name, now, out)
+    def topic_deleted(self, broker: Broker, topic: Topic, now: Now, out: Out) -> None:
+        self.of(broker).topic_deleted(topic.name, topic.id, now, out)
+
+    def trash_changed(self, broker: Broker, topic_id: TopicId | None, now: Now, out: Out) -> None:
+        self.of(broker).trash_changed(topic_id, now, out)
 
     def totals(self, broker: Broker) -> Iterable[Total]:
         yield total_of("limits.groups.bytes", self.of(broker).memory_budget.used, broker.limits)

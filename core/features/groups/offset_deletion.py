@@ -1,26 +1,53 @@
-"""This module deletes the committed offsets of deleted topics, a slice at a time.
+"""This module makes committed offsets follow their topic into the trash and out of it, a slice at a time.
+
+Offsets are stored by the name of their topic, and a new topic may take the name of a deleted one. While a topic is in
+the trash, its offsets are stored under its *trash name*, which is made from its id, and which no topic can have. They
+move to the topic's name when it is restored, and are deleted when it is gone for good.
 
 Invariant: an offset of a deleted topic is never shown to a client, and its tombstone is written before its group
 commits for a new topic of the same name.
 """
 
+import re
 from collections.abc import Iterable
 
 from odradek.core.coordinator.out import Budget
 from odradek.core.features.groups.ledger import GroupLedger, GroupOffsets, TopicAndPartition
-from odradek.core.features.groups.schema import LedgerChange, OffsetKey, offset_change
+from odradek.core.features.groups.schema import LedgerChange, OffsetCommitValue, OffsetKey, offset_change
+from odradek.core.quorum.image import Image
+from odradek.core.types import NO_TOPIC_ID, TopicId
+
+TRASH_PREFIX = "trash:"
+
+FINISHED_NAMES_MAX = 1000
+"""The most names that are remembered after all their changes were handed out."""
 
 SKIMMED_PER_WORK = 50
 """Comparing the topics of this many offsets counts as one unit of work."""
 
 
+def trash_name(topic_id: TopicId) -> str:
+    """Return the name under which the offsets of a topic are stored while it is in the trash."""
+    return f"{TRASH_PREFIX}{topic_id.hex()}"
+
+
+def has_only_trash(ledger: GroupLedger, group: str) -> bool:
+    """Return whether a group exists only because it has offsets of topics in the trash."""
+    offsets = ledger.offsets_of(group)
+    has_more = group in ledger.metadata or group in ledger.pending or group in ledger.records
+    return bool(offsets) and not has_more and all(topic.startswith(TRASH_PREFIX) for topic, _ in offsets)
+
+
 class DeletedTopics:
-    """Tracks the offsets of deleted topics that have no tombstone yet."""
+    """Tracks the offsets that are still stored under a name that their topic no longer has."""
 
-    __slots__ = ("_group", "_ledger", "_partitions", "_topics", "groups")
+    __slots__ = ("_group", "_ids", "_image", "_ledger", "_partitions", "_topics", "groups")
 
-    def __init__(self, ledger: GroupLedger) -> None:
+    def __init__(self, ledger: GroupLedger, image: Image) -> None:
         self._ledger = ledger
+        self._image = image
+        self._ids: dict[str, TopicId] = {}
+        """The id of the topic that had each name. It outlasts the entry in `groups`, for `put_back`."""
         self.groups: dict[str, dict[str, None]] = {}
         """For each deleted topic, the groups that still have offsets of it."""
         self._group: str | None = None
@@ -30,11 +57,43 @@ class DeletedTopics:
         self._partitions: list[TopicAndPartition] = []
         """The partitions of `_group` that still need a tombstone."""
 
-    def add(self, topic: str) -> None:
-        """Schedule the deletion of all groups' offsets of a topic that was deleted."""
-        if topic in self._ledger.by_topic:
+    def add(self, topic: str, topic_id: TopicId | None = None) -> None:
+        """Schedule the move or the deletion of all offsets under the name `topic`, which belong to the topic with this
+        id. None stands for the topic in the trash that had the name last."""
+        if topic not in self._ledger.by_topic:
+            return
+        if len(self._ids) > len(self.groups) + FINISHED_NAMES_MAX:
+            self._ids = {name: self._ids[name] for name in self.groups if name in self._ids}
+        self._ids[topic] = topic_id or self._last_owner(topic)
+        if self._destination(topic) != topic:
             self.groups[topic] = dict.fromkeys(self._ledger.by_topic[topic])
             self._group = None  # It may have offsets of a second topic of this name by now.
+
+    def _last_owner(self, name: str) -> TopicId:
+        if re.fullmatch(f"{TRASH_PREFIX}[0-9a-f]{{32}}", name):
+            return bytes.fromhex(name.removeprefix(TRASH_PREFIX))
+        owners = [(topic.deleted_at, topic.topic_id) for topic in self._image.trash.values() if topic.name == name]
+        return max(owners)[1] if owners else NO_TOPIC_ID
+
+    def _destination(self, name: str) -> str | None:
+        """Return the name under which the offsets of `name` belong now, or None if their topic is gone for good."""
+        topic_id = self._ids.get(name, NO_TOPIC_ID)
+        if topic_id in self._image.topics_by_id:
+            return self._image.topics_by_id[topic_id].name
+        return trash_name(topic_id) if topic_id in self._image.trash else None
+
+    def _changes(self, group: str, where: TopicAndPartition) -> list[LedgerChange]:
+        """Return the changes that move or delete one offset. An offset that was committed since the restore wins."""
+        name, partition = where
+        destination = self._destination(name)
+        if destination == name:
+            return []
+        committed, pending = self._ledger.group_offsets(group)
+        tombstone = offset_change(OffsetKey(group, *where), None)
+        is_taken = (destination, partition) in committed or (destination, partition) in pending
+        if destination is None or where not in committed or (is_taken and not destination.startswith(TRASH_PREFIX)):
+            return [tombstone]
+        return [offset_change(OffsetKey(group, destination, partition), committed[where]), tombstone]
 
     def put_back(self, keys: Iterable[OffsetKey]) -> None:
         """Hide these offsets and schedule their deletion again, because the log has rejected their tombstones."""
@@ -45,18 +104,24 @@ class DeletedTopics:
     def _concerns(self, group: str, topic: str) -> bool:
         return group in self.groups.get(topic, ())
 
-    def hidden_in(self, group: str, offsets: GroupOffsets) -> GroupOffsets:
-        """The offsets of a group without those of deleted topics."""
-        if not any(group in groups for groups in self.groups.values()):
+    def visible_in(self, group: str, offsets: GroupOffsets) -> GroupOffsets:
+        """Return the offsets of a group as a client sees them: as if all were moved, and without those in the trash."""
+        moving = {name: self._destination(name) for name, groups in self.groups.items() if group in groups}
+        if not moving and not any(name.startswith(TRASH_PREFIX) for name, _ in offsets.held):
             return offsets
+        held: dict[TopicAndPartition, OffsetCommitValue] = {}
+        for (name, partition), value in offsets.held.items():
+            shown = moving.get(name, name)
+            if shown and not shown.startswith(TRASH_PREFIX) and (shown == name or (shown, partition) not in held):
+                held[shown, partition] = value
+        pending = offsets.pending.items()
         return GroupOffsets(
-            {where: value for where, value in offsets.held.items() if not self._concerns(group, where[0])},
-            {where: value for where, value in offsets.pending.items() if not self._concerns(group, where[0])},
+            held, {where: offers for where, offers in pending if moving.get(where[0], where[0]) == where[0]}
         )
 
     def take(self, budget: Budget) -> list[LedgerChange]:
-        """Return as many of the next tombstones as the budget allows."""
-        changes = []
+        """Return as many of the next changes as the budget allows."""
+        changes: list[LedgerChange] = []
         while self.groups and budget.left > 0:
             budget.spend(1)
             if self._group is None:
@@ -65,7 +130,7 @@ class DeletedTopics:
                 self._forget(self._group, self._topics)
                 self._group = None
             elif self._concerns(self._group, (where := self._partitions.pop())[0]):
-                changes.append(offset_change(OffsetKey(self._group, *where), None))
+                changes += self._changes(self._group, where)
         return changes
 
     def _begin(self, budget: Budget) -> None:
@@ -77,14 +142,14 @@ class DeletedTopics:
         self._topics = dict.fromkeys([topic, *[name for name, _ in self._partitions]])
 
     def take_now(self, group: str, topics: Iterable[str]) -> list[LedgerChange]:
-        """Return the pending tombstones that must be written before the group commits offsets for these topics, and
+        """Return the pending changes that must be written before the group commits offsets for these topics, and
         remove them from the pending work."""
         named = {topic: None for topic in topics if self._concerns(group, topic)}
         if not named:
             return []
         self._forget(group, named)
         partitions = self._ledger.partitions_of(group)
-        return [offset_change(OffsetKey(group, *where), None) for where in partitions if where[0] in named]
+        return [change for where in partitions if where[0] in named for change in self._changes(group, where)]
 
     def _forget(self, group: str, topics: Iterable[str]) -> None:
         for topic in topics:

@@ -15,7 +15,7 @@ from odradek.core.features.groups.config import GroupConfig
 from odradek.core.features.groups.memory_budget import CoordinatorMemory
 from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.core.replica.leader import Leader
-from odradek.core.types import Now
+from odradek.core.types import Now, TopicId
 
 if TYPE_CHECKING:
     from odradek.core.features.groups.cluster_view import ClusterView
@@ -54,8 +54,14 @@ class GroupCoordinator(ShardHosts["Shard"]):
         index = leader.partition.partition
         return Shard(index, self._config, broker.limits, rng, self.memory_budget, leader.high_watermark, self._cluster)
 
-    def topic_deleted(self, name: str, now: Now, out: Out) -> None:
-        """Delete every group's offsets of a deleted topic."""
+    def topic_deleted(self, name: str, topic_id: TopicId, now: Now, out: Out) -> None:
+        """Delete every group's offsets of a deleted topic, or keep them aside while it is in the trash."""
         for host in self.hosts.values():
-            host.shard.topic_deleted(name, now)
+            host.shard.topic_deleted(name, now, topic_id)
             host.expire(now, out)
+
+    def trash_changed(self, topic_id: TopicId | None, now: Now, out: Out) -> None:
+        """Bring back the offsets of a restored topic, or delete those of an erased one."""
+        for host in self.hosts.values():
+            if host.shard.trash_changed(topic_id, now):
+                host.expire(now, out)

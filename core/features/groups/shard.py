@@ -39,7 +39,7 @@ from odradek.core.features.groups.kinds import CLASSIC, AnyGroup, RecordGroup, r
 from odradek.core.features.groups.ledger import GroupLedger, GroupOffsets, OffersKey
 from odradek.core.features.groups.live_records import LedgerRestatement
 from odradek.core.features.groups.memory_budget import CoordinatorMemory
-from odradek.core.features.groups.offset_deletion import DeletedTopics
+from odradek.core.features.groups.offset_deletion import TRASH_PREFIX, DeletedTopics, has_only_trash, trash_name
 from odradek.core.features.groups.output import GroupAction, refuse
 from odradek.core.features.groups.schema import ForeignKey, Key, LedgerChange, OffsetKey, offset_change
 from odradek.core.features.groups.shard_context import DELETE, ERASE, EXPIRY, ShardContext, Timer
@@ -50,7 +50,7 @@ from odradek.core.limits import Limits
 from odradek.core.log.producer_txns import outcome_in
 from odradek.core.records.batch import Header
 from odradek.core.records.read import Record as LogRecord
-from odradek.core.types import Instant, Now, Offset
+from odradek.core.types import Instant, Now, Offset, TopicId
 from odradek.core.wire.commits import (
     OffsetCommitRequest,
     OffsetDeleteRequest,
@@ -97,6 +97,7 @@ class Shard:
 
     __slots__ = (
         "_deleted_meanwhile",
+        "_erased_keys",
         "_erasures",
         "_expiring",
         "_groups_to_build",
@@ -156,7 +157,9 @@ class Shard:
         self.txn_ids: dict[int, str] = {}
         """The transactional id of each producer with pending offsets. It is missing if the offsets were loaded from the
         log."""
-        self.deleted_topics = DeletedTopics(self.ledger)
+        self.deleted_topics = DeletedTopics(self.ledger, (cluster or ClusterView()).image)
+        self._erased_keys: frozenset[Key] = frozenset()
+        """The keys of the tombstones in `_erasures`."""
         self._erasures: list[Undo] = []
         """The undo values of the latest batches of tombstones for deleted topics, by which `refused` knows them."""
         self.deleting: dict[str, Ticket] = {}
@@ -164,7 +167,7 @@ class Shard:
         self._high_watermark = high_watermark
         self._replayed = False
         self._has_topic: Callable[[str], bool] = bool if cluster is None else cluster.image.topics.__contains__
-        self._deleted_meanwhile: dict[str, None] = {}
+        self._deleted_meanwhile: dict[str, TopicId | None] = {}
         """Topics that were deleted during the load."""
         self._groups_to_build: list[str] | None = None
         """The groups that are in the replayed ledger and not yet built in memory; None before that work begins."""
@@ -310,8 +313,8 @@ class Shard:
     def _fetched(
         self, offsets: GroupOffsets, request: OffsetFetchRequestGroup, stable: bool
     ) -> OffsetFetchResponseGroup:
-        if self.deleted_topics.groups:
-            offsets = self.deleted_topics.hidden_in(request.group_id, offsets)
+        if self.deleted_topics.groups or request.topics is None:
+            offsets = self.deleted_topics.visible_in(request.group_id, offsets)
         return commits.fetch(offsets, request, stable)
 
     def _fetched_committed(self, request: OffsetFetchRequestGroup, stable: bool) -> OffsetFetchResponseGroup:
@@ -336,20 +339,31 @@ class Shard:
         else:
             self.table.drop_if_unused(ctx, group.id)
 
-    def topic_deleted(self, topic: str, now: Now) -> None:
-        """Delete every group's offsets of a deleted topic, so that a new topic of that name begins without committed
-        offsets.  `wake` writes the tombstones."""
+    def topic_deleted(self, topic: str, now: Now, topic_id: TopicId | None = None) -> None:
+        """Take every group's offsets away from a name that their topic no longer has, so that a new topic of that name
+        begins without committed offsets (see `offset_deletion`).  `wake` writes the records."""
         if not self.serving:
-            self._deleted_meanwhile[topic] = None
+            self._deleted_meanwhile.setdefault(topic, topic_id)
             return
-        self.deleted_topics.add(topic)
+        self.deleted_topics.add(topic, topic_id)
         if self.deleted_topics.groups:
             self.timers.set(Timer(ERASE, ""), now.mono)
+
+    def trash_changed(self, topic_id: TopicId | None, now: Now) -> bool:
+        """Move or delete the offsets of a topic that may have left the trash, or with None, those of all such topics.
+        Returns whether there are any. A shard that is loading finds them when it has finished."""
+        candidates = list(self.ledger.by_topic) if topic_id is None else [trash_name(topic_id)]
+        names = [name for name in candidates if name.startswith(TRASH_PREFIX) and name in self.ledger.by_topic]
+        for name in names:
+            self.topic_deleted(name, now)
+        return bool(names)
 
     def _erase_topics(self, ctx: ShardContext, changes: list[LedgerChange]) -> None:
         for group_id in dict.fromkeys([change.name.group for change in changes]):
             ctx.label(group_id, "TopicDeleted")
-        expiry.log_dropped_offsets(ctx, changes, "the topic was deleted")
+        tombstones = [change for change in changes if change.value is None]
+        expiry.log_dropped_offsets(ctx, tombstones, "the topic was deleted")
+        self._erased_keys = frozenset(change.name for change in tombstones)
         first = len(ctx.out.acts)
         self._erase(ctx, changes)
         self._erasures = [act.undo for act in ctx.out.acts[first:] if isinstance(act, ShardAppend)]
@@ -421,7 +435,10 @@ class Shard:
         if not self.serving:
             out.reply(ticket, ListGroupsResponse(error_code=ErrorCode.COORDINATOR_LOAD_IN_PROGRESS))
             return
-        body = viewing.listed([(group, group.state) for group in self.groups.values()], request)
+        groups = [
+            group for group in self.groups.values() if not (group.is_idle and has_only_trash(self.ledger, group.id))
+        ]
+        body = viewing.listed([(group, group.state) for group in groups], request)
         out.show(
             ticket, body, partial(viewing.listed_committed, self.context(NEVER, out), body, request), current=False
         )
@@ -543,7 +560,7 @@ class Shard:
         ctx.arm(Timer(EXPIRY, ""), self.config.offsets_retention_check_interval_ms)
         # The last coordinator may have stopped before it wrote all tombstones for a topic.
         for topic in [*self._deleted_meanwhile, *filterfalse(self._has_topic, self.ledger.by_topic)]:
-            self.topic_deleted(topic, now)
+            self.topic_deleted(topic, now, self._deleted_meanwhile.get(topic))
         self._deleted_meanwhile.clear()
         return True
 
@@ -608,7 +625,9 @@ class Shard:
             else:
                 self.ledger.put(name, value)
         if any(undo is appended.undo for undo in self._erasures):
-            self.deleted_topics.put_back(name for name, _ in appended.undo if isinstance(name, OffsetKey))
+            self.deleted_topics.put_back(
+                name for name, _ in appended.undo if isinstance(name, OffsetKey) and name in self._erased_keys
+            )
             ctx.arm(Timer(ERASE, ""), ERASE_RETRY_MS)
         for ticket, body in appended.replies:
             out.reply(ticket, responses.failed(body, code))

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from odradek.core.errors import Refused
-from odradek.core.log.losses import SET_ASIDE_FOLDER
+from odradek.core.log.trash_names import SET_ASIDE_FOLDER, origin_of
 from odradek.core.offline.ports import Row
 from odradek.core.records.batch import CODEC_NAMES
 from odradek.io.tools.offline import bookkeeping
@@ -88,6 +88,8 @@ class Dump:
     def _segment(self, path: Path) -> Generator[Row, None, int]:
         """Yield the rows of one segment file. Returns the offset after the last intact batch that was read."""
         wanted, directory, file, end = self._wanted, path.resolve().parent, segment_file(path), 0
+        if (origin := origin_of(f"{directory.parent.name}/{directory.name}")) and origin.log:
+            directory = directory.parent.with_name(origin.log)  # Where the file was before it came to the trash.
         logs = self._logs(directory.parent)
         topic = logs.topic(directory.name) or DECODED_TOPICS.get(wanted.decoder or "")
         if f"{directory.name}/" == SET_ASIDE_FOLDER:

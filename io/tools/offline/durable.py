@@ -12,9 +12,10 @@ from contextlib import contextmanager
 from itertools import count, takewhile
 from pathlib import Path
 from random import Random
-from time import gmtime, strftime, time
+from time import time
 
 from odradek.core.limits import MIB
+from odradek.core.log.trash_names import Origin, Reason
 from odradek.core.offline.ports import Row, StoppedNode, WritableDisk
 from odradek.core.offline.survey import Survey
 from odradek.core.quorum.identity import Identity
@@ -26,8 +27,6 @@ from odradek.io.broker.files import DRIVERS_OWN
 from odradek.io.tools.jsonlines import row_line
 
 DRAFT = ".repair.tmp"
-ASIDE = "damaged"
-"""The folder of a data directory in which repairs keep the files that they replace."""
 
 
 def owner(root: Path) -> tuple[NodeId, Identity]:
@@ -116,9 +115,8 @@ class DurableFiles(WritableDisk):
             self._sync_folders(path)
 
     def set_aside(self, files: Iterable[FileName], report: Sequence[Row], now: Now) -> str:
-        """Preserve these files and the report, if it has rows, in a new folder. Return the folder's path."""
-        stem = f"{ASIDE}/{strftime('%Y%m%dT%H%M%SZ', gmtime(now.wall // 1000))}"
-        names = (f"{stem}-{number}" if number else stem for number in count())
+        """Preserve these files and the report, if it has rows, in a new folder of the trash. Return its path."""
+        names = (Origin(at, Reason.REPAIR).folder for at in count(now.wall))
         folder = next(name for name in names if not (self.root / name).exists())
         if report:
             self.replace(f"{folder}/report.jsonl", (row_line(row).encode(errors="replace") for row in report))

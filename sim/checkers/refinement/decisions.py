@@ -373,12 +373,18 @@ class Decisions(Tie):
         """Check the next decision for each partition that it changes, or for all partitions if it is about a broker."""
         upto, labels = written.upto, {label.partition: label for label in written.labels}
         touched: dict[TopicPartition, None] = {}
+        in_trash = frozenset(self.image.trash)
         for record in written.records:
             topic = self.image.apply(record)
             if topic is not None and isinstance(record, r.PartitionRecord | r.PartitionChangeRecord):
                 number = record.partition_id
                 self.on_state(TopicPartition(topic.topic_id, number), topic.partitions[number])
-            if isinstance(record, r.PartitionRecord):
+            if isinstance(record, r.PartitionRecord) and bytes(record.topic_id) in in_trash:
+                # The specifications begin with empty logs, so they cannot follow a partition that is restored.
+                restored = TopicPartition(bytes(record.topic_id), record.partition_id)
+                self.ended.pop(restored, None)
+                self.partitions[restored] = File((), upto)
+            elif isinstance(record, r.PartitionRecord):
                 assert topic is not None
                 self._begin(topic, record.partition_id, upto)
             elif isinstance(record, r.PartitionChangeRecord):

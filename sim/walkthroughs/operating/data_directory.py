@@ -1,4 +1,4 @@
-"""This walkthrough checks what a start leaves in the data directory (`docs/operating/discarding.md`)."""
+"""This walkthrough checks what a start leaves in the data directory (`docs/operating/trash.md`)."""
 
 from typing import Final
 
@@ -31,7 +31,7 @@ def starts_keep_unknown_logs(sandbox: Sandbox) -> None:
     for name, data in copies.items():
         host.disk.replace(name, data)
     cluster.start()
-    sandbox.expect("the reported logs", len(cluster.logged("log of an unknown topic left alone")), 2)
+    sandbox.expect("the reported logs", len(cluster.logged("the metadata lacks the partition of a log")), 1)
     for _ in range(4):
         records += client.produce(ORDERS)
         host.power(LOSE_UNSYNCED)

@@ -3,7 +3,8 @@
 from typing import Final
 
 from odradek.core.events import SpaceMeasured
-from odradek.core.log.losses import LOSSES_FILE, SET_ASIDE_FOLDER, Loss, LossList, decode
+from odradek.core.log.losses import LOSSES_FILE, Loss, LossList, decode
+from odradek.core.log.trash_names import TRASH_FOLDER
 from odradek.sim.walkthroughs.replication.disk_faults import delay_file, make_unreadable
 from odradek.sim.walkthroughs.replication.losses import BATCH_BYTES, LossyTopic
 from odradek.sim.walkthroughs.replication.peers import NODE, SOON_MS, in_turn
@@ -14,7 +15,7 @@ SLOW_MS: Final = 2000
 
 
 def _saved_files(topic: LossyTopic) -> list[str]:
-    return [name for name, _ in topic.node.host.disk.listing() if name.startswith(SET_ASIDE_FOLDER)]
+    return [name for name, _ in topic.node.host.disk.listing() if name.startswith(TRASH_FOLDER)]
 
 
 def _elect_shorter_log(topic: LossyTopic) -> tuple[int, int, bytes]:
@@ -33,7 +34,7 @@ def _elect_shorter_log(topic: LossyTopic) -> tuple[int, int, bytes]:
 
 
 def _full_list_counts_losses(sandbox: Sandbox) -> None:
-    """A loss that does not fit into the list is counted, and leaves no file. The list forgets deleted partitions."""
+    """A loss that does not fit into the list is counted, and keeps its file. The list forgets deleted partitions."""
     topic = LossyTopic(sandbox, batches_max=99)
     disk = topic.node.host.disk
     stored = LossList()
@@ -48,19 +49,15 @@ def _full_list_counts_losses(sandbox: Sandbox) -> None:
     topic.elect(NODE, unclean=True)
     losses, unlisted = topic.losses()
     sandbox.expect("the listed and the unlisted losses", (len(losses), unlisted), (LISTED_MAX, 3))
-    sandbox.expect("the files of a full list", _saved_files(topic), [losses[-1].file])
+    sandbox.expect("the files of a full list", len(_saved_files(topic)), 2)
     written = decode(disk.read(LOSSES_FILE, 0, 1 << 20) or b"")
     sandbox.expect("the partitions whose elections are remembered", written and len(written.reported_epochs), 2)
 
 
 def _list_is_read_first(sandbox: Sandbox) -> None:
-    """A loss waits until the list is read. An unreadable list counts as a loss, and its files stay. A file without any
-    list is from an interrupted copy, and is removed."""
+    """A loss waits until the list is read. An unreadable list counts as a loss, and its files stay."""
     topic = LossyTopic(sandbox, batches_max=99)
     host = topic.node.host
-    host.disk.replace(f"{SET_ASIDE_FOLDER}interrupted.log", b"the beginning of a copy")
-    topic.crash()
-    topic.compare("a crash in the first copy")
     topic.lose({0: 2})
     first, end, lost = _elect_shorter_log(topic)
     topic.node.stop()
@@ -80,8 +77,8 @@ def _list_is_read_first(sandbox: Sandbox) -> None:
 
 
 def _copy_leaves_free_space(sandbox: Sandbox) -> None:
-    """A copy takes whole batches, and at most half of the free space. If the disk fills up nevertheless, all copies are
-    deleted, and the follower goes on."""
+    """A copy takes whole batches, and at most half of the free space. If the disk fills up nevertheless, the copy is
+    given up, and the follower goes on."""
     topic = LossyTopic(sandbox, batches_max=2)
     host = topic.node.host
     for free_bytes, batches in ((0, 0), (BATCH_BYTES, 0), (3 * BATCH_BYTES, 1)):
@@ -95,7 +92,6 @@ def _copy_leaves_free_space(sandbox: Sandbox) -> None:
     host.disk.capacity = host.capacity
     topic.synchronize()
     topic.listed.append((0, first, end, b""))
-    topic.drop_files()
     topic.compare("a copy that did not fit")
 
 

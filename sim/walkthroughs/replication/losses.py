@@ -5,7 +5,8 @@ from functools import partial
 from typing import Final
 
 from odradek.core.errors import ErrorCode
-from odradek.core.log.losses import LOSSES_FILE, SET_ASIDE_FOLDER
+from odradek.core.log.losses import LOSSES_FILE
+from odradek.core.log.trash_names import TRASH_FOLDER
 from odradek.core.types import MS
 from odradek.core.wire.losses import DismissLossesRequest
 from odradek.sim.walkthroughs.replication.partition_follower import FollowedTopic
@@ -66,7 +67,9 @@ class LossyTopic(FollowedTopic):
         disk = self.node.host.disk
         losses, unlisted = self.losses()
         files = {
-            name: disk.read(name, 0, size) or b"" for name, size in disk.listing() if name.startswith(SET_ASIDE_FOLDER)
+            name: disk.read(name, 0, size) or b""
+            for name, size in disk.listing()
+            if name.startswith(TRASH_FOLDER) and "-lost-" in name
         }
         self.sandbox.expect(f"the saved records after {after}", sorted(files.values()), sorted(self.files))
         shown = [(loss.partition, loss.first, loss.end, files.get(loss.file, loss.file.encode())) for loss in losses]
@@ -92,7 +95,6 @@ def _losses_are_listed(sandbox: Sandbox) -> None:
     topic.lose({1: 1})
     topic.dismiss(3)
     topic.dismiss(0)
-    host.disk.replace(f"{SET_ASIDE_FOLDER}interrupted.log", b"a copy that a crash has interrupted")
     topic.crash()
     sandbox.sleep(began_ms + KEPT_MS - sandbox.now_ms)
     topic.compare("a crash")

@@ -28,7 +28,7 @@ KAFKA_FLAGS = (
 """Those of `kafka-server-start.sh`."""
 
 CLIENT_FLAGS = ("-Xms1g", "-Xmx1g", "-XX:+UseParallelGC")
-SETTINGS = {"log.segment.delete.delay.ms": "0", "log.cleaner.backoff.ms": "500"}
+SETTINGS = {"log.segment.delete.delay.ms": "0", "log.trash.ms": "0", "log.cleaner.backoff.ms": "500"}
 KAFKA_SETTINGS = {
     "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT",
     "log.initial.task.delay.ms": "0",  # Otherwise the files of deleted topics stay for 30 s after the start.

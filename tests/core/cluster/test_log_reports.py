@@ -13,7 +13,7 @@ from odradek.core.wire.topics import (
     CreatableTopicConfig,
     CreateTopicsRequest,
 )
-from tests.core.replica.test_set_aside import kill, partition, start
+from tests.core.trash.test_losses import kill, partition, start
 from tests.support.exchanges import batch, production
 from tests.support.lab_cluster import LabCluster
 

@@ -60,7 +60,7 @@ def test_calls_that_wait_for_a_deleted_topic_are_answered() -> None:
 
 
 def test_a_deleted_topic_leaves_no_files_and_its_name_begins_anew() -> None:
-    lab, client = booted()
+    lab, client = booted(config={"log.trash.ms": "0"})
     create(client, "t")
     produce(client, "t", batch(b"old"))
     folder = log(lab).name

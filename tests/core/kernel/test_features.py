@@ -28,8 +28,8 @@ class RecordingFeature(Feature[list], ReplicaHooks):
     def dropped(self, broker, partition):
         self.of(broker).append(("dropped", partition in broker.replicas.by_partition))
 
-    def topic_deleted(self, broker, name, now, out):
-        self.of(broker).append(("topic_deleted", name))
+    def topic_deleted(self, broker, topic, now, out):
+        self.of(broker).append(("topic_deleted", topic.name))
 
 
 def test_topics_and_groups_load_no_other_feature():

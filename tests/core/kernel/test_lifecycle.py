@@ -7,6 +7,7 @@ import pytest
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.configs import parse_broker
+from odradek.core.kernel.discards import FORGOTTEN
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.limits import Limits
 from odradek.core.node import Node
@@ -173,7 +174,7 @@ def test_the_log_of_an_unknown_topic_is_left_unchanged(clean: bool) -> None:
     again.sleep(120_000)
 
     assert logs(again) == {known, f"{'ab' * 16}-0"}
-    assert again.noted("log of an unknown topic left alone")
+    assert again.noted(FORGOTTEN)
 
 
 @pytest.mark.parametrize("clean", [True, False])

@@ -19,7 +19,6 @@ from tests.support.exchanges import (
     create,
     creation,
     delete_records,
-    deletion,
     fetch,
     produce,
     produced,
@@ -27,6 +26,7 @@ from tests.support.exchanges import (
 )
 from tests.support.lab import Lab
 from tests.support.lab_cluster import LabCluster
+from tests.support.trash import erase_topic
 
 PERIOD_MS = 100_000
 CONFIG = {"log.scrub.interval.ms": str(PERIOD_MS)}
@@ -130,7 +130,7 @@ def test_records_that_are_deleted_during_a_read_are_no_damage(whole_topic: bool)
     lab.sleep(1_000)
     lab.hold = lambda effect: False
     if whole_topic:
-        lab.connect().request(deletion("t"))
+        erase_topic(lab.connect(), "t")
     else:
         delete_records(lab.connect(), "t", 20)
 

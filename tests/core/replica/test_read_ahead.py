@@ -6,7 +6,8 @@ from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.replica.read_ahead import LOGS_MAX
-from tests.support.exchanges import batch, booted, create, delete_records, deletion, fetch, fetching, produce, values
+from tests.support.exchanges import batch, booted, create, delete_records, fetch, fetching, produce, values
+from tests.support.trash import erase_topic
 
 VALUES = [b"%d" % number * 200 for number in range(4)]
 
@@ -97,7 +98,7 @@ def test_records_that_are_deleted_meanwhile_are_no_damage(whole, reading):
     if reading:
         lab.sleep(1)
     assert len(lab.held) == reading
-    client.request(deletion("t")) if whole else delete_records(client, "t", 4)
+    erase_topic(client, "t") if whole else delete_records(client, "t", 4)
     lab.release()
     lab.sleep(1)
     assert not lab.noted("log quarantined")

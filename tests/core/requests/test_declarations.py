@@ -18,9 +18,10 @@ from odradek.core.wire.metadata import MetadataRequest
 from odradek.core.wire.registry import APIS
 from odradek.core.wire.schema import shape
 from odradek.sim.clients.contents import filled
-from tests.support.exchanges import booted, create, creation, find
+from tests.support.exchanges import booted, create, creation, deletion, find
 from tests.support.lab_cluster import LabCluster
 from tests.support.secured import CODELESS, SETTINGS, acl, as_user, codes, grant, limit, limiting, revoking, secured
+from tests.support.trash import restoring
 
 RIGHTS = {key: api.needs for key, api in (CONTROLLER_APIS | CLIENT_APIS).items()}
 AT_CONTROLLERS = {key: api.needs for key, api in CONTROLLER_APIS.items()}
@@ -172,15 +173,20 @@ def test_changed_partitions_are_charged_and_then_rejected_until_the_quota_allows
     town = LabCluster(1)
     assert town.run(20_000, lambda: town.ready)
     names = ("a", "b")
-    if APIS[key].name in ("DeleteTopics", "CreatePartitions"):
+    if APIS[key].name in ("DeleteTopics", "CreatePartitions", "RestoreTopics"):
         for name in names:
             assert not codes(town.request(1, creation(name, 20)))
+    if APIS[key].name == "RestoreTopics":
+        for name in names:
+            town.request(1, deletion(name))
     assert not codes(town.request(1, limiting({"user": None}, controller_mutation_rate=1)))
     topic = {"num_partitions": 20, "count": 40, "replication_factor": 1, "assignments": (), "configs": ()}
     if APIS[key].name == "CreatePartitions":
         topic["assignments"] = None
     mirror = {"owner": b"o" * 16, "partitions": ()}
     first, second = (filled(APIS[key].request, versions(key)[-1], name=name, **topic, **mirror) for name in names)
+    if APIS[key].name == "RestoreTopics":
+        first, second = (restoring(town, name, position) for position, name in enumerate(names))
 
     response = town.request(1, first)
     assert (codes(response), response.throttle_time_ms) == (set(), 9_000)

@@ -47,6 +47,7 @@ from odradek.core.wire.registry import APIS
 from odradek.core.wire.streams import StreamsGroupDescribeRequest, StreamsGroupHeartbeatRequest
 from odradek.core.wire.telemetry import GetTelemetrySubscriptionsRequest, PushTelemetryRequest
 from odradek.core.wire.topics import CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest
+from odradek.core.wire.trash import DescribeTrashRequest, EmptyTrashRequest, RestoreTopicsRequest
 from odradek.core.wire.versions import ApiVersionsRequest
 from tests.support.exchanges import (
     LATEST,
@@ -120,6 +121,9 @@ PLAIN: dict[int, Any] = {
     **{
         key: APIS[key].request() for key in (29, 30, 31, 48, 49, 20000, 20001, 20002, 20011, 20020, 20021, 20030, 20031)
     },
+    20040: DescribeTrashRequest(),
+    20041: RestoreTopicsRequest(),
+    20042: EmptyTrashRequest(),
 }
 EVERY = [(key, version) for key in CLIENT_APIS for version in range(served_range(key)[0], served_range(key)[1] + 1)]
 

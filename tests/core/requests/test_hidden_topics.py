@@ -6,7 +6,6 @@ from odradek.core.features.groups import events
 from odradek.core.features.groups.events import GroupEvent
 from odradek.core.features.groups.share.provision import STATE_LOST
 from odradek.core.log.losses import Loss
-from odradek.core.replica.set_aside import SetAside
 from odradek.core.types import HIDDEN_NAME, HISTORY_QUERY, NODE_STATE
 from odradek.core.wire.configs import DescribeConfigsRequest, DescribeConfigsResource
 from odradek.core.wire.group_history import DescribeGroupHistoryRequest
@@ -88,8 +87,7 @@ def test_health_counts_the_damaged_logs_and_the_losses_of_hidden_topics():
     grant(root, "DESCRIBE_CONFIGS CLUSTER", "DESCRIBE TOPIC open")
     for name in ("open", "secret", "secret2"):
         lab.act(lambda now, out, name=name: tiers.log_of(lab, name).quarantine("a bad sector", out))
-    set_aside = lab.node.broker.replicas.set_aside = SetAside(lab.node.broker)
-    losses = set_aside.losses.by_number
+    losses = lab.node.broker.open_trash().losses.stored.by_number
     losses[1] = Loss(1, "secret", 0, 5, 9, 0, "secret-0/5.log", 9)
     losses[2] = Loss(2, "secret-and-deleted", 0, 5, 9, 0)
 

@@ -172,7 +172,7 @@ def test_what_is_not_there_cannot_be_deleted() -> None:
 
 
 def test_the_files_of_a_deleted_topic_go() -> None:
-    lab, client = booted()
+    lab, client = booted(config={"log.trash.ms": "0"})
     directory = create(client, "t").hex()
     produce(client, "t", batch(b"a"))
     client.request(deletion("t"))
@@ -181,7 +181,7 @@ def test_the_files_of_a_deleted_topic_go() -> None:
 
 
 def test_a_topic_deleted_right_before_a_kill_is_gone_with_its_files() -> None:
-    lab, client = booted()
+    lab, client = booted(config={"log.trash.ms": "0"})
     directory = create(client, "t").hex()
     produce(client, "t", batch(b"a"))
     client.request(deletion("t"))

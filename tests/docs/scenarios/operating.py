@@ -375,7 +375,7 @@ def _damage_without_a_copy(page):
     page.replace(repair, repair * 2)
     page.run("Repair a partition")
     assert "refused" in page.shell("odradek backup before-repair || echo refused"), "it would replace the first one"
-    assert any(b"\x06249\x00" in path.read_bytes() for path in page.session.directory.glob("*/damaged/**/*.log"))
+    assert any(b"\x06249\x00" in path.read_bytes() for path in page.session.directory.glob("*/trash/*-repair/**/*.log"))
 
     page.shell("echo 400 | odradek produce events; odradek restore before-repair --prefix old- --topic other")
     kept = (*range(100, 200), *range(300, 401))
@@ -469,7 +469,7 @@ def no_quorum(page):
     losses = [json.loads(row) for row in page.shell("odradek partition losses -o json").splitlines()]
     cuts = [(row["node"], row["topic"], row["first_offset"], row["last_offset"]) for row in losses if row["file"]]
     assert cuts == [(2, "events", 1, 1), (3, "events", 1, 1)], losses
-    assert '"lost"' in page.shell("odradek log dump /var/lib/odradek3/set-aside/*.log --records --json")
+    assert '"lost"' in page.shell("odradek log dump /var/lib/odradek3/trash/*-lost-*/*.log --records --json")
     page.shell("echo during | odradek produce events")
 
     page.shell("""
@@ -510,6 +510,16 @@ def _no_quorum_in_the_wrong_order(page):
 
     page.shell("echo recovered | odradek produce events -b node2:9092")
     assert page.shell("odradek consume events -e -b node3:9092") == "before\nduring\nafter\nrecovered\n"
+
+
+def trash(page):
+    page.serve()
+    page.shell("odradek topic create events spare && echo kept | odradek produce events && odradek topic delete spare")
+
+    page.run()
+
+    assert values(page.session.broker, "events") == [b"kept"]
+    assert "spare" not in page.shell("odradek trash list")
 
 
 def lost_records(page):

@@ -8,6 +8,7 @@ from odradek.core.features.groups.feature import GROUPS
 from odradek.core.features.groups.offset_deletion import DeletedTopics
 from odradek.core.features.groups.shard import ERASE_RETRY_MS
 from odradek.core.limits import Limits
+from odradek.core.quorum.image import Image
 from odradek.core.wire.groups import DeletableGroupResult
 from tests.support.exchanges import booted, commit, committed, create, deletion, find
 from tests.support.lab import Lab
@@ -17,7 +18,9 @@ WIDE = {("t", index): 1 for index in range(30)}
 
 
 def test_only_groups_with_offsets_of_the_topic_cost_work() -> None:
-    deleted = DeletedTopics(ledger_with({(f"g{n}", "other", 0): 1 for n in range(500)} | {("g7", "t", 3): 1}))
+    deleted = DeletedTopics(
+        ledger_with({(f"g{n}", "other", 0): 1 for n in range(500)} | {("g7", "t", 3): 1}), Image("")
+    )
     deleted.add("t")
     assert [change.name for change in deleted.take(Budget(5))] == [("g7", "t", 3)]
     assert not deleted.groups

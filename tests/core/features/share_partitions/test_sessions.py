@@ -4,8 +4,8 @@ import gc
 
 from odradek.core.features.share_partitions.feature import SHARE_PARTITIONS
 from odradek.core.log.log import Log
-from odradek.core.wire.topics import DeleteTopicsRequest
 from tests.support.sharing import queue
+from tests.support.trash import erase_topic
 
 
 def test_an_open_session_does_not_keep_the_log_of_a_deleted_topic():
@@ -14,7 +14,7 @@ def test_an_open_session_does_not_keep_the_log_of_a_deleted_topic():
     broker = lab.node.broker
     name, ledger = broker.topics["t"].leaders[0].log.name, broker.topics["t"].leaders[0].log.directory
 
-    client.request(DeleteTopicsRequest(topic_names=("t",), timeout_ms=1000), 5)
+    erase_topic(client, "t")
     lab.sleep(10_000)
     gc.collect()
 

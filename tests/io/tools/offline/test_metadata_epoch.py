@@ -69,4 +69,4 @@ def test_verify_reports_the_batch_and_a_repair_restores_its_epoch(damaged, log, 
 
 def _node_files(root):
     named = ((path.relative_to(root).as_posix(), path) for path in root.rglob("*") if path.is_file())
-    return [(name, path) for name, path in named if not name.startswith("damaged/")]
+    return [(name, path) for name, path in named if not name.startswith(("damaged/", "trash/"))]

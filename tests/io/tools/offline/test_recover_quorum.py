@@ -26,7 +26,11 @@ def recover(town, node, root):
     recovery = QuorumRecovery(survey_of(root), parse_broker(settings(node, town.roles, dynamic=True)))
     assert recovery.needed
     recovery.apply(DurableFiles(root))
-    found = (path for path in root.rglob("*") if path.is_file() and "damaged" not in path.relative_to(root).parts)
+    found = (
+        path
+        for path in root.rglob("*")
+        if path.is_file() and {"damaged", "trash"}.isdisjoint(path.relative_to(root).parts)
+    )
     town.files[node] = {path.relative_to(root).as_posix(): bytearray(path.read_bytes()) for path in found}
     return recovery.rows
 

@@ -158,7 +158,7 @@ def test_a_repair_can_be_interrupted_at_every_sync(log, copy, tmp_path, monkeypa
 
         assert extent(log, root, "plain") == (0, COUNT)
         assert records(log, root, "plain") == {offset: row for offset, row in before.items() if offset not in lost}
-        assert damaged <= set(contents(root / "damaged").values())
+        assert damaged <= set(contents(root / "trash").values())
         if ended:
             break
     assert last > 20

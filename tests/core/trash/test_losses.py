@@ -5,7 +5,8 @@ import json
 import pytest
 
 from odradek.core.effects import Read
-from odradek.core.log.losses import LOSSES_FILE, SET_ASIDE_FOLDER, UNKNOWN_END
+from odradek.core.log.losses import LOSSES_FILE, UNKNOWN_END
+from odradek.core.log.trash_names import TRASH_FOLDER
 from odradek.core.records.batch import scan
 from odradek.core.requests.node_state import _state
 from odradek.core.wire.losses import DismissLossesRequest
@@ -34,8 +35,8 @@ def findings(cluster, node):
     return list(election_findings([NodeEvidence(node, None, state=state(cluster, node))]))
 
 
-def kept_offsets(cluster, node):
-    files = [data for name, data in cluster.files[node].items() if name.startswith(SET_ASIDE_FOLDER)]
+def kept_offsets(cluster, node, reason="lost"):
+    files = [data for name, data in cluster.files[node].items() if name.startswith(TRASH_FOLDER) and reason in name]
     return [header.base_offset for data in files for _, header in scan(data)]
 
 

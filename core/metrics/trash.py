@@ -1,0 +1,46 @@
+"""This module defines the metrics of the trash."""
+
+from typing import NamedTuple
+
+from odradek.core.log.trash_names import Reason
+from odradek.core.metrics.metric import Kind, Metric, Source, Table
+
+
+class Share(NamedTuple):
+    """What the trash of a node holds for one reason."""
+
+    reason: Reason
+    entries: int = 0
+    size: int = 0
+
+
+def _shares(source: Source) -> list[Share]:
+    trash = source.node.broker.trash
+    if trash is None:
+        return [Share(reason) for reason in Reason]
+    return [Share(reason, trash.counts[reason], trash.sizes[reason]) for reason in Reason]
+
+
+SHARES = Table(
+    _shares,
+    ("reason",),
+    lambda share: (share.reason.value,),
+    each=(
+        Metric("odradek_trash_entries", "Entries in the trash of this node.", lambda share: share.entries),
+        Metric("odradek_trash_bytes", "Bytes in the trash of this node.", lambda share: share.size),
+    ),
+)
+
+TOTALS = Table(
+    lambda source: (source.node.broker,),
+    each=(
+        Metric(
+            "odradek_trash_evicted_bytes_total",
+            "Bytes that were erased from the trash before their time, because space was needed.",
+            lambda broker: 0 if broker.trash is None else broker.trash.evicted_bytes,
+            Kind.COUNTER,
+        ),
+    ),
+)
+
+TABLES = (SHARES, TOTALS)

@@ -1,0 +1,60 @@
+"""This module defines the entries of the trash, and finds them in the listing of a data directory."""
+
+import re
+from typing import Final, NamedTuple
+
+from odradek.core.log.inventory import Inventory
+from odradek.core.log.trash_names import (
+    DAMAGED_FOLDER,
+    SET_ASIDE_FOLDER,
+    TRASH_FOLDERS,
+    Origin,
+    Reason,
+    origin_of,
+)
+from odradek.core.types import FileName, WallMs
+
+UNKNOWN_TIME: Final = -1
+
+_OWN_NAME: Final = r"[\w-][\w.-]{0,249}(/[\w-][\w.-]{0,249})+"
+"""The pattern of the paths that Odradek writes. Other files are left alone, because a driver may reject their names."""
+
+
+class Entry(NamedTuple):
+    """One thing in the trash of a node."""
+
+    path: str
+    """Where the entry is in the data directory. This also identifies it."""
+    origin: Origin
+    size: int
+    files: tuple[FileName, ...] = ()
+
+    @property
+    def is_open_log(self) -> bool:
+        """Whether the entry is a log that stays open in its own folder, so that it can be served again at once."""
+        return self.path == self.origin.log
+
+
+def entry_path(file: FileName) -> str:
+    """Return the path of the entry to which a file of the trash belongs."""
+    return "/".join(file.split("/")[:2])
+
+
+def stored_entries(files: Inventory, now: WallMs) -> list[Entry]:
+    """Return the entries that earlier runs have left, including those in the folders of earlier releases."""
+    by_path: dict[str, list[FileName]] = {}
+    for file in files.files:
+        if file.startswith(TRASH_FOLDERS) and re.fullmatch(_OWN_NAME, file, re.ASCII):
+            by_path.setdefault(entry_path(file), []).append(file)
+    entries = []
+    for path, own_files in by_path.items():
+        origin = origin_of(path)
+        if path.startswith(SET_ASIDE_FOLDER):
+            origin = Origin(now, Reason.LOST)  # The list of losses has the real time.
+        elif path.startswith(DAMAGED_FOLDER) and path not in files:
+            origin = Origin(UNKNOWN_TIME, Reason.REPAIR)
+        if origin is not None:
+            # The removal of a folder's last file removes the folder, so the deepest files come first.
+            own_files.sort(key=lambda file: -file.count("/"))
+            entries.append(Entry(path, origin, sum(map(files.get, own_files)), tuple(own_files)))
+    return entries

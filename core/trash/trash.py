@@ -1,0 +1,299 @@
+"""The trash of one node keeps whatever the node discards, within bounds of age and size.
+
+The node does not judge whether records are worth keeping. They enter in one of three ways:
+
+* A log that no partition of the metadata owns stays open where it is (`keep_open`). Deleting or restoring a topic thus
+  touches no file, and the commit journal goes on protecting its records.
+* The segments of a log that is emptied or removed get a second name in the trash folder (`keep_files`).
+* The end of a log is copied there before it is truncated (`cuts`, and `log.dropped_tails` at a start).
+
+The reason for an entry decides only how long it stays, and what is erased first when space is needed.
+
+Invariant: an entry is erased only because it has expired, because space is needed, or on request.
+"""
+
+import re
+from collections.abc import Iterable
+from functools import partial
+from itertools import islice
+from typing import Any, Final
+
+from odradek.core.base.machine import Out
+from odradek.core.configs import BrokerConfig
+from odradek.core.effects import Link, Remove, Sync
+from odradek.core.errors import Refused
+from odradek.core.limits import MIB
+from odradek.core.log.inventory import Inventory
+from odradek.core.log.log import Log
+from odradek.core.log.losses import LOSSES_FILE
+from odradek.core.log.tail_files import TAIL_FILE_NAME
+from odradek.core.log.tokens import Dropped
+from odradek.core.log.trash_names import Origin, Reason
+from odradek.core.quorum.records import EraseTopicRecord
+from odradek.core.trash.completions import EffectFailed, read_token
+from odradek.core.trash.cuts import Cuts
+from odradek.core.trash.entries import Entry, stored_entries
+from odradek.core.trash.losses import Losses
+from odradek.core.trash.ports import TrashServices
+from odradek.core.types import MS, FileName, Instant, Now, WallMs
+
+CHECK_MS: Final = 60_000
+"""The longest time between two checks for expired entries."""
+CHECK_MS_MIN: Final = 1_000
+
+ENTRIES_MAX: Final = 30_000
+"""The most entries that may expire."""
+ERASED_AT_ONCE: Final = 100
+"""The most entries, and the most topics, that one check erases. The next check then follows at once."""
+
+FREE_BYTES_MIN: Final = 1024 * MIB
+FREE_SHARE_DIVISOR: Final = 20
+"""The trash gives up space to keep `FREE_BYTES_MIN` free, or the disk's size divided by this number if that is less."""
+
+KEPT_UNTIL_EMPTIED: Final = (Reason.FORGOTTEN, Reason.REPAIR)
+_RANKS: Final = {reason: rank for rank, reason in enumerate(Reason)}
+
+ADDED: Final = "records put in the trash"
+ERASED: Final = "records erased from the trash"
+NOT_KEPT: Final = "a file cannot be put in the trash: the file system has made no hard link"
+EXPIRED: Final = "it has expired"
+REQUESTED: Final = "a client has requested it"
+
+
+def lifetime_ms(config: BrokerConfig, reason: Reason) -> int | None:
+    """Return how long the trash keeps an entry, or None if it does not expire. What a client has asked the cluster to
+    remove has a shorter time than what a node has discarded by its own judgement."""
+    if reason in KEPT_UNTIL_EMPTIED:
+        return None
+    return config.log_trash_ms if reason in (Reason.DELETED, Reason.MOVED) else config.log_set_aside_ms
+
+
+class Trash:
+    """The trash of one node. It is created at its first use, or when the node starts and finds entries."""
+
+    def __init__(self, broker: TrashServices) -> None:
+        self._broker = broker
+        self.entries: dict[str, Entry] = {}
+        """The entries by their path."""
+        self.sizes = dict.fromkeys(Reason, 0)
+        """The bytes of all entries, by reason."""
+        self.counts = dict.fromkeys(Reason, 0)
+        self.evicted_bytes = 0
+        """The bytes that were erased before their time since the node started, because space was needed."""
+        self.losses = Losses(broker, self)
+        self.cuts = Cuts(broker, self)
+        self._check_at: Instant | None = None
+        self._bytes_to_free = 0
+        """How many bytes the trash must still give up because the disk is full, or nearly so."""
+        self._space_settles_at: Instant = 0
+        """Until this time, the state of the disk may not show the space that the trash has freed."""
+
+    # Adding ------------------------------------------------------------------------------------------------------
+
+    def load(self, files: Inventory, now: Now, out: Out) -> None:
+        """Find the entries of earlier runs, and take in the tail files that the recovery could not use."""
+        for entry in stored_entries(files, now.wall):
+            self.enter(entry)
+        for file in files.files:
+            if file.endswith(".tail") and re.fullmatch(TAIL_FILE_NAME, file) and self._broker.links_files:
+                origin = self.unused(Origin(now.wall, Reason.TAIL, file.partition("/")[0]))
+                self._link(origin, {file: files[file]}, now, out, removes_sources=True)
+        self.losses.load(files.get(LOSSES_FILE), out)
+        self.check_within(0, now)
+
+    def keep_open(self, log: Log, reason: Reason, at: WallMs, now: Now) -> None:
+        """Keep a log that has no replica any more. It stays in the store until `erase` or `take_out` is called."""
+        first, end = log.extent if log.quarantined else (log.earliest, log.end)
+        self.enter(Entry(log.name, Origin(at, reason, log.name, first, end), log.size))
+        self.check_within(CHECK_MS_MIN, now)
+
+    def keep_files(self, log: Log, reason: Reason, now: Now, out: Out) -> None:
+        """Keep the segments of a log that the caller empties or deletes in this step."""
+        segments = [segment for segment in log.segments if segment.size]
+        if not segments or not self._broker.links_files or lifetime_ms(self._broker.config, reason) == 0:
+            return
+        first, end = log.extent if log.quarantined else (log.start, log.end)
+        origin = self.unused(Origin(now.wall, reason, log.name, first, end))
+        entry = self._link(origin, {segment.file: segment.size for segment in segments}, now, out)
+        for segment, file in zip(segments, entry.files, strict=True):
+            if segment.durable.position < segment.size and not log.quarantined:
+                out.do(Sync(file, Dropped("", file), behind=True))  # The commit journal no longer protects its bytes.
+
+    def _link(
+        self, origin: Origin, sizes: dict[FileName, int], now: Now, out: Out, removes_sources: bool = False
+    ) -> Entry:
+        """Add an entry that consists of second names for the files in `sizes`."""
+        targets = {source: f"{origin.folder}/{source.rpartition('/')[2]}" for source in sizes}
+        entry = Entry(origin.folder, origin, sum(sizes.values()), tuple(targets.values()))
+
+        def linked(source: FileName, result: Any, now: Now, out: Out) -> None:
+            if isinstance(result, EffectFailed):
+                out.note(NOT_KEPT, level="warning", file=source)
+                rest = self.take_out(entry.path)
+                if rest is not None and (files := tuple(file for file in rest.files if file != targets[source])):
+                    self.enter(rest._replace(size=rest.size - sizes[source], files=files))
+            elif removes_sources:
+                out.do(Remove(source, Dropped("", source)))
+
+        for source, target in targets.items():
+            out.do(Link(source, target, read_token(self._broker, partial(linked, source))))
+        self.add(entry, now, out)
+        return entry
+
+    def unused(self, origin: Origin) -> Origin:
+        """Return `origin`, with a later time if another entry has its folder."""
+        while origin.folder in self.entries:
+            origin = origin._replace(at=max(origin.at, 0) + 1)
+        return origin
+
+    def add(self, entry: Entry, now: Now, out: Out) -> None:
+        """Enter and log a new entry."""
+        self.enter(entry)
+        out.note(ADDED, entry=entry.path, bytes=entry.size)
+        self.check_within(CHECK_MS_MIN, now)
+
+    def enter(self, entry: Entry) -> None:
+        """Put an entry into the table, in place of one with the same path."""
+        self.take_out(entry.path)
+        self.entries[entry.path] = entry
+        self.sizes[entry.origin.reason] += entry.size
+        self.counts[entry.origin.reason] += 1
+
+    # Removing ----------------------------------------------------------------------------------------------------
+
+    def take_out(self, path: str) -> Entry | None:
+        """Remove an entry from the table and return it, if there is one. Its files stay."""
+        entry = self.entries.pop(path, None)
+        if entry is not None:
+            self.sizes[entry.origin.reason] -= entry.size
+            self.counts[entry.origin.reason] -= 1
+        return entry
+
+    def erase(self, entry: Entry, why: str, now: Now, out: Out, early: bool = False) -> None:
+        """Remove an entry with its files. `early` means that its time is not over, and that no client asked for it."""
+        self.take_out(entry.path)
+        reason = entry.origin.reason
+        may_be_last_copy = reason is Reason.LOST or (early and reason is Reason.DELETED)
+        if entry.size:
+            out.note(ERASED, level="warning" if may_be_last_copy else "info", entry=entry.path, why=why)
+        if early:
+            self.evicted_bytes += entry.size
+        self._bytes_to_free = max(0, self._bytes_to_free - entry.size)
+        if entry.is_open_log:
+            self._broker.store.delete(entry.path, now, out)
+        for file in entry.files:
+            out.do(Remove(file, Dropped("", file)))
+        if reason is Reason.LOST:
+            self.losses.files_erased(entry.files, out)
+
+    # Bounds ------------------------------------------------------------------------------------------------------
+
+    def check_within(self, ms: int, now: Now) -> None:
+        """Have the bounds of the trash checked after `ms` at the latest."""
+        due = now.mono + ms * MS
+        if self._check_at is None or due < self._check_at:
+            self._check_at = due
+            self._broker.timers.set(self, due)
+
+    def space_changed(self, now: Now, out: Out) -> None:
+        """Give up space if the disk has become full, or was measured as nearly full."""
+        if self._broker.store.committer.fullness.full or self._missing_free_bytes() > 0:
+            self.expire(now, out)
+
+    def expire(self, now: Now, out: Out) -> None:
+        """Erase what is too old or does not fit, and schedule the next check."""
+        broker = self._broker
+        self._check_at = None
+        if broker.store.committer.refusal:
+            return
+        count_before = len(self.entries)
+        if now.may_expire:
+            self._expire_entries(now, out)
+            self._expire_topics(now, out)
+        self._evict(now, out)
+        if count_before - len(self.entries) >= ERASED_AT_ONCE:
+            self.check_within(1, now)
+        elif _evictable(self.counts) and broker.store.committer.fullness.scarce:
+            self.check_within(CHECK_MS_MIN, now)
+        elif _evictable(self.counts) or broker.metadata.image.trash:
+            self.schedule(now)
+
+    def schedule(self, now: Now) -> None:
+        """Make sure that a regular check will come."""
+        self.check_within(min(CHECK_MS, max(CHECK_MS_MIN, self._broker.config.log_trash_ms or CHECK_MS)), now)
+
+    def expires_at(self, origin: Origin) -> WallMs | None:
+        """Return when an entry expires, or None if it never does."""
+        lifetime = lifetime_ms(self._broker.config, origin.reason)
+        return None if lifetime is None else origin.at + lifetime
+
+    def _expire_entries(self, now: Now, out: Out) -> None:
+        """Erase the expired entries of the folder. The open logs of a deleted topic stay as long as its metadata."""
+        expired = (
+            entry
+            for entry in self.entries.values()
+            if entry.files and (due := self.expires_at(entry.origin)) is not None and due <= now.wall
+        )
+        for entry in list(islice(expired, ERASED_AT_ONCE)):
+            self.erase(entry, EXPIRED, now, out)
+
+    def _expire_topics(self, now: Now, out: Out) -> None:
+        """On the active controller, remove the deleted topics whose time is over from the metadata."""
+        controller = self._broker.metadata.controller
+        if controller is None or controller.image.era.is_reconciling:
+            return
+        deleted_before = now.wall - controller.config().log_trash_ms
+        expired = (topic for topic in controller.image.trash.values() if topic.deleted_at <= deleted_before)
+        records = tuple(EraseTopicRecord(topic_id=topic.topic_id) for topic in islice(expired, ERASED_AT_ONCE))
+        if records:
+            try:
+                self._broker.metadata.propose(records, None, now, out)
+            except Refused as refused:
+                out.note("the controller cannot write", level="warning", why=str(refused))
+            else:
+                self.check_within(1, now)
+
+    def _evict(self, now: Now, out: Out) -> None:
+        """Erase entries while the trash is beyond its bounds: by the order of `Reason`, and the oldest first."""
+        if now.mono >= self._space_settles_at:
+            self._bytes_to_free = min(self._bytes_that_the_disk_needs(), _evictable(self.sizes))
+            if self._bytes_to_free:
+                self._space_settles_at = now.mono + (self._broker.limits.full_retry_ms + CHECK_MS_MIN) * MS
+        if not self._why_too_large():
+            return
+        too_many = _evictable(self.counts) > ENTRIES_MAX
+        for entry in _in_order_of_eviction(entry for entry in self.entries.values() if entry.size or too_many):
+            if why := self._why_too_large():
+                self.erase(entry, why, now, out, early=True)
+
+    def _bytes_that_the_disk_needs(self) -> int:
+        """A full disk gets all entries of one reason at a time, because it is not known how much it needs."""
+        missing = max(0, self._missing_free_bytes())
+        if self._broker.store.committer.fullness.full:
+            return next(filter(None, self.sizes.values()), 0)
+        return min(missing, _evictable(self.sizes) - self.sizes[Reason.LOST])
+
+    def _missing_free_bytes(self) -> int:
+        space = self._broker.space
+        return 0 if space.total <= 0 else min(FREE_BYTES_MIN, space.total // FREE_SHARE_DIVISOR) - space.usable
+
+    def _why_too_large(self) -> str:
+        """Return which bound the trash exceeds, or "". Lost records have a limit of their own (see `cuts`)."""
+        limit, disk_bytes = self._broker.config.log_trash_bytes, self._broker.space.total
+        if limit < 0 < disk_bytes:
+            limit = disk_bytes // 2
+        if self._bytes_to_free:
+            return "the disk needs the space"
+        if 0 <= limit < _evictable(self.sizes) - self.sizes[Reason.LOST]:
+            return "the trash exceeds log.trash.bytes"
+        return "the trash has too many entries" if _evictable(self.counts) > ENTRIES_MAX else ""
+
+
+def _evictable(by_reason: dict[Reason, int]) -> int:
+    """Return the sum of the sizes or counts of the entries that the node may erase by itself."""
+    return sum(amount for reason, amount in by_reason.items() if reason not in KEPT_UNTIL_EMPTIED)
+
+
+def _in_order_of_eviction(entries: Iterable[Entry]) -> list[Entry]:
+    evictable = [entry for entry in entries if entry.origin.reason not in KEPT_UNTIL_EMPTIED]
+    return sorted(evictable, key=lambda entry: (_RANKS[entry.origin.reason], entry.origin.at))[:ERASED_AT_ONCE]

@@ -1,0 +1,160 @@
+"""DescribeTrash, RestoreTopics and EmptyTrash, the APIs of Odradek's own behind `odradek trash`."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from odradek.core.wire.schema import array, boolean, int16, int32, int64, message, string, struct, uuid
+
+ITEMS_MAX: Final = 500
+"""The most entries and topics in one response to DescribeTrash, and in one EmptyTrash request."""
+
+
+@message(key=20040, versions=(0, 0), flexible=0)
+class DescribeTrashRequest:
+    """Request one page of the trash of the node that gets the request. `cursor` is empty for the first page."""
+
+    cursor: str = string()
+
+
+@struct
+class TrashEntry:
+    """One entry in the trash of a node. A number that is not known, and the time of an expiry that never comes, are
+    -1."""
+
+    path: str = string()
+    """Where the entry is in the data directory. This also identifies it."""
+    reason: str = string()
+    topic: str = string()
+    """The name of the topic; empty if the metadata no longer has it."""
+    topic_id: bytes = uuid()
+    partition_index: int = int32(default=-1)
+    first_offset: int = int64(default=-1)
+    end_offset: int = int64(default=-1)
+    size: int = int64()
+    discarded_ms: int = int64(default=-1)
+    expires_ms: int = int64(default=-1)
+    restorable: bool = boolean()
+    """Whether the entry is an intact log that RestoreTopics can use. Only then the next two fields are set."""
+    last_epoch: int = int32(default=-1)
+    high_watermark: int = int64(default=-1)
+
+
+@struct
+class TrashTopic:
+    """A deleted topic that the metadata still has."""
+
+    name: str = string()
+    topic_id: bytes = uuid()
+    num_partitions: int = int32()
+    deleted_ms: int = int64()
+    expires_ms: int = int64()
+
+
+@message(key=20040, versions=(0, 0), flexible=0)
+class DescribeTrashResponse:
+    """One page of a node's trash. `next_cursor` is empty on the last page."""
+
+    throttle_time_ms: int = int32()
+    error_code: int = int16()
+    error_message: str | None = string(default=None, nullable=True)
+    broker_epoch: int = int64(default=-1)
+    topics: tuple[TrashTopic, ...] = array(TrashTopic)
+    entries: tuple[TrashEntry, ...] = array(TrashEntry)
+    next_cursor: str = string()
+
+
+@struct
+class PartitionCopy:
+    """An intact log in the trash of a broker, as DescribeTrash has reported it."""
+
+    partition_index: int = int32()
+    first_offset: int = int64()
+    end_offset: int = int64()
+    last_epoch: int = int32(default=-1)
+    high_watermark: int = int64()
+
+
+def copy_of(entry: TrashEntry) -> PartitionCopy:
+    """Return what RestoreTopics needs to know about a restorable entry."""
+    return PartitionCopy(
+        partition_index=entry.partition_index,
+        first_offset=entry.first_offset,
+        end_offset=entry.end_offset,
+        last_epoch=entry.last_epoch,
+        high_watermark=entry.high_watermark,
+    )
+
+
+@struct
+class BrokerCopies:
+    """All copies that one broker has of a topic's partitions, possibly none."""
+
+    broker_id: int = int32()
+    broker_epoch: int = int64()
+    copies: tuple[PartitionCopy, ...] = array(PartitionCopy)
+
+
+@struct
+class RestorableTopic:
+    """A topic in the trash, the name that it is to get, and the reports of the brokers that have responded."""
+
+    name: str = string()
+    deleted_id: bytes = uuid()
+    deleted_ms: int = int64()
+    """The time of the deletion to which the reports refer; -1 for a topic that the metadata has forgotten."""
+    brokers: tuple[BrokerCopies, ...] = array(BrokerCopies)
+
+
+@message(key=20041, versions=(0, 0), flexible=0)
+class RestoreTopicsRequest:
+    """Take a topic out of the trash. This version takes one topic in each request."""
+
+    topics: tuple[RestorableTopic, ...] = array(RestorableTopic)
+    validate_only: bool = boolean()
+
+
+@struct
+class RestoredPartition:
+    """The copy with which a partition continues. `leader_id` is -1 if the partition waits for a broker."""
+
+    partition_index: int = int32()
+    leader_id: int = int32(default=-1)
+    first_offset: int = int64(default=-1)
+    end_offset: int = int64(default=-1)
+    gap: str = string()
+    """Which records are or may be missing, in words; empty if the partition has all its committed records."""
+
+
+@struct
+class RestoredTopic:
+    name: str = string()
+    error_code: int = int16()
+    error_message: str | None = string(default=None, nullable=True)
+    partitions: tuple[RestoredPartition, ...] = array(RestoredPartition)
+
+
+@message(key=20041, versions=(0, 0), flexible=0)
+class RestoreTopicsResponse:
+    """The result for each topic of the request."""
+
+    throttle_time_ms: int = int32()
+    topics: tuple[RestoredTopic, ...] = array(RestoredTopic)
+
+
+@message(key=20042, versions=(0, 0), flexible=0)
+class EmptyTrashRequest:
+    """Erase either deleted topics on all brokers, or the entries with these paths on the node that gets the request.
+    What is not in the trash is ignored."""
+
+    topic_ids: tuple[bytes, ...] = array(uuid)
+    paths: tuple[str, ...] = array(string)
+
+
+@message(key=20042, versions=(0, 0), flexible=0)
+class EmptyTrashResponse:
+    """The result of the whole request. The files are removed in the background."""
+
+    throttle_time_ms: int = int32()
+    error_code: int = int16()
+    error_message: str | None = string(default=None, nullable=True)

@@ -1,0 +1,142 @@
+"""These functions list and empty the trash of a cluster, and restore topics from it."""
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import NamedTuple
+
+from odradek.core.log.trash_names import Reason
+from odradek.core.quorum.identity import id_text
+from odradek.core.wire.trash import (
+    ITEMS_MAX,
+    BrokerCopies,
+    DescribeTrashRequest,
+    EmptyTrashRequest,
+    PartitionCopy,
+    RestorableTopic,
+    RestoredPartition,
+    RestoreTopicsRequest,
+    TrashEntry,
+    TrashTopic,
+    copy_of,
+)
+from odradek.io.client import Client
+from odradek.io.client.errors import ClientError, check
+from odradek.io.client.link import Link
+
+
+class BrokerTrash(NamedTuple):
+    """The trash as one broker reports it."""
+
+    node: int
+    broker_epoch: int
+    topics: dict[bytes, TrashTopic]
+    entries: list[TrashEntry]
+
+
+class Item(NamedTuple):
+    """One thing in the trash of a cluster: a topic with its logs on all brokers, or one other entry of one broker."""
+
+    id: str
+    """The id of the topic, or the path of the entry."""
+    summary: TrashEntry
+    entries: list[tuple[int, TrashEntry]]
+    """Each entry with the id of its broker."""
+    deleted: TrashTopic | None = None
+    """The metadata of a deleted topic."""
+
+    @property
+    def is_topic(self) -> bool:
+        return self.deleted is not None or self.summary.reason == Reason.FORGOTTEN.value
+
+
+def describe_trash(client: Client) -> tuple[list[BrokerTrash], list[ClientError]]:
+    """Return the trash of each live broker that responds, and the errors of the others."""
+    reports, errors = [], []
+    for node, address in sorted(client.nodes().items()):
+        try:
+            reports.append(_trash_at(client.at(address), node))
+        except ClientError as error:
+            errors.append(error)
+    if errors and not reports:
+        raise errors[0]
+    return reports, errors
+
+
+def _trash_at(link: Link, node: int) -> BrokerTrash:
+    topics: dict[bytes, TrashTopic] = {}
+    entries: list[TrashEntry] = []
+    cursor = ""
+    while True:
+        page = link.ask(DescribeTrashRequest(cursor=cursor))
+        check(page.error_code, f"the trash of node {node}", page.error_message)
+        topics |= {bytes(topic.topic_id): topic for topic in page.topics}
+        entries += page.entries
+        if page.next_cursor <= cursor:
+            return BrokerTrash(node, page.broker_epoch, topics, entries)
+        cursor = page.next_cursor
+
+
+def items_of(reports: Sequence[BrokerTrash]) -> list[Item]:
+    """Merge the reports of the brokers into one list, the oldest item first."""
+    topics: dict[bytes, Item] = {}
+    for report in reports:
+        for topic_id, topic in report.topics.items():
+            summary = TrashEntry(
+                reason=Reason.DELETED.value,
+                topic=topic.name,
+                topic_id=topic_id,
+                discarded_ms=topic.deleted_ms,
+                expires_ms=topic.expires_ms,
+            )
+            topics[topic_id] = Item(id_text(topic_id), summary, [], topic)
+    others = []
+    for report in reports:
+        for entry in report.entries:
+            topic_id = bytes(entry.topic_id)
+            if "/" in entry.path:  # A log that can be restored is in its own folder, at the top of the directory.
+                others.append(Item(entry.path, entry, [(report.node, entry)]))
+            else:
+                topics.setdefault(topic_id, Item(id_text(topic_id), entry, [])).entries.append((report.node, entry))
+    return sorted([*topics.values(), *others], key=lambda item: (item.summary.discarded_ms, item.id))
+
+
+def restore_request(reports: Sequence[BrokerTrash], item: Item, name: str, dry: bool = False) -> RestoreTopicsRequest:
+    """Build the request that restores a topic. A broker that does not know of this deletion yet is left out."""
+    topic_id = bytes(item.summary.topic_id)
+    deleted_ms = -1 if item.deleted is None else item.deleted.deleted_ms
+    brokers = tuple(
+        BrokerCopies(broker_id=report.node, broker_epoch=report.broker_epoch, copies=tuple(_copies(item, report.node)))
+        for report in reports
+        if deleted_ms == (report.topics[topic_id].deleted_ms if topic_id in report.topics else -1)
+    )
+    topic = RestorableTopic(name=name, deleted_id=topic_id, deleted_ms=deleted_ms, brokers=brokers)
+    return RestoreTopicsRequest(topics=(topic,), validate_only=dry)
+
+
+def _copies(item: Item, node: int) -> Iterator[PartitionCopy]:
+    return (copy_of(entry) for holder, entry in item.entries if holder == node and entry.restorable)
+
+
+def restore_topic(client: Client, request: RestoreTopicsRequest) -> tuple[RestoredPartition, ...]:
+    """Send a request from `restore_request`, and return the outcome for each partition. Raises `ClientError`."""
+    (result,) = client.controller().ask(request).topics
+    check(result.error_code, f"topic {result.name}", result.error_message)
+    return result.partitions
+
+
+def erase(client: Client, items: Iterable[Item]) -> None:
+    """Erase these items for good. Raises `ClientError`."""
+    topic_ids = []
+    paths: dict[int, list[str]] = {}
+    for item in items:
+        if item.deleted is not None:
+            topic_ids.append(item.deleted.topic_id)
+            continue
+        for node, entry in item.entries:
+            paths.setdefault(node, []).append(entry.path)
+    for node, of_node in paths.items():
+        for start in range(0, len(of_node), ITEMS_MAX):
+            response = client.node(node).ask(EmptyTrashRequest(paths=tuple(of_node[start : start + ITEMS_MAX])))
+            check(response.error_code, f"the trash of node {node}", response.error_message)
+    for start in range(0, len(topic_ids), ITEMS_MAX):
+        response = client.controller().ask(EmptyTrashRequest(topic_ids=tuple(topic_ids[start : start + ITEMS_MAX])))
+        check(response.error_code, "the deleted topics", response.error_message)

@@ -1,0 +1,114 @@
+"""The workload `trash` writes to a topic, deletes it and restores it, again and again during the faults.
+
+`RestoreIsComplete`: the topic can be restored, and a partition for which the restore reports no gap has every record
+that was acknowledged. At the end, the account reads these records back like those of any other topic.
+"""
+
+from collections.abc import Generator
+from functools import partial
+from random import Random
+from typing import TYPE_CHECKING, Any, Final
+
+import attrs
+
+from odradek.core.types import MS
+from odradek.core.wire import trash
+from odradek.core.wire.topics import DeleteTopicsRequest, DeleteTopicState
+from odradek.sim.checkers.model import Payload
+from odradek.sim.clients import messages
+from odradek.sim.clients.admins import setup
+from odradek.sim.clients.client import Client, ClientOperation, Program, Sleep
+from odradek.sim.operating.acts import REQUEST_MS, Operator
+from odradek.sim.plans.plan import ClientPlan, Plan, TopicPlan, configured
+from odradek.sim.world import Violation
+from odradek.sim.world.host import EPOCH_WALL_MS, Host
+
+if TYPE_CHECKING:
+    from odradek.sim.run import Run
+
+KIND: Final = "undeleter"
+TOPIC: Final = TopicPlan(name="undeleted", partitions=2, config={"durability": "sync", "retention.ms": "-1"})
+ROUNDS: Final = 5
+RULE: Final = "RestoreIsComplete"
+RESTORED: Final = "partitions restored from the trash without a gap"
+
+
+def fits(plan: Plan) -> bool:
+    """The workload needs the newest feature level, and a plan that loses no committed record."""
+    return not (plan.beyond or {"operator", "upgrade"} & set(plan.workloads))
+
+
+def extend(plan: Plan, rng: Random) -> Plan:
+    """Add the client, and let no topic expire when a clock jumps. No disk is lost or fills up, because nothing copies a
+    log in the trash again."""
+    plan = attrs.evolve(plan, faults=tuple(fault for fault in plan.faults if fault.kind not in ("full", "wipe")))
+    client = ClientPlan(name=KIND, kind=KIND, start_ms=0, ops=ROUNDS, gap_ms=plan.safety_ms // ROUNDS // 3, options={})
+    return attrs.evolve(configured(plan, {"log.trash.ms": str(10**12)}, {}), clients=(*plan.clients, client))
+
+
+def attach(run: "Run") -> None:
+    """Register the client."""
+    run.programs[KIND] = partial(_delete_and_restore, operator=run.operator)
+
+
+def _delete_and_restore(client: Client, operator: Operator) -> Program:
+    yield from setup(client, (TOPIC,))
+    acknowledged_ends = [0] * TOPIC.partitions
+    while client.more() and not client.final:
+        yield client.gap()
+        for index in range(TOPIC.partitions):
+            acknowledged_ends[index] = max(acknowledged_ends[index], (yield from _write(client, operator, index)))
+        yield from client.request(DeleteTopicsRequest(topics=(DeleteTopicState(name=TOPIC.name),)), REQUEST_MS, 6)
+        yield client.gap()
+        while TOPIC.name not in operator.evidence.image.topics:
+            yield from _restore(client, operator, acknowledged_ends)
+            yield Sleep(200)
+
+
+def _write(client: Client, operator: Operator, index: int) -> Generator[ClientOperation, Any, int]:
+    """Try once to write a record. Return the offset after it if it was acknowledged, and otherwise 0."""
+    topic = operator.evidence.image.topics.get(TOPIC.name)
+    leader = next(
+        (host for host in operator.hosts if topic and host.plan.node_id == topic.partitions[index].leader), None
+    )
+    if leader is None or not (yield from client.reached(leader.name)):
+        return 0
+    now = client.world.now
+    batch = messages.batch([Payload(f"{KIND}-{now}", 0)], [EPOCH_WALL_MS + now // MS], key=b"key")
+    request = messages.produce((TOPIC.name, index), batch, acks=-1)
+    response = yield from client.request(request, REQUEST_MS, messages.BY_NAME, leader.name)
+    if response is None or messages.produced(response).error_code:
+        return 0
+    return int(messages.produced(response).base_offset) + 1
+
+
+def _restore(client: Client, operator: Operator, acknowledged_ends: list[int]) -> Program:
+    """Try once what `odradek trash restore --execute` does, and check the response."""
+    deleted = next((topic for topic in operator.evidence.image.trash.values() if topic.name == TOPIC.name), None)
+    if deleted is None:
+        raise Violation(RULE, f"the deleted topic {TOPIC.name} is not in the trash")
+    topic = trash.RestorableTopic(name=TOPIC.name, deleted_id=deleted.topic_id, deleted_ms=deleted.deleted_at)
+    for host in operator.hosts:
+        if host.name in client.nodes and (report := (yield from _copies_at(client, host, topic))):
+            topic.brokers += (report,)
+    response = yield from client.request(trash.RestoreTopicsRequest(topics=(topic,)), REQUEST_MS)
+    for partition in response.topics[0].partitions if response else ():
+        acknowledged_end = acknowledged_ends[partition.partition_index]
+        if not partition.gap:
+            client.world.count(RESTORED)
+            if partition.end_offset < acknowledged_end:
+                raise Violation(RULE, f"{partition} has no gap, but offset {acknowledged_end - 1} was acknowledged")
+
+
+def _copies_at(
+    client: Client, host: Host, topic: trash.RestorableTopic
+) -> Generator[ClientOperation, Any, trash.BrokerCopies | None]:
+    """Return the copies on one broker, or None if it does not respond or does not know of this deletion yet."""
+    if not (yield from client.reached(host.name)):
+        return None
+    page = yield from client.request(trash.DescribeTrashRequest(), REQUEST_MS, at=host.name)
+    deletions = [(known.topic_id, known.deleted_ms) for known in page.topics] if page else []
+    if (topic.deleted_id, topic.deleted_ms) not in deletions:
+        return None
+    copies = [trash.copy_of(entry) for entry in page.entries if entry.restorable and entry.topic_id == topic.deleted_id]
+    return trash.BrokerCopies(broker_id=host.plan.node_id, broker_epoch=page.broker_epoch, copies=tuple(copies))

@@ -1,0 +1,59 @@
+"""`odradek trash` on three real nodes, with librdkafka as the client."""
+
+import json
+import subprocess
+import time
+
+import pytest
+
+from odradek.io.testing import Cluster
+
+pytestmark = pytest.mark.extended
+
+
+def odradek(cluster, line, code=0):
+    command = ["odradek", *line.split(), "--bootstrap-server", cluster.bootstrap_servers]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
+    assert done.returncode == code, done.stderr
+    return done
+
+
+def test_a_transactional_topic_comes_back_after_a_kill_and_its_group_goes_on():
+    from confluent_kafka import Consumer, Producer, TopicPartition  # noqa: PLC0415
+
+    with Cluster() as cluster:
+        servers = {"bootstrap.servers": cluster.bootstrap_servers}
+        odradek(cluster, "topic create orders --partitions 1 --replicas 3 -c cleanup.policy=compact")
+        producer = Producer(servers | {"transactional.id": "shop"})
+        producer.init_transactions(60)
+        commit, abort = producer.commit_transaction, producer.abort_transaction
+        for value, end in (("read", commit), ("aborted", abort), ("unread", commit), ("open", producer.flush)):
+            producer.begin_transaction()
+            producer.produce("orders", value, value)
+            assert producer.flush(60) == 0
+            end(60)
+        consumer = Consumer(servers | {"group.id": "billing", "enable.auto.commit": False})
+        consumer.commit(offsets=[TopicPartition("orders", 0, 1)], asynchronous=False)
+
+        odradek(cluster, "topic delete orders")
+        abort(60)
+        cluster.nodes[0].kill()
+        cluster.nodes[0].start()
+        odradek(cluster, "topic create orders")
+        assert "--as NAME" in odradek(cluster, "trash restore orders --execute", code=1).stderr
+        odradek(cluster, "topic delete orders")
+        assert "2 topics named orders" in odradek(cluster, "trash restore orders", code=1).stderr
+        first, _ = map(json.loads, odradek(cluster, "trash list --json").stdout.splitlines())
+        restored = odradek(cluster, f"trash restore {first['id']} --execute")
+        assert "offset 6 of orders-0 was open at the deletion" in restored.stderr
+
+        producer.begin_transaction()
+        producer.produce("orders", "new", "new")
+        commit(60)
+        consumer.subscribe(["orders"])
+        read = []
+        deadline = time.monotonic() + 60
+        while len(read) < 2 and time.monotonic() < deadline:
+            read += [(message.offset(), message.value()) for message in consumer.consume(2, 0.5) if not message.error()]
+        consumer.close()
+        assert read == [(4, b"unread"), (8, b"new")]

@@ -1,0 +1,44 @@
+"""These functions do what `odradek trash` does, on a `Lab` or a `LabCluster`."""
+
+from types import SimpleNamespace
+
+from odradek.core.wire.trash import EmptyTrashRequest
+from odradek.io.client.admin import trash
+from tests.support.exchanges import deletion
+from tests.support.lab import Lab
+
+
+def request(target, body, node=None):
+    if isinstance(target, Lab):
+        return target.connect().request(body)
+    return target.request(node or max(target.labs), body)
+
+
+def reports(target):
+    nodes = [target.node.broker.config.node_id] if isinstance(target, Lab) else sorted(target.labs)
+    brokers = [node for node in nodes if isinstance(target, Lab) or "broker" in target.roles[node]]
+    links = {node: SimpleNamespace(ask=lambda body, node=node: request(target, body, node)) for node in brokers}
+    return [trash._trash_at(link, node) for node, link in links.items()]
+
+
+def items(target):
+    return trash.items_of(reports(target))
+
+
+def reasons(target):
+    return [item.summary.reason for item in items(target)]
+
+
+def restoring(target, name, position=-1):
+    """Return the request that restores one of the topics in the trash, by default the newest, as `name`."""
+    return trash.restore_request(reports(target), [item for item in items(target) if item.is_topic][position], name)
+
+
+def restore(target, name, position=-1):
+    return request(target, restoring(target, name, position)).topics[0]
+
+
+def erase_topic(client, name):
+    """Delete a topic, and erase it from the trash."""
+    (deleted,) = client.request(deletion(name)).responses
+    assert client.request(EmptyTrashRequest(topic_ids=(deleted.topic_id,))).error_code == 0
