@@ -280,6 +280,8 @@ class BrokerConfig(NamedTuple):
     remote_storage_request_timeout_ms: int
     remote_storage_description_interval_ms: int
     audit_log_enable: bool
+    clock_jump_wait_ms: int
+    clock_skew_max_ms: int
     http_listener: str | None
     http_metrics_names: str
     logger_level: str

@@ -475,6 +475,15 @@ class Links:
             out.do(Close(link.conn))
             self._leave(link)
 
+    def disconnect(self, lane: str, host: str, port: int, out: Out) -> None:
+        """Make the next request of an idle link open a new connection, without a backoff."""
+        link = self.links.get(LinkKey(lane, host, port))
+        if link is not None and not link.sent and not link.queued:
+            link.retry_at = 0
+            if link.stage is LinkStage.READY:
+                out.do(Close(link.conn))
+                self._leave(link)
+
     def _drop(self, link: Link, request: LinkRequest | None, why: RequestFailure, now: Now, out: Out) -> None:
         """Close the connection. `request` is the request that caused this, if any, and it ends with the reason
         `why`."""

@@ -85,6 +85,7 @@ class BrokerRegistration:
         "log_reports",
         "request",
         "state",
+        "wants_fence",
     )
 
     def __init__(self, broker: ClusterServices, request: BrokerRegistrationRequest, host: BrokerHost) -> None:
@@ -102,6 +103,8 @@ class BrokerRegistration:
         """The registration request of this process (see the function `registration`)."""
         self.state = RegistrationState.AWAY
         """The current state of the membership."""
+        self.wants_fence = False
+        """Whether the heartbeats request that this broker be fenced, because it is impaired (see `watchdog/`)."""
         self._sent_at: Instant = 0
         """When the latest request was sent."""
         self._confirmed_at: Instant | None = None
@@ -175,6 +178,7 @@ class BrokerRegistration:
                 broker_id=config.node_id,
                 broker_epoch=self._broker.epoch,
                 current_metadata_offset=metadata.applied - 1,
+                want_fence=self.wants_fence and metadata.controller is None,
                 want_shut_down=self.state is RegistrationState.LEAVING,
                 log_ends=self.log_reports.take(),
             )

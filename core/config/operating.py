@@ -19,6 +19,22 @@ OPERATING: Final = (
         "Whether the node logs each administrative change, failed login and denied request. A setting of Odradek.",
     ),
     Setting(
+        "clock.jump.wait.ms",
+        ConfigType.LONG,
+        "600000",
+        "Milliseconds after a jump of its clock in which a node that has no peers deletes nothing by age. A setting of "
+        "Odradek.",
+        minimum=0,
+    ),
+    Setting(
+        "clock.skew.max.ms",
+        ConfigType.LONG,
+        "300000",
+        "Milliseconds by which a clock may jump, or differ from the majority of the nodes, and still be trusted. A "
+        "setting of Odradek.",
+        minimum=10_000,
+    ),
+    Setting(
         "http.listener",
         ConfigType.STRING,
         None,

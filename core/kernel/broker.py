@@ -44,6 +44,7 @@ from odradek.core.replica.topic import Topic
 from odradek.core.security.access import AccessRules
 from odradek.core.security.authorizer import Authorizer
 from odradek.core.types import ConnId, Instant, NodeId, Now, TopicId, TopicPartition, made
+from odradek.core.watchdog.watchdog import Watchdog
 from odradek.core.wire.frames import encode_response
 
 if TYPE_CHECKING:
@@ -141,6 +142,7 @@ class Broker:
         "trash",
         "uncreated",
         "uncreated_reported",
+        "watchdog",
     )  # fmt: skip
 
     # Set by `Node` and by the machines that it makes.
@@ -172,6 +174,7 @@ class Broker:
         self.outdated = False
         """Whether a node that is the whole cluster has committed metadata while stopping, without applying it to its
         topics. It then accepts no more requests."""
+        self.watchdog = Watchdog(self)
         self.epoch = -1
         """The broker epoch of this process's registration, which is larger than any earlier one; -1 until then."""
         self.coordinators: dict[str, ShardHosts[Any]] = {}

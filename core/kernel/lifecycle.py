@@ -200,9 +200,11 @@ class Life:
         self._catalog.discards.load(now, out)
         out.note(JOINING_QUORUM)
         broker.metadata.begin(NodeAdmission(broker, broker.metadata, incarnation, self), now, out)
+        broker.watchdog.start(self._broker_registration, now, out)
 
     def controller_known(self, now: Now, out: Out) -> None:
         """There is an active controller (see `Publisher`): register with it at once."""
+        self._broker.watchdog.find_peers(now, out)
         self._poke_trash(now)
         if self._controller_registration is not None:
             self._controller_registration.poke(now, out)
@@ -218,6 +220,7 @@ class Life:
         broker = self._broker
         if self.stage is Stage.STOPPING and not broker.ready:
             return
+        broker.watchdog.find_peers(now, out)
         self._catalog.open_all(now, out)
         if not broker.ready:
             if not self.logs_intact:
@@ -269,6 +272,7 @@ class Life:
         """Apply committed metadata records (see `Publisher`). A stopping broker applies them too, because it must not
         write to partitions that other brokers now lead."""
         broker = self._broker
+        broker.watchdog.metadata_changed(now, out)
         self._poke_trash(now)
         if broker.ready and self._broker_registration is not None:
             self._catalog.publish(records, now, out)
@@ -294,6 +298,7 @@ class Life:
 
     def replaced(self, now: Now, out: Out) -> None:
         """Apply the whole image, because a snapshot has replaced it (see `Publisher`)."""
+        self._broker.watchdog.metadata_changed(now, out)
         if self._broker.ready:
             self._catalog.open_all(now, out)
             self._broker.replicas.review(now, out)  # A follower that a high watermark waits for may be fenced now.
@@ -324,6 +329,7 @@ class Life:
         if broker.ready:
             broker.ready = False
             broker.clocked.remove(broker.replicas)
+        broker.watchdog.stop()
         broker.metadata.end(now, out)
         # A broker whose logs may lack records, and which has not registered since, must still report that (KIP-966).
         intact = self.logs_intact or self._broker_registration is None or broker.epoch != NO_BROKER_EPOCH

@@ -326,7 +326,7 @@ class Committer:
         self.dirty.clear()
         self.has_large_append, self.postponed = False, None
         self.rounds += 1
-        self.round = current = Round(self.rounds, parts)
+        self.round = current = Round(self.rounds, parts, now.mono)
         for log, _, covered, _ in parts:
             for segment, mark, direct in covered:
                 position, held = mark[0], segment.held

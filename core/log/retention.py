@@ -48,7 +48,8 @@ def retain(log: Log, now: Now, high_watermark: Offset, out: Out) -> None:
     log.next_retention = now.mono + config.retention_check_ms * MS
     if log.quarantined or log.closed:
         return
-    log.producers.expire(now.wall - config.producer_expiration_ms)
+    if now.may_expire:
+        log.producers.expire(now.wall - config.producer_expiration_ms)
     if not log.segments:
         return
     start, stable = log.start, log.last_stable_offset(high_watermark)
@@ -91,6 +92,8 @@ def _expired_until(log: Log, now: Now, high_watermark: Offset, ms: int, size: in
     """Return the new log start offset after retention. Oldest first, a segment is dropped if it is older than `ms`, or
     if the log still has at least `size` bytes without it. This also applies to the active segment, as in Kafka's
     `UnifiedLog.deletableSegments`."""
+    if not now.may_expire:
+        ms = -1
     excess = log.size - size if size >= 0 else 0
     start = log.start
     for position, segment in enumerate(log.segments):

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from odradek.core.log.journal import JournalEntry
 from odradek.core.log.segment import Mark, Segment
-from odradek.core.types import Offset
+from odradek.core.types import Instant, Offset
 
 if TYPE_CHECKING:
     from odradek.core.log.log import Log
@@ -84,9 +84,10 @@ class RoundPart(NamedTuple):
 class Round:
     """A round is one group commit in flight."""
 
-    __slots__ = ("entries", "number", "parts", "waiting")
+    __slots__ = ("began_at", "entries", "number", "parts", "waiting")
 
-    def __init__(self, number: int, parts: list[RoundPart]) -> None:
+    def __init__(self, number: int, parts: list[RoundPart], began_at: Instant = 0) -> None:
+        self.began_at = began_at
         self.number = number
         self.parts = parts
         self.waiting = 0

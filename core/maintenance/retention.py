@@ -69,6 +69,8 @@ class ProducerExpiry:
         replica = self._broker.replicas.by_partition.get(partition)
         if replica is None or replica.failure is not None or replica.log.quarantined or replica.log.closed:
             return LOG_WORK
+        if not now.may_expire:
+            return LOG_WORK
         log = replica.log
         return LOG_WORK + log.producers.expire(now.wall - log.config.producer_expiration_ms)
 

@@ -250,7 +250,7 @@ class ControllerTasks:
     def _all_know(self, upto: Offset, *more: NodeId) -> bool:
         """Return whether all live brokers, and the nodes in `more`, know the metadata below `upto`.
 
-        Each metadata fetch reports the high watermark that its node knows.
+        Each metadata fetch reports the high watermark that its node knows. Clients do not wait for an impaired broker.
         """
         raft = self._metadata.raft
         assert raft is not None
@@ -260,7 +260,10 @@ class ControllerTasks:
         high_watermarks: dict[int, Offset] = {self._broker.config.node_id: self._metadata.applied}
         for key, position in role.positions.items():
             high_watermarks[key.id] = max(position.high_watermark, high_watermarks.get(key.id, 0))
-        return all(high_watermarks.get(node, 0) >= upto for node in (*self._metadata.image.live_brokers(), *more))
+        controller = self._metadata.controller
+        impaired = () if controller is None else controller.impaired_brokers
+        awaited = [node for node in self._metadata.image.live_brokers() if node not in impaired]
+        return all(high_watermarks.get(node, 0) >= upto for node in (*awaited, *more))
 
     def fetched(self, conn: ConnId, node: NodeId, now: Now, out: Out) -> None:
         """Handle a metadata fetch from a node: record that the node is alive, and notify the waiters whose metadata has

@@ -138,6 +138,17 @@ FAULTS = Table(
     each=(Metric("odradek_observed_fault", "1 while this node observes a fault of a machine.", lambda observed: 1),),
 )
 
+WATCHDOG = Table(
+    lambda source: (source.node.broker.watchdog,),
+    each=(
+        Metric(
+            "odradek_impaired",
+            "1 while this node gives way to others because of its disk, its network or its clock.",
+            lambda watchdog: int(bool(watchdog.impairment)),
+        ),
+    ),
+)
+
 SCRUB = Table(
     lambda source: (source.node.life.scrub,),
     each=(
@@ -228,4 +239,19 @@ BUILD = Table(
     each=(Metric("odradek_build_info", "Always 1; the labels say what runs.", lambda node: 1),),
 )
 
-TABLES = (JOURNAL, MEMORY, TOTALS, ADVICE, ACCESS, SPACE, CERTIFICATES, FAULTS, SCRUB, LINKS, NOTED, NOTES, BUILD)
+TABLES = (
+    JOURNAL,
+    MEMORY,
+    TOTALS,
+    ADVICE,
+    ACCESS,
+    SPACE,
+    CERTIFICATES,
+    FAULTS,
+    WATCHDOG,
+    SCRUB,
+    LINKS,
+    NOTED,
+    NOTES,
+    BUILD,
+)

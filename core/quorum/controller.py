@@ -78,6 +78,7 @@ class Controller:
         "_static",
         "_voters",
         "image",
+        "impaired_brokers",
         "labels",
         "log_ends",
     )
@@ -98,6 +99,8 @@ class Controller:
         self.labels = labels
         """If this is a list, it receives the actions of the formal specification that the last decision stands for, so
         that a checker can compare the two."""
+        self.impaired_brokers: frozenset[NodeId] = frozenset()
+        """The brokers that should lead only if no other can. The watchdog keeps this current."""
         self.log_ends: LogEnds | None = None
         """What the brokers have reported about their logs. The caller updates this; decisions only read it."""
         self._static = config
@@ -314,4 +317,6 @@ class Controller:
     def _view(self) -> View:
         if self.labels:
             self.labels.clear()  # The last decision was written to the log, or never will be.
-        return View(self.image, self.config(), self._limits, self._rng, self.labels, self.log_ends)
+        return View(
+            self.image, self.config(), self._limits, self._rng, self.labels, self.log_ends, self.impaired_brokers
+        )

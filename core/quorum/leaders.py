@@ -79,6 +79,8 @@ def balance(view: View, preferred: bool) -> Decision[bool]:
     for topic, number, old in view.image.partitions():
         if elected == view.limits.elections_per_balance:
             return Decision(tuple(changes.records()), True)
+        if old.leader != NO_LEADER and old.replicas[0] in view.impaired_brokers:
+            continue
         if old.leader == NO_LEADER:
             changes.label(topic, number, "Elect")
             elected += changes.change(topic, number, old, live) != old

@@ -10,7 +10,7 @@ live broker.  A broker without `broker.machine` is a machine of its own.
 """
 
 from collections import deque
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from random import Random
 from typing import Final
 
@@ -45,11 +45,23 @@ def _machine(broker: RegisteredBroker) -> int:
 class Placer:
     """A placer assigns the new partitions of one request, and counts each of them in the load of its brokers."""
 
-    __slots__ = ("_fenced", "_leader_counts", "_live", "_machines", "_rack_count", "_racks", "_replica_counts", "_rng")
+    __slots__ = (
+        "_fenced",
+        "_leader_counts",
+        "_leaders",
+        "_live",
+        "_machines",
+        "_rack_count",
+        "_racks",
+        "_replica_counts",
+        "_rng",
+    )
 
-    def __init__(self, image: Image, rng: Random) -> None:
+    def __init__(self, image: Image, rng: Random, impaired: Container[NodeId] = ()) -> None:
         self._rng = rng
         self._live = image.live_brokers()
+        self._leaders = [node_id for node_id in self._live if node_id not in impaired] or self._live
+        """The brokers that may lead a new partition."""
         fenced = [
             broker.node_id for broker in image.brokers.values() if broker.fenced and not broker.in_controlled_shutdown
         ]
@@ -79,7 +91,7 @@ class Placer:
         own_leads = _counted([partition.replicas[0] for partition in existing])
         own_holds = _counted([node_id for partition in existing for node_id in partition.replicas])
         leaders = sorted(
-            self._shuffled(self._live, self._leader_counts), key=lambda broker_id: own_leads.get(broker_id, 0)
+            self._shuffled(self._leaders, self._leader_counts), key=lambda broker_id: own_leads.get(broker_id, 0)
         )
         rotation = deque(
             sorted(
@@ -89,7 +101,7 @@ class Placer:
         placed = []
         for number in range(count):
             if number and number % len(leaders) == 0:
-                leaders = self._shuffled(self._live, self._leader_counts)
+                leaders = self._shuffled(self._leaders, self._leader_counts)
             replicas = self._replicas(leaders[number % len(leaders)], factor, rotation)
             placed.append(_new_partition(replicas, self._live))
             self._leader_counts[replicas[0]] = self._leader_counts.get(replicas[0], 0) + 1
@@ -144,7 +156,7 @@ def _counted(nodes: Sequence[NodeId]) -> dict[NodeId, int]:
 
 
 def assigned(
-    image: Image, assignments: Sequence[Sequence[int]], factor: int | None, first: int
+    image: Image, assignments: Sequence[Sequence[int]], factor: int | None, first: int, impaired: Container[NodeId] = ()
 ) -> list[PartitionImage]:
     """Return new partitions with the replica assignments that a client chose, numbered from `first` on.
 
@@ -164,7 +176,8 @@ def assigned(
                 f"in controlled "
                 "shutdown.",
             )
-        placed.append(partition)
+        leader = min(partition.isr, key=lambda node_id: node_id in impaired)
+        placed.append(partition._replace(leader=leader))
     return placed
 
 

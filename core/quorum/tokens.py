@@ -55,17 +55,26 @@ class TokenRules:
         )
 
     def create(
-        self, image: Image, owner: str, requester: str, renewers: tuple[str, ...], lifetime_ms: int, wall: int
+        self,
+        image: Image,
+        owner: str,
+        requester: str,
+        renewers: tuple[str, ...],
+        lifetime_ms: int,
+        wall: int,
+        may_expire: bool = True,
     ) -> Decision[DelegationTokenRecord]:
-        """Decide the creation of a delegation token. The same decision removes expired tokens. Raises `Refused`."""
+        """Decide the creation of a delegation token. With `may_expire`, the same decision removes expired tokens.
+        Raises `Refused`."""
         level.require(image, level.SECURITY, "A delegation token")
         if not all(principal.startswith("User:") for principal in (owner, *renewers)):
             raise Refused(ErrorCode.INVALID_PRINCIPAL_TYPE)
         if sum(map(len, (owner, *renewers))) > PRINCIPAL_CHARS_MAX:
             raise Refused(ErrorCode.INVALID_REQUEST)
         tokens = image.credentials.tokens
-        expired = sorted(existing.token_id for existing in tokens.values() if existing.expiration_timestamp <= wall)
-        live = [existing.requester for existing in tokens.values() if existing.expiration_timestamp > wall]
+        cutoff = wall if may_expire else -1
+        expired = sorted(existing.token_id for existing in tokens.values() if existing.expiration_timestamp <= cutoff)
+        live = [existing.requester for existing in tokens.values() if existing.expiration_timestamp > cutoff]
         if len(live) >= self._limits.tokens_max or live.count(requester) >= self._limits.tokens_per_user:
             raise Refused(ErrorCode.POLICY_VIOLATION)
 

@@ -62,7 +62,7 @@ class _Batch:
     __slots__ = ("checked", "names", "partitions", "placer", "records")
 
     def __init__(self, view: View) -> None:
-        self.placer = Placer(view.image, view.rng)
+        self.placer = Placer(view.image, view.rng, view.impaired_brokers)
         self.records: list[r.Metadata] = []
         self.names: dict[str, str] = {}
         """The new topics whose names contain '.' or '_', by their name in metrics, to detect collisions."""
@@ -290,7 +290,7 @@ def _assigned_partitions(view: View, topic: CreatableTopic) -> list[PartitionIma
         raise Refused(
             ErrorCode.INVALID_REPLICA_ASSIGNMENT, "partitions should be a consecutive 0-based integer sequence"
         )
-    return assigned(view.image, [chosen[number] for number in range(len(chosen))], None, 0)
+    return assigned(view.image, [chosen[number] for number in range(len(chosen))], None, 0, view.impaired_brokers)
 
 
 def _check_partition_limits(view: View, count: int, batch: _Batch, internal: bool = False) -> None:
@@ -461,7 +461,13 @@ def _add_to_one(view: View, wanted: CreatePartitionsTopic, batch: _Batch) -> Non
     if wanted.assignments is None:
         partitions = batch.placer.place(added, factor, topic.partitions)
     else:
-        partitions = assigned(view.image, [assignment.broker_ids for assignment in wanted.assignments], factor, have)
+        partitions = assigned(
+            view.image,
+            [assignment.broker_ids for assignment in wanted.assignments],
+            factor,
+            have,
+            view.impaired_brokers,
+        )
     topic_policy.check_new_partitions(view, topic.name, factor)
 
     batch.partitions += added

@@ -11,7 +11,7 @@ from odradek.core.limits import Limits
 from odradek.core.quorum.image import Image
 from odradek.core.quorum.log_ends import LogEnds
 from odradek.core.quorum.records import Metadata
-from odradek.core.types import TopicPartition
+from odradek.core.types import NodeId, TopicPartition
 
 Reply = TypeVar("Reply")
 
@@ -38,6 +38,8 @@ class View(NamedTuple):
     for each decision. Otherwise it is None."""
     log_ends: LogEnds | None = None
     """What the brokers have reported about their logs. Only the active controller knows that."""
+    impaired_brokers: frozenset[NodeId] = frozenset()
+    """The brokers that should lead only if no other can (see `watchdog/`)."""
 
     def label(self, partition: TopicPartition | None, action: str, *witnesses: Any) -> None:
         """Record which action of `specs/Controller.tla` is being decided. Does nothing if `labels` is None."""

@@ -90,6 +90,7 @@ class Raft:
         "rng",
         "role",
         "snapshots",
+        "stands_aside",
         "stopping",
     )
 
@@ -127,6 +128,8 @@ class Raft:
         """The offset below which the node has applied every record of the log to its metadata."""
         self.role: Role = Unattached(0)
         self.stopping = False
+        self.stands_aside = False
+        """Whether this node is impaired, and leaves elections to the other voters (see `watchdog/`). It still votes."""
         self.has_refused_a_static_quorum = False
         """Whether this node has logged that it refuses the candidates of a static quorum. They retry without end."""
         self.retry_at: Instant | None = None
@@ -161,6 +164,8 @@ class Raft:
         one.  The reason: a leader that removed itself may be the only replica with the record of its removal, and then
         no other can win (Ongaro 2014, §4.2.2).  This also holds after a restart, when nothing is known to be committed.
         """
+        if self.stands_aside:
+            return False
         return not self.stopping and any(
             voters.has(self.key) for voters in self.history.possibly_in_force(self.high_watermark)
         )

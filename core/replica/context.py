@@ -43,6 +43,8 @@ class ReplicaContext:
         "disk_full",
         "epoch",
         "id",
+        "impaired",
+        "is_better_as_follower",
         "isr_expands",
         "isr_shrinks",
         "promised",
@@ -54,6 +56,10 @@ class ReplicaContext:
         """The broker epoch of this process."""
         self.disk_full = False
         """Whether the disk of this node is full. Its replicas then accept no records, and should lead no partition."""
+        self.impaired: frozenset[NodeId] = frozenset()
+        """The brokers that work clearly worse than the others, which may include this one (see `watchdog/`)."""
+        self.is_better_as_follower = False
+        """Whether this broker has a fault that impairs its leaders, and does not keep it from following."""
         self.announces_emptying = False
         """Whether this node reports damaged replicas (`ReplicaDamaged`) to a controller. If so, a follower does not
         delete its log until the controller has received the report."""
@@ -70,6 +76,18 @@ class ReplicaContext:
         """Count a committed change of the ISR of a partition that this node leads."""
         self.isr_shrinks += any(node not in new for node in old)
         self.isr_expands += any(node not in old for node in new)
+
+    def without_impaired(self, target: tuple[NodeId, ...], isr: tuple[NodeId, ...], min_isr: int) -> tuple[NodeId, ...]:
+        """Return the ISR that a leader on this node should request: `target` without the impaired brokers, if the rest
+        is enough to commit. A leader gives way by leaving itself out. `isr` is the current ISR."""
+        impaired = self.impaired | {self.id} if self.disk_full else self.impaired
+        if not impaired:
+            return target
+        if self.id in impaired and self.is_better_as_follower:
+            # The followers may lag only because of this leader. One successor is enough, since this replica can rejoin.
+            return tuple([node for node in isr if node not in impaired]) or target
+        sound = tuple([node for node in target if node not in impaired])
+        return sound if len(sound) >= max(1, min_isr) else target
 
     def may_join(self, node: NodeId, epoch: int) -> bool:
         """Whether a replica whose fetches name this broker epoch may be added to an ISR (KIP-841, KIP-903)."""

@@ -103,6 +103,7 @@ class Followers:
     def _near(self, follower: Progress, since: Instant) -> bool:
         return (
             follower.accepts_records
+            and follower.node not in self.context.impaired
             and follower.caught_up_at >= since
             and self.context.may_join(follower.node, follower.broker_epoch)
         )

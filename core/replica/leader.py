@@ -481,7 +481,7 @@ class Leader:
     def review(self, now: Now, out: Out) -> None:
         """Request another ISR if it should change, and determine for which followers the high watermark waits (see
         `Replicas.review`).  A leader with a damaged log requests an ISR without itself, so that another replica is
-        elected.  So does a leader whose disk is full, if the others are enough to commit."""
+        elected.  So does an impaired leader, if the others can do better."""
         followers = self.followers
         if followers is None:
             return
@@ -492,8 +492,7 @@ class Leader:
                 self._propose_isr(others, followers, now, out)
             return
         target_isr = followers.target_isr(self.high_watermark, self.log.kept_earliest, now.mono)
-        if self.context.disk_full and len(self._others(target_isr)) >= max(1, self._effective_min_isr):
-            target_isr = self._others(target_isr)
+        target_isr = self.context.without_impaired(target_isr, self.isr, self._effective_min_isr)
         if followers.proposed_isr or target_isr == self.isr:
             followers.weigh(now.mono)
         else:

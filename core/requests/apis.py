@@ -83,6 +83,7 @@ _OF_SHARE_PARTITION: Final = When("of a share partition", lambda request, _: req
 _LOGIN: Final = Exempt("it is part of a login")
 _BEFORE_LOGIN: Final = NoRights("a client sends it before it has logged in")
 _OWN_TOKENS: Final = NoRights("the handler lets only the owner, the requester and the renewers change a token")
+_PEERS: Final = Exempt("brokers send it to one another", only_brokers=True)
 _REPLICATION: Final = Exempt(
     "replication has throttles of its own",
     "by a replica",
@@ -152,6 +153,12 @@ def _dismiss_losses() -> Handler:
     from odradek.core.requests.losses import dismiss
 
     return dismiss
+
+
+def _check_peer() -> Handler:
+    from odradek.core.requests.peers import check
+
+    return check
 
 
 def _describe_node_state() -> Handler:
@@ -459,6 +466,9 @@ APIS: Final = (
     Api(ApiKey.DESCRIBE_NODE_STATE, Lazy(_describe_node_state), Listeners.BOTH, THIS_NODE,
         rights=(on_cluster(Operation.DESCRIBE_CONFIGS),),
         quota=REQUEST_TIME, level=STORES_NOTHING, work=_PARTITION_COUNT, order=IN_ORDER, audit=READS_ONLY),
+    Api(ApiKey.CHECK_PEER, Lazy(_check_peer), Listeners.BOTH, THIS_NODE,
+        rights=(on_cluster(Operation.CLUSTER_ACTION),),
+        quota=_PEERS, level=STORES_NOTHING, work=_PARTITION_COUNT, order=IN_ORDER, audit=NODE_TRAFFIC),
     Api(ApiKey.DESCRIBE_TRASH, Lazy(_describe_trash), Listeners.CLIENTS, THIS_NODE,
         rights=(on_cluster(Operation.DESCRIBE),),
         quota=REQUEST_TIME, level=STORES_NOTHING, work=_TRASH_LIMIT, order=IN_ORDER, audit=READS_ONLY),

@@ -56,7 +56,7 @@ def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
     if _is_for_node_state(body):
         from odradek.core.requests import node_state  # noqa: PLC0415 - start-up time
 
-        broker.reply(call, node_state.as_setting(broker, call.session, body), out)
+        broker.reply(call, node_state.as_setting(broker, call.session, body, now), out)
         return
     results = broker.metadata.viewer.describe_configs(body.resources, body.include_synonyms, body.include_documentation)
     logger_resources = {

@@ -45,6 +45,10 @@ def receive(broker: Broker, session: Session, frame: memoryview, now: Now, out: 
     if served is None:
         _unserved(broker, session, key, version, correlation_id, len(frame), now, out)
         return
+    if broker.watchdog.is_superseded and key in (ApiKey.METADATA, ApiKey.FIND_COORDINATOR):
+        # Any response would keep the client at this broker, whose metadata is outdated.
+        session.close(out)
+        return
     call = Call(session, key, version, correlation_id, client_id, body, size, now.mono)
     session.begin(call, out)
     if broker.access.quotas and served.quota is not None:

@@ -25,8 +25,10 @@ from odradek.core.kernel.broker import Broker
 from odradek.core.log.losses import Loss, LossList
 from odradek.core.quorum.image import BROKER_RESOURCE, NO_LEADER
 from odradek.core.quorum.names import INTERNAL_TOPICS
+from odradek.core.replica.leader import Leader
 from odradek.core.security.acl import Operation, ResourceType
-from odradek.core.types import HIDDEN_NAME, NODE_STATE, Now
+from odradek.core.types import HIDDEN_NAME, MS, NODE_STATE, Now
+from odradek.core.watchdog.disk import HUNG_MS
 from odradek.core.wire.configs import (
     DescribeConfigsRequest,
     DescribeConfigsResourceResult,
@@ -41,16 +43,16 @@ QUARANTINED_MAX: Final = 1000
 
 def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Handle a DescribeNodeState request (key 20031)."""
-    broker.reply(call, DescribeNodeStateResponse(state=_report(broker, call.session).encode()), out)
+    broker.reply(call, DescribeNodeStateResponse(state=_report(broker, call.session, now).encode()), out)
 
 
-def _report(broker: Broker, session: Session) -> str:
-    return json.dumps(_state(broker, partial(visible_topic_name, broker, session)))
+def _report(broker: Broker, session: Session, now: Now) -> str:
+    return json.dumps(_state(broker, partial(visible_topic_name, broker, session), now))
 
 
-def as_setting(broker: Broker, session: Session, request: DescribeConfigsRequest) -> DescribeConfigsResponse:
+def as_setting(broker: Broker, session: Session, request: DescribeConfigsRequest, now: Now) -> DescribeConfigsResponse:
     """The state of this node as a response to DescribeConfigs, whichever node the request names."""
-    setting = DescribeConfigsResourceResult(name=NODE_STATE, value=_report(broker, session), read_only=True)
+    setting = DescribeConfigsResourceResult(name=NODE_STATE, value=_report(broker, session, now), read_only=True)
     name = request.resources[0].resource_name
     result = DescribeConfigsResult(resource_type=BROKER_RESOURCE, resource_name=name, configs=(setting,))
     return DescribeConfigsResponse(results=(result,))
@@ -73,7 +75,7 @@ def _visible_loss(loss: Loss, visible_name: Callable[[str], str]) -> Loss:
     return loss if topic == loss.topic else loss._replace(topic=topic, file=loss.file and HIDDEN_NAME)
 
 
-def _state(broker: Broker, visible_name: Callable[[str], str]) -> dict[str, object]:
+def _state(broker: Broker, visible_name: Callable[[str], str], now: Now) -> dict[str, object]:
     metadata, raft = broker.metadata, broker.metadata.raft
     assert raft is not None, "it exists before any connection is accepted"
     replicas = broker.replicas.by_partition
@@ -101,8 +103,29 @@ def _state(broker: Broker, visible_name: Callable[[str], str]) -> dict[str, obje
             [observed.node, observed.kind.name, observed.detail, observed.kind.advice]
             for observed in broker.observations.current.values()
         ],
+        "stalled": [
+            [visible_name(leader.name), leader.partition.partition, node]
+            for leader, node in islice(_stalled(broker, now), QUARANTINED_MAX)
+        ],
         "waiting": list(islice(_waiting(broker, visible_name), QUARANTINED_MAX)),
     }
+
+
+def _stalled(broker: Broker, now: Now) -> Iterator[tuple[Leader, int]]:
+    """Yield each leader whose records have waited for `HUNG_MS` to be committed, with the node that they wait for."""
+    since = now.mono - HUNG_MS * MS
+    commit_round = broker.store.committer.round
+    disk_hangs = broker.watchdog.disk.is_hung or (commit_round is not None and commit_round.began_at < since)
+    for leader in broker.replicas.by_partition.values():
+        if not isinstance(leader, Leader) or not leader.is_committing:
+            continue
+        if disk_hangs and leader.log.acked_end < leader.log.end:
+            yield leader, broker.config.node_id
+        elif leader.followers is not None:
+            for follower in leader.followers.awaited:
+                if follower.lags(leader.followers.end, since):
+                    yield leader, follower.node
+                    break
 
 
 def _waiting(broker: Broker, visible_name: Callable[[str], str]) -> Iterator[tuple[str, int, tuple[int, ...]]]:

@@ -30,7 +30,9 @@ def create(broker: Broker, call: Call, now: Now, out: Out) -> None:
         if owner != requester and not admits(call, Operation.CREATE_TOKENS, ResourceType.USER, owner, out):
             raise Refused(ErrorCode.DELEGATION_TOKEN_AUTHORIZATION_FAILED)
         renewers = _principals(body.renewers)
-        records, token = rules.create(view.image, owner, requester, renewers, body.max_lifetime_ms, now.wall)
+        records, token = rules.create(
+            view.image, owner, requester, renewers, body.max_lifetime_ms, now.wall, now.may_expire
+        )
         response = w.CreateDelegationTokenResponse(
             issue_timestamp_ms=token.issue_timestamp,
             expiry_timestamp_ms=token.expiration_timestamp,

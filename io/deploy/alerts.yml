@@ -24,6 +24,13 @@ groups:
         annotations:
           summary: "{{ $value }} partitions reject writes with acks=all."
           runbook: docs/operating/health.md#partitions
+      - alert: OdradekPartitionsStalled
+        expr: max by (cluster) (odradek_health_findings{finding="partitions-stalled"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} partitions have a leader and make no progress."
+          runbook: docs/operating/health.md#partitions
       - alert: OdradekDiskFull
         expr: max by (cluster) (odradek_health_findings{finding="disk-full"}) > 0
         for: 1m

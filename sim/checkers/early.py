@@ -7,7 +7,8 @@ check:
     AbortedInTime      a transaction times out only after its timeout
     ForgottenInTime    a transactional id expires only after `transactional.id.expiration.ms` without a change
     FencedInTime       a broker whose connection is open is fenced only after a session without a heartbeat
-    ShrunkInTime       a follower with its records leaves the ISR only after `replica.lag.time.max.ms` behind
+    ShrunkInTime       a follower with its records leaves the ISR only after `replica.lag.time.max.ms` behind, or if it
+                       has itself declared that it is impaired
 
 Clients check the rest: `members` the eviction from a group, and `committers` the expiry of offsets.
 """
@@ -46,6 +47,8 @@ HEARTBEAT: Final = (63).to_bytes(2, "big")
 """The first bytes of a BrokerHeartbeat request."""
 
 WEEK_MS: Final = 7 * 86_400_000
+IMPAIRMENT_KNOWN_MS: Final = 40_000
+"""For how long a leader may still go by a report of an impairment that has ended, if newer reports are lost."""
 SLACK_MS: Final = 5
 """The tolerance for the drift of clocks, and for rounding to milliseconds."""
 
@@ -90,6 +93,8 @@ class Early:
         """By log, the highest log start offset that any leader has had."""
         self.since: dict[tuple[object, ...], Moment] = {}
         """When a transaction, or a state of a transactional id, was first seen on any node."""
+        self.impaired_at: dict[int, Instant] = {}
+        """By node id, the true time of the last step in which the node was impaired."""
         self.judges: dict[str, Callable[[Host, Node, Process, Any], None]] = {
             SEGMENTS_DELETED: self._deleted,
             TRANSACTION_TIMED_OUT: self._aborted,
@@ -111,6 +116,8 @@ class Early:
         node, marks, seen = host.node, self.marks[host.name], self.processes[host.name]
         if node is None:
             return
+        if node.broker.watchdog.impairment:
+            self.impaired_at[node.broker.config.node_id] = self.world.now
         if marks.last_note_step == marks.steps:
             for note in effects:
                 if type(note) is ef.Note and note.text == LOG_COMPACTED:
@@ -248,6 +255,9 @@ class Early:
                 continue
             for number, progress in leader.followers.by_node.items():
                 dropped = number in fields["isr"] and number not in fields["wanted"] and number in times
+                impaired_at = self.impaired_at.get(number) if number in leader.context.impaired else None
+                if impaired_at is not None and self.world.now - impaired_at < IMPAIRMENT_KNOWN_MS * MS:
+                    continue
                 if dropped and progress.accepts_records and not 0 <= progress.end < leader.high_watermark:
                     passed = (host.mono - times[number]) // MS
                     if passed < span:

@@ -5,7 +5,8 @@ The checker derives its deadlines from the settings and from the activity of the
 deadline starts again after a pause of the process.
 
     RetentionKept      a segment that retention has expired, or that lies before the log start, is deleted within two
-                       checks; an uploaded one may be later by as much as the bucket explains (`bucket_waits`)
+                       checks; an uploaded one may be later by as much as the bucket explains (`bucket_waits`);
+                       nothing expires by age while the node's clock is in doubt
     FilesRemoved       the file of a deleted segment is removed after `file.delete.delay.ms`
     WaitsForTheDisk    a new log start, a truncation and the closing of the directory never wait while the disk is idle
     RoomNoticed        a node with a full disk probes for free space every `full_retry_ms`
@@ -193,7 +194,8 @@ def _check_backoff(host: Host, node: Node, fields: Any) -> None:
 
 def _check_retention(host: Host, node: Node, pending: PendingWork) -> None:
     before, pending.expired = pending.expired, {}
-    wall, check_ms = host.now.wall, node.broker.config.log_retention_check_interval_ms
+    check_ms = node.broker.config.log_retention_check_interval_ms
+    wall = host.now.wall if node.broker.watchdog.clock.in_use(host.now).may_expire else 0
     for replica in node.broker.replicas.by_log.values():
         log = replica.log
         if log.segments and (why := _why_expired(replica, log.segments[0], wall)):

@@ -55,6 +55,7 @@ BASE_SETTINGS: Final[Settings] = {
     "log.retention.check.interval.ms": 1000,
     "log.segment.delete.delay.ms": 500,
     "log.cleaner.backoff.ms": 1000,
+    "clock.jump.wait.ms": 0,  # Walkthroughs let hours pass by moving the clock.
 }
 
 

@@ -33,6 +33,8 @@ from odradek.sim.world.worker import SimulatedWorker
 EPOCH_WALL_MS = 1_700_000_000_000
 WRONG_CLOCK_MS = 3_600_000
 """In a cluster, a clock that is off by more than this justifies no deletion."""
+SETBACK_MS_MAX = 120_000
+"""A power cut sets both clocks back, by at most this much, so that the node's clock does not count as wrong."""
 MILLION = 1_000_000
 SPIN_MAX = 2_000
 FETCH_WAIT_MS_MAX = 2_000
@@ -254,7 +256,7 @@ class Host:
         self.timed_disk.kill()
         lost = self.disk.power(loss_mode)
         self.world.count("power cut with unsynced changes" if lost else "power cut with all synced")
-        self.boot_mono = 1_000_000_000 + self.world.steps
+        self.boot_mono = 1_000_000_000 + self.world.steps + max(0, self.world.now - SETBACK_MS_MAX * MS)
         self.boot_at = self.world.now
         self.boots += 1
         self.timed_disk.armed.clear()

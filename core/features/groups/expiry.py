@@ -95,6 +95,8 @@ def _candidates(group: AnyGroup, partitions: list[TopicAndPartition]) -> list[To
 def _has_expired(ctx: ShardContext, group: AnyGroup, value: OffsetCommitValue) -> bool:
     """Whether an offset has expired.  An expiry time that the client requested takes precedence (OffsetCommit 2 to
     4)."""
+    if not ctx.now.may_expire:
+        return False
     if value.expire_timestamp != NO_TIMESTAMP:
         return ctx.now.wall >= value.expire_timestamp
     return ctx.now.wall - group.age_from(value.commit_timestamp) >= ctx.config.offsets_retention_ms

@@ -58,6 +58,9 @@ SLICE_IDS: Final = 500
 SLICE_CHARS: Final = 100_000
 """A slice of ids ends earlier when their names have this many characters."""
 
+CLOCK_RETRY_MS: Final = 10_000
+"""While the node's clock is in doubt, idle ids are checked again after this time."""
+
 SWEEP_PAUSE_MS: Final = 10
 """The minimum pause between two expiry checks of a group of idle transactional ids with similar names (an `IdFamily`),
 for each id in that group."""
@@ -331,6 +334,8 @@ class TxnShard:
         if entry is not None and entry.state is TxnState.ONGOING:
             # The clock of the node that wrote the record may be ahead of this one.
             left_ms = min(entry.timeout_ms, entry.started + entry.timeout_ms - now.wall)
+            if not now.may_expire:
+                left_ms = entry.timeout_ms
             self.timers.set(txn_id, now.mono + max(0, left_ms) * MS)
             return
         self.timers.cancel(txn_id)
@@ -343,6 +348,8 @@ class TxnShard:
 
     def _left_ms(self, updated: WallMs, now: Now) -> int:
         span = self.context.expiration_ms
+        if not now.may_expire:
+            return min(span, CLOCK_RETRY_MS)
         return min(span, updated + span - now.wall)
 
     def _sweep(self, number: int, budget: Budget, now: Now, out: ShardOut) -> None:

@@ -168,6 +168,8 @@ class Cleaner:
         config, active = log.config.compaction, log.active
         if config is None or replica.failure is not None or not _is_usable(log):
             return choice.NOT_DIRTY
+        if not now.may_expire:  # A pass removes tombstones by their age, and stores when the next ones expire.
+            return choice.NOT_DIRTY
         if active is not None and (active.revision or choice.lateness(active, config, now.wall) > 0):
             log.roll(now, out)
         return choice.dirt_of(replica, config, now.wall)

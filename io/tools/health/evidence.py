@@ -112,6 +112,8 @@ class NodeState(NamedTuple):
     waiting: Sequence[tuple[TopicPartition, Sequence[int]]] = ()
     """The partitions that have a running replica and no leader, each with the brokers that it waits for."""
     observations: Sequence[Observation] = ()
+    stalled: Sequence[tuple[TopicPartition, int]] = ()
+    """The partitions that this node leads and that commit nothing, each with the node that it waits for."""
 
 
 def parse_state(text: str) -> NodeState | None:
@@ -134,6 +136,10 @@ def parse_state(text: str) -> NodeState | None:
             losses=[Loss._make(loss[: len(Loss._fields)]) for loss in fields.get("losses", ())],
             unlisted_losses=int(fields.get("unlisted_losses", 0)),
             waiting=[(TopicPartition(topic, number), nodes) for topic, number, nodes in fields.get("waiting", ())],
+            stalled=[
+                (TopicPartition(str(topic), int(number)), int(node))
+                for topic, number, node in fields.get("stalled", ())
+            ],
             observations=[
                 Observation(int(node), str(kind), str(detail), str(advice))
                 for node, kind, detail, advice, *_ in fields.get("observations", ())

@@ -37,6 +37,7 @@ class Kind(NamedTuple):
 NO_QUORUM = Kind("no-quorum", Status.CRITICAL, "no-quorum.md")
 OFFLINE = Kind("partitions-offline", Status.CRITICAL, "health.md#partitions")
 BELOW_MIN_ISR = Kind("partitions-below-min-isr", Status.CRITICAL, "health.md#partitions")
+STALLED = Kind("partitions-stalled", Status.CRITICAL, "health.md#partitions")
 DISK_FULL = Kind("disk-full", Status.CRITICAL, "disk-full.md")
 DISK_FAILED = Kind("disk-failed", Status.CRITICAL, "replace-disk.md")
 BUCKET_LOST = Kind("bucket-lost", Status.CRITICAL, "tiered-storage.md#when-objects-are-lost")
@@ -63,6 +64,7 @@ UPGRADE = Kind("upgrade-unfinished", Status.WARNING, "upgrades.md")
 
 KINDS = (
     *(NO_QUORUM, OFFLINE, ELECTION_WAITS, BELOW_MIN_ISR, DISK_FULL, DISK_FAILED, BUCKET_LOST, CERTIFICATE_EXPIRED),
+    STALLED,
     DATA_LOSS,
     MACHINE_FAULT,
     *(NODE_DOWN, VOTER_LOST, QUORUM_AT_RISK, NOT_A_VOTER, UNDER_REPLICATED, QUARANTINE, INTERNAL_TOPIC),

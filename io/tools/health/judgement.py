@@ -54,7 +54,7 @@ def judge(evidence: Evidence) -> Health:
         findings.append(Finding(kinds.INTERNAL_TOPIC, text, f"Run `{shortfall.command}`."))
     findings += [*_hanging(evidence), *_mirrors(evidence), *unreadable_records(nodes)]
     findings += election_findings(nodes)
-    findings += machine_faults(nodes)
+    findings += [*machine_faults(nodes), *_stalled(evidence, troubled)]
     findings.sort(key=lambda finding: KINDS.index(finding.kind))
     return Health(
         evidence.at, evidence.cluster_id, findings, _gaps(evidence, nodes), nodes, _summary(evidence), troubled
@@ -176,9 +176,12 @@ def _machines(evidence: Evidence) -> set[object]:
 
 def _nodes_down(evidence: Evidence) -> Iterator[Finding]:
     assigned = {node for _, partition in _all_partitions(evidence) for node in partition.replicas}
+    faulty = {node for finding in machine_faults(list(evidence.nodes.values())) for node in finding.nodes}
     for number in sorted({*evidence.nodes, *assigned}):
         if why := _why_down(evidence, number):
             advice = "Start it, or read its log. If it will not return, remove it from the cluster."
+            if number in faulty:
+                advice = f"See the finding {kinds.MACHINE_FAULT.name}, and read the node's log."
             role = "controller" if number in evidence.nodes and not evidence.nodes[number].broker else "broker"
             yield Finding(kinds.NODE_DOWN, f"{role} {number} {why}", advice, [number])
 
@@ -355,6 +358,31 @@ def _partitions(evidence: Evidence, troubled: Mapping[TopicPartition, TroubledPa
         yield Finding(
             kind, f"{_some(len(affected), 'partition')} {what}: {_first(affected)}", advice, amount=len(affected)
         )
+
+
+def _stalled(evidence: Evidence, troubled: Mapping[TopicPartition, TroubledPartition]) -> Iterator[Finding]:
+    """Yield a finding for the partitions that have a leader and make no progress: the leader reports that it commits
+    nothing, or it does not respond."""
+    reported = {
+        (node.id, partition): cause
+        for node in evidence.nodes.values()
+        if node.state
+        for partition, cause in node.state.stalled
+    }
+    causes = {}
+    for partition, member in _all_partitions(evidence):
+        leader = evidence.nodes.get(member.leader)
+        if leader is None or (partition in troubled and troubled[partition].kind is not kinds.UNDER_REPLICATED):
+            continue
+        if leader.failure or (leader.id, partition) in reported:
+            causes[partition] = reported.get((leader.id, partition), leader.id)
+    if causes:
+        nodes = sorted(set(causes.values()))
+        text = (
+            f"{_some(len(causes), 'partition')} without progress, waiting for {_named('node', nodes)}: {_first(causes)}"
+        )
+        advice = "Check the disk and the network there. Where other replicas can take over, they do so within a minute."
+        yield Finding(kinds.STALLED, text, advice, nodes, len(causes))
 
 
 def _hanging(evidence: Evidence) -> Iterator[Finding]:

@@ -116,6 +116,7 @@ PLAIN: dict[int, Any] = {
     74: ListConfigResourcesRequest(),
     75: DescribeTopicPartitionsRequest(),
     **{key: APIS[key].request() for key in (76, 77, 78, 79, 83, 84, 85, 86, 87, 90, 91, 92)},
+    20032: APIS[20032].request(),
     80: AddRaftVoterRequest(),
     81: RemoveRaftVoterRequest(),
     **{

@@ -82,7 +82,7 @@ NEGLECTS = {
     "ShrunkAtLast": (cluster, REPLICAS, "lag_ms * MS // 2", "lag_ms * MS * 20"),
     "LaggardsIgnored": (cluster, FOLLOWERS, "and follower.caught_up_at >= since", ""),
     "IsrRequestSound": (cluster, FOLLOWERS, "if follower.accepts_records and not", "if not"),
-    "FullHandsOver": (cluster, "replica.leader", "if self.context.disk_full and", "if False and"),
+    "FullHandsOver": (cluster, "replica.context", "if self.disk_full else", "if False else"),
     "CopyingEnds": (cluster, "replica.leader", "or last_epoch == NO_EPOCH", "or last_epoch != NO_EPOCH"),
     "DamagedIsCopied": (damaged, REPLICAS, "self._update_electable(current, state, now, out)", "pass"),
     "DamagedHandsOver": (damaged, REPLICAS, "replica.review(now, out)  # It", "pass  # It"),

@@ -1,0 +1,171 @@
+"""This module decides which wall-clock time a node uses, and whether it may delete anything by that time.
+
+Clocks are compared by their *offsets*: the wall-clock time minus this node's monotonic time. An offset is constant
+while a clock runs evenly, so a jump of the node's own clock shows in the very step in which it happens.
+
+A node whose clock is wrong continues with the offset of the majority. So it writes no timestamps that would make other
+nodes delete, and rejects no records for their timestamps. A node without peers has to follow its clock, and only waits.
+
+Invariant: `Now.may_expire` is true only if a majority has confirmed the clock since the start and since its last jump,
+or if there is no other clock and `clock.jump.wait.ms` has passed since the last jump.
+"""
+
+from collections.abc import Callable, Mapping, Sequence
+from enum import Enum
+from typing import Final
+
+from odradek.core.base.machine import Out
+from odradek.core.base.observations import FaultKind, Observed
+from odradek.core.configs import BrokerConfig
+from odradek.core.types import MS, Instant, NodeId, Now, WallMs
+
+CLOCK_JUMP: Final = FaultKind(
+    "clock-jump", "If the new time is wrong, correct the clock or stop the node before the wait is over."
+)
+
+JITTER_MS: Final = 1000
+"""A wrong clock keeps its substitute while that is this close to the majority, so that timestamps do not go back."""
+
+
+class ClockState(Enum):
+    """What is known about the machine's own wall clock."""
+
+    UNCONFIRMED = "not compared since the start, or since a jump"
+    ALONE = "there is no other clock"
+    CONFIRMED = "close to the majority"
+    WRONG = "far from the majority"
+    DISPUTED = "the clocks disagree, and there is no majority"
+
+
+class WallClock:
+    """The wall clock of one node. It calls `on_jump` when the machine's clock has jumped."""
+
+    __slots__ = (
+        "_config",
+        "_is_trusted",
+        "_majority_offset_ms",
+        "_on_jump",
+        "_own_offset_ms",
+        "_resumes_at",
+        "_skew_ms_max",
+        "state",
+    )
+
+    def __init__(self, config: BrokerConfig, on_jump: Callable[[Now, Out], None]) -> None:
+        self._config = config
+        self._on_jump = on_jump
+        self._skew_ms_max = config.clock_skew_max_ms
+        self.state = ClockState.UNCONFIRMED
+        self._is_trusted = False
+        """Whether `read` returns the driver's time unchanged."""
+        self._own_offset_ms: int | None = None
+        """The offset of the machine's clock in the latest step."""
+        self._majority_offset_ms: int | None = None
+        """The offset on which a majority last agreed."""
+        self._resumes_at: Instant = 0
+        """Before this time, a node that is alone deletes nothing by age."""
+
+    def read(self, now: Now, out: Out) -> Now:
+        """Return the time with which the node handles a step for which the driver has read `now`."""
+        before_ms = self._own_offset_ms
+        offset_ms = self._own_offset_ms = now.wall - now.mono // MS
+        if before_ms is not None and abs(offset_ms - before_ms) > self._skew_ms_max:
+            self._jumped(offset_ms - before_ms, now, out)
+        return now if self._is_trusted else self.in_use(now)
+
+    def in_use(self, now: Now) -> Now:
+        """Return the time that the node uses for the driver's reading `now`, without looking for a jump."""
+        if self._is_trusted or (self.state is ClockState.ALONE and self._resumes_at <= now.mono):
+            return now
+        wall = now.wall if self._majority_offset_ms is None else now.mono // MS + self._majority_offset_ms
+        return Now(now.mono, wall, may_expire=False)
+
+    def own_time(self, now: Now) -> WallMs:
+        """Return the time on the machine's own clock."""
+        return now.mono // MS + (self._own_offset_ms or 0)
+
+    def _jumped(self, by_ms: int, now: Now, out: Out) -> None:
+        wait_ms = self._config.clock_jump_wait_ms
+        self._resumes_at = now.mono + wait_ms * MS
+        self._become(ClockState.UNCONFIRMED)
+        self._on_jump(now, out)
+        if self.state is ClockState.ALONE:
+            jump = f"{_duration(by_ms)} {'ahead' if by_ms > 0 else 'back'}"
+            detail = f"has a clock that jumped {jump}, and deletes nothing by age for {_duration(wait_ms)} after that"
+            out.emit(Observed(self._config.node_id, CLOCK_JUMP, f"{detail} (clock.jump.wait.ms)", wait_ms))
+
+    def _become(self, state: ClockState) -> None:
+        self.state = state
+        self._is_trusted = state is ClockState.CONFIRMED or (state is ClockState.ALONE and not self._resumes_at)
+
+    def await_peers(self) -> None:
+        """Record that there are other clocks, and that too few of them are known. An earlier comparison stays valid."""
+        if self.state is ClockState.ALONE:
+            self._become(ClockState.UNCONFIRMED)
+
+    def stand_alone(self, has_absent_peers: bool, now: Now) -> None:
+        """Record that no running node can report its time. If others may still start, wait for them as after a jump."""
+        if self.state in (ClockState.CONFIRMED, ClockState.WRONG):
+            return
+        if has_absent_peers and not self._resumes_at:
+            self._resumes_at = now.mono + self._config.clock_jump_wait_ms * MS
+        self._majority_offset_ms = None
+        self._become(ClockState.ALONE)
+
+    def compare(self, peer_offsets_ms: Sequence[int]) -> None:
+        """Judge the own clock by those of the peers. In a tie, the time of the last majority has the deciding vote."""
+        assert self._own_offset_ms is not None
+        votes = [self._own_offset_ms, *sorted(peer_offsets_ms)]
+        previous_ms = self._majority_offset_ms
+        agreed = self._with_majority(votes)
+        if not agreed and previous_ms is not None:
+            agreed = self._with_majority([*votes, previous_ms])
+        if not agreed:
+            self._become(ClockState.DISPUTED)
+            return
+        # A clock at the limit must not change its state with every comparison.
+        is_still_far = self.state is ClockState.WRONG and all(
+            abs(offset_ms - self._own_offset_ms) > self._skew_ms_max // 2 for offset_ms in peer_offsets_ms
+        )
+        if self._own_offset_ms in agreed and not is_still_far:
+            self._majority_offset_ms = self._own_offset_ms
+            self._become(ClockState.CONFIRMED)
+            return
+        if previous_ms is None or abs(agreed[-1] - previous_ms) > JITTER_MS:
+            self._majority_offset_ms = agreed[-1]
+        self._become(ClockState.WRONG)
+
+    def _with_majority(self, votes: list[int]) -> list[int]:
+        """Return the offsets to which more than half of all offsets are close."""
+        most_ms = self._skew_ms_max
+        return [vote for vote in votes if 2 * sum(abs(vote - other) <= most_ms for other in votes) > len(votes)]
+
+    def wrong_clocks(self, peer_offsets_ms: Mapping[NodeId, int]) -> dict[int, str]:
+        """Describe each clock that is far from the majority, or this node's clock if there is no majority."""
+        assert self._own_offset_ms is not None
+        own_id, majority_ms = self._config.node_id, self._majority_offset_ms
+        if self.state is ClockState.DISPUTED and peer_offsets_ms:
+            errors_ms = {node: self._own_offset_ms - offset_ms for node, offset_ms in peer_offsets_ms.items()}
+            farthest = max(errors_ms, key=lambda node: abs(errors_ms[node]))
+            return {own_id: _described(errors_ms[farthest], f"that of node {farthest}, and no majority decides")}
+        if majority_ms is None:
+            return {}
+        if self.state is ClockState.WRONG:
+            return {own_id: _described(self._own_offset_ms - majority_ms, "the majority")}
+        agreed = self._with_majority([majority_ms, *peer_offsets_ms.values()])
+        return {
+            node: _described(offset_ms - majority_ms, "the majority")
+            for node, offset_ms in peer_offsets_ms.items()
+            if offset_ms not in agreed and abs(offset_ms - majority_ms) > self._skew_ms_max
+        }
+
+
+def _described(error_ms: int, reference: str) -> str:
+    return f"has a clock that is {_duration(error_ms)} {'ahead of' if error_ms > 0 else 'behind'} {reference}"
+
+
+def _duration(ms: int) -> str:
+    for unit, unit_ms in (("days", 86_400_000), ("hours", 3_600_000), ("minutes", 60_000)):
+        if abs(ms) >= 2 * unit_ms:
+            return f"{round(abs(ms) / unit_ms)} {unit}"
+    return f"{round(abs(ms) / 1000)} s"

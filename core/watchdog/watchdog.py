@@ -1,0 +1,361 @@
+"""The watchdog decides whether its node is *impaired*, and makes an impaired node give way to those that are not.
+
+A node is impaired if it works clearly worse than most of its peers: its disk is slow or full, its network works in only
+one direction, or its clock is wrong. Only the node itself decides that, so a faulty node cannot depose another. It
+reports the result to its peers, and then, wherever the other nodes suffice:
+
+* it leaves the ISR, as a leader and as a follower (`ReplicaContext.without_impaired`), but goes on copying;
+* the controller does not choose it as the leader of a new partition, or as a preferred leader;
+* it resigns as the active controller, and does not run for election.
+
+Invariant: the watchdog uses only changes that are safe at any time: of an ISR, a fencing, and a resignation. So a wrong
+judgement costs no record. A node without peers is never woken for it.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from odradek.core.base.machine import Out
+from odradek.core.base.observations import FaultKind, Observed
+from odradek.core.cluster.registration import BrokerRegistration
+from odradek.core.config.address import Address
+from odradek.core.replica.context import NO_BROKER_EPOCH
+from odradek.core.types import MS, Instant, NodeId, Now, Offset
+from odradek.core.watchdog import superseded
+from odradek.core.watchdog.clock import ClockState, WallClock
+from odradek.core.watchdog.disk import SLOW_MS, DiskWatch
+from odradek.core.watchdog.peers import PATIENCE_CHECKS, PeerChecks, PeerProbe
+from odradek.core.watchdog.ports import WatchdogServices
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import APIS
+
+if TYPE_CHECKING:
+    from odradek.core.wire.peers import CheckPeerRequest, PeerStatus
+
+CHECK_MS_MIN: Final = 2000
+"""The time between two checks, unless `broker.heartbeat.interval.ms` is longer."""
+FASTER_FACTOR: Final = 4
+"""A peer's disk is clearly faster if this node's disk was found slow at least this many times as often."""
+
+SLOW_DISK: Final = FaultKind("slow-disk", "Check the disk and the load of that machine, or replace the disk.")
+UNREACHABLE: Final = FaultKind(
+    "unreachable", "Check the firewall, the certificate and advertised.listeners of that node."
+)
+CUT_OFF: Final = FaultKind("cut-off", "Check the firewall, the routes and the name resolution of that machine.")
+WRONG_CLOCK: Final = FaultKind("wrong-clock", "Set the clock of that machine. Until then it deletes nothing by age.")
+FULL_DISK: Final = "disk-full"
+
+GIVES_WAY: Final = "this node is impaired, and gives way wherever other nodes can do better"
+RECOVERED: Final = "this node is no longer impaired"
+
+
+class Watchdog:
+    """This machine checks one node and its peers at intervals."""
+
+    __slots__ = (
+        "_broker",
+        "_due",
+        "_fenced_below",
+        "_full_checks",
+        "_is_running",
+        "_quorum_checks",
+        "_quorum_epoch",
+        "_registration",
+        "clock",
+        "disk",
+        "impairment",
+        "is_superseded",
+        "peers",
+    )
+
+    def __init__(self, broker: WatchdogServices) -> None:
+        self._broker = broker
+        self._registration: BrokerRegistration | None = None
+        self._is_running = False
+        self._due: Instant | None = None
+        """The time of the next check; None while this node has no peers."""
+        self._full_checks = 0
+        """For how many checks the disk has been full."""
+        self._quorum_epoch: int | None = None
+        """The epoch of the quorum's leader with which the last check found this node in contact, or None."""
+        self._quorum_checks = 0
+        """For how many checks `_quorum_epoch` has not changed."""
+        self._fenced_below: Offset = 0
+        """A peer has reported that the metadata below this offset shows this broker as fenced."""
+        self.is_superseded = False
+        """Whether this broker has ended its roles, because it cannot read that metadata (see `superseded`)."""
+        self.clock = WallClock(broker.config, self._clock_jumped)
+        self.disk = DiskWatch(broker)
+        self.peers = PeerChecks(broker, self._probe_ended)
+        self.impairment = ""
+        """The name of the fault for which this node gives way; empty if it is not impaired."""
+
+    @property
+    def _interval_ms(self) -> int:
+        return max(CHECK_MS_MIN, self._broker.config.broker_heartbeat_interval_ms)
+
+    # Events ------------------------------------------------------------------------------------------------------
+
+    def start(self, registration: BrokerRegistration | None, now: Now, out: Out) -> None:
+        """Begin the checks, when the node joins the quorum. `registration` is None if it is only a controller."""
+        self._registration = registration
+        self._is_running = True
+        self.find_peers(now, out)
+
+    def stop(self) -> None:
+        self._is_running = False
+        self._broker.timers.cancel(self)
+
+    def find_peers(self, now: Now, out: Out) -> None:
+        """Look for new peers in the metadata. While the clock is not confirmed, request the missing times at once."""
+        if not self._is_running:
+            return
+        self.peers.follow_metadata()
+        self._compare_clocks(now)
+        self._publish_impaired(now, out)  # This node may just have become the active controller.
+        if self.clock.state not in (ClockState.CONFIRMED, ClockState.WRONG):
+            self._send([probe for probe in self.peers.probes if probe.clock_offset_ms is None], now, out)
+        if self._due is None and self.peers.probes:
+            self._schedule(now)
+
+    def metadata_changed(self, now: Now, out: Out) -> None:
+        """Serve clients again if this broker has caught up, and notice the first peer of a node that was alone."""
+        metadata = self._broker.metadata
+        if metadata.applied >= self._fenced_below:
+            self.is_superseded = False
+        if self._due is None and len(metadata.image.brokers) > 1:
+            self.find_peers(now, out)
+
+    def expire(self, now: Now, out: Out) -> None:
+        """Make the periodic check."""
+        broker, raft = self._broker, self._broker.metadata.raft
+        assert raft is not None
+        assert self._due is not None
+        self.disk.check(self._due, now, out)
+        self._full_checks = self._full_checks + 1 if broker.store.committer.fullness.full else 0
+        epoch = raft.epoch if broker.metadata.has_quorum_leader else None
+        self._quorum_checks = self._quorum_checks + 1 if epoch == self._quorum_epoch else 0
+        self._quorum_epoch = epoch
+        self.peers.follow_metadata()
+        self.peers.begin_check()
+        self._compare_clocks(now)
+
+        self._report_faults(out)
+        self._judge(out)
+        self._give_way(now, out)
+        self._send_clients_on(now, out)
+        self._send(self.peers.probes, now, out)
+        self._schedule(now)
+
+    def checked_by(self, status: PeerStatus, now: Now, out: Out) -> None:
+        """Handle the status in a peer's request."""
+        if not self._is_running:
+            return
+        is_new = status.node_id not in self.peers.known
+        self.peers.record_call(status)
+        if self._due is None:
+            self.find_peers(now, out)
+        elif is_new and self.clock.state in (ClockState.UNCONFIRMED, ClockState.DISPUTED):
+            # A peer that has just started may decide the comparison of the clocks.
+            for probe in self.peers.probes:
+                if probe.target.node == status.node_id and probe.may_retry:
+                    probe.may_retry = False
+                    self._send([probe], now, out)
+        if status.is_impaired != (status.node_id in self._broker.replicas.context.impaired):
+            self._publish_impaired(now, out)
+
+    def _probe_ended(self, now: Now, out: Out) -> None:
+        if self._is_running:
+            self._compare_clocks(now)
+
+    def _clock_jumped(self, now: Now, out: Out) -> None:
+        """Compare the clocks again. The peers' offsets are void if the machine has slept, because its monotonic clock
+        then stood still."""
+        for probe in self.peers.probes:
+            probe.clock_offset_ms = None
+        self.find_peers(now, out)
+
+    def _schedule(self, now: Now) -> None:
+        self._due = now.mono + self._interval_ms * MS
+        self._broker.timers.set(self, self._due)
+
+    def _send(self, probes: list[PeerProbe], now: Now, out: Out) -> None:
+        for probe in probes:
+            if probe.sent_at is None:
+                request: CheckPeerRequest = APIS[ApiKey.CHECK_PEER].request(status=self.status_for(probe.target.node))
+                probe.send(request, now, out)
+
+    def status_for(self, receiver: NodeId) -> PeerStatus:
+        """Return this node's status for a request or a response to `receiver`."""
+        from odradek.core.wire.peers import PeerStatus  # noqa: PLC0415 - a single node must not pay for it
+
+        broker = self._broker
+        registration = broker.metadata.image.brokers.get(receiver)
+        return PeerStatus(
+            cluster_id=broker.cluster_id,
+            node_id=broker.config.node_id,
+            broker_epoch=broker.epoch if broker.ready else NO_BROKER_EPOCH,
+            is_impaired=bool(self.impairment),
+            slow_checks=self.disk.slow_checks,
+            silent_nodes=tuple(self.peers.silent(checks=1)),
+            cannot_reach_receiver=receiver in self.peers.one_way(),
+            metadata_offset=broker.metadata.applied,
+            fenced_receiver_epoch=registration.epoch if registration and registration.fenced else NO_BROKER_EPOCH,
+        )
+
+    # Judging -----------------------------------------------------------------------------------------------------
+
+    def _compare_clocks(self, now: Now) -> None:
+        """Judge the clock, if most of the nodes that should be running have responded."""
+        peers, own_id = self.peers, NodeId(self._broker.config.node_id)
+        offsets_ms = peers.clock_offsets_ms()
+        responding = {own_id, *offsets_ms, *peers.older()}
+        expected = responding.union(peers.voters, peers.witnesses())
+        if not peers.voters or 2 * len(responding) <= len(expected):
+            self.clock.await_peers()
+        elif offsets_ms:
+            self.clock.compare(list(offsets_ms.values()))
+        else:
+            self.clock.stand_alone(bool(peers.probes) and not peers.older(), now)
+
+    def _accusers(self) -> list[NodeId]:
+        """Return the witnesses that this node reaches and that cannot reach it, if they are the majority."""
+        witnesses, sound = self.peers.witnesses(), self.peers.sound()
+        reached = sound.keys() - self.peers.silent(checks=1).keys()
+        accusers = [node for node in witnesses if node in reached and sound[node].cannot_reach_receiver]
+        return accusers if 2 * len(accusers) > len(witnesses) else []
+
+    def _is_cut_off(self) -> bool:
+        """Return whether this node reaches none of several witnesses, although they run and reach each other.
+
+        They run if their requests arrive, or if one controller has not fenced them for longer than a session. A node
+        that exchanges no status with any peer cannot know whether the others are better off.
+        """
+        running = self.peers.one_way()
+        session_checks = max(PATIENCE_CHECKS, self._broker.config.broker_session_timeout_ms // self._interval_ms + 2)
+        if self._quorum_epoch is not None and self._quorum_checks > session_checks and self.peers.known:
+            running |= {node: target for node, target in self.peers.silent(session_checks).items() if target.listener}
+        witnesses = self.peers.witnesses()
+        statuses = [self.peers.known[node].status for node in witnesses if node in self.peers.known]
+        if any(node in status.silent_nodes for status in statuses for node in witnesses):
+            return False
+        return len(witnesses) > 1 and all(node in running for node in witnesses)
+
+    def _is_slower_than_most(self) -> bool:
+        """Return whether this node's disk is slow, and that of most witnesses is clearly faster."""
+        if not self.disk.is_slow:
+            return False
+        most = self.disk.slow_checks // FASTER_FACTOR
+        faster = self.peers.older() | {
+            node for node, status in self.peers.sound().items() if status.slow_checks <= most
+        }
+        witnesses = self.peers.witnesses()
+        count = sum(node in faster for node in witnesses)
+        # A node that has given way stays aside while any witness is faster, so that the decision does not flap.
+        return count > 0 if self.impairment == SLOW_DISK.name else 2 * count > len(witnesses)
+
+    def _judge(self, out: Out) -> None:
+        faults = {
+            SLOW_DISK.name: self._is_slower_than_most(),
+            FULL_DISK: self._full_checks > PATIENCE_CHECKS,
+            UNREACHABLE.name: bool(self._accusers()),
+            CUT_OFF.name: self._is_cut_off(),
+            WRONG_CLOCK.name: self.clock.state is ClockState.WRONG,
+        }
+        impairment = next((name for name, applies in faults.items() if applies), "")
+        if impairment != self.impairment:
+            out.note(GIVES_WAY if impairment else RECOVERED, level="warning", fault=impairment or self.impairment)
+        self.impairment = impairment
+
+    def _report_faults(self, out: Out) -> None:
+        """Renew the observations for the operator. Each ends soon after the first check that does not renew it."""
+        own_id, peers = self._broker.config.node_id, self.peers
+
+        def observe(node: int, kind: FaultKind, detail: str) -> None:
+            out.emit(Observed(node, kind, detail, self._interval_ms * 3 // 2))
+
+        if self.disk.is_slow:
+            state = "hangs" if self.disk.is_hung else "is slow"
+            observe(own_id, SLOW_DISK, f"has a disk that {state}: a write waited {self.disk.longest_wait_ms // 1000} s")
+        if accusers := self._accusers():
+            observe(own_id, UNREACHABLE, f"runs, but cannot be reached by {_nodes(accusers)}")
+        if self._is_cut_off():
+            observe(own_id, CUT_OFF, f"cannot connect to {_nodes(peers.witnesses())}, although they run")
+        else:
+            for node, target in peers.one_way().items():
+                observe(node, UNREACHABLE, f"runs, but cannot be reached at {Address(target.host, target.port)}")
+        for faulty_node, detail in self.clock.wrong_clocks(peers.clock_offsets_ms()).items():
+            observe(faulty_node, WRONG_CLOCK, detail)
+
+    # Giving way --------------------------------------------------------------------------------------------------
+
+    def _give_way(self, now: Now, out: Out) -> None:
+        broker, raft = self._broker, self._broker.metadata.raft
+        assert raft is not None
+        context = broker.replicas.context
+        context.is_better_as_follower = self.impairment in (UNREACHABLE.name, WRONG_CLOCK.name)
+        self._publish_impaired(now, out)
+        if context.impaired and broker.ready:
+            broker.replicas.review(now, out)  # An election or a new topic may have added leaders since the last check.
+        raft.stands_aside = bool(self.impairment) and self._other_voters_suffice()
+        if raft.stands_aside:
+            raft.resign(raft.epoch, now, out)
+        if self._registration is not None:
+            self._registration.wants_fence = context.id in context.impaired and self._needs_fencing()
+
+    def _publish_impaired(self, now: Now, out: Out) -> None:
+        """Pass the impaired brokers to this node's leaders and controller. If most brokers are impaired, none is
+        avoided, because the others could not do the work of all."""
+        broker, context = self._broker, self._broker.replicas.context
+        nodes = self.peers.impaired() | ({context.id} if self.impairment else set())
+        impaired = frozenset(node for node in nodes if node in context.brokers)
+        if 2 * len(impaired) > len(context.brokers):
+            impaired = frozenset()
+        if broker.metadata.controller is not None:
+            broker.metadata.controller.impaired_brokers = impaired
+        if impaired != context.impaired:
+            context.impaired = impaired
+            if broker.ready:
+                broker.replicas.review(now, out)
+
+    def _other_voters_suffice(self) -> bool:
+        """Return whether a majority of the voters is not impaired, and they reach each other."""
+        voters = self.peers.voters
+        sound = {node: status for node, status in self.peers.sound().items() if node in voters}
+        connected = {node for node, status in sound.items() if sound.keys().isdisjoint(status.silent_nodes)}
+        return 2 * len(connected | self.peers.older().intersection(voters)) > len(voters)
+
+    def _needs_fencing(self) -> bool:
+        """Return whether this impaired broker cannot give way by changing ISRs, so that the controller must fence it.
+
+        With a hung disk it cannot follow the metadata. And if the ISR has shrunk before the fault was known, the
+        successors are eligible leader replicas, which only the controller can elect.
+        """
+        if self.impairment not in (UNREACHABLE.name, CUT_OFF.name):
+            return self.disk.is_hung
+        context = self._broker.replicas.context
+        return any(
+            state.isr == (context.id,)
+            and any(context.is_live(node) and node not in context.impaired for node in state.elr)
+            for _, _, state in self._broker.metadata.image.partitions()
+        )
+
+    def _send_clients_on(self, now: Now, out: Out) -> None:
+        """Keep clients from waiting at a broker that has lost the quorum's leader."""
+        broker = self._broker
+        self.metadata_changed(now, out)
+        if not broker.ready or self._quorum_epoch is not None or not self._quorum_checks:
+            return
+        for peer in self.peers.known.values():
+            if peer.status.fenced_receiver_epoch == broker.epoch:
+                self._fenced_below = max(self._fenced_below, peer.status.metadata_offset)
+        if broker.metadata.applied < self._fenced_below and not self.is_superseded:
+            self.is_superseded = True
+            superseded.end_roles(broker, now, out)
+        if self._quorum_checks >= PATIENCE_CHECKS and not self.peers.known:
+            superseded.disconnect_waiting_producers(broker, now.mono - SLOW_MS * MS, out)
+
+
+def _nodes(ids: list[NodeId]) -> str:
+    return f"node{'s' if len(ids) > 1 else ''} {', '.join(map(str, sorted(ids)))}"

@@ -1,0 +1,137 @@
+"""No single clock deletes data."""
+
+import pytest
+
+from odradek.core.features.installed import CLIENT_APIS, CONTROLLER_APIS
+from odradek.core.quorum.names import OFFSETS_TOPIC
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.producers import InitProducerIdRequest
+from tests.support import lab as lab_module
+from tests.support.bad_machines import YEAR_MS, BadMachines, state_of
+from tests.support.exchanges import (
+    batch,
+    commit,
+    committed,
+    committing,
+    coordinating,
+    create,
+    find,
+    offset_fetching,
+    produce,
+    read_all,
+)
+from tests.support.lab import Lab
+
+OFTEN = {"log.retention.check.interval.ms": "500", "offsets.retention.check.interval.ms": "500"}
+APPEND_TIME = {"message.timestamp.type": "LogAppendTime"}
+
+
+def starts(cluster, topic):
+    """Return the log start offset of each replica."""
+    replicas = [replica for lab in cluster.labs.values() for replica in lab.node.broker.replicas.by_log.values()]
+    return [replica.log.start for replica in replicas if replica.name == topic]
+
+
+@pytest.mark.parametrize("error_ms", [YEAR_MS, -YEAR_MS])
+@pytest.mark.parametrize("bad", [1, 2, 3])
+def test_a_clock_that_jumps_costs_no_record_and_no_offset(bad, error_ms):
+    cluster = BadMachines(offsets_topic_num_partitions="1", **OFTEN)
+    cluster.create("t", [1, 2, 3], **APPEND_TIME)
+    coordinator = cluster.request(1, coordinating("group", 3), 3).node_id
+    cluster.run(500)
+
+    cluster.labs[bad].wall += error_ms
+    assert cluster.write("t")
+    cluster.request(coordinator, committing("group", "t", 1), 8)
+    cluster.run(5000)
+    assert cluster.faults(1, 2, 3) == {(bad, "wrong-clock")}
+    cluster.heal()
+    cluster.run(5000)
+
+    assert starts(cluster, "t") == [0, 0, 0]
+    offsets = cluster.request(cluster.partition(OFFSETS_TOPIC).leader, offset_fetching("group", "t", 0), 9)
+    assert offsets.groups[0].topics[0].partitions[0].committed_offset == 1
+
+
+def test_a_clock_that_is_wrong_from_the_start_deletes_only_by_size(monkeypatch):
+    cluster = BadMachines(**OFTEN)
+    cluster.create("aged", [1])
+    cluster.create("sized", [1], **{"retention.bytes": "0"})
+    assert cluster.write("aged")
+    for node in (1, 3):
+        cluster.kill(node)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(lab_module, "START_WALL_MS", lab_module.START_WALL_MS + YEAR_MS)
+        cluster.up(1)
+    cluster.run(20_000)
+    assert cluster.faults(1, 2) == {(1, "wrong-clock")}
+    cluster.up(3)
+    assert cluster.write("sized")
+    cluster.run(5000)
+
+    assert (starts(cluster, "aged"), starts(cluster, "sized")) == ([0], [1])
+
+
+def test_time_passes_when_all_clocks_jump():
+    cluster = BadMachines(**OFTEN)
+    cluster.create("t", [1, 2, 3])
+    assert cluster.write("t")
+
+    for lab in cluster.labs.values():
+        lab.wall += YEAR_MS
+    cluster.run(3000)
+
+    assert starts(cluster, "t") == [1, 1, 1]
+    assert cluster.partition("t").partition_epoch == 0
+
+
+def test_retention_goes_on_among_nodes_that_report_no_time(monkeypatch):
+    for apis in (CLIENT_APIS, CONTROLLER_APIS):
+        monkeypatch.delitem(apis, ApiKey.CHECK_PEER)
+    cluster = BadMachines(**OFTEN)
+    cluster.create("t", [1, 2, 3], **{"retention.ms": "1000"}, **APPEND_TIME)
+    assert cluster.write("t")
+
+    cluster.run(20_000)
+
+    assert starts(cluster, "t") == [1, 1, 1]
+    assert not cluster.faults(1, 2, 3)
+
+
+def test_a_single_node_whose_clock_jumps_warns_and_deletes_only_after_the_wait():
+    settings = {
+        "clock.jump.wait.ms": "60000",
+        "transactional.id.expiration.ms": "30000",
+        "log.cleaner.backoff.ms": "1000",
+    }
+    lab = Lab(config=OFTEN | settings | {"offsets.topic.num.partitions": "1"}).boot(cleans=True)
+    client = lab.connect()
+    create(client, "t")
+    create(client, "table", **{"cleanup.policy": "compact", "max.compaction.lag.ms": "1000"})
+    produce(client, "t", batch(b"x", ts=lab.wall))
+    produce(client, "table", batch(None, ts=lab.wall))
+    produce(client, "table", batch(b"y", key=b"other", ts=lab.wall))
+    find(client, "group")
+    commit(client, "group", "t", 1)
+    client.request(coordinating("id", 3, kind=1), 3)
+    client.request(InitProducerIdRequest(transactional_id="id", transaction_timeout_ms=1000), 4)
+    lab.sleep(5000)
+
+    def kept():
+        return [
+            lab.node.broker.leader_of("t", 0).log.start == 0,
+            None in read_all(client, "table"),
+            committed(client, "group", "t").committed_offset == 1,
+            not lab.noted("transactional id expired"),
+        ]
+
+    lab.wall += YEAR_MS
+    lab.sleep(59_000)
+    assert all(kept())
+    (warning,) = state_of(client).observations
+    assert "jumped 365 days ahead, and deletes nothing by age for 60 s" in warning.detail
+
+    lab.sleep(15_000)
+    assert kept() == [False] * 4
+    assert not state_of(client).observations
