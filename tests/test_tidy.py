@@ -400,11 +400,10 @@ def test_a_node_reads_the_batches_of_clients_only_in_slices():
     """`records()` reads a whole batch in one step, and a small batch of a client can unpack to millions of headers."""
     own_batches = {"coordinator/checkpoint.py", "coordinator/loader.py", "metadata/tail.py", "raft/control.py"}
     markers = {"log/producer_txns.py"}  # A marker is never compressed, and its size is bounded.
-    core = Path(__file__).parents[1] / "core"
     users = {
-        path.relative_to(core).as_posix()
-        for path in core.rglob("*.py")
-        for node in ast.walk(ast.parse(path.read_text("utf-8")))
+        source.path.relative_to(ROOT / "core").as_posix()
+        for source in sources("core")
+        for node in source.nodes
         if isinstance(node, ast.ImportFrom)
         and (node.module or "").startswith("odradek.core.records")
         and any(alias.name in ("records", "read") for alias in node.names)

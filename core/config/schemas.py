@@ -8,7 +8,7 @@ from odradek.core.config.authentication import AUTHENTICATION
 from odradek.core.config.setting import (
     ConfigError,
     ConfigType,
-    Copied,
+    CopyRule,
     Setting,
     own_topic_setting,
     shown,
@@ -58,7 +58,7 @@ _OF_TOPICS: Final = (
 )
 
 TOPIC_SCHEMAS: Final = {
-    row.name: own_topic_setting(row._replace(listed=False, level=4, copied=Copied.BY_BACKUP)) for row in _OF_TOPICS
+    row.name: own_topic_setting(row._replace(listed=False, level=4, copied=CopyRule.BY_BACKUP)) for row in _OF_TOPICS
 }
 """The definitions of the topic settings, by name."""
 

@@ -78,7 +78,7 @@ class Scope(Enum):
     """From the second broker on, the cluster always has a value, which overrides all files (`quorum/agreed.py`)."""
 
 
-class Copied(Enum):
+class CopyRule(Enum):
     """How a mirror and a backup copy a topic setting."""
 
     ALWAYS = auto()
@@ -149,7 +149,7 @@ class Setting(NamedTuple):
     kept_when_replaced: bool = False
     """Whether the old AlterConfigs, which replaces all settings of a resource, keeps this one unless it names it. That
     is needed wherever DescribeConfigs calls the setting read-only, because tools do not write such settings back."""
-    copied: Copied | None = None
+    copied: CopyRule | None = None
     """Every topic setting declares this, and no other setting does."""
     fixed_in_mirror: bool = False
     """Whether only the mirror may change it on a mirrored topic, because it can make the broker remove records.

@@ -11,7 +11,7 @@ from odradek.core.config.setting import (
     LONG_MAX,
     ConfigError,
     ConfigType,
-    Copied,
+    CopyRule,
     Setting,
     true_from_level,
 )
@@ -26,7 +26,7 @@ def _long(name: str, value: int, least: int, doc: str, dynamic: bool = True) -> 
 
 
 def _flag(name: str, doc: str) -> Setting:
-    return Setting(name, ConfigType.BOOLEAN, "false", doc, dynamic=True, level=2, copied=Copied.BY_BACKUP)
+    return Setting(name, ConfigType.BOOLEAN, "false", doc, dynamic=True, level=2, copied=CopyRule.BY_BACKUP)
 
 
 _INHERITED: Final = (
@@ -60,7 +60,7 @@ _INHERITED: Final = (
 
 OF_TOPICS: Final = (
     *(
-        row._replace(maximum=None, synonyms=((f"log.{row.name}", 1),), level=2, copied=Copied.BY_BACKUP)
+        row._replace(maximum=None, synonyms=((f"log.{row.name}", 1),), level=2, copied=CopyRule.BY_BACKUP)
         for row in _INHERITED
     ),
     _flag("remote.log.copy.disable", "Stops the uploads of a tiered topic. What was uploaded stays readable."),

@@ -11,7 +11,7 @@ from odradek.core.config.setting import (
     INT_MAX,
     LONG_MAX,
     ConfigType,
-    Copied,
+    CopyRule,
     Setting,
     own_topic_setting,
     true_from_level,
@@ -45,7 +45,7 @@ def _topic(
     maximum: int | None = None,
     choices: tuple[str, ...] = (),
     level: int,
-    copied: Copied,
+    copied: CopyRule,
     value_level: Callable[[str], int] | None = None,
     fixed_in_mirror: bool = False,
 ) -> Setting:
@@ -75,7 +75,7 @@ def cleanup_policy_level(text: str) -> int:
 def _replicas(name: str, side: str) -> Setting:
     """Define a setting that lists the replicas to throttle. No broker setting is its default."""
     text = f"Replicas that are throttled as {side} while they are not in sync: PARTITION:BROKER each, or * for all."
-    return Setting(name, _LIST, "", text, dynamic=True, loose=True, copied=Copied.NEVER)
+    return Setting(name, _LIST, "", text, dynamic=True, loose=True, copied=CopyRule.NEVER)
 
 
 DEFINITIONS = (
@@ -87,7 +87,7 @@ DEFINITIONS = (
         "log.cleanup.policy",
         choices=("delete", "compact"),
         level=1,
-        copied=Copied.ALWAYS,
+        copied=CopyRule.ALWAYS,
         value_level=cleanup_policy_level,
         fixed_in_mirror=True,
     ),
@@ -99,7 +99,7 @@ DEFINITIONS = (
         minimum=-1,
         maximum=9,
         level=1,
-        copied=Copied.IN_FORCE,
+        copied=CopyRule.IN_FORCE,
     ),
     _topic(
         "compression.lz4.level",
@@ -109,7 +109,7 @@ DEFINITIONS = (
         minimum=1,
         maximum=17,
         level=1,
-        copied=Copied.IN_FORCE,
+        copied=CopyRule.IN_FORCE,
     ),
     _topic(
         "compression.type",
@@ -119,7 +119,7 @@ DEFINITIONS = (
         "compression.type",
         choices=COMPRESSIONS,
         level=1,
-        copied=Copied.IN_FORCE,
+        copied=CopyRule.IN_FORCE,
     ),
     _topic(
         "compression.zstd.level",
@@ -129,7 +129,7 @@ DEFINITIONS = (
         minimum=-131_072,
         maximum=22,
         level=1,
-        copied=Copied.IN_FORCE,
+        copied=CopyRule.IN_FORCE,
     ),
     _topic(
         "delete.retention.ms",
@@ -138,7 +138,7 @@ DEFINITIONS = (
         "log.cleaner.delete.retention.ms",
         minimum=0,
         level=2,
-        copied=Copied.IN_FORCE,
+        copied=CopyRule.IN_FORCE,
         fixed_in_mirror=True,
     ),
     own_topic_setting(
@@ -152,7 +152,7 @@ DEFINITIONS = (
             "durability",
             choices=DURABILITIES,
             level=1,
-            copied=Copied.IF_SET,
+            copied=CopyRule.IF_SET,
         )
     ),
     _topic(
@@ -162,7 +162,7 @@ DEFINITIONS = (
         "log.segment.delete.delay.ms",
         minimum=0,
         level=1,
-        copied=Copied.IF_SET,
+        copied=CopyRule.IF_SET,
     ),
     _topic(
         "flush.messages",
@@ -171,7 +171,7 @@ DEFINITIONS = (
         "log.flush.interval.messages",
         minimum=1,
         level=1,
-        copied=Copied.IF_SET,
+        copied=CopyRule.IF_SET,
     ),
     _topic(
         "flush.ms",
@@ -180,7 +180,7 @@ DEFINITIONS = (
         "log.flush.interval.ms",
         minimum=0,
         level=1,
-        copied=Copied.IF_SET,
+        copied=CopyRule.IF_SET,
     ),
     _replicas("follower.replication.throttled.replicas", "followers"),
     _topic(
@@ -190,7 +190,7 @@ DEFINITIONS = (
         "log.index.interval.bytes",
         minimum=0,
         level=1,
-        copied=Copied.IF_SET,
+        copied=CopyRule.IF_SET,
     ),
     _replicas("leader.replication.throttled.replicas", "leaders"),
     _topic(
@@ -200,7 +200,7 @@ DEFINITIONS = (
         "log.cleaner.max.compaction.lag.ms",
         minimum=1,
         level=2,
-        copied=Copied.IN_FORCE,
+        copied=CopyRule.IN_FORCE,
     ),
     _topic(
         "max.decompressed.message.bytes",
@@ -210,7 +210,7 @@ DEFINITIONS = (
         minimum=1,
         maximum=DECOMPRESSED_MAX,
         level=3,
-        copied=Copied.IN_FORCE,
+        copied=CopyRule.IN_FORCE,
     ),
     _topic(
         "max.message.bytes",
@@ -219,7 +219,7 @@ DEFINITIONS = (
         "message.max.bytes",
         minimum=0,
         level=1,
-        copied=Copied.IN_FORCE,
+        copied=CopyRule.IN_FORCE,
     ),
     _topic(
         "message.timestamp.after.max.ms",
@@ -228,7 +228,7 @@ DEFINITIONS = (
         "log.message.timestamp.after.max.ms",
         minimum=0,
         level=1,
-        copied=Copied.IN_FORCE,
+        copied=CopyRule.IN_FORCE,
     ),
     _topic(
         "message.timestamp.before.max.ms",
@@ -237,7 +237,7 @@ DEFINITIONS = (
         "log.message.timestamp.before.max.ms",
         minimum=0,
         level=1,
-        copied=Copied.IN_FORCE,
+        copied=CopyRule.IN_FORCE,
     ),
     _topic(
         "message.timestamp.type",
@@ -247,7 +247,7 @@ DEFINITIONS = (
         "log.message.timestamp.type",
         choices=TIMESTAMP_TYPES,
         level=1,
-        copied=Copied.ALWAYS,
+        copied=CopyRule.ALWAYS,
     ),
     _topic(
         "min.cleanable.dirty.ratio",
@@ -257,7 +257,7 @@ DEFINITIONS = (
         minimum=0,
         maximum=1,
         level=2,
-        copied=Copied.IN_FORCE,
+        copied=CopyRule.IN_FORCE,
     ),
     _topic(
         "min.compaction.lag.ms",
@@ -266,7 +266,7 @@ DEFINITIONS = (
         "log.cleaner.min.compaction.lag.ms",
         minimum=0,
         level=2,
-        copied=Copied.IN_FORCE,
+        copied=CopyRule.IN_FORCE,
         fixed_in_mirror=True,
     ),
     _topic(
@@ -276,7 +276,7 @@ DEFINITIONS = (
         "min.insync.replicas",
         minimum=1,
         level=1,
-        copied=Copied.IN_FORCE,
+        copied=CopyRule.IN_FORCE,
     ),
     _topic(
         "preallocate",
@@ -284,7 +284,7 @@ DEFINITIONS = (
         "Without effect: the file of a segment grows as it is written, which no client can observe.",
         "log.preallocate",
         level=1,
-        copied=Copied.IF_SET,
+        copied=CopyRule.IF_SET,
         value_level=true_from_level(3),
     ),
     _topic(
@@ -294,7 +294,7 @@ DEFINITIONS = (
         "log.retention.bytes",
         minimum=-1,
         level=1,
-        copied=Copied.ALWAYS,
+        copied=CopyRule.ALWAYS,
     )._replace(loose=True),
     _topic(
         "retention.ms",
@@ -303,7 +303,7 @@ DEFINITIONS = (
         "log.retention.ms",
         minimum=-1,
         level=1,
-        copied=Copied.ALWAYS,
+        copied=CopyRule.ALWAYS,
     ),
     _topic(
         "segment.bytes",
@@ -314,7 +314,7 @@ DEFINITIONS = (
         minimum=SEGMENT_BYTES_MIN,
         maximum=INT_MAX,
         level=1,
-        copied=Copied.IN_FORCE,
+        copied=CopyRule.IN_FORCE,
     ),
     _topic(
         "segment.index.bytes",
@@ -323,7 +323,7 @@ DEFINITIONS = (
         "log.index.size.max.bytes",
         minimum=4,
         level=1,
-        copied=Copied.IF_SET,
+        copied=CopyRule.IF_SET,
     ),
     _topic(
         "segment.jitter.ms",
@@ -333,7 +333,7 @@ DEFINITIONS = (
         "log.roll.jitter.ms",
         minimum=0,
         level=1,
-        copied=Copied.IN_FORCE,
+        copied=CopyRule.IN_FORCE,
     ),
     _topic(
         "segment.ms",
@@ -343,7 +343,7 @@ DEFINITIONS = (
         minimum=1,
         maximum=LONG_MAX,
         level=1,
-        copied=Copied.IN_FORCE,
+        copied=CopyRule.IN_FORCE,
     ),
     _topic(
         "unclean.leader.election.enable",
@@ -351,7 +351,7 @@ DEFINITIONS = (
         "Whether a replica that lacks acknowledged records may become leader if no other is left. This can lose data.",
         "unclean.leader.election.enable",
         level=1,
-        copied=Copied.IN_FORCE,
+        copied=CopyRule.IN_FORCE,
     ),
 )
 
@@ -364,7 +364,7 @@ DEAD_LETTER_TARGET = Setting(
     "Whether share groups may write dead letters to the topic.",
     dynamic=True,
     level=3,
-    copied=Copied.BY_BACKUP,
+    copied=CopyRule.BY_BACKUP,
 )
 
 SMALL_SEGMENTS = Setting(
@@ -376,7 +376,7 @@ SMALL_SEGMENTS = Setting(
     dynamic=True,
     listed=False,
     level=3,
-    copied=Copied.IN_FORCE,
+    copied=CopyRule.IN_FORCE,
 )
 
 RECORD_VALIDATION = own_topic_setting(
@@ -388,7 +388,7 @@ RECORD_VALIDATION = own_topic_setting(
         "saves processor time, but a faulty producer can store records that consumers cannot read.",
         listed=False,
         level=4,
-        copied=Copied.BY_BACKUP,
+        copied=CopyRule.BY_BACKUP,
     )
 )
 
@@ -403,7 +403,7 @@ ACCEPTED: dict[str, Setting] = {
 """All settings that a topic can have."""
 
 
-def names_copied(how: Copied) -> tuple[str, ...]:
+def names_copied(how: CopyRule) -> tuple[str, ...]:
     """Return the names of the topic settings that mirrors and backups copy in this way."""
     return tuple([name for name, setting in ACCEPTED.items() if setting.copied is how])
 

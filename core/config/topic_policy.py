@@ -8,7 +8,7 @@ from odradek.core.config.pattern import Pattern
 from odradek.core.config.setting import (
     ConfigError,
     ConfigType,
-    Copied,
+    CopyRule,
     ReadBy,
     Scope,
     Setting,
@@ -59,7 +59,7 @@ DELETION_PROTECTION: Final = own_topic_setting(
         "Whether requests to delete the topic are rejected. A setting of Odradek.",
         listed=False,
         level=4,
-        copied=Copied.BY_BACKUP,
+        copied=CopyRule.BY_BACKUP,
     )
 )
 """The topic setting."""

@@ -4,7 +4,7 @@ parts. It never contacts the new cluster."""
 from collections.abc import Iterable, Iterator, Mapping
 from functools import partial
 
-from odradek.core.config.setting import Copied, as_text
+from odradek.core.config.setting import CopyRule, as_text
 from odradek.core.config.tiering import ENABLE
 from odradek.core.config.topic import names_copied
 from odradek.core.configs import ConfigError, parse_broker, topic_config, with_dynamic
@@ -30,8 +30,8 @@ from odradek.io.tools.backup.archive import Manifest, SavedLog, SavedTopic
 from odradek.io.tools.backup.save import Offsets
 
 POLICY = "cleanup.policy"
-NEVER_COPIED = names_copied(Copied.NEVER)
-KEPT_BY = (*names_copied(Copied.ALWAYS), "local.retention.ms", "local.retention.bytes")
+NEVER_COPIED = names_copied(CopyRule.NEVER)
+KEPT_BY = (*names_copied(CopyRule.ALWAYS), "local.retention.ms", "local.retention.bytes")
 
 
 class LostCluster(LostLogs):

@@ -16,7 +16,7 @@ from pathlib import Path
 from time import monotonic, time
 from typing import BinaryIO, NamedTuple
 
-from odradek.core.config.setting import Copied
+from odradek.core.config.setting import CopyRule
 from odradek.core.config.topic import names_copied
 from odradek.core.records.batch import parse
 from odradek.core.types import NO_TOPIC_ID
@@ -212,8 +212,8 @@ def _offsets_now(connected: Client) -> tuple[Offsets, set[str], list[str], list[
 
 
 def _settings(entries: Iterable[ConfigEntry]) -> dict[str, str]:
-    always = names_copied(Copied.ALWAYS)
-    never = names_copied(Copied.NEVER)
+    always = names_copied(CopyRule.ALWAYS)
+    never = names_copied(CopyRule.NEVER)
     kept = [entry for entry in entries if entry.own or (entry.name in always and not entry.default)]
     return {entry.name: entry.value for entry in kept if entry.value is not None and entry.name not in never}
 

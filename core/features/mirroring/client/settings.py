@@ -7,7 +7,7 @@ if the source inherits it from its broker.
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from odradek.core.config.setting import Copied
+from odradek.core.config.setting import CopyRule
 from odradek.core.config.tiering import SAME_AS_TOTAL
 from odradek.core.config.topic import ACCEPTED
 from odradek.core.errors import ErrorCode
@@ -30,9 +30,9 @@ class TopicValues(NamedTuple):
     own: tuple[str, ...]
 
 
-def _copied(name: str) -> Copied:
+def _copied(name: str) -> CopyRule:
     """Return how a setting of the source is copied. One that Odradek does not know is not mirrored."""
-    return (ACCEPTED[name].copied if name in ACCEPTED else None) or Copied.BY_BACKUP
+    return (ACCEPTED[name].copied if name in ACCEPTED else None) or CopyRule.BY_BACKUP
 
 
 def changes_for_copy(source: TopicValues, replicas: int, target: TopicValues | None) -> dict[str, str]:
@@ -42,11 +42,11 @@ def changes_for_copy(source: TopicValues, replicas: int, target: TopicValues | N
     for name, text in source.values.items():
         own = name in source.own
         copied = _copied(name)
-        if copied in (Copied.BY_BACKUP, Copied.NEVER) or (copied is Copied.IF_SET and not own):
+        if copied in (CopyRule.BY_BACKUP, CopyRule.NEVER) or (copied is CopyRule.IF_SET and not own):
             continue
         value = str(min(int(text), replicas)) if name == ISR_MIN and text.isdecimal() else text
         if target is None:
-            if own or copied is Copied.ALWAYS:
+            if own or copied is CopyRule.ALWAYS:
                 changes[name] = value
         elif not is_same(target.values.get(name), value):
             changes[name] = value
@@ -95,7 +95,7 @@ def tiering(source: TopicValues) -> dict[str, str]:
 def left_out(source: TopicValues) -> list[str]:
     """Return the names of the source topic's own settings that are not copied to the mirrored topic, apart from
     replication throttles."""
-    return [name for name in source.own if _copied(name) is Copied.BY_BACKUP]
+    return [name for name in source.own if _copied(name) is CopyRule.BY_BACKUP]
 
 
 def read_values(cluster: SeenCluster, lane: str, names: Sequence[str]) -> Script[dict[str, TopicValues | str]]:
