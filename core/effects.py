@@ -115,7 +115,7 @@ class Remove(NamedTuple):
     then: Any
 
 
-class Link(NamedTuple):
+class HardLink(NamedTuple):
     """Give a file the second name `to`, which does not exist yet, without copying it (a hard link).
 
     The node emits this only for a driver that sets `Started.links`.  The new name exists before any later effect is
@@ -274,7 +274,7 @@ class Halt(NamedTuple):
     why: str
 
 
-_OnFiles = Append | Sync | Read | Truncate | Replace | Remove | Link | List | Clean | StopCleaning
+_OnFiles = Append | Sync | Read | Truncate | Replace | Remove | HardLink | List | Clean | StopCleaning
 ObjectEffect = PutObject | GetObject | DeleteObject | ListObjects
 Effect = _OnFiles | ObjectEffect | LookUpSchema | Dial | Send | Close | Pause | Resume | Taken | Note | Halt
 

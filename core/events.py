@@ -22,7 +22,7 @@ class Started(NamedTuple):
     cleans: bool = False
     """Whether the driver performs `Clean`.  If not, compacted topics keep all their records."""
     links: bool = False
-    """Whether the driver performs `Link`.  If not, a replica that is emptied or moved leaves no copy in the trash."""
+    """Whether the driver performs `HardLink`.  If not, an emptied or moved replica leaves no copy in the trash."""
 
 
 class Opened(NamedTuple):

@@ -17,7 +17,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from odradek.core.effects import Append, Effect, Link, List, Read, Remove, Replace, Sync, Truncate
+from odradek.core.effects import Append, Effect, HardLink, List, Read, Remove, Replace, Sync, Truncate
 from odradek.core.errors import Broken
 from odradek.core.events import Done, Event, Failed
 from odradek.core.log.journal import journal_file
@@ -419,7 +419,7 @@ def test_a_list_sees_what_was_appended_before(disk):
 def test_a_link_keeps_the_bytes_of_a_removed_file_and_its_failure_does_no_harm(disk):
     disk.perform(Append("t/0", (b"kept",), 1))
 
-    came = disk.perform(Link("t/none", "trash/a/0", 2), Link("t/0", "trash/b/0", 3), Remove("t/0", 4))
+    came = disk.perform(HardLink("t/none", "trash/a/0", 2), HardLink("t/0", "trash/b/0", 3), Remove("t/0", 4))
 
     has_links = not isinstance(disk, PowerCutDisk)
     assert by_then(came) == [Failed(2, "ENOENT"), Done(3) if has_links else Failed(3, "EPERM"), Done(4)]

@@ -151,6 +151,8 @@ class Broker:
     features: Features
     producer_ids: ProducerIds
     identity: Identity
+    links_files: bool
+    """Whether the driver performs the effect `HardLink`."""
     handlers: Mapping[int, Handler]
     """The handler of each API key, for requests that this node sends to itself as a broker. They skip authorization."""
     delegates: Mapping[int, Handler]
@@ -202,8 +204,6 @@ class Broker:
         self.pacer = Pacer(self.timers, limits.shard_work_per_step)
         self.compaction_enabled = False
         """Whether this node compacts its logs."""
-        self.links_files = False
-        """Whether the driver performs the effect `Link`."""
         self.trash: Trash | None = None
         """What this node has discarded; None until `open_trash` is called."""
         self.access = AccessRules()

@@ -10,14 +10,14 @@ from odradek.core.effects import Append, Effect, Read, Remove, Sync
 from odradek.core.limits import MIB
 from odradek.core.log.boot import Fault, Unrecoverable, Values, perform_or_fail
 from odradek.core.log.directory import Directory
-from odradek.core.log.trash_names import Origin
+from odradek.core.log.trash_names import EntryOrigin
 from odradek.core.types import FileName
 
 READ_BYTES: Final = MIB
 
 
 def save_tail(
-    directory: Directory, origin: Origin, parts: Iterable[tuple[FileName, int]]
+    directory: Directory, origin: EntryOrigin, parts: Iterable[tuple[FileName, int]]
 ) -> Generator[list[Effect], Values, None]:
     """Copy each of these segment files from the given byte on, as far as `directory.tail_bytes_left` allows. This is a
     boot script (see `boot`)."""

@@ -96,6 +96,7 @@ class Log:
         "kept_start",
         "lagging",
         "mirrored",
+        "missed_markers_below",
         "name",
         "next_retention",
         "pending_end",
@@ -153,6 +154,8 @@ class Log:
         """Why the log can be neither read nor written; empty while it is intact."""
         self.mirrored: tuple[ErrorCode, str] | None = None
         """The error for `append` while the log is a copy that only its mirror appends to; otherwise None."""
+        self.missed_markers_below: Offset = 0
+        """The end of the log when it was last in the trash. A transaction that began earlier may lack its marker."""
         self.checked = Checked()
         self.cleaned = UNCLEANED
         self.cleaning = False

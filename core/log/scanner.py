@@ -29,7 +29,7 @@ from odradek.core.log.replay import LogPicture
 from odradek.core.log.segment import Mark, Segment, index_file, log_file
 from odradek.core.log.state import LogState
 from odradek.core.log.torn_batch import why_not_torn
-from odradek.core.log.trash_names import Origin, Reason
+from odradek.core.log.trash_names import EntryOrigin, Reason
 from odradek.core.records.batch import HEADER_BYTES, LENGTH_MIN, MAGIC, Header, check_crc, parse
 from odradek.core.records.thin import is_thinned
 from odradek.core.types import FileName, Now, Offset
@@ -400,7 +400,7 @@ class Scanner:
         directory = self.directory
         log = self.log
         later = [(self._file(base), 0) for base in directory.files.bases(self.name) if base > segment.base]
-        origin = Origin(self.now.wall, Reason.TAIL, self.name, log.end)
+        origin = EntryOrigin(self.now.wall, Reason.TAIL, self.name, log.end)
         yield from save_tail(directory, origin, [(segment.file, segment.size), *later])
         kept = segment.base in log.bases and segment.size > 0
         if kept:

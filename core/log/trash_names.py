@@ -50,7 +50,7 @@ class Reason(Enum):
     """An offline command replaced these files. Only an operator erases them."""
 
 
-class Origin(NamedTuple):
+class EntryOrigin(NamedTuple):
     """When and why records were discarded, and which."""
 
     at: WallMs
@@ -68,12 +68,12 @@ class Origin(NamedTuple):
         return f"{folder}-{self.log}{offsets}" if self.log else folder
 
 
-def origin_of(folder: str) -> Origin | None:
-    """Return the origin that `Origin.folder` has put into this path, or None if the path has another form."""
+def origin_of(folder: str) -> EntryOrigin | None:
+    """Return the origin that `EntryOrigin.folder` has put into this path, or None if the path has another form."""
     reasons = "|".join(reason.value for reason in Reason)
     log_and_offsets = r"(?:-([0-9a-f]{32}-\d{1,9})(?:-(\d{1,19}))?(?:-(\d{1,19}))?)?"
     match = re.fullmatch(rf"{TRASH_FOLDER}(\d{{1,18}})-({reasons}){log_and_offsets}", folder, re.ASCII)
     if match is None:
         return None
     first, end = int(match[4] or NO_OFFSET), int(match[5] or NO_OFFSET)
-    return Origin(int(match[1]), Reason(match[2]), match[3] or "", first, end) if max(first, end) < 2**63 else None
+    return EntryOrigin(int(match[1]), Reason(match[2]), match[3] or "", first, end) if max(first, end) < 2**63 else None

@@ -45,7 +45,7 @@ class _Completion:
 
 
 def read_token(broker: DiskServices, then: Continuation) -> FileToken:
-    """Return the token for a `Read` or a `Link`, whose failure does no harm to the data directory."""
+    """Return the token for a `Read` or a `HardLink`, whose failure does no harm to the data directory."""
     return broker.expect_read(_Completion(broker, then))
 
 

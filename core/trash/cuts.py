@@ -22,7 +22,7 @@ from odradek.core.log.log import Probe, Slice
 from odradek.core.log.losses import Loss
 from odradek.core.log.segment import log_file
 from odradek.core.log.tokens import Dropped
-from odradek.core.log.trash_names import Origin, Reason
+from odradek.core.log.trash_names import EntryOrigin, Reason
 from odradek.core.replica.follower import Follower
 from odradek.core.trash.completions import EffectFailed, read_token, write_token
 from odradek.core.trash.entries import Entry
@@ -40,7 +40,7 @@ CUT: Final = "records that may have been committed are cut, because the elected 
 class Copy(NamedTuple):
     """The progress of one copy."""
 
-    origin: Origin
+    origin: EntryOrigin
     end: Offset
     """The offset after the last record that was copied."""
     size: int = 0
@@ -76,12 +76,12 @@ class Cuts:
         log = follower.log
         first = max(follower.cut_to, log.start)
         reason = Reason.LOST if follower.may_be_committed(first) else Reason.CUT
-        origin = self._trash.unused(Origin(now.wall, reason, log.name, first, log.end))
+        origin = self._trash.unused(EntryOrigin(now.wall, reason, log.name, first, log.end))
         if reason is Reason.LOST:
             self._erase_interrupted_copy(origin, now, out)
         self._copy(Copy(origin, first), now, out)
 
-    def _erase_interrupted_copy(self, origin: Origin, now: Now, out: Out) -> None:
+    def _erase_interrupted_copy(self, origin: EntryOrigin, now: Now, out: Out) -> None:
         """Erase the copy of the same records that a crash has interrupted, which would take the space of this one."""
         for entry in self._trash.losses.unlisted_entries:
             if entry.origin._replace(at=origin.at) == origin and entry.path in self._trash.entries:

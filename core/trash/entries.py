@@ -8,7 +8,7 @@ from odradek.core.log.trash_names import (
     DAMAGED_FOLDER,
     SET_ASIDE_FOLDER,
     TRASH_FOLDERS,
-    Origin,
+    EntryOrigin,
     Reason,
     origin_of,
 )
@@ -25,7 +25,7 @@ class Entry(NamedTuple):
 
     path: str
     """Where the entry is in the data directory. This also identifies it."""
-    origin: Origin
+    origin: EntryOrigin
     size: int
     files: tuple[FileName, ...] = ()
 
@@ -50,9 +50,9 @@ def stored_entries(files: Inventory, now: WallMs) -> list[Entry]:
     for path, own_files in by_path.items():
         origin = origin_of(path)
         if path.startswith(SET_ASIDE_FOLDER):
-            origin = Origin(now, Reason.LOST)  # The list of losses has the real time.
+            origin = EntryOrigin(now, Reason.LOST)  # The list of losses has the real time.
         elif path.startswith(DAMAGED_FOLDER) and path not in files:
-            origin = Origin(UNKNOWN_TIME, Reason.REPAIR)
+            origin = EntryOrigin(UNKNOWN_TIME, Reason.REPAIR)
         if origin is not None:
             # The removal of a folder's last file removes the folder, so the deepest files come first.
             own_files.sort(key=lambda file: -file.count("/"))

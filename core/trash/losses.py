@@ -31,7 +31,7 @@ RETRY_MS: Final = 5_000
 ELECTED: Final = "this replica was elected although it may lack committed records"
 
 
-class Losses:
+class LossReports:
     """This class keeps the list of losses of one node in `LOSSES_FILE`."""
 
     def __init__(self, broker: TrashServices, trash: Trash) -> None:

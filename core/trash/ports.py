@@ -11,4 +11,4 @@ class TrashServices(ReplicaServices, Protocol):
 
     metadata: MetadataLog
     links_files: bool
-    """Whether the driver performs the effect `Link`."""
+    """Whether the driver performs the effect `HardLink`."""

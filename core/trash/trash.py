@@ -20,7 +20,7 @@ from typing import Any, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.configs import BrokerConfig
-from odradek.core.effects import Link, Remove, Sync
+from odradek.core.effects import HardLink, Remove, Sync
 from odradek.core.errors import Refused
 from odradek.core.limits import MIB
 from odradek.core.log.inventory import Inventory
@@ -28,12 +28,12 @@ from odradek.core.log.log import Log
 from odradek.core.log.losses import LOSSES_FILE
 from odradek.core.log.tail_files import TAIL_FILE_NAME
 from odradek.core.log.tokens import Dropped
-from odradek.core.log.trash_names import Origin, Reason
+from odradek.core.log.trash_names import EntryOrigin, Reason
 from odradek.core.quorum.records import EraseTopicRecord
 from odradek.core.trash.completions import EffectFailed, read_token
 from odradek.core.trash.cuts import Cuts
 from odradek.core.trash.entries import Entry, stored_entries
-from odradek.core.trash.losses import Losses
+from odradek.core.trash.losses import LossReports
 from odradek.core.trash.ports import TrashServices
 from odradek.core.types import MS, FileName, Instant, Now, WallMs
 
@@ -80,7 +80,7 @@ class Trash:
         self.counts = dict.fromkeys(Reason, 0)
         self.evicted_bytes = 0
         """The bytes that were erased before their time since the node started, because space was needed."""
-        self.losses = Losses(broker, self)
+        self.losses = LossReports(broker, self)
         self.cuts = Cuts(broker, self)
         self._check_at: Instant | None = None
         self._bytes_to_free = 0
@@ -96,7 +96,7 @@ class Trash:
             self.enter(entry)
         for file in files.files:
             if file.endswith(".tail") and re.fullmatch(TAIL_FILE_NAME, file) and self._broker.links_files:
-                origin = self.unused(Origin(now.wall, Reason.TAIL, file.partition("/")[0]))
+                origin = self.unused(EntryOrigin(now.wall, Reason.TAIL, file.partition("/")[0]))
                 self._link(origin, {file: files[file]}, now, out, removes_sources=True)
         self.losses.load(files.get(LOSSES_FILE), out)
         self.check_within(0, now)
@@ -104,7 +104,8 @@ class Trash:
     def keep_open(self, log: Log, reason: Reason, at: WallMs, now: Now) -> None:
         """Keep a log that has no replica any more. It stays in the store until `erase` or `take_out` is called."""
         first, end = log.extent if log.quarantined else (log.earliest, log.end)
-        self.enter(Entry(log.name, Origin(at, reason, log.name, first, end), log.size))
+        log.missed_markers_below = log.end
+        self.enter(Entry(log.name, EntryOrigin(at, reason, log.name, first, end), log.size))
         self.check_within(CHECK_MS_MIN, now)
 
     def keep_files(self, log: Log, reason: Reason, now: Now, out: Out) -> None:
@@ -113,14 +114,14 @@ class Trash:
         if not segments or not self._broker.links_files or lifetime_ms(self._broker.config, reason) == 0:
             return
         first, end = log.extent if log.quarantined else (log.start, log.end)
-        origin = self.unused(Origin(now.wall, reason, log.name, first, end))
+        origin = self.unused(EntryOrigin(now.wall, reason, log.name, first, end))
         entry = self._link(origin, {segment.file: segment.size for segment in segments}, now, out)
         for segment, file in zip(segments, entry.files, strict=True):
             if segment.durable.position < segment.size and not log.quarantined:
                 out.do(Sync(file, Dropped("", file), behind=True))  # The commit journal no longer protects its bytes.
 
     def _link(
-        self, origin: Origin, sizes: dict[FileName, int], now: Now, out: Out, removes_sources: bool = False
+        self, origin: EntryOrigin, sizes: dict[FileName, int], now: Now, out: Out, removes_sources: bool = False
     ) -> Entry:
         """Add an entry that consists of second names for the files in `sizes`."""
         targets = {source: f"{origin.folder}/{source.rpartition('/')[2]}" for source in sizes}
@@ -136,11 +137,11 @@ class Trash:
                 out.do(Remove(source, Dropped("", source)))
 
         for source, target in targets.items():
-            out.do(Link(source, target, read_token(self._broker, partial(linked, source))))
+            out.do(HardLink(source, target, read_token(self._broker, partial(linked, source))))
         self.add(entry, now, out)
         return entry
 
-    def unused(self, origin: Origin) -> Origin:
+    def unused(self, origin: EntryOrigin) -> EntryOrigin:
         """Return `origin`, with a later time if another entry has its folder."""
         while origin.folder in self.entries:
             origin = origin._replace(at=max(origin.at, 0) + 1)
@@ -222,7 +223,7 @@ class Trash:
         """Make sure that a regular check will come."""
         self.check_within(min(CHECK_MS, max(CHECK_MS_MIN, self._broker.config.log_trash_ms or CHECK_MS)), now)
 
-    def expires_at(self, origin: Origin) -> WallMs | None:
+    def expires_at(self, origin: EntryOrigin) -> WallMs | None:
         """Return when an entry expires, or None if it never does."""
         lifetime = lifetime_ms(self._broker.config, origin.reason)
         return None if lifetime is None else origin.at + lifetime

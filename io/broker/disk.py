@@ -17,7 +17,7 @@ from collections import deque
 from collections.abc import Callable
 from typing import Any, Protocol
 
-from odradek.core.effects import Append, Link, List, Read, Remove, Replace, Sync, Truncate
+from odradek.core.effects import Append, HardLink, List, Read, Remove, Replace, Sync, Truncate
 from odradek.core.events import Done, Event, Failed
 from odradek.core.types import Buffer, FileName, made
 from odradek.io.broker.failed_sync import record_failure
@@ -107,7 +107,7 @@ class Disk:
             Truncate: self.truncate,
             Replace: self.replace,
             Remove: self.remove,
-            Link: self.link,
+            HardLink: self.link,
             List: self.list,
         }
         """The method that performs each type of effect."""
@@ -229,7 +229,7 @@ class Disk:
         self.owed = True
         self.syncs[True].setdefault(effect.file, SyncJob(None, 0, (), [])).thens.append(effect.then)
 
-    def link(self, effect: Link) -> None:
+    def link(self, effect: HardLink) -> None:
         """Make a hard link at once. Both threads sync its directories, so that no later sync overtakes that."""
         if self.health.dead:
             self.events.append(Failed(effect.then, "EIO"))

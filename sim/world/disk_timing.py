@@ -11,14 +11,14 @@ from collections.abc import Callable
 from random import Random
 from typing import Any
 
-from odradek.core.effects import Append, Link, List, Read, Remove, Replace, Sync, Truncate
+from odradek.core.effects import Append, HardLink, List, Read, Remove, Replace, Sync, Truncate
 from odradek.core.events import Done, Event, Failed
 from odradek.core.types import FileName, Instant, made
 from odradek.sim.world import World
 from odradek.sim.world.disk import MISREAD, Disk
 from odradek.sim.world.randomness import between, skewed
 
-DiskEffect = Append | Sync | Read | Truncate | Replace | Remove | Link | List
+DiskEffect = Append | Sync | Read | Truncate | Replace | Remove | HardLink | List
 US = 1000
 NOT_DELIVERED = 1 << 62
 
@@ -107,7 +107,7 @@ class TimedDisk:
 
     def submit(self, effect: DiskEffect) -> None:
         """Submit an effect. Its completion is delivered later."""
-        if type(effect) is Link:
+        if type(effect) is HardLink:
             self._link(effect)
             return
         lane = self.lanes[getattr(effect, "file", "")]
@@ -135,7 +135,7 @@ class TimedDisk:
             watcher, self.on_pending = self.on_pending, None
             watcher()
 
-    def _link(self, effect: Link) -> None:
+    def _link(self, effect: HardLink) -> None:
         """Perform a link at once, as the contract demands. The new name lacks the appends that are still pending."""
         is_linked = not self.fatal_error and self.disk.link(effect.file, effect.to)
         life = self.life

@@ -189,7 +189,7 @@ class Lab:
                 files[file] = bytearray(data)
             case ef.Remove(file):
                 files.pop(file, None)
-            case ef.Link(file, to) if file in files:
+            case ef.HardLink(file, to) if file in files:
                 files[to] = bytearray(files[file])
             case ef.List():
                 return tuple(sorted((name, len(data)) for name, data in files.items()))

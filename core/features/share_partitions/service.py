@@ -116,7 +116,8 @@ class Shares:
 
     def _is_deleted(self, topic_id: TopicId) -> bool:
         metadata = self.broker.metadata
-        return metadata.has_active_controller and topic_id not in metadata.image.topics_by_id
+        is_known = topic_id in metadata.image.topics_by_id or topic_id in metadata.image.trash
+        return metadata.has_active_controller and not is_known
 
     def settings_of(self, group: str) -> ShareSettings:
         """Return the settings of a group. While they do not change, the same object is returned."""

@@ -88,6 +88,8 @@ class Admission:
         TRANSACTION_ABORTABLE. Clients of version 2 also retry after CONCURRENT_TRANSACTIONS.
         """
         code = self.codes.get(leader, ErrorCode.NOT_LEADER_OR_FOLLOWER)
+        if not code and self._would_adopt_earlier_records(leader):
+            code = ErrorCode.TRANSACTION_ABORTABLE
         if not code:
             return
         if code == ErrorCode.CONCURRENT_TRANSACTIONS and self.adds:
@@ -97,6 +99,14 @@ class Admission:
         )
         unknown = client_code is ErrorCode.TRANSACTION_ABORTABLE and not abortable
         raise Refused(ErrorCode.INVALID_TXN_STATE if unknown else client_code, why)
+
+    def _would_adopt_earlier_records(self, leader: Leader) -> bool:
+        """Return whether an earlier transaction of the producer is still open here, because it has ended while the
+        topic was deleted. The marker of the present one will end both, so it must not be a commit."""
+        if not leader.log.missed_markers_below:
+            return False
+        known = leader.log.producers.get(self.producer_id)
+        return known is not None and 0 <= known.txn_first < leader.log.missed_markers_below and known.epoch < self.epoch
 
     def on_shard_response(self, body: TxnResponse, out: Out) -> None:
         """Take the response of a coordinator on this node."""

@@ -15,7 +15,7 @@ from random import Random
 from time import time
 
 from odradek.core.limits import MIB
-from odradek.core.log.trash_names import Origin, Reason
+from odradek.core.log.trash_names import EntryOrigin, Reason
 from odradek.core.offline.ports import Row, StoppedNode, WritableDisk
 from odradek.core.offline.survey import Survey
 from odradek.core.quorum.identity import Identity
@@ -116,7 +116,7 @@ class DurableFiles(WritableDisk):
 
     def set_aside(self, files: Iterable[FileName], report: Sequence[Row], now: Now) -> str:
         """Preserve these files and the report, if it has rows, in a new folder of the trash. Return its path."""
-        names = (Origin(at, Reason.REPAIR).folder for at in count(now.wall))
+        names = (EntryOrigin(at, Reason.REPAIR).folder for at in count(now.wall))
         folder = next(name for name in names if not (self.root / name).exists())
         if report:
             self.replace(f"{folder}/report.jsonl", (row_line(row).encode(errors="replace") for row in report))

@@ -4,12 +4,12 @@ from random import Random
 
 import pytest
 
-from odradek.core.effects import Link
+from odradek.core.effects import HardLink
 from odradek.core.events import SpaceMeasured
 from odradek.core.limits import Limits
 from odradek.core.log.fullness import RESERVE
 from odradek.core.log.losses import LOSSES_FILE, Loss, LossList
-from odradek.core.log.trash_names import TRASH_FOLDER, Origin, Reason, origin_of
+from odradek.core.log.trash_names import TRASH_FOLDER, EntryOrigin, Reason, origin_of
 from odradek.core.trash.trash import NOT_KEPT
 from odradek.core.types import Now
 from odradek.core.wire.placement import AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic
@@ -33,7 +33,7 @@ def in_sync():
 
 def with_entries(*kinds, **config):
     """Return a node that has found 100 bytes in its trash for each of these reasons, the first being the oldest."""
-    origins = [Origin(START_WALL_MS + at, Reason(kind), LOG, 0, 1) for at, kind in enumerate(kinds)]
+    origins = [EntryOrigin(START_WALL_MS + at, Reason(kind), LOG, 0, 1) for at, kind in enumerate(kinds)]
     files = {f"{origin.folder}/0.log": bytearray(100) for origin in origins}
     return Lab(files, {name.replace("_", "."): value for name, value in config.items()}).boot()
 
@@ -86,7 +86,7 @@ def test_a_deleted_topic_is_erased_after_its_time(setting, kept_ms):
 def test_a_node_works_without_hard_links(announced):
     lab, client = booted(limits=Limits(level_max=4))
     lab.node.broker.links_files = announced
-    lab.fail = lambda effect: "EPERM" if isinstance(effect, Link) else None
+    lab.fail = lambda effect: "EPERM" if isinstance(effect, HardLink) else None
     create(client, "t")
     produce(client, "t", batch(b"record"))
     client.request(deletion("t"))
@@ -151,7 +151,7 @@ def test_the_name_of_an_entry_gives_its_origin_back_and_no_other_name_raises():
     rng = Random(1)
     for _ in range(300):
         fields = (rng.getrandbits(45), rng.choice(list(Reason)), LOG, rng.getrandbits(63), rng.getrandbits(63))
-        origin = Origin(*fields[: rng.randint(2, 5)])
+        origin = EntryOrigin(*fields[: rng.randint(2, 5)])
         assert origin_of(origin.folder) == origin
         at = rng.randrange(len(origin.folder))
         assert origin_of(origin.folder[:at] + rng.choice("/ ٣\n") + origin.folder[at:]) is None

@@ -37,7 +37,7 @@ def put_states(
 
     Deleted topics are left out, because share coordinators drop their state. Their names join `read_from_start`, so
     that the group skips no record of the next topic with such a name. A name leaves that list when its topic exists and
-    no partition of it waits for state.
+    no partition of it waits for state. A topic in the trash keeps its initialized partitions, since it may return.
     """
     cluster = draft.ctx.cluster
     deleted_names: list[str] = []
@@ -52,6 +52,7 @@ def put_states(
         return topics
 
     waiting = entries(initializing)
+    initialized = list(initialized)
     ready = entries(initialized)
     waiting_names = {topic.topic_name for topic in waiting}
     ready_names = {topic.topic_name for topic in ready}
@@ -59,6 +60,10 @@ def put_states(
     awaited = [name for name in names if name not in waiting_names and name not in ready_names]
     for name in sorted(awaited[-AWAITED_TOPICS_MAX:] + [name for name in names if name in waiting_names]):
         waiting.append(schema.SharedPartitions(topic_id=NO_TOPIC_ID, topic_name=name))
+
+    for topic_id, indexes in by_topic(initialized).items():
+        if (deleted := cluster.image.trash.get(topic_id)) is not None:
+            ready.append(schema.SharedPartitions(topic_id=topic_id, topic_name=deleted.name, partitions=indexes))
 
     existing = [(topic_id, known) for topic_id in sorted(deleting) if (known := cluster.name_of(topic_id))]
     value = schema.ShareGroupStatePartitionMetadataValue(

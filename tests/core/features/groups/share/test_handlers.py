@@ -12,10 +12,11 @@ from odradek.core.wire.commits import OffsetDeleteRequest
 from odradek.core.wire.groups import DeleteGroupsRequest, ListGroupsRequest
 from odradek.core.wire.share import ShareGroupDescribeRequest
 from odradek.core.wire.topics import CreatePartitionsRequest, CreatePartitionsTopic
-from tests.support.exchanges import alter, booted, commit, create, deletion, find, joining
+from tests.support.exchanges import alter, booted, commit, create, find, joining
 from tests.support.lab import Lab
 from tests.support.secured import as_user, grant, revoking, secured
 from tests.support.sharing import ACCEPT, SMALL, Sharer, configure, fill, positions, queue
+from tests.support.trash import erase_topic
 
 
 def described(client, group="g"):
@@ -135,7 +136,7 @@ def test_a_deleted_group_begins_anew_even_beside_an_old_session():
 
 def test_the_state_of_a_deleted_topic_is_deleted():
     lab, client, a = queue()
-    client.request(deletion("t"))
+    erase_topic(client, "t")
     a.beat()
     lab.sleep(300_000)
     assert (a.assigned, SHARE_PARTITIONS.of(lab.node.broker).coordinator_room.used) == ({}, 0)
