@@ -165,8 +165,13 @@ def _address(setting: str, text: str, whole: str, form: str) -> Address:
 
 def _voters(values: Mapping[str, Value]) -> tuple[QuorumVoter, ...]:
     name = "controller.quorum.voters"
+    return parse_voters(name, _texts(values[name]))
+
+
+def parse_voters(name: str, texts: Iterable[str]) -> tuple[QuorumVoter, ...]:
+    """Parse voters of the form ID@HOST:PORT. Raises `ConfigError` for the setting or option `name`."""
     voters: dict[int, QuorumVoter] = {}
-    for text in _texts(values[name]):
+    for text in texts:
         number, at, address = text.partition("@")
         if not (at and number.isascii() and number.isdigit() and int(number[:11]) <= INT_MAX):
             raise ConfigError(name, f"'{shown(text)}' is not id@host:port")

@@ -31,6 +31,7 @@ from odradek.core.metadata.addresses import address_of
 from odradek.core.metadata.admission import NodeAdmission
 from odradek.core.metadata.backing import Backing
 from odradek.core.metadata.controller_tasks import ControllerTasks
+from odradek.core.metadata.era_opening import EraOpening
 from odradek.core.metadata.first_election import FirstElection
 from odradek.core.metadata.leaderless import LeaderlessWarning
 from odradek.core.metadata.loading import Loading, StoredMetadata
@@ -42,7 +43,7 @@ from odradek.core.metadata.waiting import DecisionQueue, DecisionWaiter, Propose
 from odradek.core.quorum import era_stages, features
 from odradek.core.quorum import records as r
 from odradek.core.quorum.controller import Controller
-from odradek.core.quorum.era import EraStage
+from odradek.core.quorum.era import EraRecord
 from odradek.core.quorum.image import Image, TopicImage
 from odradek.core.quorum.log_ends import LogEnds
 from odradek.core.quorum.records import Metadata
@@ -153,6 +154,7 @@ class MetadataLog:
         "backing",
         "controller",
         "controller_tasks",
+        "era_opening",
         "first_election",
         "image",
         "leaderless",
@@ -188,6 +190,7 @@ class MetadataLog:
         """The background tasks of the active controller; None whenever `controller` is None."""
         self.admission: NodeAdmission | None = None
         """The check of other nodes; None until this node joins the quorum."""
+        self.era_opening = EraOpening(broker, self)
         self.first_election = FirstElection(broker, self)
         self.snapshots = Snapshots()
         self.tail = Tail()
@@ -388,7 +391,7 @@ class MetadataLog:
         """Apply and publish what is committed, then notify the requests that wait for it."""
         assert self.raft is not None
         for batch in self.tail.take(fact.high_watermark):
-            had_levels = bool(self.image.features)
+            had_levels = bool(self.image.features) and not self.image.era.is_proposed_copy
             for record in batch.records:
                 if had_levels and isinstance(record, r.FeatureLevelRecord):
                     self._report_level(record, out)
@@ -408,7 +411,7 @@ class MetadataLog:
         self.advice.review(self.image, out)
         self.waiting.committed(self.applied, now, out)
         self.raft.applied(self.applied, now, out)
-        self._advance_era(now, out)
+        self.era_opening.expire(now, out)
         growth_max = max(self._broker.limits.metadata_snapshot_bytes, self.snapshots.bytes)
         due = self.log.size - self.snapshot_at > growth_max
         if due and not self.snapshots.storing and self not in self._broker.scheduler.lanes:
@@ -442,7 +445,7 @@ class MetadataLog:
 
     def _report_skipped_epochs(self, record: r.PartitionRecord, topic: TopicImage | None, out: Out) -> None:
         """Log, on the active controller, a partition that was added to a topic from before a recovery of the quorum."""
-        if self.controller is not None and topic is not None:
+        if self.controller is not None and topic is not None and not self.image.era.is_reconciling:
             out.note(EPOCHS_SKIPPED, topic=topic.name, partition=record.partition_id, epoch=record.leader_epoch)
 
     def _snapshot(self, now: Now, out: Out) -> None:
@@ -520,19 +523,9 @@ class MetadataLog:
         self._epoch = fact.epoch
         self._rebuild_draft()
         self.controller_tasks = ControllerTasks(self._broker, self, now)
-        self._advance_era(now, out)
+        self.era_opening.expire(now, out)
         self._write_levels(now, out)
         self._controller_known(now, out)
-
-    def _advance_era(self, now: Now, out: Out) -> None:
-        """On the active controller, open an era whose record is committed."""
-        era = self.image.era
-        if self.controller is None or era.stage is EraStage.OPEN or self.controller.image.era != era:
-            return
-        try:
-            self.propose(self.controller.decide(era_stages.confirm, era).records, None, now, out)
-        except Refused as refused:
-            out.note("the controller cannot write", level="warning", why=str(refused))
 
     def _write_levels(self, now: Now, out: Out) -> None:
         """Write the cluster's feature levels to the metadata log, if the quorum's voters can be changed (KIP-853).
@@ -557,6 +550,7 @@ class MetadataLog:
         """Build the draft, which is the committed metadata with all uncommitted records applied, and create a
         controller that decides with it."""
         draft = self.expected()
+        self.era_opening.restart_inventory()
         rng = Random(self._rng.getrandbits(64))
         labels: list[DecisionAction] | None = None if self.written is None else []
         self.controller = Controller(draft, self._broker.config, self._broker.limits, rng, labels, self._voter_ids)
@@ -591,6 +585,8 @@ class MetadataLog:
         raft, controller = self.raft, self.controller
         if raft is None or controller is None:
             raise Refused(ErrorCode.NOT_CONTROLLER, "this node does not lead the metadata quorum")
+        if records and controller.image.era.is_proposed_copy and type(records[0]) is not EraRecord:
+            raise Refused(ErrorCode.NOT_CONTROLLER, "the nodes of this copy do not have the same metadata yet")
         upto = self.log.end
         if records:
             is_only_voter = len(raft.voters.voters) == 1

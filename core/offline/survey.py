@@ -54,6 +54,8 @@ class KnownMetadata(NamedTuple):
     damage."""
     voter_ids: tuple[int, ...]
     """The voters that the last intact record about them names, even if it follows damage; empty if there is none."""
+    written_at: int | None = None
+    """The timestamp of the last batch that was read, in milliseconds; None if no batch follows the snapshot."""
 
 
 def recovered(disk: OfflineDisk, node: StoppedNode) -> Store:
@@ -163,6 +165,7 @@ class Survey:
         end = max(extent[1], int(former_end) if former_end.isdigit() else 0)
         voter_ids: tuple[int, ...] = tuple(history.current.ids)
         damaged_end = 0
+        written_at = None
         for item in salvage(self.disk, METADATA_LOG, self.segments(METADATA_LOG), extent):
             if not isinstance(item, IntactBatch):
                 damaged_end = item.end
@@ -177,11 +180,12 @@ class Survey:
                 for record in tail.read(batch)[0].records:
                     image.apply(record)
                 last = SnapshotId(header.next_offset, max(last.epoch, header.leader_epoch))
+                written_at = header.max_timestamp if header.max_timestamp > 0 else written_at
         if {*voter_ids, *image.brokers, *image.controllers} - {self.node.node_id}:
             # If the journal is damaged, nothing shows whether broken bytes at the end of the log were durable. Other
             # nodes may have those records, so a repair must not put an empty batch at their offsets.
             end = max(end, damaged_end)
-        return KnownMetadata(image, history, last, covered, last.end >= end, voter_ids)
+        return KnownMetadata(image, history, last, covered, last.end >= end, voter_ids, written_at)
 
 
 def _voters_in(batch: bytes) -> tuple[int, ...]:

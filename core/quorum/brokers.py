@@ -70,6 +70,7 @@ def register(
     has a session, and `caught_up` that the new process has all the metadata."""
     node_id = NodeId(request.broker_id)
     old = view.image.brokers.get(node_id)
+    caught_up = caught_up and not view.image.era.is_reconciling  # During an inventory, all brokers stay fenced.
     same = old is not None and old.incarnation == request.incarnation_id
     _check(view, request, old, alive and not same)
 
@@ -221,7 +222,8 @@ def heartbeat(view: View, request: BrokerHeartbeatRequest, followed: bool) -> De
     records: tuple[r.Metadata, ...] = ()
     fenced = broker.fenced
     if fenced:
-        if caught_up and not leaves and not request.want_fence and not broker.in_controlled_shutdown:
+        may_serve = caught_up and not image.era.is_reconciling
+        if may_serve and not leaves and not request.want_fence and not broker.in_controlled_shutdown:
             records, fenced = _unfence(view, broker), False
     elif request.want_fence or (leaves and _may_shut_down(image, broker, followed)):
         in_order = leaves and broker.in_controlled_shutdown

@@ -5,7 +5,7 @@ from random import Random
 
 from odradek.core.quorum import level
 from odradek.core.quorum import records as r
-from odradek.core.quorum.era import Era, EraStage, Origin, era_record
+from odradek.core.quorum.era import Era, EraRecord, EraStage, Origin, era_record
 from odradek.core.quorum.identity import new_topic_id
 from odradek.core.quorum.image import Image
 from odradek.core.quorum.view import Decision, View
@@ -36,3 +36,10 @@ def confirm(view: View, committed: Era) -> Decision[None]:
     """Decide the record that opens a founding whose id is committed. A node that finds this record in its log after a
     restart knows that the id is final."""
     return Decision((era_record(committed._replace(stage=EraStage.OPEN)),), None)
+
+
+def publish_image(view: View, copy: Era) -> Decision[None]:
+    """Decide the first batch of a copy, which replaces the metadata of every node with that of this controller."""
+    first = era_record(copy._replace(stage=EraStage.INVENTORY))
+    first.clears_image = True
+    return Decision((first, *(record for record in view.image.records() if type(record) is not EraRecord)), None)

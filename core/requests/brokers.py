@@ -102,6 +102,7 @@ def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
         if not controller_tasks.knows_its_fencing(node, body.current_metadata_offset + 1):
             decision.reply.is_caught_up = False
             out.note("broker may not have read that it was fenced", level="debug", broker=node)
+        metadata.era_opening.on_heartbeat(now)
         if body.want_shut_down:
             controller_tasks.begin_shutdown(node, body.broker_epoch, metadata.log.end + len(decision.records))
         return decision

@@ -14,11 +14,16 @@ from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
+from odradek.core.config.node import parse_voters
+from odradek.core.config.setting import ConfigError
+from odradek.core.offline.fork import Fork
 from odradek.core.offline.other_replicas import OtherReplica
 from odradek.core.offline.ports import Row, StoppedNode
 from odradek.core.offline.quorum import QuorumRecovery
 from odradek.core.offline.repair import Repair, RepairChoice
 from odradek.core.offline.survey import Survey
+from odradek.core.quorum.era import NO_ERA_ID
+from odradek.core.quorum.identity import id_bytes
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.text import shown
 from odradek.io.broker.datadir import FORMAT, MARKER, Unusable
@@ -54,6 +59,7 @@ def main(argv: list[str]) -> int:
         "verify": (verify, "check a data directory for damage"),
         "repair": (repair, "bring back damaged partitions that have no other copy"),
         "recover-quorum": (recover_quorum, "rebuild a quorum that lost its majority for good"),
+        "fork": (fork, "make copied, restored or moved disks a cluster of their own"),
     }
     return run(lambda rest: verbs(PROG, "Read and repair the files of a node, without a broker.", table, rest), argv)
 
@@ -198,6 +204,42 @@ def recover_quorum(argv: list[str]) -> int:
             _print(
                 [{"kind": "recovered", "voters": [survey.node.node_id], "kept_in": plan.apply(files)}], args.output, 0
             )
+    return 0
+
+
+def fork(argv: list[str]) -> int:
+    """Run `odradek log fork`, which makes a stopped node a member of a copy of its cluster."""
+    parser = Parser(
+        f"{PROG} fork",
+        "Make copied, restored or moved disks a cluster of their own, with the voters of their settings.  Run it on "
+        "every disk, with the same id.  The nodes then refuse those of the original cluster.",
+        'example:\n  odradek log fork /var/lib/odradek --config node1.properties --id "$ID" --execute',
+    )
+    _repair_options(parser)
+    parser.add_argument("--id", required=True, help="a new id from 'odradek random-uuid', the same on each disk")
+    parser.add_argument("-c", "--config", metavar="FILE", help="the node's new settings; a single node needs none")
+    parser.add_argument(
+        "--voters",
+        metavar="ID@HOST:PORT,...",
+        help="the voters, if controller.quorum.bootstrap.servers does not list them in the order of their ids",
+    )
+    args = _parsed(parser, argv)
+    era_id = id_bytes(args.id)
+    if era_id is None or era_id == NO_ERA_ID:
+        raise Usage(f"--id {args.id!r} is not an id: take one from 'odradek random-uuid'")
+    try:
+        voters = () if args.voters is None else parse_voters("--voters", map(str.strip, args.voters.split(",")))
+    except ConfigError as error:
+        raise Usage(str(error)) from None
+    _require_data_directory(args.directory)
+    config = None if args.config is None else configuration(args.config)
+    with _surveyed(args.directory, args.execute) as (survey, files):
+        plan = Fork(survey, era_id, config, voters)
+        _print(plan.rows, args.output, 0)
+        if files is None:
+            print(UNCHANGED, file=sys.stderr)
+        else:
+            _print([{"kind": "forked", "kept_in": plan.apply(files)}], args.output, 0)
     return 0
 
 

@@ -112,6 +112,7 @@ FILLED_IN = {
     "odradek consume -o json": "odradek consume t -e -o json",
     "odradek log recover-quorum": "odradek log recover-quorum DIR --config FILE",
     "odradek log recover-quorum {} --config FILE": "odradek log recover-quorum DIR --config FILE",
+    "odradek log fork": "odradek log fork DIR --id ID",
     "odradek log repair": "odradek log repair DIR",
     "odradek log repair {}": "odradek log repair DIR",
     "odradek log verify {} -v": "odradek log verify DIR -v",

@@ -17,7 +17,7 @@ class CopyingCluster(LabCluster):
 
     def __init__(self, dynamic=False, **more):
         self.configs = {}
-        super().__init__(dynamic=dynamic, min_insync_replicas="2", **more)
+        super().__init__(dynamic=dynamic, **{"min_insync_replicas": "2"} | more)
         assert self.run(30_000, lambda: self.ready)
         if dynamic:
             self._add_voter(2)

@@ -4,7 +4,7 @@ from random import Random
 
 import pytest
 
-from odradek.core.offline.quorum import QuorumRecovery
+from odradek.core.offline import new_era
 from odradek.core.quorum import partitions
 from odradek.core.raft.leader import RaftLeader
 from odradek.core.replica.follower import Follower
@@ -217,7 +217,7 @@ def test_a_cluster_is_compared_through_the_recovery_of_its_quorum():
 
 
 def test_a_recovery_that_keeps_the_leaders_of_the_lost_quorum_is_found(monkeypatch):
-    monkeypatch.setattr(QuorumRecovery, "_without_leader", lambda self, partition: partition)
+    monkeypatch.setattr(new_era, "_without_leader", lambda partition: partition)
 
     with pytest.raises(Violation, match="after RecoverQuorum"):
         tallies_of(incident("quorum"))
