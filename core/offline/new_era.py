@@ -55,7 +55,8 @@ def begin_era(known: KnownMetadata, era_id: bytes, origin: Origin) -> Image:
     image.era = parent.child(era_id, origin, (known.last.epoch, known.last.end))
     image.features[level.FEATURE] = max(level.current(image), level.ERAS)
     image.brokers = {node: broker._replace(fenced=True) for node, broker in image.brokers.items()}
-    image.trash.clear()  # The parent era may have restored these topics, so their logs must not expire.
+    if origin is Origin.RECOVERY:
+        image.trash.clear()  # The parent era may have restored these topics, so their logs must not expire.
     for topic in image.topics.values():
         topic.partitions = [_jumped(_without_leader(partition)) for partition in topic.partitions]
     node_id, epoch, next_id = image.producer_ids or (-1, -1, 0)
