@@ -272,19 +272,26 @@ Failover(n) ==
     /\ log' = SubSeq(log, 1, n)
     /\ UNCHANGED <<high, life, seen, led>>
 
-(* An operator rebuilds the quorum on b, which has the first n decisions; committed ones may be lost.  Every broker is
-   fenced, the in-sync replicas become eligible, and the epochs jump beyond those of the lost decisions.  If b may have
-   lost records, the partition does not wait for the lost voters, and b counts as its last leader. *)
-RecoverQuorum(b, n, jump) ==
+(* An operator rebuilds the quorum on a node that has the first n decisions; committed ones may be lost.  Every broker is
+   fenced, the in-sync replicas become eligible, and the epochs jump beyond those of the lost decisions. *)
+RecoverQuorum(n, jump) ==
     LET d     == log[n]
         whole == d.isr \union d.elr
-        s     == [d EXCEPT !.fenced = Brokers, !.leader = None, !.isr = {}, !.elr = whole, !.last = LastLeaders(d),
+        s     == [d EXCEPT !.fenced = Brokers, !.leader = None, !.isr = {}, !.elr = whole,
+                           !.last = IF whole = {} THEN @ ELSE whole,
                            !.epoch = @ + jump, !.pepoch = @ + jump, !.since = [r \in Brokers |-> 0]]
-        alone == {[s EXCEPT !.elr = kept, !.last = {b}] : kept \in {k \in SUBSET whole : b \in k}}
-    IN  /\ \E t \in {s} \union alone : log' = <<t>>
+    IN  /\ log' = <<s>>
         /\ high' = 1
         /\ seen' = [r \in Brokers |-> 1]
         /\ UNCHANGED <<life, led>>
+
+(* The inventory after a recovery makes the replicas in best eligible; Eras says which these are.  Without any, the
+   partition waits for a last leader, or is held because no replica is known to be complete. *)
+Reconcile(best) ==
+    /\ Live(Draft) = {}     \* defensive: a live broker would have been elected
+    /\ \E s \in IF best # {} THEN {[Draft EXCEPT !.elr = best, !.last = best, !.fresh = @ \ best]}
+                ELSE {[Draft EXCEPT !.elr = {}], [Draft EXCEPT !.elr = {}, !.last = Draft.replicas, !.fresh = Draft.replicas]} :
+           Decide(s)
 
 (* b applies a committed decision.  It waits for the registration of its own process, not that of an earlier one.  From
    then on it acts on what it sees. *)
@@ -319,6 +326,7 @@ NextPartition ==
     \/ "isr" \in Acts /\ \E l \in Brokers, k \in 1 .. high, isr \in (SUBSET Brokers) \ {{}} : AlterIsr(l, k, isr)
     \/ "damage" \in Acts /\ \E b \in Brokers : GiveUp(b)
     \/ "compare" \in Acts /\ (GiveWay \/ \E short \in SUBSET Draft.elr, l \in Draft.replicas \union {None} : Compare(short, l))
+    \/ "recover" \in Acts /\ \E best \in SUBSET Draft.replicas : Reconcile(best)
     \/ "ease" \in Acts /\ Ease
     \/ "elect" \in Acts /\ \E l \in Brokers : Elect(l)
     \/ "force" \in Acts /\ \E l \in Brokers : ElectUnclean(l)
@@ -327,7 +335,7 @@ NextLog ==
     \/ Commit
     \/ "failover" \in Acts /\ \E n \in 1 .. MaxLog : Failover(n)
     \/ "recover" \in Acts /\ log[1] = Start     \* defensive: one recovery is enough
-       /\ \E b \in Brokers, n \in DOMAIN log : RecoverQuorum(b, n, IF Bug = "jump" THEN 0 ELSE MaxLog)
+       /\ \E n \in DOMAIN log : RecoverQuorum(n, IF Bug = "jump" THEN 0 ELSE MaxLog)
     \/ "learn" \in Acts /\ \E b \in Brokers : Learn(b)
 
 Next == NextBroker \/ NextPartition \/ NextLog

@@ -42,7 +42,7 @@ def reconcile(view: View, log_ends: LogEnds) -> Decision[int]:
         reports = log_ends.reports(image, TopicPartition(topic.topic_id, index), state.replicas)
         wanted = _reconciled(state, {node: log for node, log in reports.items() if not log.is_damaged})
         if wanted != state:
-            changes.label(topic, index, "Reconcile")
+            changes.label(topic, index, "Reconcile", frozenset(wanted.elr))
             held += is_undecidable(changes.change(topic, index, wanted, live=()))
     return Decision((*changes.records(), era_record(image.era._replace(stage=EraStage.OPEN))), held)
 

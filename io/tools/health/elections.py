@@ -29,7 +29,8 @@ def election_findings(nodes: Sequence[NodeEvidence]) -> Iterator[Finding]:
             named[:NAMED_MAX], len(waiting)
         )
         advice = (
-            "Start those brokers. If their records are lost for good, `odradek partition elect --unclean --all` elects "
+            "Start those brokers. If they all run, their logs conflict, and the partition is held. In that case, or if "
+            "their records are lost for good, `odradek partition elect --unclean --all` elects "
             "the best running replica, and gives up what it lacks."
         )
         yield Finding(ELECTION_WAITS, text, advice, amount=len(waiting))

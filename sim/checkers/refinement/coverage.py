@@ -75,7 +75,7 @@ UNSEEN: Final[dict[str, dict[str, str]]] = {
         "Decide": "a part of all decisions but Reassign",
         "Decide([Draft EXCEPT !.reg[b] = e, !.leaving = @ \\ {b}])": "a planted bug",
         "GiveUp": AFTER_DAMAGE,
-        **dict.fromkeys(("ElectUnclean", "RecoverQuorum"), BY_OPERATOR),
+        **dict.fromkeys(("ElectUnclean", "RecoverQuorum", "Reconcile"), BY_OPERATOR),
         "GiveWay": "it needs a restored disk while the other replicas are absent",
         "Ease": "only the workload `insync` lowers min.insync.replicas",
         "Unclean \\/ isr # {}": "simulated clusters have unclean elections switched off",

@@ -287,7 +287,7 @@ class Decisions(Tie):
 
         self.first = survivor.broker.metadata.image.copy()
         self.image = self.first.copy()
-        label = DecisionAction(None, "RecoverQuorum", (survivor.broker.config.node_id, 1, EPOCH_JUMP))
+        label = DecisionAction(None, "RecoverQuorum", (1, EPOCH_JUMP))
         for partition, file in self.partitions.items():
             state = self.image.partition(partition)
             if state is None:

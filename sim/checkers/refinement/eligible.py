@@ -128,7 +128,7 @@ class Eligible:
         state = {"ctl": Fn({**walk["ctl"], **seen["ctl"]}), "fenced": seen["fenced"]}
         if label.action in ("Register", "Return", "Replace"):
             state |= {name: walk[name] | {label.witnesses[0]} for name in ("up", "sure")}
-        if label.action in ("Replace", "RecoverQuorum", "Compare", "GiveWay"):
+        if label.action in ("Replace", "RecoverQuorum", "Reconcile", "Compare", "GiveWay"):
             # Each replica that is no longer eligible counts as crashed.
             lost = (walk["ctl"]["isr"] | walk["ctl"]["elr"]) - seen["ctl"]["isr"] - seen["ctl"]["elr"]
             state["count"] = Fn({**walk["count"], "crashes": walk["count"]["crashes"] + len(lost)})

@@ -522,6 +522,53 @@ def trash(page):
     assert "spare" not in page.shell("odradek trash list")
 
 
+def copies(page):
+    """Three voters are copied while they run. Then they move to new addresses, with the commands of a restore."""
+    page.shell("""
+        write_settings() {  # The name of the files, the name of the directories, an address for clients, and the voters.
+            for n in 1 2 3; do
+                host=$(echo node$n:9092 | cut -d: -f1)
+                printf '%s\\n' node.id=$n process.roles=broker,controller controller.listener.names=CONTROLLER \\
+                    listeners=PLAINTEXT://$host:${3#*:},CONTROLLER://$host:${4#*:} log.dirs=/var/lib/$2${n/1/} \\
+                    controller.quorum.bootstrap.servers=$4,$5,$6 default.replication.factor=3 > $1$n.properties
+            done
+        }
+        fork_and_start_others() {
+            for n in 2 3; do
+                odradek log fork /var/lib/$2$n --config $1$n.properties --id "$ID" --execute
+                odradek serve --config $1$n.properties &
+            done
+        }
+        write_settings node odradek node1:9092 node1:9093 node2:9093 node3:9093
+        write_settings staging staging node1:9094 node1:9095 node2:9095 node3:9095
+        CLUSTER_ID=$(odradek random-uuid)
+        voters=$(for n in 1 2 3; do echo $n@node$n:9093:$(odradek random-uuid); done | paste -sd,)
+        for n in 1 2 3; do
+            odradek format --config node$n.properties --cluster-id "$CLUSTER_ID" --initial-controllers $voters
+            odradek serve --config node$n.properties &
+            pids[n]=$!
+        done
+        until odradek topic create events --if-not-exists; do sleep 0.2; done
+        for n in 1 2 3; do
+            echo $n | odradek produce events
+            kill -STOP ${pids[n]}; cp -r /var/lib/odradek${n/1/} /var/lib/staging${n/1/}; kill -CONT ${pids[n]}
+        done
+    """)
+
+    page.step("A staging copy")
+    page.shell("fork_and_start_others staging staging")
+    page.run("A staging copy")
+    page.shell("echo staging | odradek produce events -b node1:9094; echo original | odradek produce events")
+    assert page.shell("odradek consume events -e -b node1:9094").split() == ["1", "2", "3", "staging"]
+
+    page.shell("kill ${pids[@]}; wait ${pids[@]}")
+    page.shell("write_settings node odradek node1:9096 node1:9097 node2:9097 node3:9097")
+    page.step("Restore snapshots")
+    page.shell("fork_and_start_others node odradek")
+    page.run("Restore snapshots")
+    assert page.shell("odradek consume events -e -b node1:9096").split() == ["1", "2", "3", "original"]
+
+
 def lost_records(page):
     cluster = page.cluster(config=SHORT_SESSIONS)
     cut_after_an_election(cluster)
