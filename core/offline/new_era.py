@@ -7,11 +7,12 @@ Invariant: the change is one new snapshot, so it is made wholly or not at all.
 """
 
 from odradek.core.errors import Refused, Unusable
+from odradek.core.limits import Limits
 from odradek.core.metadata import snapshots
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.offline.ports import Row, WritableDisk
 from odradek.core.offline.survey import KnownMetadata, Survey
-from odradek.core.quorum import level
+from odradek.core.quorum import features, level
 from odradek.core.quorum import records as r
 from odradek.core.quorum.era import Origin
 from odradek.core.quorum.image import NO_LEADER, Image, PartitionImage
@@ -53,6 +54,8 @@ def begin_era(known: KnownMetadata, era_id: bytes, origin: Origin) -> Image:
     # Metadata that ends before the first feature level is from a founding that was not complete.
     parent = image.era if image.features or image.brokers else image.era._replace(origin=Origin.FOUNDING)
     image.era = parent.child(era_id, origin, (known.last.epoch, known.last.end))
+    for record in features.bootstrap(image, Limits()):
+        image.apply(record)
     image.features[level.FEATURE] = max(level.current(image), level.ERAS)
     image.brokers = {node: broker._replace(fenced=True) for node, broker in image.brokers.items()}
     if origin is Origin.RECOVERY:

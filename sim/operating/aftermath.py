@@ -9,6 +9,7 @@ from typing import Final
 
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.offline.recovering import read_all
+from odradek.core.quorum.era import have_one_history
 from odradek.core.quorum.image import NO_LEADER, Image
 from odradek.core.quorum.names import METADATA_TOPIC
 from odradek.core.quorum.partitions import is_undecidable
@@ -93,6 +94,9 @@ def repair_metadata(operator: Operator) -> Program:
     if not (has_others and (yield from wait_until(lambda: operator.has_quorum_without(damaged), ELECTION_MS))):
         survivor = _recover_quorum(operator)
         damaged = [host for host in damaged if host is not survivor]
+        # A majority of the former voters would serve as a second cluster, as long as the survivor does not lead.
+        operator.start([survivor])
+        yield from wait_until(operator.metadata, ELECTION_MS)
         operator.start(host for host in operator.hosts if host not in damaged)
         yield from wait_until(operator.metadata, ELECTION_MS)
     for host in damaged:
@@ -121,7 +125,17 @@ def _recover_quorum(operator: Operator) -> Host:
     for host in only_voters:
         if host is not survivor:  # It would elect itself, and serve as a second cluster.
             operator.replace_disk(host)
+    _empty_other_histories(operator, survivor)
     return survivor
+
+
+def _empty_other_histories(operator: Operator, survivor: Host) -> None:
+    """Give empty disks to the nodes that have followed an earlier recovery which the survivor has missed."""
+    era = survey_of(survivor).metadata().image.era
+    for host in operator.hosts:
+        other = survey_of(host).metadata().image.era.certain()
+        if other.has_id and not have_one_history(other, era):
+            operator.replace_disk(host)
 
 
 def _has_only_copy(host: Host, image: Image, damaged: list[Host]) -> bool:

@@ -525,7 +525,7 @@ def trash(page):
 def copies(page):
     """Three voters are copied while they run. Then they move to new addresses, with the commands of a restore."""
     page.shell("""
-        write_settings() {  # The name of the files, the name of the directories, an address for clients, and the voters.
+        write_settings() {  # The names of the files and the directories, an address for clients, and the voters.
             for n in 1 2 3; do
                 host=$(echo node$n:9092 | cut -d: -f1)
                 printf '%s\\n' node.id=$n process.roles=broker,controller controller.listener.names=CONTROLLER \\

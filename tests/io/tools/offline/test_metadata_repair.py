@@ -121,8 +121,9 @@ def test_a_node_without_metadata_is_sent_to_the_leader_in_its_vote_file(root: Pa
 def test_the_metadata_log_is_repaired_although_the_feature_levels_are_lost(root: Path) -> None:
     damage_batch(root, 1)
     config = parse_broker(settings(1, {1: "broker,controller", 2: "broker"}, dynamic=True))
-    QuorumRecovery(survey_of(root), config).apply(DurableFiles(root))
     assert not survey_of(root).metadata().image.features
+    QuorumRecovery(survey_of(root), config).apply(DurableFiles(root))
+    assert "transaction.version" in survey_of(root).metadata().image.features
 
     repair = Repair(survey_of(root), RepairChoice(METADATA_TOPIC))
 
