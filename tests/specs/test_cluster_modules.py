@@ -25,7 +25,7 @@ COUNTS = {
     "Controller_force": (519, 161, 7),
     "Controller_leave": (925, 255, 13),
     "Controller_reassign": (5392, 885, 7),
-    "Controller_recover": (419, 182, 9),
+    "Controller_recover": (991, 150, 9),
     "Controller_replace": (76_567, 4196, 9),
     "Controller_return": (22_323, 3082, 12),
     "Elr": (38_577, 3726, 21),

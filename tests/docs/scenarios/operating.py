@@ -522,25 +522,29 @@ def trash(page):
     assert "spare" not in page.shell("odradek trash list")
 
 
+def _write_voter_settings(page, name, directory, port):
+    servers = ",".join(f"node{node}:{port + 1}" for node in (1, 2, 3))
+    page.shell(f"""
+        for n in 1 2 3; do
+            printf '%s\\n' node.id=$n process.roles=broker,controller controller.listener.names=CONTROLLER \\
+                listeners=PLAINTEXT://node$n:{port},CONTROLLER://node$n:{port + 1} default.replication.factor=3 \\
+                log.dirs=/var/lib/{directory}${{n/1/}} controller.quorum.bootstrap.servers={servers} \\
+                > {name}$n.properties
+        done
+    """)
+
+
 def copies(page):
     """Three voters are copied while they run. Then they move to new addresses, with the commands of a restore."""
+    _write_voter_settings(page, "node", "odradek", 9092)
+    _write_voter_settings(page, "staging", "staging", 9094)
     page.shell("""
-        write_settings() {  # The names of the files and the directories, an address for clients, and the voters.
-            for n in 1 2 3; do
-                host=$(echo node$n:9092 | cut -d: -f1)
-                printf '%s\\n' node.id=$n process.roles=broker,controller controller.listener.names=CONTROLLER \\
-                    listeners=PLAINTEXT://$host:${3#*:},CONTROLLER://$host:${4#*:} log.dirs=/var/lib/$2${n/1/} \\
-                    controller.quorum.bootstrap.servers=$4,$5,$6 default.replication.factor=3 > $1$n.properties
-            done
-        }
         fork_and_start_others() {
             for n in 2 3; do
                 odradek log fork /var/lib/$2$n --config $1$n.properties --id "$ID" --execute
                 odradek serve --config $1$n.properties &
             done
         }
-        write_settings node odradek node1:9092 node1:9093 node2:9093 node3:9093
-        write_settings staging staging node1:9094 node1:9095 node2:9095 node3:9095
         CLUSTER_ID=$(odradek random-uuid)
         voters=$(for n in 1 2 3; do echo $n@node$n:9093:$(odradek random-uuid); done | paste -sd,)
         for n in 1 2 3; do
@@ -562,7 +566,7 @@ def copies(page):
     assert page.shell("odradek consume events -e -b node1:9094").split() == ["1", "2", "3", "staging"]
 
     page.shell("kill ${pids[@]}; wait ${pids[@]}")
-    page.shell("write_settings node odradek node1:9096 node1:9097 node2:9097 node3:9097")
+    _write_voter_settings(page, "node", "odradek", 9096)
     page.step("Restore snapshots")
     page.shell("fork_and_start_others node odradek")
     page.run("Restore snapshots")
