@@ -107,7 +107,7 @@ def _start_alone(log: LogModel) -> None:
     """Start node 1, and wait until it leads this log."""
     cluster = log.cluster
     cluster.host.start()
-    log.sandbox.sleep(500)
+    log.sandbox.sleep(cluster.host.config().broker_session_timeout_ms + 500)  # The inventory waits for the others.
     log.sandbox.eventually("the leader", lambda: cluster.image.topics[log.topic].partitions[0].leader, 1)
     log.sandbox.sleep(100)
 

@@ -9,7 +9,7 @@ from odradek.core.configs import parse_broker
 from odradek.core.log.journal import frame, journal_file
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.offline.quorum import QuorumRecovery
-from odradek.core.offline.repair import NO_WAY_BACK, Repair, RepairChoice
+from odradek.core.offline.repair import Repair, RepairChoice
 from odradek.core.quorum.identity import id_text
 from odradek.core.quorum.names import METADATA_TOPIC
 from odradek.core.raft.ballot import ELECTION_FILE
@@ -122,10 +122,11 @@ def test_the_metadata_log_is_repaired_although_the_feature_levels_are_lost(root:
     damage_batch(root, 1)
     config = parse_broker(settings(1, {1: "broker,controller", 2: "broker"}, dynamic=True))
     assert not survey_of(root).metadata().image.features
-    QuorumRecovery(survey_of(root), config).apply(DurableFiles(root))
+    recovery = QuorumRecovery(survey_of(root), config)
+    recovery.apply(DurableFiles(root))
     assert "transaction.version" in survey_of(root).metadata().image.features
 
     repair = Repair(survey_of(root), RepairChoice(METADATA_TOPIC))
 
     assert METADATA_LOG in repair.patches
-    assert NO_WAY_BACK in [row.get("text") for row in repair.rows]
+    assert any("no way back" in row.get("text", "") for row in recovery.rows)
