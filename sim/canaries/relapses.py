@@ -148,9 +148,6 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "        content = arrived[1]\n        if self.snapshots._unstored: return",
         "SlowSnapshotsLoseNothing",
     ),
-    "compacted-group-log-shortened": _without(
-        "sim.checkers.refinement.tied", "if log.end < shard.high_watermark and", "if False and", "StateEqualsReplay"
-    ),
     "led-before-the-forgotten-uploads": _without(
         "core.features.tiering.service", "and needs_search(log, tier, leader_epoch)", "and False", "AckedSurvives"
     ),

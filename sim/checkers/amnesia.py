@@ -19,8 +19,8 @@ from odradek.core.log.marker import MARKER, open_marker
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.types import FileName
 from odradek.sim.checkers.account.evidence import JOURNAL
-from odradek.sim.checkers.account.stored import damaged_last_frames, damaged_tails, is_damaged, log_of, segment_contents
-from odradek.sim.world.disk import DAMAGE, MISREAD, POWER_CUT
+from odradek.sim.checkers.account.stored import damaged_last_frames, damaged_tails, is_damaged, log_of
+from odradek.sim.world.disk import DAMAGE, MISREAD
 from odradek.sim.world.host import AMONG_NODES, Host
 
 
@@ -59,20 +59,11 @@ class Amnesia:
 
     @contextmanager
     def around_fault(self, host: Host, kind: str, file: FileName) -> Iterator[None]:
-        """Observe the faults that `began` cannot see: those during a recovery, and the loss of writes whose fsync had
-        failed before a restart."""
-        loses_trusted_writes = kind == POWER_CUT and host.timed_disk.trusts_failed_fsync
-        before = segment_contents(host.disk) if loses_trusted_writes else set()
+        """Observe the faults that `began` cannot see: those during a recovery."""
         yield
         is_recovering = host.node is not None and host.node.life.stage not in AMONG_NODES and not host.served
         if kind in (DAMAGE, MISREAD) and is_recovering:
             self._inspect(host, file if kind == MISREAD else "")
-        elif loses_trusted_writes:
-            self.recovering[host.name].update(log_of(name) for name, _ in before ^ segment_contents(host.disk))
-            # Only the journal knows the end of a log without files.
-            self.recovering[host.name].update(
-                name for name, _, had_files in self.stood.get(host.name, ()) if not had_files
-            )
 
     def _inspect(self, host: Host, misread: FileName = "") -> None:
         """Add the logs to `recovering` that the damage on a disk, or a faulty read of the file `misread`, may cost

@@ -47,16 +47,13 @@ class Change:
 class File:
     """A simulated file has a cached copy, a durable copy, and the unsynced changes between them."""
 
-    __slots__ = ("__weakref__", "cache", "changes", "corruptions", "cut", "dropped", "platter")
+    __slots__ = ("__weakref__", "cache", "changes", "corruptions", "cut", "platter")
 
     def __init__(self) -> None:
         self.corruptions: dict[int, tuple[int, Instant]] = {}
         """The corrupted bytes by position, each with its original value and the time of the corruption."""
         self.cut = b""
         """The bytes that the last truncation removed. They may reappear in a torn sector."""
-        self.dropped: list[Change] = []
-        """The writes that a failed sync has marked clean without storing them. After a power cut, only those remain
-        listed that a later process took for durable: they are holes that recovery does not look for."""
         self.cache: bytearray | None = None
         """The content that a read returns; None if the file does not exist."""
         self.platter: bytearray | None = None
@@ -76,8 +73,6 @@ class Disk:
         self.files: dict[FileName, File] = {}
         self.number = 0
         """The sequence number of the latest `Change`."""
-        self.number_at_start = 0
-        """The value of `number` when the latest process started."""
         self.unreadable: dict[FileName, list[tuple[int, int]]] = {}
         """Ranges that give EIO when read, until they are written again."""
         self.fault_observers: list[Callable[[str, FileName], AbstractContextManager[None]]] = []
@@ -183,8 +178,6 @@ class Disk:
         for change in changes:
             if change.kind != WRITE or self.rng.random() < 0.3:
                 _apply(file, change)
-            elif file.cache is not None and file.cache.startswith(change.data, change.at):
-                file.dropped.append(change)
 
     def unsynced(self) -> int:
         """Return the number of changes that a power cut may lose."""
@@ -234,7 +227,6 @@ class Disk:
                 else:
                     self._survive(file)
                 file.cache = None if file.platter is None else bytearray(file.platter)
-                file.dropped = [write for write in file.dropped if write.number <= self.number_at_start]
                 _forget_corruption(file, len(file.platter or b""))
         self.files = {name: file for name, file in self.files.items() if file.cache is not None}
         return unsynced
@@ -362,9 +354,6 @@ def _record_corruption(file: File, at: int, size: int, now: Instant) -> None:
 def _forget_corruption(file: File, size: int) -> None:
     """Forget the corruption at and after `size`, because the file was truncated there."""
     file.corruptions = {position: scar for position, scar in file.corruptions.items() if position < size}
-    file.dropped = [write for write in file.dropped if write.at < size]
-    for write in file.dropped:
-        write.data = write.data[: size - write.at]
 
 
 def check(name: FileName) -> None:

@@ -86,8 +86,6 @@ class TimedDisk:
         """Whether a write or a sync has failed since the last process started."""
         self.fsync_failed = False
         """Whether an fsync has failed since the machine started, so that clean pages may be missing on the platter."""
-        self.trusts_failed_fsync = False
-        """Whether a process has started on such pages, and so takes them for durable."""
         self.stuck: dict[FileName, tuple[Event, int]] = {}
         """For each file whose append failed with ENOSPC: the failure event, and the number of the last job submitted
         before the node received that event. Appends up to that number fail too (contract, clause 7)."""

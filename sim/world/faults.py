@@ -238,11 +238,8 @@ class Faults:
         """Start a process on the host, unless one is running or the host is permanently dead."""
         if host.node is not None or host.name in self.gone:
             return
-        if host.timed_disk.fsync_failed and self.plan.beyond and 2 * self.world.now >= self.plan.safety_ms * MS:
-            self._exceed_budget()
-        elif host.timed_disk.fsync_failed and not self.beyond:
-            # A failed fsync leaves pages that are clean and not on the platter: a restart would trust them, so the
-            # machine is rebooted.
+        if host.timed_disk.fsync_failed:
+            # The next process drops the cached pages, which has the effect of loss mode 0. The others are reboots.
             self.cut_power(host, between(self.rng, 0, 9))
         elif host.timed_disk.failed and self.lost_power:
             # It will not vouch for its logs, so a replica that lost records in an earlier power cut may succeed it.

@@ -208,6 +208,8 @@ class Host:
 
     def start(self) -> None:
         """Start a process on what the disk holds."""
+        if self.timed_disk.fsync_failed:
+            self.power(0)  # The driver syncs all files, and drops their cached pages (`io/broker/failed_sync.py`).
         assert self.node is None, "one process at a time"
         life = self.plan.lives[self.lives % len(self.plan.lives)]
         config = self.config()
@@ -227,8 +229,6 @@ class Host:
         self.watcher.began(self)
         self.boots += self.timed_disk.failed
         self.timed_disk.failed = False
-        self.timed_disk.trusts_failed_fsync = self.timed_disk.fsync_failed
-        self.disk.number_at_start = self.disk.number
         self.post(ev.Started(self.boot_id, cleans=self.worker is not None, links=True))
 
     @property
@@ -260,7 +260,7 @@ class Host:
         self.boot_at = self.world.now
         self.boots += 1
         self.timed_disk.armed.clear()
-        self.timed_disk.fsync_failed = self.timed_disk.trusts_failed_fsync = False
+        self.timed_disk.fsync_failed = False
 
     def wipe(self) -> None:
         """Cut the power, and give the machine an empty disk with a new directory id."""

@@ -166,8 +166,6 @@ class Evidence:
         if not partition.is_synced:
             self._destroy(partition, lost, cause)
             partition.copies.discredit(held - lost, cause)
-        elif self.hosts[cause.node].timed_disk.trusts_failed_fsync:
-            self._destroy(partition, lost, cause._replace(kind="power cut after a failed fsync"), is_silent=True)
         else:
             partition.unsynced.setdefault(cause.node, {}).update(dict.fromkeys(lost, cause))
 
@@ -222,11 +220,6 @@ class Evidence:
     # Processes ---------------------------------------------------------------------------------------------------
 
     def began(self, host: Host) -> None:
-        if host.timed_disk.fsync_failed:
-            self.risks.has_outage = True
-            for name, file in host.disk.files.items():
-                if file.dropped:
-                    self.risks.damage_in(log_of(name))
         self.before_recovery(host)
 
     def before_recovery(self, host: Host) -> None:

@@ -74,8 +74,6 @@ class Exposure:
                 self._risks.damage_in(log)
 
     def began(self, host: Host) -> None:
-        if host.timed_disk.fsync_failed:  # This process trusts writes that are not on the disk.
-            self._bad_journals.add(host.name)
         self._report(host)
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:

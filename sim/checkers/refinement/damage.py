@@ -41,11 +41,8 @@ class Damage:
         return folders
 
     def began(self, host: Host) -> None:
-        """Inspect the disk of a process that starts. After a failed fsync without a reboot, the process trusts cached
-        pages that are not on the disk, in any file."""
-        folders = self.inspect(host)
-        if host.timed_disk.fsync_failed:
-            folders.add(JOURNAL)
+        """Inspect the disk of a process that starts."""
+        self.inspect(host)
 
     def repaired(self, host: Host, log: str) -> None:
         """Record that a log was repaired. Its damage may have come and gone while the node was down."""
@@ -64,18 +61,13 @@ class Damage:
 
 
 def intact(file: File) -> File:
-    """Return the file as it would be without corrupted bytes, and without the holes that a failed fsync has left. Until
-    a node reads those bytes, its log still stands for the batches that were written."""
-    if file.cache is None:
-        return file
-    holes = [write for write in file.dropped if not file.cache.startswith(write.data, write.at)]
-    if not file.corruptions and not holes:
+    """Return the file as it would be without corrupted bytes. Until a node reads those bytes, its log still stands for
+    the batches that were written."""
+    if file.cache is None or not file.corruptions:
         return file
     restored = File()
     restored.cache = bytearray(file.cache)
     for position, (original, _) in file.corruptions.items():
         if position < len(restored.cache):
             restored.cache[position] = original
-    for write in holes:
-        restored.cache[write.at : write.at + len(write.data)] = write.data
     return restored

@@ -1,7 +1,5 @@
 """The comparison with the specifications goes on through faults of disks and acts of an operator."""
 
-from random import Random
-
 import pytest
 
 from odradek.core.offline import new_era
@@ -13,13 +11,11 @@ from odradek.sim.canaries.scene_builder import Scene
 from odradek.sim.canaries.scenes import DATA
 from odradek.sim.canaries.tiering import EAGER, TIERED
 from odradek.sim.checkers.refinement import compared_time
-from odradek.sim.checkers.refinement.damage import intact
 from odradek.sim.checkers.refinement.transactions import Transactions
 from odradek.sim.run import Run
 from odradek.sim.workloads import operator
 from odradek.sim.workloads.table import extended
 from odradek.sim.world import Violation
-from odradek.sim.world.disk import Disk
 
 CLUSTER = ("Controller", "Elr", "KRaft", "PartitionReplication", compared_time.LOSS_RULES)
 
@@ -144,20 +140,6 @@ def test_a_single_node_is_compared_after_damage():
 
     assert tallies["spec LogStorage.FindDamage"] == 1
     assert compared_time.percent(tallies, "LogStorage") == 100
-
-
-@pytest.mark.parametrize(("restarts", "mapped"), [(True, b"lostkept"), (False, bytes(4) + b"kept")])
-def test_the_hole_of_a_failed_fsync_is_hidden_damage_only_if_a_later_process_trusted_it(restarts, mapped):
-    disk = Disk(Random(0))
-    disk.append("file", b"lost")
-    disk.lose_sync("file")
-    if restarts:
-        disk.number_at_start = disk.number
-    disk.append("file", b"kept")
-
-    disk.power(0)
-
-    assert intact(disk.files["file"]).cache == mapped
 
 
 def test_a_quarantine_on_a_sound_disk_is_found():
