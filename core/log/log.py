@@ -120,7 +120,6 @@ class Log:
     )
 
     def __init__(self, name: str, config: LogConfig, directory: LogDirectory, now: Now, start: Offset = 0) -> None:
-        limits = directory.limits
         self.name = name
         self.config = config
         self.directory = directory
@@ -128,8 +127,7 @@ class Log:
         """A number that changes with every truncation. Two logs of one name never share a value, and a completion that
         carries an older generation is ignored."""
         self.start: Offset = start
-        """The local log start offset: no earlier record is on this disk. Unless the log is tiered, it is also the log
-        start offset."""
+        """No earlier record is on this disk. Unless the log is tiered, this is the log start offset."""
         self.tier: Tier | None = None
         """The part of the log that is in the object store, as the quorum has decided. `remote` reads it."""
         self.remote: RemoteRecords | None = None
@@ -142,8 +140,7 @@ class Log:
         self.durable: Offset = start
         """Records before this offset survive a power cut."""
         self.committed: Offset = start
-        """The records before this offset are known to be committed. The replica sets it from the high watermark. A
-        replicated log begins with the value that its last run has stored (see `watermarks`)."""
+        """Records before this offset are known to be committed, from the high watermark or its stored copy."""
         self.was_in_sync = False
         """Whether the replica has been in the ISR since this process opened the log."""
         self.flush_requested: Offset = start
@@ -161,7 +158,7 @@ class Log:
         self.cleaning = False
         """A pass of compaction is in flight; retention waits for it."""
         self.epochs = Epochs()
-        self.producers = Producers(limits.producer_undos, budget=directory.producers)
+        self.producers = Producers(directory.limits.producer_undos, budget=directory.producers)
         self.covered_base: Offset = start
         """A base offset such that all earlier segments are durable in their own files."""
         self.certified_base: Offset = start
@@ -189,7 +186,7 @@ class Log:
         """Whether an append to a segment that has since been closed is still in flight."""
         self.jitter_ms = 0
         self.next_retention: Instant = now.mono + config.retention_check_ms * MS
-        self.recent_batches = limits.recent_batches
+        self.recent_batches = directory.limits.recent_batches
         self.traffic = Traffic()
         """The counters to which appends are added."""
         self.windows: list[tuple[Offset, Window]] = []

@@ -155,7 +155,7 @@ class LogEnds:
 def lacking_committed(logs: Mapping[NodeId, ReplicaLog], unclean_epoch: int) -> list[NodeId]:
     """Return the replicas whose intact logs lack records that another one knows as committed. Records from before the
     leader epoch `unclean_epoch` do not count, because that election or recovery may have given them up."""
-    committed = {log.committed for log in logs.values() if log.committed.last_epoch >= max(0, unclean_epoch)}
+    committed = [log.committed for log in logs.values() if log.committed.last_epoch >= max(0, unclean_epoch)]
     return [node for node, log in logs.items() if not log.is_damaged and not all(map(log.contains, committed))]
 
 

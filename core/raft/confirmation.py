@@ -23,7 +23,7 @@ OBJECTED_TIMEOUTS: Final = 15
 """For how many election timeouts it waits once a voter has rejected it. That voter normally wins long before."""
 
 
-class Confirmation:
+class VoterConfirmation:
     """Whether this voter is confirmed, and how long its pre-votes have waited for the consent of all voters."""
 
     __slots__ = ("_timeout_ns", "_waiting_since", "_was_rejected", "is_confirmed")

@@ -23,7 +23,7 @@ from odradek.core.errors import Broken, ErrorCode, Refused
 from odradek.core.limits import Limits
 from odradek.core.raft import following, leading, reconfig, voting
 from odradek.core.raft.ballot import Ballot, ElectionStored, VoteState
-from odradek.core.raft.confirmation import Confirmation
+from odradek.core.raft.confirmation import VoterConfirmation
 from odradek.core.raft.history import VoterHistory
 from odradek.core.raft.leader import RaftLeader
 from odradek.core.raft.messages import KnownLeader
@@ -121,7 +121,7 @@ class Raft:
         self.bootstrap = bootstrap
         """The addresses at which to look for the leader, besides the voters (`controller.quorum.bootstrap.servers`)."""
         self.peers = Peers()
-        self.confirmation = Confirmation(config.election_timeout_ms)
+        self.confirmation = VoterConfirmation(config.election_timeout_ms)
         self.high_watermark: Offset = 0
         """The high watermark: every record below it is committed."""
         self.applied_to: Offset = 0

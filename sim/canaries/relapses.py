@@ -41,7 +41,7 @@ def _unannounced(module: str, old: str, new: str, *rules: str) -> Relapse:
     return _without(module, old, new, *rules)._replace(later_fixes=(edit,))
 
 
-ELECTS_AT_ONCE: Final = Edit("odradek.core.quorum.partitions", "if not isr and leader in uncompared:", "if False:")
+ELECTS_AT_ONCE: Final = Edit("odradek.core.cluster.registration", ", REPORTS_LOGS)", ")")
 """With this edit, an election without an ISR does not wait for the reports of the logs."""
 
 IGNORES_LOG_ENDS: Final = Edit(
@@ -227,7 +227,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.quorum.partitions", "back[0] if longest_log is None", "back[0] if True", "AckedSurvives"
     ),
     "longer-log-in-a-heartbeat": _without(
-        "core.cluster.registration", "self.log_reports.take()", "()", "AckedSurvives"
+        "core.cluster.log_reports", "return tuple(reports)", "return ()", "AckedSurvives"
     )._replace(later_fixes=(ELECTS_AT_ONCE,)),
     "journal-gone-before-the-sync": _without(
         "core.log.write_back", " and file in files:", " and False:", "QuarantineKeepsJournaledRecords"

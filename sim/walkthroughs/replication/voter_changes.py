@@ -181,7 +181,7 @@ def _voter_changes_fail_cleanly(sandbox: Sandbox) -> None:
     newcomer = Newcomer(sandbox, 2)
     admin = Caller(leader.node)
     addition = _voter_change(quorum.AddRaftVoterRequest, 2, timeout_ms=300)
-    leader.catch_up(0, 0, 2)
+    leader.catch_up(0, 0, 0, 2)
     sandbox.sleep(3_600_000)
     admin.expect(addition, ErrorCode.REQUEST_TIMED_OUT)
     leader.catch_up(2)
