@@ -15,7 +15,7 @@ from odradek.io.web.registry.client import MEDIA_TYPE
 from odradek.io.web.registry.dispatch import Dispatcher, RegistryRequest
 from odradek.io.web.registry.errors import Code, RegistryError, brief
 from odradek.io.web.registry.responses import JSON_MEDIA_TYPE, PROTOBUF_MEDIA_TYPE, HttpResponse, failure
-from odradek.io.web.registry.rules.artifacts import is_apicurio
+from odradek.io.web.registry.rules.artifacts import check_api_version, is_apicurio
 
 ANSWERED = (MEDIA_TYPE, "application/vnd.schemaregistry+json", "application/json")
 """The media types of responses, in the order of preference."""
@@ -40,6 +40,7 @@ class RegistryApp:
         target = (scope["raw_path"] + b"?" + scope["query_string"]).decode("latin-1")
         media_type = JSON_MEDIA_TYPE if is_apicurio(target) else MEDIA_TYPE
         try:
+            check_api_version(target)
             if not is_apicurio(target):
                 media_type = _negotiated(request.headers.get("accept") or "*/*")
             if reason := self._failure():

@@ -126,7 +126,8 @@ def search_versions(call: Call) -> Document:
     """Find the versions of an artifact that have the schema in the body.
 
     The request has no references, although its text may need them. So the text is tried with the references of each
-    version.
+    version. If it matches versions that refer to different schemas, there is no result: a serializer takes the first
+    one, and would write its data under the id of another schema.
     """
     if not call.text("artifactId"):
         raise RegistryError(Code.BAD_REQUEST, "A search by content needs the parameter artifactId")
@@ -143,7 +144,8 @@ def search_versions(call: Call) -> Document:
             candidate = Candidate(call, subject, Content(source), normalize=call.flag("canonical"))
             if match := candidate.among(versions):
                 found.append(match)
-    return _version_page(call, artifact, found)
+    imports = [call.library.unit_of(stored).imports for stored in found]
+    return _version_page(call, artifact, found if all(other == imports[0] for other in imports) else [])
 
 
 def versions(call: Call) -> Document:

@@ -10,6 +10,7 @@ returns a subject as it is stored: with the prefix `:.CONTEXT:`, unless it is in
 """
 
 import hashlib
+import re
 from typing import NamedTuple
 
 from odradek.io.web.registry.errors import Code, RegistryError, brief
@@ -18,6 +19,9 @@ from odradek.io.web.registry.rules.names import context_of, qualified
 from odradek.io.web.registry.rules.records import Stored, encoded
 
 API_PATH = "apis/registry/v3"
+OLD_API_PATH = re.compile(r"/*apis/registry/v[12]\b")
+CONFLUENT_PATH = re.compile(r"^/*apis/ccompat/v[678](?=/|$)")
+"""Apicurio's registry has Confluent's API below these paths."""
 DEFAULT_GROUP = "default"
 
 EXCEPTIONS: dict[int, tuple[int, str]] = {
@@ -86,6 +90,13 @@ def content_hash(stored: Stored) -> bytes:
 def is_apicurio(target: str) -> bool:
     """Return whether the path of a request belongs to Apicurio's API."""
     return f"{target.partition('?')[0].strip('/')}/".startswith(f"{API_PATH}/")
+
+
+def check_api_version(target: str) -> None:
+    """Raise `RegistryError` if the path of a request belongs to an earlier version of Apicurio's API."""
+    if OLD_API_PATH.match(target):
+        advice = f"use Apicurio's serializers 3 with /{API_PATH}, or Confluent's with /apis/ccompat/v7"
+        raise RegistryError(Code.NO_PATH, f"Only version 3 of Apicurio's API is supported: {advice}")
 
 
 def problem_details(error: RegistryError) -> Document:

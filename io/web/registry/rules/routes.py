@@ -12,7 +12,7 @@ from urllib.parse import parse_qs, unquote
 from odradek.io.web.registry.errors import Code, RegistryError, brief
 from odradek.io.web.registry.formats.parsing import bounded_depth
 from odradek.io.web.registry.rules import apicurio, deleting, reading, registering, settings, unsupported
-from odradek.io.web.registry.rules.artifacts import API_PATH, is_apicurio
+from odradek.io.web.registry.rules.artifacts import API_PATH, CONFLUENT_PATH, check_api_version, is_apicurio
 from odradek.io.web.registry.rules.call import Around, Call, Change
 from odradek.io.web.registry.rules.library import Library
 from odradek.io.web.registry.rules.names import context_named
@@ -104,9 +104,10 @@ class Routed(NamedTuple):
 def route(library: Library, method: str, target: str, body: bytes) -> Routed:
     """Find the handler of a request, without reading the state. `target` is the path with its query, as it was sent.
     Raises `RegistryError`."""
+    check_api_version(target)
     path, _, query_text = target.partition("?")
     try:
-        steps = [unquote(step, errors="strict") for step in path.strip("/").split("/")]
+        steps = [unquote(step, errors="strict") for step in CONFLUENT_PATH.sub("", path).strip("/").split("/")]
         query = parse_qs(query_text, keep_blank_values=True, errors="strict")
     except UnicodeError:
         raise RegistryError(Code.BAD_REQUEST, "The URL is not encoded as UTF-8") from None

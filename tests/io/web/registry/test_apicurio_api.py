@@ -87,6 +87,20 @@ def test_a_search_finds_a_text_that_needs_references(api):
     assert api("POST", f"{V3}/search/versions?artifactId=s", ORDER) == {"count": 0, "versions": []}
 
 
+def test_a_text_that_stands_for_several_schemas_is_not_found(api):
+    money = json.dumps(record(field("cents"), field("tip", default=0), name="Money"))
+    api("POST", f"{V3}/groups/shop/artifacts{FIND}", artifact("money", money))
+    api("POST", ARTIFACTS + FIND, artifact("order", ORDER, references=[TO_MONEY[0] | {"version": "2"}]))
+
+    assert api("POST", f"{V3}/search/versions?artifactId=order&limit=1", ORDER) == {"count": 0, "versions": []}
+
+
+def test_the_other_paths_of_apicurio_lead_to_confluents_api_or_are_explained(api):
+    assert api("POST", "/apis/ccompat/v7/subjects/s/versions", {"schema": ONE})["id"] == 1
+    assert api("GET", "/apis/ccompat/v7/subjects") == api("GET", "/subjects")
+    assert b"/apis/registry/v3" in api.send("POST", "/apis/registry/v2/groups/default/artifacts", ONE)[1]
+
+
 def test_if_exists_chooses_between_an_old_version_and_a_new_one(api):
     api("POST", f"{ARTIFACTS}/s/versions", artifact("s", TWO)["firstVersion"])
 
