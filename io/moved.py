@@ -36,6 +36,7 @@ RENAMED = {
     "lag.service": "cli.lag",
     "machine": "broker.supervisor",
     "registry.machine": "web.registry.rules",
+    "tools.sql.shapes": "tools.values.shapes",
 }
 
 CLIENT = ("errors", "fetcher", "link", "member", "producer", "security")

@@ -14,6 +14,7 @@ FORMATS_HELP = (
 )
 DECODERS_HELP = (
     "decoders: auto (what names a schema, and Kafka's internal topics), internal (a copy of __consumer_offsets),\n"
+    "  connect (as auto, and the JSON envelopes, decimals, dates and times of Kafka Connect and Debezium),\n"
     f"{FORMATS_HELP}"
 )
 

@@ -1,6 +1,7 @@
 """The command `odradek export` writes the records of a topic into Parquet files, or into an Iceberg table."""
 
 import argparse
+import re
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -24,6 +25,7 @@ EXAMPLES = f"""examples:
 {DECODERS_HELP}"""
 DIRECTORY_INTERVAL_S = 60.0
 ICEBERG_INTERVAL_S = 300.0
+ICEBERG_OPTIONS = ("catalog", "partition_column", "allow_undecoded", "keep_offsets", "resume_at")
 
 
 def main(argv: list[str]) -> int:
@@ -46,6 +48,15 @@ def export(argv: list[str]) -> int:
     parser.add_argument("--iceberg", metavar="NAMESPACE.TABLE", type=_table_name, help=text)
     text = "with --iceberg: the catalog's name in pyiceberg's configuration (its default catalog)"
     parser.add_argument("--catalog", metavar="NAME", help=text)
+    text = "with --iceberg: the name of the column with the partition (_kafka_partition; Spark cannot read _partition)"
+    parser.add_argument("--partition-column", metavar="NAME", type=_column_name, help=text)
+    text = "with --iceberg: export a record whose schema is not available, with NULL in its fields"
+    parser.add_argument("--allow-undecoded", action="store_true", help=text)
+    decision = parser.add_mutually_exclusive_group()
+    text = "with --iceberg, if the export cannot verify where the table ends: continue at the stored offsets"
+    decision.add_argument("--keep-offsets", action="store_true", help=text)
+    text = "with --iceberg, if the export cannot verify where the table ends: continue at these offsets"
+    decision.add_argument("--resume-at", metavar="PARTITION:OFFSET,...", type=_offsets, help=text)
     parser.add_argument("-f", "--follow", action="store_true", help="go on with new records, until interrupted")
     text = "with --follow: every how many seconds new files are written (60; with --iceberg, 300)"
     parser.add_argument("--interval", metavar="S", type=positive, help=text)
@@ -58,8 +69,8 @@ def export(argv: list[str]) -> int:
         raise Usage("name either a directory DIR or --iceberg NAMESPACE.TABLE")
     if chosen.iceberg is not None:
         _into_iceberg(chosen)
-    elif chosen.catalog is not None:
-        raise Usage("--catalog needs --iceberg NAMESPACE.TABLE")
+    elif given := [name for name in ICEBERG_OPTIONS if getattr(chosen, name) not in (None, False)]:
+        raise Usage(f"--{given[0].replace('_', '-')} needs --iceberg NAMESPACE.TABLE")
     else:
         _into_directory(chosen)
     return 0
@@ -83,6 +94,7 @@ def _into_iceberg(chosen: argparse.Namespace) -> None:
     load("odradek export", "odradek.io.tools.iceberg.export")
     from odradek.io.tools.iceberg.destination import open_catalog  # noqa: PLC0415 - after the check for its packages
     from odradek.io.tools.iceberg.export import IcebergExport  # noqa: PLC0415
+    from odradek.io.tools.iceberg.progress import Decision  # noqa: PLC0415
 
     decoder = chosen_decoder(chosen)
     decoders = _decoders(chosen)
@@ -90,7 +102,17 @@ def _into_iceberg(chosen: argparse.Namespace) -> None:
     table = chosen.iceberg
     with client(chosen) as connected:
         job = IcebergExport(
-            connected, chosen.topic, catalog, table, decoder, strict=chosen.strict, decoders=decoders, warn=_warn
+            connected,
+            chosen.topic,
+            catalog,
+            table,
+            decoder,
+            strict=chosen.strict,
+            decoders=decoders,
+            warn=_warn,
+            partition_column=chosen.partition_column,
+            allow_undecoded=chosen.allow_undecoded,
+            decision=Decision(chosen.keep_offsets, chosen.resume_at),
         )
         for snapshot, records, warnings in job.run((chosen.interval or ICEBERG_INTERVAL_S) if chosen.follow else None):
             # The id is text, because many readers of JSON would round a number of 19 digits.
@@ -105,6 +127,18 @@ def _table_name(text: str) -> str:
     if "." not in text or not all(text.split(".")) or "/" in text:
         raise argparse.ArgumentTypeError(f"{text!r} is not NAMESPACE.TABLE, as in shop.orders")
     return text
+
+
+def _column_name(text: str) -> str:
+    if not text.isidentifier() or text.lower() in ("_key", "_value", "_headers", "_offset", "_timestamp"):
+        raise argparse.ArgumentTypeError(f"{text!r} is taken, or is not a name of letters, digits and _")
+    return text
+
+
+def _offsets(text: str) -> dict[int, int]:
+    if not re.fullmatch(r"([0-9]{1,9}:[0-9]{1,18},)+", f"{text},"):
+        raise argparse.ArgumentTypeError(f"{text!r} is not a list of PARTITION:OFFSET, as in 0:120,1:98")
+    return {int(partition): int(offset) for partition, offset in (pair.split(":") for pair in text.split(","))}
 
 
 def _decoders(chosen: argparse.Namespace) -> "Decoders":

@@ -6,6 +6,7 @@ printed raw. Data that a conversion rounds or leaves out is counted; with `--str
 
 import argparse
 import sys
+from functools import cache
 from typing import TYPE_CHECKING
 
 from odradek.core.records.read import Record
@@ -15,11 +16,12 @@ from odradek.io.cli.formats import Printer
 from odradek.io.cli.registry_options import registry_client
 from odradek.io.client import TopicPartition
 from odradek.io.tools.jsonlines import SPELT_OUT, BadLine, Wanted, record_line
+from odradek.io.tools.values.connect import HINT, MIDDLE, START
 from odradek.io.tools.values.decoders import Decoders, SchemaDecode
 from odradek.io.tools.values.encoders import encode
 from odradek.io.tools.values.losses import Losses, location
 from odradek.io.tools.values.model import Decoded, Loss, Part, RegistryDown, Undecodable, Unencodable
-from odradek.io.tools.values.names import AUTO, RAW, SCHEMA, needs_schema
+from odradek.io.tools.values.names import AUTO, CONNECT, RAW, SCHEMA, needs_schema
 from odradek.io.web.extras import require
 
 if TYPE_CHECKING:
@@ -48,6 +50,12 @@ class RecordDecoder:
         self._by_schema: SchemaDecode | None = None
         if any(name == AUTO or needs_schema(name) for name in self._decoders):
             self._by_schema = _registry_decoder(chosen, "odradek consume --decode").detect
+        elif CONNECT in self._decoders:  # Envelopes need neither a registry nor its extra.
+            registry = cache(lambda: _registry_decoder(chosen, "odradek consume --decode"))
+            self._by_schema = lambda part, is_certain: (
+                registry().detect(part, is_certain) if part.data[:1] <= b"\1" or part.has_schema_header else None
+            )
+        self._may_hint = self._decoders.value == AUTO
         self._show = show
         self._parts = parts
         self._strict: bool = chosen.strict
@@ -84,6 +92,13 @@ class RecordDecoder:
             self.failures += 1
             print(f"odradek: {text}", file=sys.stderr)
             return None
+        if (
+            self._may_hint
+            and part == "value"
+            and (decoded.as_connect if decoded else data.startswith(START) and MIDDLE in data)
+        ):
+            self._may_hint = False
+            print(shown(f"Hint: {partition.topic} has data of Kafka Connect: {HINT}"), file=sys.stderr)
         if decoded is not None and decoded.losses:
             self.losses.add(part, decoded.losses, location(partition.topic, partition.partition, record.offset))
         return decoded

@@ -78,11 +78,16 @@ def show_growth(client: Client, commits: int) -> None:
     assert per_file[-1] <= per_file[0] or commits < 400, "the metadata grows faster than the number of files"
 
 
-def metadata_growth(client: Client, name: str, catalog, checkpoints: Sequence[int]) -> Iterator[dict[str, int]]:
-    """Commit one record at a time, and yield the size of the table after each of these numbers of commits."""
+def metadata_growth(
+    client: Client, name: str, catalog, checkpoints: Sequence[int], snapshots: int = 288
+) -> Iterator[dict[str, int]]:
+    """Commit one record at a time, and yield the size of the table after each of these numbers of commits. The table
+    keeps this many `snapshots`; the default is a day of commits at the default interval."""
     from odradek.io.tools.iceberg.export import IcebergExport  # noqa: PLC0415 - as above
 
     with closing(IcebergExport(client, name, catalog, "bench.growth").run(0.001)) as following:
+        retention = {"history.expire.max-snapshot-age-ms": "1", "history.expire.min-snapshots-to-keep": str(snapshots)}
+        catalog.load_table("bench.growth").transaction().set_properties(retention).commit_transaction()
         for before, commits in pairwise([0, *checkpoints]):
             began = process_time()
             for n in range(before, commits):

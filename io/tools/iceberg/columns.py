@@ -1,231 +1,225 @@
-"""This module maps the fields of a topic's values to the columns of an Iceberg table, and evolves the table's schema.
+"""This module reads the schema of an Iceberg table as a tree of columns, each tied to the field that fills it, and
+writes the tree back as a schema and table properties. `evolution.py` changes the tree.
 
-The schema changes only in the ways that Iceberg allows without touching old files: a column is added, or its type is
-promoted. In every other case the table's type stays, and `fitting.py` deals with the values that do not fit it.
-
-A column is tied to its field by the column's id, so a user may rename it. A column that a user has created belongs to
-the field of the same name.
+A column is tied to its field by the column's id, so a user may rename it. A field whose type has changed has several
+columns. The oldest is its *first column*, and the others are *second columns*.
 """
 
 import json
-from collections.abc import Sequence
+from collections.abc import Iterator
+from functools import cached_property
 
-from pyiceberg.schema import Schema
+from attrs import Factory, define
+from pyiceberg import types
+from pyiceberg.schema import Schema, index_by_id
 from pyiceberg.table.metadata import TableMetadata
-from pyiceberg.types import (
-    BinaryType,
-    BooleanType,
-    DateType,
-    DecimalType,
-    DoubleType,
-    FloatType,
-    IcebergType,
-    IntegerType,
-    ListType,
-    LongType,
-    MapType,
-    NestedField,
-    StringType,
-    StructType,
-    TimestampType,
-    TimestamptzType,
-    TimeType,
-)
+from pyiceberg.types import IcebergType, NestedField
 
 from odradek.io.base.errors import Failed
-from odradek.io.tools.sql.shapes import (
-    BLOB,
-    DECIMAL,
-    FIELDS_MAX,
-    JSON,
-    META,
-    NANOSECONDS,
-    TEXT,
-    UNKNOWN,
-    ListOf,
-    MapOf,
-    Shape,
-    is_struct,
-    sql_type,
-)
+from odradek.io.tools.values.shapes import BLOB, DECIMAL, JSON, META, MIXED_SCALARS, TEXT, ListOf, MapOf, Shape
 
-PROPERTY = "odradek.columns"
-"""The name of the Iceberg table property in which the export stores which record field each column belongs to
-(`Columns.field_names`), and which columns hold JSON (`Columns.json_ids`)."""
+FIRST_COLUMNS = "odradek.columns"
+"""The table property with the field of each first column, and the columns that hold JSON."""
+ROLES = "odradek.column-roles"
+"""The table property with all else about the columns. It is separate because release 0.4.0 rewrites `FIRST_COLUMNS`."""
+PARTITION_COLUMN = "_kafka_partition"
+"""The name of SQL's column `_partition` in a new table."""
+RESERVED = frozenset(
+    ("_file", "_pos", "_deleted", "_spec_id", "_partition", "_row_id", "_last_updated_sequence_number")
+) | {"_change_type", "_change_ordinal", "_commit_snapshot_id"}
+"""The names of Iceberg's metadata columns (its specification, "Reserved Field IDs"). Spark cannot read a column that
+has such a name."""
+STRUCT, LIST, MAP = "STRUCT", "LIST", "MAP"
 PRIMITIVES: dict[str, IcebergType] = {
-    "BOOLEAN": BooleanType(),
-    "INTEGER": IntegerType(),
-    "BIGINT": LongType(),
-    "FLOAT": FloatType(),
-    "DOUBLE": DoubleType(),
-    "DATE": DateType(),
-    "TIME": TimeType(),
-    "TIMESTAMP": TimestampType(),
-    "TIMESTAMPTZ": TimestamptzType(),
-    TEXT: StringType(),
-    BLOB: BinaryType(),
+    "BOOLEAN": types.BooleanType(),
+    "INTEGER": types.IntegerType(),
+    "BIGINT": types.LongType(),
+    "FLOAT": types.FloatType(),
+    "DOUBLE": types.DoubleType(),
+    "DATE": types.DateType(),
+    "TIME": types.TimeType(),
+    "TIMESTAMP": types.TimestampType(),
+    "TIMESTAMPTZ": types.TimestamptzType(),
+    BLOB: types.BinaryType(),
+    **dict.fromkeys((TEXT, JSON, MIXED_SCALARS), types.StringType()),
 }
-"""The Iceberg type for each SQL type that has an equal one, apart from decimals."""
-SUBSTITUTES = {"SMALLINT": "INTEGER", "UBIGINT": "DECIMAL(20,0)"} | {fine: kind for kind, fine in NANOSECONDS.items()}
-"""For each SQL type that Iceberg's format 2 lacks, the type that is used in its place."""
-ID_KEY = "__duckdb_field_id"
-"""DuckDB reserves this name when it writes the ids of nested columns, so no nested column can have it."""
+"""The Iceberg type for each kind of scalar column, apart from decimals."""
+
+
+@define(eq=False)
+class Column:
+    """A column, the element of a list, or the value of a map."""
+
+    id: int
+    name: str
+    kind: str
+    """STRUCT, LIST, MAP, a decimal type, or a key of `PRIMITIVES`."""
+    children: list["Column"] = Factory(list)
+    """The members of a struct in the table's order, or the one element of a list or a map."""
+    by_field: dict[str, list["Column"]] = Factory(dict)
+    """For a struct, the columns of each field, beginning with its first column."""
+    is_prepared: bool = False
+    """Whether a user has created the column, and so has chosen its type."""
+    key_id: int = 0
+    """For a map, the id of its keys."""
+    stored: NestedField | None = None
+    """The column as the table has it, with its comment. None if the next commit adds it."""
+
+    @property
+    def second_key(self) -> str:
+        """The name under which a document has the value for this column, if it is a second column."""
+        return f"odradek#{self.id}"
+
+    def by_key(self) -> dict[str, "Column"]:
+        """The members of a struct that fields fill, by their names in a document."""
+        return {
+            column.second_key if index else field: column
+            for field, columns in self.by_field.items()
+            for index, column in enumerate(columns)
+        }
+
+    def untied(self) -> list["Column"]:
+        """The members of a struct that no field fills."""
+        tied = set(self.by_key().values())
+        return [child for child in self.children if child not in tied] if self.kind == STRUCT else []
+
+    def shape(self) -> Shape:
+        """The type of the column, with the first columns of its fields."""
+        if self.kind == STRUCT:
+            return {field: columns[0].shape() for field, columns in self.by_field.items()}
+        if self.kind in (LIST, MAP):
+            return (ListOf if self.kind == LIST else MapOf)(self.children[0].shape())
+        return self.kind
+
+    def walk(self) -> Iterator["Column"]:
+        yield self
+        for child in self.children:
+            yield from child.walk()
+
+    def as_iceberg(self) -> NestedField:
+        children = [child.as_iceberg() for child in self.children]
+        kind: IcebergType
+        if self.kind == STRUCT:
+            kind = types.StructType(*children)
+        elif self.kind == LIST:
+            kind = types.ListType(children[0].field_id, children[0].field_type, element_required=False)
+        elif self.kind == MAP:
+            kind = types.MapType(self.key_id, types.StringType(), children[0].field_id, children[0].field_type, False)
+        elif sizes := DECIMAL.fullmatch(self.kind):
+            kind = types.DecimalType(int(sizes[1]), int(sizes[2]))
+        else:
+            kind = PRIMITIVES[self.kind]
+        if self.stored is None:
+            return NestedField(self.id, self.name, kind, required=False)
+        return self.stored.model_copy(update={"name": self.name, "field_type": kind})
 
 
 class Columns:
-    """The schema of a table, with the changes that the next commit will make to it."""
+    """The columns of a table, with the changes that the next commit will make. The constructor raises `Failed` if the
+    export cannot write one of them."""
 
     def __init__(self, metadata: TableMetadata) -> None:
-        saved = json.loads(metadata.properties.get(PROPERTY, "{}"))
-        self.schema = metadata.schema()
-        self.last_column_id = metadata.last_column_id
-        self.field_names: dict[int, str] = {int(key): name for key, name in saved.get("fields", {}).items()}
-        """Maps the id of each Iceberg column that the export has added to the name of the field in the records' values
-        that fills it."""
-        self.json_ids: set[int] = set(saved.get("json", ()))
-        """The ids of the string columns that hold JSON rather than plain text, so that a string value is stored with
-        its quotes."""
-        self._next_schema_id = max(schema.schema_id for schema in metadata.schemas) + 1
+        first = json.loads(metadata.properties.get(FIRST_COLUMNS, "{}"))
+        roles = json.loads(metadata.properties.get(ROLES, "{}"))
+        self._metadata = metadata
+        self._last_id = metadata.last_column_id
+        self._fields = {int(key): name for key, name in (first.get("fields", {}) | roles.get("second", {})).items()}
+        self._string_kinds = dict.fromkeys(first.get("json", ()), JSON)
+        self._string_kinds |= dict.fromkeys(roles.get("mixed", ()), MIXED_SCALARS)
+        self._prepared = set(roles.get("prepared", ()))
+        self.event_types: list[str] = roles.get("event-types", [])
+        """The first two event types that the table has had."""
+        self.abandoned: set[int] = set(roles.get("abandoned", ()))
+        """The ids of the columns whose field has left the schema, and which were reported."""
+        self.record_roles: dict[int, str] = {}
+        """For the id of each column that does not come from a field: its name in SQL, one of `META`."""
+        for stored in metadata.schema().fields:
+            if role := roles.get("record", {}).get(str(stored.field_id)) or self._role_by_name(stored.field_id):
+                self.record_roles[stored.field_id] = role
+        self.root = Column(0, "", STRUCT)
+        self._add_members(self.root, metadata.schema().fields)
 
-    def property_text(self) -> str:
-        """The value for the table property `PROPERTY`."""
-        return json.dumps({"fields": self.field_names, "json": sorted(self.json_ids)}, separators=(",", ":"))
+    def new_id(self) -> int:
+        self._last_id += 1
+        return self._last_id
 
-    def by_field(self, columns: Sequence[NestedField]) -> dict[str, NestedField]:
-        """Index the Iceberg columns of one struct by the name of the record field that fills each. That can differ from
-        the column's name, for example after a user has renamed the column."""
-        return {self.field_names.get(column.field_id, column.name): column for column in columns}
+    def with_role(self, role: str) -> list[Column]:
+        """The columns for one of `META`. Release 0.4.0 added another one if a user had renamed the first."""
+        return [column for column in self.root.children if self.record_roles.get(column.id) == role]
 
-    def value_columns(self) -> dict[str, NestedField]:
-        """The columns for the fields of the values, by the names of these fields."""
-        return self.by_field([column for column in self.schema.fields if column.name not in META])
+    def names_of(self, column_id: int) -> list[str]:
+        """The names that a column has had in the table's schemas, the newest first."""
+        return [columns[column_id].name for columns in self._history if column_id in columns]
 
-    def shapes(self) -> dict[str, Shape]:
-        """The SQL type that the table has for each field. Raises `Failed` if a column cannot be written."""
-        return {field: self.shape(column) for field, column in self.value_columns().items()}
+    @cached_property
+    def _history(self) -> list[dict[int, NestedField]]:
+        return [index_by_id(schema) for schema in (self._metadata.schema(), *reversed(self._metadata.schemas))]
 
-    def shape(self, column: NestedField) -> Shape:
-        """The SQL type of a column. Raises `Failed` if the export cannot write it."""
-        kind = column.field_type
-        name = self.schema.find_column_name(column.field_id)
-        if column.required and name not in ("_partition", "_offset"):
+    def schema(self) -> Schema:
+        """The schema for the next commit. It has a new id if it differs from the table's."""
+        current = self._metadata.schema()
+        fields = tuple(column.as_iceberg() for column in self.root.children)
+        if fields == tuple(current.fields):
+            return current
+        schema_id = max(schema.schema_id for schema in self._metadata.schemas) + 1
+        return Schema(*fields, schema_id=schema_id, identifier_field_ids=current.identifier_field_ids)
+
+    def properties(self) -> dict[str, str]:
+        """The table properties that tie the columns to their fields."""
+        every = list(self.root.walk())
+        ties = [tie for struct in every for tie in struct.by_field.items()]
+        first = {
+            "fields": {columns[0].id: field for field, columns in ties},
+            "json": [column.id for column in every if column.kind == JSON],
+        }
+        roles = {
+            "record": self.record_roles,
+            "second": {column.id: field for field, columns in ties for column in columns[1:]},
+            "mixed": [column.id for column in every if column.kind == MIXED_SCALARS],
+            "prepared": [column.id for column in every if column.is_prepared],
+            "abandoned": [column.id for column in every if column.id in self.abandoned],
+            "event-types": self.event_types,
+        }
+        return {
+            key: json.dumps(saved, separators=(",", ":")) for key, saved in ((FIRST_COLUMNS, first), (ROLES, roles))
+        }
+
+    def _role_by_name(self, column_id: int) -> str | None:
+        if column_id in self._fields:
+            return None
+        names = [
+            "_partition" if name == PARTITION_COLUMN else name for name in map(str.lower, self.names_of(column_id))
+        ]
+        return next((name for name in reversed(names) if name in META), None)
+
+    def _add_members(self, struct: Column, members: tuple[NestedField, ...]) -> None:
+        for member in members:
+            is_prepared = member.field_id in self._prepared or member.field_id not in self._fields
+            struct.children.append(self._column(member, is_prepared and member.field_id not in self.record_roles))
+        by_id = {child.id: child for child in struct.children}
+        for column_id, field in self._fields.items():
+            if column_id in by_id:
+                struct.by_field.setdefault(field, []).append(by_id[column_id])
+
+    def _column(self, stored: NestedField, is_prepared: bool) -> Column:
+        kind = stored.field_type
+        name = self._metadata.schema().find_column_name(stored.field_id)
+        if stored.required and self.record_roles.get(stored.field_id) not in ("_partition", "_offset"):
             raise Failed(f"the column {name} is required, but a record may have no value for it: make it optional")
-        if isinstance(kind, StructType):
-            return {field: self.shape(member) for field, member in self.by_field(kind.fields).items()}
-        if isinstance(kind, ListType):
-            return ListOf(self.shape(kind.element_field))
-        if isinstance(kind, MapType) and kind.key_type == StringType():
-            return MapOf(self.shape(kind.value_field))
-        if isinstance(kind, DecimalType):
-            return f"DECIMAL({kind.precision},{kind.scale})"
-        for shape, primitive in PRIMITIVES.items():
-            if kind == primitive:
-                return JSON if column.field_id in self.json_ids else shape
-        raise Failed(f"the column {name} has the type {kind}, which the export cannot write: drop the column")
-
-    def evolve(self, fields: dict[str, Shape], record_columns: dict[str, Shape], promote: bool) -> None:
-        """Add columns for the `fields` of the values and for `record_columns`, which are `_key`, `_offset` and the
-        like. With `promote`, also widen the types that Iceberg can widen."""
-        columns = self._evolved_members(list(self.value_columns().values()), fields, promote, is_top=True)
-        existing = {column.name: column for column in self.schema.fields}
-        for name, shape in record_columns.items():
-            if name not in existing:
-                columns.append(self._new_column(name, shape))
-            elif sql_type(found := self.shape(existing[name])) == sql_type(_stored(shape)):
-                columns.append(existing[name])
-            else:
-                raise Failed(f"the column {name} has the type {sql_type(found)}, and must have {sql_type(shape)}")
-        evolved = {column.field_id: column for column in columns}
-        if evolved != {column.field_id: column for column in self.schema.fields}:
-            identifiers = self.schema.identifier_field_ids
-            self.schema = Schema(*columns, schema_id=self._next_schema_id, identifier_field_ids=identifiers)
-
-    def _evolved_members(
-        self, columns: Sequence[NestedField], fields: dict[str, Shape], promote: bool, is_top: bool = False
-    ) -> list[NestedField]:
-        """Return the `columns` of a struct, extended by columns for new `fields` and, with `promote`, with widened
-        types. A field that has only been null gets no column yet, because its type is not known."""
-        existing = self.by_field(columns)
-        evolved = [self._evolved(column, fields.get(field, UNKNOWN), promote) for field, column in existing.items()]
-        taken = {column.name.lower() for column in columns} | set(META if is_top else ())
-        members = list(existing)
-        for field, shape in fields.items():
-            if field in existing or shape == UNKNOWN or "\0" in field or len(members) >= FIELDS_MAX:
-                continue
-            if is_top or (field.lower() != ID_KEY and is_struct([*members, field])):
-                column = self._new_column(_free_name(field, taken), shape)
-                self.field_names[column.field_id] = field
-                taken.add(column.name.lower())
-                members.append(field)
-                evolved.append(column)
-        return evolved
-
-    def _evolved(self, column: NestedField, shape: Shape, promote: bool) -> NestedField:
-        kind = column.field_type
-        if isinstance(kind, StructType) and isinstance(shape, dict):
-            kind = StructType(*self._evolved_members(kind.fields, shape, promote))
-        elif isinstance(kind, ListType) and isinstance(shape, ListOf):
-            element = self._evolved(kind.element_field, shape.item, promote)
-            kind = ListType(kind.element_id, element.field_type, kind.element_required)
-        elif isinstance(kind, MapType) and isinstance(shape, MapOf):
-            value = self._evolved(kind.value_field, shape.value, promote)
-            kind = MapType(kind.key_id, kind.key_type, kind.value_id, value.field_type, kind.value_required)
-        elif promote and isinstance(shape, str) and _is_promotion(kind, _primitive(shape)):
-            kind = _primitive(shape)
-        return column if kind == column.field_type else column.model_copy(update={"field_type": kind})
-
-    def _new_column(self, name: str, shape: Shape) -> NestedField:
-        column_id = self._new_id()
-        kind: IcebergType
-        if isinstance(shape, ListOf):
-            element = self._new_column("element", shape.item)
-            kind = ListType(element.field_id, element.field_type, element_required=False)
-        elif isinstance(shape, MapOf):
-            key_id = self._new_id()
-            value = self._new_column("value", shape.value)
-            kind = MapType(key_id, StringType(), value.field_id, value.field_type, value_required=False)
-        elif isinstance(shape, dict) and is_struct(shape) and ID_KEY not in map(str.lower, shape):
-            # A struct needs a member, even if all its fields have only been null.
-            members = self._evolved_members([], shape, promote=False)
-            kind = StructType(*members or self._evolved_members([], {next(iter(shape)): TEXT}, promote=False))
-        elif isinstance(shape, dict) or sql_type(shape) == JSON:
-            kind = StringType()
-            self.json_ids.add(column_id)
+        column = Column(stored.field_id, stored.name, STRUCT, is_prepared=is_prepared, stored=stored)
+        if isinstance(kind, types.StructType):
+            self._add_members(column, kind.fields)
+        elif isinstance(kind, types.ListType):
+            column.kind = LIST
+            column.children = [self._column(kind.element_field, is_prepared)]
+        elif isinstance(kind, types.MapType) and kind.key_type == types.StringType():
+            column.kind = MAP
+            column.key_id = kind.key_id
+            column.children = [self._column(kind.value_field, is_prepared)]
+        elif isinstance(kind, types.DecimalType):
+            column.kind = f"DECIMAL({kind.precision},{kind.scale})"
+        elif kinds := [shape for shape, primitive in PRIMITIVES.items() if primitive == kind]:
+            column.kind = self._string_kinds.get(column.id, kinds[0])
         else:
-            kind = _primitive(shape)
-        return NestedField(column_id, name, kind, required=False)
-
-    def _new_id(self) -> int:
-        self.last_column_id += 1
-        return self.last_column_id
-
-
-def _free_name(field: str, taken: set[str]) -> str:
-    """Return a name for the new column of `field` that is not in `taken`. Dots become underscores, because Iceberg
-    reads a dot as a path into a struct. If the name is taken, ignoring case as query engines do, a number is
-    appended."""
-    stem = field.replace(".", "_")
-    name = stem
-    number = 0
-    while not name or name.lower() in taken:
-        number += 1
-        name = f"{stem}_{number}"
-    return name
-
-
-def _stored(shape: Shape) -> Shape:
-    return SUBSTITUTES.get(shape, shape) if isinstance(shape, str) else shape
-
-
-def _primitive(shape: str) -> IcebergType:
-    name = SUBSTITUTES.get(sql_type(shape), sql_type(shape))
-    if sizes := DECIMAL.fullmatch(name):
-        return DecimalType(int(sizes[1]), int(sizes[2]))
-    return PRIMITIVES.get(name, StringType())
-
-
-def _is_promotion(old: IcebergType, new: IcebergType) -> bool:
-    """Whether format 2 allows this change of a column's type (Iceberg's specification, "Schema Evolution")."""
-    if isinstance(old, DecimalType) and isinstance(new, DecimalType):
-        return old.scale == new.scale and old.precision < new.precision
-    return (old, new) in ((IntegerType(), LongType()), (FloatType(), DoubleType()))
+            raise Failed(f"the column {name} has the type {kind}, which the export cannot write: drop the column")
+        return column

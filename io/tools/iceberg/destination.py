@@ -13,10 +13,16 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from time import time
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from pyiceberg.catalog import Catalog, load_catalog
-from pyiceberg.exceptions import CommitFailedException, CommitStateUnknownException, NoSuchTableError
+from pyiceberg.exceptions import (
+    BadRequestError,
+    CommitFailedException,
+    CommitStateUnknownException,
+    ForbiddenError,
+    NoSuchTableError,
+)
 from pyiceberg.schema import Schema
 from pyiceberg.table import Table, update
 from pyiceberg.table.refs import MAIN_BRANCH, SnapshotRefType
@@ -25,8 +31,10 @@ from pyiceberg.types import LongType, NestedField
 
 from odradek.io.base.errors import Failed
 from odradek.io.tools.iceberg import snapshots
-from odradek.io.tools.iceberg.columns import PROPERTY, Columns
+from odradek.io.tools.iceberg.columns import Columns
 from odradek.io.tools.iceberg.data_files import upload
+from odradek.io.tools.sql.database import Outage
+from odradek.io.tools.sql.last_records import LastRecord
 from odradek.io.tools.values.decoders import Decoders
 
 SOURCE = "odradek.source"
@@ -36,6 +44,11 @@ OFFSETS = "odradek.offsets"
 """The key under which the export stores the next offset of each partition. It is stored in the summary of each Iceberg
 snapshot, so that a rollback of the table resets the offsets too. It is also stored in the table's properties, which
 remain when other writers have expired these snapshots."""
+LAST_COMMIT = "odradek.last-commit"
+"""The table property that describes the export's last commit: its sequence number, its offsets, the last record of each
+partition, and where the last commit that had records began."""
+LASTING_ERRORS = (NoSuchTableError, BadRequestError, ForbiddenError, PermissionError)
+"""The errors of a catalog or a storage that are not outages."""
 LAST_ADDED_SCHEMA = -1
 """In a commit, this id stands for the schema that the commit adds."""
 CONFIGURATION_HINT = "pyiceberg reads it from .pyiceberg.yaml, or from variables such as PYICEBERG_CATALOG__{}__URI"
@@ -56,6 +69,15 @@ class Source(NamedTuple):
         return Decoders(self.key_decoder, self.value_decoder)
 
 
+class Progress(NamedTuple):
+    """How far a topic is exported, by the number of each partition."""
+
+    offsets: dict[int, int]
+    """The next offsets to export. It is empty before the first commit."""
+    last: dict[int, LastRecord]
+    """The last exported records, where they are known."""
+
+
 def open_catalog(name: str | None) -> Catalog:
     """The catalog of this name in pyiceberg's configuration, or its default catalog. Raises `Failed`."""
     with _explained(f"the catalog {name or 'default'} cannot be opened"):
@@ -70,12 +92,13 @@ def open_catalog(name: str | None) -> Catalog:
 
 class Destination:
     """The table `name` of a catalog, which is created if it does not exist. All methods raise `Failed`. `warn`
-    is told about files that should have been deleted and remain."""
+    is called for files that should have been deleted and remain."""
 
-    def __init__(self, catalog: Catalog, name: str, source: Source, warn: Callable[[str], None]) -> None:
+    def __init__(self, catalog: Catalog, name: str, decoders: Decoders, warn: Callable[[str], None]) -> None:
         self.name = name
         self._catalog = catalog
-        self._source = source
+        self._decoders = decoders
+        self._last_rows: tuple[int | None, dict[int, LastRecord] | None] = None, {}
         self._warn = warn
         with _explained(f"the table {name} cannot be opened"):
             try:
@@ -95,30 +118,70 @@ class Destination:
 
     def columns(self) -> Columns:
         """Return the table's columns in a new object. The caller may add columns to it or widen their types
-        (`Columns.evolve`); the table changes only when the object is passed to `commit`."""
+        (`Evolution`); the table changes only when the object is passed to `commit`."""
         return Columns(self._table.metadata)
 
-    def offsets(self) -> dict[int, int]:
-        """The next offset to export, by partition. It is empty before the first commit."""
-        summaries = [snapshot.summary for snapshot in snapshots.history(self._table.metadata) if snapshot.summary]
-        texts = [text for summary in summaries if (text := summary[OFFSETS])]
-        text = texts[0] if texts else self._table.properties.get(OFFSETS, "{}")
-        return {int(partition): offset for partition, offset in json.loads(text).items()}
+    @property
+    def snapshot_id(self) -> int | None:
+        return self._table.metadata.current_snapshot_id
 
-    def commit(self, parquet: Path | None, columns: Columns, offsets: dict[int, int]) -> int | None:
-        """Append a local Parquet file, if there is one, and set the schema and the offsets. Return the id of the new
-        snapshot, or None if the commit did not happen and may be tried again from the table's offsets. In both cases
-        the table's state is read again."""
+    def source(self) -> Source | None:
+        """The topic of the last commit."""
+        return Source(**self._property(SOURCE)) if SOURCE in self._table.properties else None
+
+    def stored_progress(self) -> Progress:
+        """The progress after the export's last commit. A rollback does not reset it."""
+        last = _by_partition(self._last_commit().get("last", {}))
+        return Progress(_by_partition(self._property(OFFSETS)), {number: LastRecord(*last[number]) for number in last})
+
+    def last_starts(self) -> dict[int, int]:
+        """The offsets at which the last commit with records began, if they are known."""
+        return _by_partition(self._last_commit().get("starts", {}))
+
+    def offsets_of_ancestor(self) -> dict[int, int] | None:
+        """The offsets after the export's newest commit that the current snapshot descends from, if one is found."""
+        with _explained(f"the table {self.name} cannot be read"):
+            for snapshot in snapshots.ancestry(self._table):
+                if snapshot.summary and (text := snapshot.summary[OFFSETS]):
+                    return _by_partition(json.loads(text))
+        return None
+
+    def is_rolled_back(self) -> bool:
+        """For a table without `offsets_of_ancestor`: whether its history reaches back beyond a commit of the export,
+        which is therefore not part of it."""
+        own = [old.sequence_number or 0 for old in self._table.snapshots() if old.summary and old.summary[OFFSETS]]
+        newest = max([self._last_commit().get("sequence-number", 0), *own])
+        return any((old.sequence_number or 0) < newest for old in snapshots.history(self._table.metadata))
+
+    def last_rows(self) -> dict[int, LastRecord] | None:
+        """See `rows.last_rows`."""
+        from odradek.io.tools.iceberg.rows import last_rows  # noqa: PLC0415 - start-up time
+
+        if self._last_rows[0] != self.snapshot_id:
+            with _explained(f"the rows of {self.name} cannot be read"):
+                self._last_rows = self.snapshot_id, last_rows(self._table)
+        return self._last_rows[1]
+
+    def commit(
+        self, parquet: Path | None, columns: Columns, source: Source, starts: dict[int, int], progress: Progress
+    ) -> int | None:
+        """Append a local Parquet file with the records from the offsets `starts`, if there is one, and store the schema
+        and the progress. Return the id of the new snapshot, or None if the commit did not happen and may be tried again
+        from the table's offsets. In both cases the table's state is read again."""
         table = self._table
-        append = snapshots.Append(table, columns.schema)
-        progress = {OFFSETS: json.dumps(offsets, separators=(",", ":"), sort_keys=True)}
+        schema = columns.schema()
+        append = snapshots.Append(table, schema)
+        summary = {OFFSETS: json.dumps(progress.offsets, separators=(",", ":"), sort_keys=True)}
+        last_commit = {"sequence-number": append.sequence_number, "starts": starts if parquet else self.last_starts()}
+        properties = summary | columns.properties() | {SOURCE: json.dumps(source._asdict())}
+        properties[LAST_COMMIT] = json.dumps(last_commit | progress._asdict(), separators=(",", ":"))
         is_sent = False
         with _explained(f"the commit to {self.name} has failed"):
             try:
                 data_file = None if parquet is None else upload(parquet, append.new_data_file(), columns)
-                snapshot = append.write_snapshot(data_file, progress)
+                snapshot = append.write_snapshot(data_file, summary)
                 expired = snapshots.expiring(table.metadata, int(time() * 1000))
-                updates = self._updates(snapshot, columns, progress, expired)
+                updates = self._updates(snapshot, schema, properties, expired)
                 is_sent = True
                 response = self._catalog.commit_table(table, self._requirements(), updates)
             except Exception as error:
@@ -127,6 +190,14 @@ class Destination:
             snapshots.delete_expired(table, table.metadata, response.metadata, expired)
         self.refresh()
         return append.snapshot_id
+
+    def _property(self, name: str) -> dict[str, Any]:
+        return dict(json.loads(self._table.properties.get(name, "{}")))
+
+    def _last_commit(self) -> dict[str, Any]:
+        """The property `LAST_COMMIT`, unless release 0.4.0, which does not update it, has committed since."""
+        found = self._property(LAST_COMMIT)
+        return found if found.get("offsets") == self._property(OFFSETS) else {}
 
     def _after_failure(self, append: snapshots.Append, error: Exception, is_sent: bool) -> int | None:
         """Find out whether a commit that raised `error` took effect anyway, by reloading the table. Returns the new
@@ -148,6 +219,7 @@ class Destination:
             with self._deleting():
                 snapshots.delete(table, append.locations)
         is_overtaken = self._table.metadata.current_snapshot_id != table.metadata.current_snapshot_id
+        is_overtaken |= self._table.metadata.next_sequence_number() > append.sequence_number  # On another branch.
         if is_overtaken or isinstance(error, CommitFailedException | CommitStateUnknownException):
             return None
         raise error
@@ -174,23 +246,21 @@ class Destination:
         )
 
     def _updates(
-        self, snapshot: Snapshot, columns: Columns, progress: dict[str, str], expired: list[Snapshot]
+        self, snapshot: Snapshot, schema: Schema, properties: dict[str, str], expired: list[Snapshot]
     ) -> tuple[update.TableUpdate, ...]:
         metadata = self._table.metadata
         updates: list[update.TableUpdate] = []
-        if columns.schema.schema_id != metadata.current_schema_id:
-            updates.append(update.AddSchemaUpdate(schema=columns.schema))
+        if schema.schema_id != metadata.current_schema_id:
+            updates.append(update.AddSchemaUpdate(schema=schema))
             updates.append(update.SetCurrentSchemaUpdate.model_validate({"schema-id": LAST_ADDED_SCHEMA}))
         main = metadata.refs.get(MAIN_BRANCH)
         retention = {} if main is None else main.model_dump(exclude={"snapshot_id", "snapshot_ref_type"})
         branch = {"ref-name": MAIN_BRANCH, "type": SnapshotRefType.BRANCH, "snapshot-id": snapshot.snapshot_id}
-        properties = {key: text for key, text in snapshots.DEFAULT_PROPERTIES.items() if key not in metadata.properties}
-        # `PROPERTY` is the table property `odradek.columns`, which records the field that each column belongs to.
-        properties |= progress | {SOURCE: json.dumps(self._source._asdict()), PROPERTY: columns.property_text()}
+        defaults = {key: text for key, text in snapshots.DEFAULT_PROPERTIES.items() if key not in metadata.properties}
         updates += [
             update.AddSnapshotUpdate(snapshot=snapshot),
             update.SetSnapshotRefUpdate.model_validate(retention | branch),
-            update.SetPropertiesUpdate(updates=properties),
+            update.SetPropertiesUpdate(updates=defaults | properties),
         ]
         if expired:
             ids = [old.snapshot_id for old in expired]
@@ -208,27 +278,23 @@ class Destination:
             return self._catalog.create_table(self.name, Schema(NestedField(1, "_offset", LongType(), required=False)))
 
     def _check(self) -> None:
-        """Raise `Failed` unless the export can append to the table, and the table's rows are from its source."""
+        """Raise `Failed` unless the export can append to the table with its decoders."""
         table = self._table
         if table.format_version != 2:
             raise Failed(f"the table {self.name} has format version {table.format_version}: the export writes only 2")
         if table.spec().fields:
             raise Failed(f"the table {self.name} is partitioned: the export writes only tables without partitions")
-        if SOURCE not in table.properties:
+        if (found := self.source()) is None:
             if table.current_snapshot() is not None:
                 raise Failed(f"the table {self.name} has data that no export has written: use a new table")
             return
-        found = Source(**json.loads(table.properties[SOURCE]))
-        if found.topic != self._source.topic:
-            raise Failed(f"the table {self.name} has the export of the topic {found.topic}: use a new table")
-        if found.topic_id != self._source.topic_id:
-            raise Failed(
-                f"the table {self.name} has the export of a topic {found.topic} that was deleted, or is in another "
-                "cluster: use a new table"
-            )
-        if found.decoders != self._source.decoders:
+        if found.decoders != self._decoders:
             options = f"--key-decoder {found.key_decoder} --value-decoder {found.value_decoder}"
             raise Failed(f"the table {self.name} was exported with {options}: use these, or a new table")
+
+
+def _by_partition(saved: dict[str, Any]) -> dict[int, Any]:
+    return {int(partition): value for partition, value in saved.items()}
 
 
 @contextmanager
@@ -240,4 +306,5 @@ def _explained(what_failed: str) -> Iterator[None]:
         raise
     except Exception as error:
         first_line = str(error).strip().partition("\n")[0]
-        raise Failed(f"{what_failed}: {first_line or type(error).__name__}") from None
+        kind = Failed if isinstance(error, LASTING_ERRORS) else Outage
+        raise kind(f"{what_failed}: {first_line or type(error).__name__}") from None

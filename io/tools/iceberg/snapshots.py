@@ -6,8 +6,9 @@ the square of the commits. Here, manifests of similar size are merged, and old s
 manifests that only they name. No data file of a snapshot is ever deleted.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
+from itertools import pairwise
 from uuid import uuid4
 
 from pyiceberg.io import OutputFile
@@ -22,20 +23,25 @@ from pyiceberg.manifest import (
     write_manifest_list,
 )
 from pyiceberg.schema import Schema
+from pyiceberg.serializers import FromInputFile
 from pyiceberg.table import Table, TableProperties
 from pyiceberg.table.metadata import TableMetadata
-from pyiceberg.table.refs import MAIN_BRANCH
+from pyiceberg.table.refs import MAIN_BRANCH, SnapshotRefType
 from pyiceberg.table.snapshots import (
     Operation,
     Snapshot,
     SnapshotSummaryCollector,
     Summary,
-    ancestors_of,
     update_snapshot_summaries,
 )
 from pyiceberg.utils.properties import property_as_bool, property_as_int
 
 SNAPSHOTS_KEPT = 20
+SNAPSHOT_AGE_MS = 24 * 3600 * 1000
+"""Another tool's compaction can commit only while all snapshots since its start exist, so they are kept this long."""
+EXPIRING_MAX = 100
+"""One commit expires at most this many snapshots, which bounds its work."""
+OLD_METADATA_MAX = 100
 DEFAULT_PROPERTIES = {
     TableProperties.MIN_SNAPSHOTS_TO_KEEP: str(SNAPSHOTS_KEPT),
     TableProperties.METADATA_DELETE_AFTER_COMMIT_ENABLED: "true",
@@ -134,20 +140,64 @@ class Append:
 
 def history(metadata: TableMetadata) -> list[Snapshot]:
     """The current snapshot and those of its ancestors that have not expired, the newest first."""
-    return list(ancestors_of(metadata.current_snapshot(), metadata))
+    return _ancestors(metadata, metadata.current_snapshot_id)
+
+
+def ancestry(table: Table) -> Iterator[Snapshot]:
+    """The current snapshot and its ancestors, also the expired ones that the earlier metadata files still have."""
+    known = history(table.metadata)
+    yield from known
+    for entry in reversed(table.metadata.metadata_log[-OLD_METADATA_MAX:] if known else []):
+        with suppress(FileNotFoundError):
+            earlier = FromInputFile.table_metadata(table.io.new_input(entry.metadata_file))
+            if older := _ancestors(earlier, known[-1].snapshot_id)[1:]:
+                yield from older
+                known = older
 
 
 def expiring(metadata: TableMetadata, now_ms: int) -> list[Snapshot]:
-    """The snapshots that the next commit removes. The snapshot that it adds counts as one of those to keep. Those with
-    a tag or a branch stay."""
-    properties = metadata.properties
-    if not property_as_bool(properties, "gc.enabled", True):
+    """The snapshots that the next commit removes, by the specification's "Snapshot Retention Policy".
+
+    Expiry ends before the first snapshot whose files another tool has replaced or deleted. That tool's own expiry
+    finds these files only through the snapshot, and they may hold rows that must be erased.
+    """
+    if not property_as_bool(metadata.properties, "gc.enabled", True):
         return []
-    count = property_as_int(properties, TableProperties.MIN_SNAPSHOTS_TO_KEEP) or SNAPSHOTS_KEPT
-    age_ms = property_as_int(properties, TableProperties.MAX_SNAPSHOT_AGE_MS)
-    named = {ref.snapshot_id for name, ref in metadata.refs.items() if name != MAIN_BRANCH}
-    old = [snapshot for snapshot in history(metadata)[count - 1 :] if snapshot.snapshot_id not in named]
-    return [snapshot for snapshot in old if age_ms is None or snapshot.timestamp_ms < now_ms - age_ms]
+    retained = _retained(metadata, now_ms)
+    expired = []
+    for snapshot, child in pairwise([*reversed(history(metadata)), None]):
+        if child and child.summary and (child.summary["deleted-data-files"] or child.summary["removed-delete-files"]):
+            break
+        if snapshot and snapshot.snapshot_id not in retained:
+            expired.append(snapshot)
+    return expired[:EXPIRING_MAX]
+
+
+def _retained(metadata: TableMetadata, now_ms: int) -> set[int]:
+    """The ids of the snapshots that a tag or a branch keeps. The snapshot of the next commit counts for `main`."""
+    default_count = property_as_int(metadata.properties, TableProperties.MIN_SNAPSHOTS_TO_KEEP) or SNAPSHOTS_KEPT
+    default_age_ms = property_as_int(metadata.properties, TableProperties.MAX_SNAPSHOT_AGE_MS, SNAPSHOT_AGE_MS) or 0
+    retained = set()
+    for name, ref in metadata.refs.items():
+        if ref.snapshot_ref_type == SnapshotRefType.TAG:
+            retained.add(ref.snapshot_id)
+            continue
+        count = (ref.min_snapshots_to_keep or default_count) - (name == MAIN_BRANCH)
+        since_ms = now_ms - (ref.max_snapshot_age_ms or default_age_ms)
+        for index, snapshot in enumerate(_ancestors(metadata, ref.snapshot_id)):
+            if index < count or snapshot.timestamp_ms >= since_ms:
+                retained.add(snapshot.snapshot_id)
+    return retained
+
+
+def _ancestors(metadata: TableMetadata, snapshot_id: int | None) -> list[Snapshot]:
+    """A snapshot and its ancestors. pyiceberg's own function takes time in the square of their number."""
+    by_id = {snapshot.snapshot_id: snapshot for snapshot in metadata.snapshots}
+    found = []
+    while snapshot_id in by_id:
+        found.append(by_id.pop(snapshot_id))
+        snapshot_id = found[-1].parent_snapshot_id
+    return found
 
 
 def delete_expired(table: Table, before: TableMetadata, after: TableMetadata, expired: list[Snapshot]) -> None:

@@ -4,7 +4,7 @@ import re
 
 from duckdb.sqltypes import DuckDBPyType
 
-from odradek.io.tools.sql.shapes import identifier
+from odradek.io.tools.values.shapes import identifier
 
 STRING_OR_CONSTANT = re.compile(r'"(?:[^"\\]|\\.)*+"|(NaN|-?Infinity)')
 CONSTANTS = {"NaN": '"nan"', "Infinity": '"inf"', "-Infinity": '"-inf"'}

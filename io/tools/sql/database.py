@@ -12,6 +12,10 @@ class QueryError(Failed):
     """A statement is invalid or has failed; the text is for the user."""
 
 
+class Outage(Failed):
+    """A registry, a catalog or a storage has failed in a way that may pass."""
+
+
 def connect(**settings: str | int | bool) -> duckdb.DuckDBPyConnection:
     """Open an in-memory DuckDB database with these settings. Times are shown in UTC. Nothing is spilled to disk unless
     `temp_directory` is set."""

@@ -13,15 +13,14 @@ from enum import Enum, auto
 from typing import NamedTuple, Protocol
 
 from odradek.core.records.read import Record
-from odradek.io.base.errors import Failed
 from odradek.io.client import TopicPartition
 from odradek.io.client.columns import RecordColumns
-from odradek.io.tools.sql.database import QueryError
-from odradek.io.tools.sql.shapes import Shape
+from odradek.io.tools.sql.database import Outage, QueryError
 from odradek.io.tools.values.decoders import INTERNAL_TOPICS, Decoders
 from odradek.io.tools.values.losses import EXAMPLES_MAX, Losses, location
-from odradek.io.tools.values.model import Decoded, Loss, Part, RegistryDown, Undecodable
-from odradek.io.tools.values.names import AUTO, SCHEMA, window_parts
+from odradek.io.tools.values.model import Decoded, Loss, Part, RegistryDown, Undecodable, UnknownSchema
+from odradek.io.tools.values.names import AUTO, CONNECT, SCHEMA, window_parts
+from odradek.io.tools.values.schemas import ValueSchema
 
 Mask = Callable[[str, Record], Record]
 
@@ -36,8 +35,8 @@ a number cannot succeed on the raw bytes by accident."""
 class Typed(NamedTuple):
     """What a schema says about the columns of one value."""
 
-    shape: "Shape | None"
-    """The types of the value's fields according to its schema; None if they must be inferred from the value's JSON."""
+    schema: ValueSchema | None
+    """None if the types of the value's fields must be inferred from its JSON."""
     columns: bytes | None = None
     """The JSON from which SQL reads the value's columns, if it differs from the JSON that the column `_value` shows,
     for example by the defaults of a newer schema. Otherwise None."""
@@ -45,6 +44,9 @@ class Typed(NamedTuple):
 
 class RecordDecoder(Protocol):
     """What the engine needs of a schema registry. Each method raises `Failed` or `RegistryDown` in an outage."""
+
+    def for_connect(self) -> "RecordDecoder":
+        """Return a decoder whose columns also have the types that Kafka Connect and Debezium name."""
 
     def decode(self, part: Part, is_certain: bool) -> Decoded | None:
         """Decode a key or a value with its schema. This method has the interface of `decoders.SchemaDecode`."""
@@ -55,18 +57,18 @@ class RecordDecoder(Protocol):
 
     def decode_quickly(
         self, topic: str, records: RecordColumns
-    ) -> tuple[list[bytes | None], dict[int, bytes], list[Shape]]:
+    ) -> tuple[list[bytes | None], dict[int, bytes], list[ValueSchema | None]]:
         """Decode the values of many records on a fast path. Returns three things: the JSON of each value, or None where
         the slower `decode` is needed; by record index, the JSON for the SQL columns where it differs from the value's
-        own; and the field types of the values' schemas."""
+        own; and the schema of each decoded value."""
 
     def typed_again(self, topic: str, document: bytes, names_branches: bool) -> Typed:
         """Return the field types, and the JSON for the SQL columns, of a value that an export has stored as JSON in its
         column `_value`. `names_branches` is False for JSON from release 0.3.0, which did not name the branch of an Avro
         union."""
 
-    def shapes(self, topic: str) -> list[Shape]:
-        """Look up the schemas of a topic's values in the registry again, and return the field types that each defines.
+    def registered(self, topic: str) -> list[ValueSchema]:
+        """Look up the schemas of a topic's values in the registry again, and return them, the newest first.
         The result is empty while the registry is unavailable."""
 
     def has_aliases(self, topic: str) -> bool:
@@ -129,13 +131,13 @@ class Documents(NamedTuple):
     """By record index, the JSON from which SQL reads the record's columns. It is given only where it differs from the
     decoded value, for example by the defaults of a newer schema."""
     origins: list[Origin]
-    shapes: list[Shape]
-    """The field types that the schemas of these records' values define, with one entry for each schema."""
+    schemas: list[ValueSchema | None]
+    """The schema of each record's value."""
 
     def add(self, index: int, typed: Typed) -> None:
         """Keep what the schema of one value says about its columns."""
-        if typed.shape is not None and not any(typed.shape is shape for shape in self.shapes):
-            self.shapes.append(typed.shape)
+        self.schemas[index] = typed.schema
+        self.origins[index] = Origin.INFERRED if typed.schema is None or typed.schema.is_partial else Origin.SCHEMA
         if typed.columns is not None:
             self.columns[index] = typed.columns
 
@@ -145,7 +147,12 @@ class DocumentReader:
 
     def __init__(self, topic: str, schemas: RecordDecoder | None, decoders: Decoders, mask: Mask | None) -> None:
         self.decoders = decoders
-        self.value_schemas = schemas if decoders.value in (AUTO, SCHEMA) and topic not in INTERNAL_TOPICS else None
+        if schemas is not None and decoders.value == CONNECT:
+            schemas = schemas.for_connect()
+        self.unknown_schema: str | None = None
+        """If a value has named a schema that the registry does not have: the first such record, and the error."""
+        self.reads_schemas = decoders.value in (AUTO, SCHEMA, CONNECT) and topic not in INTERNAL_TOPICS
+        self.value_schemas = schemas if self.reads_schemas else None
         """The registry, if the values may have schemas."""
         self._topic = topic
         self._by_schema = None if schemas is None else schemas.decode
@@ -158,24 +165,26 @@ class DocumentReader:
         return self._by_schema is not None and may_have_schema()
 
     def read(self, partition: TopicPartition, records: RecordColumns, problems: Problems) -> Documents:
-        """Decode and mask records. Raises `Failed` if the registry does not answer."""
+        """Decode and mask records. Raises `Outage` if the registry does not answer."""
         try:
             documents = self._values(partition, records, problems)
             if records.keys.count(None) < len(records.keys):
                 documents.records.keys = [self._key(partition, records, at, problems) for at in range(len(records))]
         except RegistryDown as error:  # An export would keep sound records without their fields.
-            raise Failed(str(error)) from None
+            raise Outage(str(error)) from None
         return documents if self._mask is None else self._masked(self._mask, partition, documents, problems)
 
     def _values(self, partition: TopicPartition, records: RecordColumns, problems: Problems) -> Documents:
         result = copy(records)
         result.values = [None] * len(records)
         columns: dict[int, bytes] = {}
-        shapes: list[Shape] = []
+        schemas: list[ValueSchema | None] = [None] * len(records)
         if self.value_schemas is not None:
-            result.values, columns, shapes = self.value_schemas.decode_quickly(self._topic, records)
-        origins = [Origin.NONE if value is None else Origin.SCHEMA_AND_ORDINARY for value in result.values]
-        documents = Documents(result, columns, origins, shapes)
+            result.values, columns, schemas = self.value_schemas.decode_quickly(self._topic, records)
+        # The fast path checks the range of Avro's own times and decimals only.
+        origin = Origin.SCHEMA if self.decoders.value == CONNECT else Origin.SCHEMA_AND_ORDINARY
+        origins = [Origin.NONE if value is None else origin for value in result.values]
+        documents = Documents(result, columns, origins, schemas)
         for index in [index for index, value in enumerate(result.values) if value is None]:
             if (data := records.values[index]) is None:
                 continue
@@ -185,6 +194,8 @@ class DocumentReader:
             except RegistryDown:
                 raise
             except Undecodable as error:
+                if isinstance(error, UnknownSchema) and self.unknown_schema is None:
+                    self.unknown_schema = f"{location(*partition, records.offsets[index])}: {error}"
                 reason = "its schema does not read it" if self._mask else str(error)
                 problems.undecoded(reason, partition, [records.offsets[index]])
                 result.values[index] = self._rejected(data, self.decoders.value)
@@ -199,13 +210,14 @@ class DocumentReader:
         out. Raises `Undecodable`."""
         decoded = self._decoded(part)
         documents.records.values[index] = part.data if decoded is None else _encoded(decoded.text(compact=True))
+        if decoded is not None and decoded.envelope_schema is not None and isinstance(decoded.value, dict):
+            documents.add(index, Typed(decoded.envelope_schema))
+            return decoded.losses
         if decoded is None or decoded.id is None or self.value_schemas is None:
-            may_have_fields = decoded is None or decoded.kind == "string" or isinstance(decoded.value, dict)
+            may_have_fields = decoded is None or decoded.kind in ("string", CONNECT) or isinstance(decoded.value, dict)
             documents.origins[index] = Origin.INFERRED if may_have_fields else Origin.NONE
             return () if decoded is None else decoded.losses
-        typed = self.value_schemas.typed(self._topic, decoded)
-        documents.origins[index] = Origin.INFERRED if typed.shape is None else Origin.SCHEMA
-        documents.add(index, typed)
+        documents.add(index, self.value_schemas.typed(self._topic, decoded))
         return decoded.losses
 
     def _key(self, partition: TopicPartition, records: RecordColumns, index: int, problems: Problems) -> bytes | None:

@@ -28,11 +28,11 @@ from odradek.io.tools.sql.database import QueryError, connect, interruptible
 from odradek.io.tools.sql.documents import RecordDecoder
 from odradek.io.tools.sql.narrowing import FUNCTIONS, Call, Window, wanted
 from odradek.io.tools.sql.scan import Spans, chunks, narrowed, open_transaction_warning, spans_of
-from odradek.io.tools.sql.shapes import JSON, MIXED_SCALARS, identifier, mixed_fields
 from odradek.io.tools.sql.table import SCHEMA, Mask, Problems, TopicTable, changed_fields
 from odradek.io.tools.values.decoders import Decoders
 from odradek.io.tools.values.model import parse_json
 from odradek.io.tools.values.names import checked_name
+from odradek.io.tools.values.shapes import BRANCH, JSON, MIXED_SCALARS, WIDE_DECIMAL, identifier, mixed_fields
 
 __all__ = ["Answer", "QueryError", "Rows", "Session", "bounded_query"]
 
@@ -127,11 +127,11 @@ class TopicStream:
             # A schema declares a column of JSON, so that is no news, unless the statement takes it for text.
             steps = path.lower().split(".")
             if steps[-1] in self._compared or (shape != JSON and steps[0] in (self.columns or ())):
-                effect = (
-                    "text: cast it to compare numbers" if shape == MIXED_SCALARS else "JSON: ->> '$' gives its text"
-                )
-                warnings.append(f"field {path} of {self.table.topic} has values of different types, so it is {effect}")
-        return warnings
+                is_text = shape in (MIXED_SCALARS, WIDE_DECIMAL)
+                cause = "more digits than a DECIMAL" if shape == WIDE_DECIMAL else "values of different types"
+                effect = "text: cast it to compare numbers" if is_text else "JSON: ->> '$' gives its text"
+                warnings.append(f"field {path} of {self.table.topic} has {cause}, so it is {effect}")
+        return warnings + self.table.hints()
 
     def __arrow_c_schema__(self) -> object:
         return SCHEMA.__arrow_c_schema__()
@@ -256,7 +256,9 @@ class Session:
                 raise QueryError(str(self.failure)) from None
             self.check()
             hint = f"\nOnly the first {self._search:,} records were searched for columns: use a larger --sample."
-            raise QueryError(_explained(error, statement.query, self.topics) + hint * self._search_was_cut) from None
+            advice = "".join(f"\n{line}" for stream in self._streams.values() for line in stream.table.hints())
+            advice += hint * self._search_was_cut
+            raise QueryError(_explained(error, statement.query, self.topics) + advice) from None
         except Failed as error:
             raise QueryError(str(error)) from None
         except RecursionError:
@@ -452,6 +454,7 @@ class Session:
             table = TopicTable(
                 alike[0], self._scratch.result(), self._decoder, self._mask, self._chosen(call, alike[0])
             )
+            table.shows_event_type = re.search(rf"\b{BRANCH}\b", text, re.IGNORECASE) is not None
             self._sample_into(table, part if any(part.values()) else whole, whole)
             if not any(whole.values()):  # The partitions that the statement does not read may show the columns.
                 with suppress(ClientError):

@@ -11,10 +11,10 @@ their column `_value`, under the same names and with the same rows (`layouts.py`
 import json
 import os
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Generator, Iterator
 from contextlib import closing, contextmanager
+from functools import partial
 from pathlib import Path
-from time import monotonic, sleep
 from typing import NamedTuple
 
 import duckdb
@@ -27,20 +27,35 @@ from odradek.io.client import Client, TopicPartition
 from odradek.io.client.columns import RecordColumns
 from odradek.io.tools.sql.database import connect, interruptible
 from odradek.io.tools.sql.documents import Documents, Origin, RecordDecoder, Typed
+from odradek.io.tools.sql.following import rounds
+from odradek.io.tools.sql.last_records import LastRecord, compare
 from odradek.io.tools.sql.layouts import METADATA_KEY, Layout, conflicts, file_pattern, has_declared_types, layouts
 from odradek.io.tools.sql.pieces import Piece, pieces
-from odradek.io.tools.sql.scan import Spans, open_transaction_warning, spans_of
-from odradek.io.tools.sql.shapes import META, UNKNOWN, Shape, column_names, literal, merged, merged_all
+from odradek.io.tools.sql.scan import Spans, spans_of
 from odradek.io.tools.sql.table import Problems, TopicTable
 from odradek.io.tools.values.decoders import Decoders
 from odradek.io.tools.values.losses import NOT_EXACT
 from odradek.io.tools.values.model import Undecodable
+from odradek.io.tools.values.schemas import ValueSchema
+from odradek.io.tools.values.shapes import (
+    BRANCH,
+    META,
+    UNKNOWN,
+    Shape,
+    column_names,
+    identifier,
+    literal,
+    merged,
+    merged_all,
+)
 
 FILE = re.compile(r"(\d+)-(\d{20})-(\d{20})\.parquet")
 SOURCE, UNFINISHED = "_topic.json", "_unfinished.tmp"
 """Spark and Hive skip names that begin with `_`."""
 
 FILE_BYTES = 64 * 1024 * 1024
+LAST_ROW = """select _offset, coalesce(epoch_ms(_timestamp), -1) from read_parquet($1, hive_partitioning = false)
+order by 1 desc limit 1"""
 UNREADABLE_MAX = 20
 """The maximum number of unreadable Parquet files that the export names in its warnings."""
 NO_TYPE = '"NULL"'
@@ -93,42 +108,39 @@ class Export:
         self._home.mkdir(parents=True, exist_ok=True)
         with interruptible(), _locked(self._home), closing(connect()) as database:
             self._client.forget()
-            self._check_source()
+            self._check_source(partial(self._has_last_records, database))
             table = TopicTable(self._topic, database, self._decoder, None, self._decoders, self._known_fields(database))
-            positions = self._positions()
-            hidden_before: Spans = {}
-            while True:
-                began = monotonic()
-                spans, hidden = self._spans(positions)
-                for partition, span in spans.items():
-                    for piece in pieces(
-                        self._client,
-                        table,
-                        partition,
-                        span,
-                        bytes_max=self._file_bytes,
-                        strict=self._strict,
-                        warn=self._skipped,
-                    ):
-                        yield self._write(database, table, piece)
-                    positions[partition.partition] = span.stop
-                self._reconcile(database, table)
-                while self._notes:
-                    self._warn(self._notes.pop(0))
-                if interval_s is None:
-                    return self._report(hidden, is_last=True)
-                # With transactions, one is open most of the time. Only one that outlasts the interval is reported.
-                self._report({at: span for at, span in hidden.items() if span.start in hidden_before.get(at, ())[:1]})
-                hidden_before = hidden
-                sleep(max(0.0, began + interval_s - monotonic()))
-                table.look_up_schemas()
+            for layout in self._layouts.values():
+                for name in layout.event_types:
+                    table.add_event_type(name)
+            export_round = partial(self._round, database, table, self._positions())
+            yield from rounds(export_round, interval_s, self._strict, self._warn)
 
-    def _report(self, hidden: Spans, is_last: bool = False) -> None:
-        """Report the records behind open transactions. A later round or run exports them."""
-        if hidden and is_last and self._strict:
-            raise Failed(open_transaction_warning(hidden))
-        if hidden:
-            self._warn(open_transaction_warning(hidden))
+    def _round(
+        self, database: duckdb.DuckDBPyConnection, table: TopicTable, positions: dict[int, int]
+    ) -> Generator[Written, None, Spans]:
+        """Export the available records, and advance `positions`. Return the offsets behind open transactions."""
+        spans, hidden = self._spans(positions)
+        table.look_up_schemas()
+        hints_before = table.hints()
+        for partition, span in spans.items():
+            for piece in pieces(
+                self._client,
+                table,
+                partition,
+                span,
+                bytes_max=self._file_bytes,
+                strict=self._strict,
+                warn=self._skipped,
+            ):
+                yield self._write(database, table, piece)
+                positions[partition.partition] = piece.offsets.stop
+            positions[partition.partition] = span.stop
+        self._reconcile(database, table)
+        self._notes += [f"{hint}, in a new directory" for hint in table.hints() if hint not in hints_before]
+        while self._notes:
+            self._warn(self._notes.pop(0))
+        return hidden
 
     def _skipped(self, warning: str) -> None:
         """Report records that were deleted before they were exported."""
@@ -186,21 +198,36 @@ class Export:
             spans[partition] = range(max(at, span.start), span.stop)
         return spans, hidden
 
-    def _check_source(self) -> None:
+    def _check_source(self, is_copy: Callable[[], bool] = lambda: False) -> None:
         """Record which topic the directory belongs to, or raise `Failed` if it belongs to another. The exported offsets
-        are not valid for another topic, or for one that was deleted and created again."""
+        are not valid for another topic, or for one that was deleted and created again, unless `is_copy` finds that it
+        was restored or moved."""
         source = {"topic": self._topic, "id": self._client.topics([self._topic])[self._topic].id.hex()}
         text = json.dumps(source).encode() + b"\n"
-        if not (self._home / SOURCE).exists():
-            (self._home / UNFINISHED).write_bytes(text)
-            self._publish(SOURCE)
-        elif (self._home / SOURCE).read_bytes().strip() != text.strip():
-            raise Failed(f"{self._home} has the export of another topic, or of a deleted one: use a new directory")
+        if (self._home / SOURCE).exists():
+            stored = (self._home / SOURCE).read_bytes().strip()
+            if stored == text.strip():
+                return
+            if not stored.startswith(text.rpartition(b'"id"')[0]) or not is_copy():
+                raise Failed(f"{self._home} has the export of another topic, or of a deleted one: use a new directory")
+        (self._home / UNFINISHED).write_bytes(text)
+        self._publish(SOURCE)
+
+    def _has_last_records(self, database: duckdb.DuckDBPyConnection) -> bool:
+        """Whether the last row of each partition is the topic's last record before the offset at which the export
+        continues."""
+        files = {int(path.name.partition("-")[0]): path for path, _ in self._files(database)}
+        last = {
+            partition: LastRecord(*database.execute(LAST_ROW, [file_pattern(path)]).fetchall()[0])
+            for partition, path in files.items()
+        }
+        found = compare(self._client, spans_of(self._client, self._topic)[0], last, self._positions())
+        return bool(found.equal) and not found.different and not found.followed
 
     def _write(self, database: duckdb.DuckDBPyConnection, table: TopicTable, piece: Piece) -> Written:
         self._check_source()
         name = f"{piece.partition.partition}-{piece.offsets.start:020}-{piece.offsets.stop - 1:020}.parquet"
-        layout = Layout(table.fields, self._decoders, _resolution(table) or "")
+        layout = Layout(table.fields, self._decoders, _resolution(table) or "", event_types=tuple(table.event_types))
         self._copy(database, piece.batches, table.select("pending", unknown=NO_TYPE), name, layout)
         warnings = [*self._notes, *piece.problems.sentences()]
         self._notes.clear()
@@ -265,7 +292,7 @@ class Export:
         query = f"select fresh.* exclude (_offset), kept.* from ({fresh}) fresh join ({kept}) kept using (_offset)"
         resolution = _resolution(table)
         resolution = layout.resolution if resolution is None else resolution
-        new = Layout(table.fields, self._decoders, resolution, names_branches=layout.names_branches)
+        new = layout._replace(fields=table.fields, resolution=resolution, is_recorded=True)
         self._copy(database, [batch], f"{query} order by kept._offset", path.name, new)
 
     def _publish(self, name: str) -> None:
@@ -293,6 +320,8 @@ def _reasons(layout: Layout, table: TopicTable, fields: dict[str, Shape]) -> lis
         for field, name in old_names.items()
         if names.get(field, name) != name
     ]
+    if layout.event_types and BRANCH in fields and BRANCH not in layout.fields:
+        reasons.append("the topic has a second type of event")
     if _resolution(table) not in (None, layout.resolution):
         reasons.append("the newest schema has other defaults or aliases")
     return reasons
@@ -303,21 +332,27 @@ def _read_again(
 ) -> RecordBatch:
     """Read the columns `_offset` and `_value` of an exported Parquet file, and convert them to an Arrow batch of
     records, so that the file can be rewritten. `table` infers field types from them as it does from new records."""
-    query = "select _offset, encode(_value::varchar) from read_parquet($1, hive_partitioning = false) order by 1"
-    rows = database.execute(query, [file_pattern(path)]).fetchall()
-    documents = Documents(RecordColumns([Record(offset, 0, None, value) for offset, value in rows]), {}, [], [])
+    event_type = literal(layout.event_types[0]) if layout.event_types else "null"
+    if layout.event_types and BRANCH in layout.fields:
+        event_type = f"{identifier(column_names(layout.fields)[BRANCH])}::varchar"
+    query = f"select _offset, encode(_value::varchar), {event_type} from read_parquet($1, hive_partitioning = false)"
+    rows = database.execute(f"{query} order by 1", [file_pattern(path)]).fetchall()
+    records = RecordColumns([Record(offset, 0, None, value) for offset, value, _ in rows])
+    documents = Documents(records, {}, [Origin.NONE] * len(rows), [None] * len(rows))
     schemas = table.reader.value_schemas
     # If the schema of a value is not found, the types of its file are better than those that its JSON suggests.
-    unknown = Typed(layout.fields if has_declared_types(layout.fields, layout.is_recorded) else None)
-    for index, (_, value) in enumerate(rows):
+    unknown = Typed(ValueSchema(layout.fields) if has_declared_types(layout.fields, layout.is_recorded) else None)
+    for index, (_, value, _) in enumerate(rows):
         try:
             typed = schemas.typed_again(table.topic, value, layout.names_branches) if schemas and value else Typed(None)
         except Undecodable as error:
             raise Failed(f"{path} cannot be written again: {error}") from None
-        typed = unknown if typed.shape is None else typed
-        documents.origins.append(Origin.INFERRED if typed.shape is None else Origin.SCHEMA)
-        documents.add(index, typed)
-    return table.batch_of(TopicPartition(table.topic, int(path.name.partition("-")[0])), documents, problems)
+        documents.add(index, unknown if typed.schema is None else typed)
+    # The JSON of two event types can be equal, so only the file knows the type of a row.
+    event_types = [None if value is None else name for _, value, name in rows]
+    return table.batch_of(
+        TopicPartition(table.topic, int(path.name.partition("-")[0])), documents, problems, event_types
+    )
 
 
 @contextmanager

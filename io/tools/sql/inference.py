@@ -11,7 +11,9 @@ import re
 from decimal import Decimal
 from typing import Any
 
-from odradek.io.tools.sql.shapes import (
+from odradek.io.tools.values.floats import is_rounded
+from odradek.io.tools.values.model import Loss
+from odradek.io.tools.values.shapes import (
     DECIMAL,
     DEPTH_MAX,
     DOUBLE_OR_LONG,
@@ -21,6 +23,7 @@ from odradek.io.tools.sql.shapes import (
     MIXED_KINDS,
     MIXED_SCALARS,
     NANOSECONDS,
+    PRECISION_MAX,
     ROUNDED,
     SHORT_INTEGER,
     TEXT,
@@ -34,8 +37,6 @@ from odradek.io.tools.sql.shapes import (
     merged,
     merged_all,
 )
-from odradek.io.tools.values.floats import is_rounded
-from odradek.io.tools.values.model import Loss
 
 Path = tuple[str, ...]
 
@@ -90,11 +91,11 @@ def _number_shape(number: float | Decimal) -> str:
     if isinstance(number, int):
         if abs(number) < 10**15:
             return SHORT_INTEGER
-        return LONG_INTEGER if -(2**63) <= number < 2**63 else exact(*_digits(Decimal(number)))
-    return "DOUBLE" if isinstance(number, float) or is_double(number) else exact(*_digits(number))
+        return LONG_INTEGER if -(2**63) <= number < 2**63 else exact(*digits_of(Decimal(number)))
+    return "DOUBLE" if isinstance(number, float) or is_double(number) else exact(*digits_of(number))
 
 
-def _digits(number: Decimal) -> tuple[int, int]:
+def digits_of(number: Decimal) -> tuple[int, int]:
     """How many digits a finite number has before and after its point."""
     return max(1, number.adjusted() + 1) if number else 1, max(0, -int(number.as_tuple().exponent))
 
@@ -149,7 +150,8 @@ def _has_long_fraction(value: Any) -> bool:
 def _time(shape: str, value: Any, path: Path, losses: list[Loss]) -> str:
     if isinstance(value, str) and shape in NANOSECONDS and NANOSECOND_DIGITS.search(value):
         return NANOSECONDS[shape]
-    if not isinstance(value, str) or (shape in ("TIMESTAMPTZ_NS", "TIMESTAMP_NS") and not _has_nanosecond_range(value)):
+    is_text = isinstance(value, str) and not value.startswith("+")  # ISO 8601 has a sign after the year 9999.
+    if not is_text or (shape in ("TIMESTAMPTZ_NS", "TIMESTAMP_NS") and not _has_nanosecond_range(value)):
         losses.append(Loss(path, f"is NULL, because it is out of the range of {shape}; _value has it"))
     return UNKNOWN
 
@@ -175,9 +177,12 @@ def _number(shape: str, value: Any, path: Path, losses: list[Loss]) -> str:
         return _number_shape(int(number)) if is_integer else UNKNOWN
     if not number.is_finite():
         return ROUNDED
-    digits, scale = _digits(number)
-    return (
-        exact(digits, scale)
-        if EXACT.fullmatch(shape)
-        else decimal(max(1, digits - (number.copy_abs() < 1) + scale), scale)
-    )
+    digits, scale = digits_of(number)
+    if (declared := DECIMAL.fullmatch(shape)) is None:
+        return exact(digits, scale)
+    digits -= number.copy_abs() < 1
+    if digits + max(scale, int(declared[2])) > PRECISION_MAX:
+        effect = "is NULL" if digits > int(declared[1]) - int(declared[2]) else "is rounded"
+        losses.append(Loss(path, f"{effect}, because it needs more than {PRECISION_MAX} digits; _value has it"))
+        return UNKNOWN
+    return decimal(max(1, digits + scale), scale)

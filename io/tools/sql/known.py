@@ -13,7 +13,7 @@ import re2  # type: ignore[import-untyped]
 from arro3.core import Array
 
 from odradek.io.tools.sql.blobs import content
-from odradek.io.tools.sql.shapes import (
+from odradek.io.tools.values.shapes import (
     EXACT,
     JSON,
     LONG,

@@ -21,7 +21,8 @@ import duckdb
 from duckdb.sqltypes import DuckDBPyType
 
 from odradek.io.tools.sql.cells import children
-from odradek.io.tools.sql.shapes import (
+from odradek.io.tools.values.decoders import Decoders
+from odradek.io.tools.values.shapes import (
     BLOB,
     DECIMAL,
     LONG,
@@ -36,7 +37,6 @@ from odradek.io.tools.sql.shapes import (
     is_struct,
     sql_type,
 )
-from odradek.io.tools.values.decoders import Decoders
 
 METADATA_KEY = "odradek.layout"
 FILES_AT_ONCE = 1000
@@ -68,6 +68,8 @@ class Layout(NamedTuple):
     names_branches: bool = True
     """Whether the JSON in the column `_value` says which branch of an Avro union a value has, where that is ambiguous.
     It is False if release 0.3.0 wrote that column, because it left the branch out."""
+    event_types: tuple[str, ...] = ()
+    """`TopicTable.event_types` when the file was written. A file without the column `_type` has at most one."""
 
     def text(self) -> str:
         """The text for the metadata of a file."""
@@ -105,7 +107,8 @@ def _layout(database: duckdb.DuckDBPyConnection, path: Path, description: str) -
         return Layout(_fields(relation.columns, relation.types), is_recorded=False, names_branches=False)
     saved = json.loads(description)
     fields = {name: _shape(plain) for name, plain in saved["fields"]["struct"].items()}
-    return Layout(fields, Decoders(*saved["decoders"]), saved["resolution"], names_branches=saved["names_branches"])
+    layout = Layout(fields, Decoders(*saved["decoders"]), saved["resolution"], names_branches=saved["names_branches"])
+    return layout._replace(event_types=tuple(saved.get("event_types", ())))
 
 
 def has_declared_types(shape: Shape, is_recorded: bool) -> bool:

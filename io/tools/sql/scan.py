@@ -9,7 +9,7 @@ from time import monotonic
 
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
-from odradek.io.client.errors import ClientError
+from odradek.io.client.errors import TimedOut
 from odradek.io.client.fetcher import Fetcher
 from odradek.io.tools.sql.arrays import RecordArrays, read_batches
 from odradek.io.tools.sql.narrowing import Window
@@ -77,9 +77,7 @@ def chunks(client: Client, spans: Spans, warn: Callable[[str], None]) -> Iterato
             warn(fetcher.skipped.pop(0))
         if fetcher.positions == before and not fetcher.throttled and monotonic() > moved_at + STALL_S:
             partition, offset = next(iter(before.items()))
-            raise ClientError(
-                f"{partition} returns no records at offset {offset}, before its end {spans[partition].stop}"
-            )
+            raise TimedOut(f"{partition} returns no records at offset {offset}, before its end {spans[partition].stop}")
         while fetched:
             partition, batches, start = fetched.popleft()
             for records in read_batches(partition, batches, range(start, spans[partition].stop)):

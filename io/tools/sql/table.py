@@ -10,7 +10,7 @@ batch exactly, or the value is counted for a warning.
 
 import json
 from codecs import BOM_UTF8
-from collections.abc import Container
+from collections.abc import Container, Sequence
 from typing import Any
 
 import duckdb
@@ -35,11 +35,18 @@ from odradek.io.tools.sql.documents import (
     locations,
 )
 from odradek.io.tools.sql.known import KnownDocuments
-from odradek.io.tools.sql.shapes import (
+from odradek.io.tools.values.connect import HINT
+from odradek.io.tools.values.decoders import Decoders
+from odradek.io.tools.values.model import Loss
+from odradek.io.tools.values.names import AUTO, window_parts
+from odradek.io.tools.values.schemas import ValueSchema
+from odradek.io.tools.values.shapes import (
+    BRANCH,
     FIELDS_MAX,
     TEXT,
     UNKNOWN,
     Shape,
+    column_names,
     columns,
     field_json,
     identifier,
@@ -48,17 +55,15 @@ from odradek.io.tools.sql.shapes import (
     parsed_as,
     sql_type,
 )
-from odradek.io.tools.values.decoders import Decoders
-from odradek.io.tools.values.model import Loss
-from odradek.io.tools.values.names import window_parts
 from odradek.io.tools.values.windows import MEMBERS, SUFFIXES
 
 __all__ = ["SCHEMA", "Mask", "Problems", "TopicTable"]
 
 NUMBER = DataType.int64()
 RAW = {"p": NUMBER, "o": NUMBER, "t": NUMBER, "k": BYTES, "v": BYTES, "h": DataType.large_string(), "d": BYTES}
-"""The columns of an Arrow batch of records: partition, offset, timestamp, key, value, and headers as JSON. The last,
-`d`, is the JSON from which the SQL columns are read; it is null if they are read from the value itself."""
+RAW["e"] = DataType.large_string()
+"""The columns of an Arrow batch of records: partition, offset, timestamp, key, value, and headers as JSON. `d` is the
+JSON from which the SQL columns are read; it is null if they are read from the value itself. `e` is the event type."""
 SCHEMA = Schema([Field(name, kind) for name, kind in RAW.items()])
 DOCUMENT = "decode(coalesce(d, v))"
 BLOCK_RECORDS = 256
@@ -103,6 +108,12 @@ class TopicTable:
         records must be read again, because they were checked against other types."""
         self.is_inferred = False
         """Whether a value without a complete schema was seen, so that further records may have further fields."""
+        self.event_types: list[str] = []
+        """The first two event types that records have had. With the second, the table gets the column `_type`."""
+        self.shows_event_type = False
+        """Whether the table gets the column `_type` already with the first event type."""
+        self._expects_other_types = False
+        self._needs_connect = False
         self._checked: Shape = UNKNOWN
         """The fields in which a value can be too large or too precise for the field's SQL type, so that each value must
         be checked."""
@@ -115,17 +126,34 @@ class TopicTable:
     @property
     def may_learn(self) -> bool:
         """Whether further records of the schemas that were seen can change the columns."""
-        return self.is_inferred or self._checked != UNKNOWN
+        return self.is_inferred or self._checked != UNKNOWN or self._expects_other_types
 
     def look_up_schemas(self) -> None:
         """Learn the columns of the schemas that are registered for the topic now."""
-        for shape in self.reader.value_schemas.shapes(self.topic) if self.reader.value_schemas else ():
-            self._learn(shape)
+        for schema in self.reader.value_schemas.registered(self.topic) if self.reader.value_schemas else ():
+            self._declare(schema)
+
+    def hints(self) -> list[str]:
+        """Advice on a decoder that would give better columns for the records that were read."""
+        schema = self.fields.get("schema")
+        has_envelopes = isinstance(schema, dict) and "type" in schema and self.fields.keys() == {"schema", "payload"}
+        if self.reader.decoders.value == AUTO and (has_envelopes or self._needs_connect):
+            return [f"{self.topic} has data of Kafka Connect: {HINT}"]
+        return []
+
+    def add_event_type(self, name: str) -> None:
+        if name not in self.event_types and len(self.event_types) < 2:
+            self.event_types.append(name)
+        if self.shows_event_type or len(self.event_types) > 1:
+            self._learn({BRANCH: TEXT})
 
     def select(self, source: str, likely: Container[str] | None = None, unknown: str = TEXT) -> str:
         """Return the SQL query that selects all columns of the topic from `source`, a table of Arrow batches. The query
         is fastest for the columns named in `likely`. `unknown` is the SQL type of a field that has only been null."""
         structs, expressions = columns(self.fields, DOCUMENT, likely, unknown)
+        if BRANCH in self.fields and sql_type(self.fields[BRANCH], unknown) == TEXT:
+            name = column_names(self.fields)[BRANCH]
+            expressions[name] = f"coalesce({expressions[name]}, e)"
         parsed = "".join(f", {value} as {name}" for name, value in structs.items())
         named = "".join(f"{value} as {identifier(name)}, " for name, value in expressions.items())
         key, value = _whole("k", self.reader.decoders.key), _whole("v", self.reader.decoders.value)
@@ -141,25 +169,36 @@ class TopicTable:
             documents = documents._replace(records=records.as_columns())
             self._infer(partition, documents, list(range(records.size)), problems)
         self.is_inferred |= bool(records.values.present.any())
-        return _batch(partition, records, values, documents.columns, problems)
+        return _batch(partition, records, values, documents.columns, [], problems)
 
-    def batch_of(self, partition: TopicPartition, documents: Documents, problems: Problems) -> RecordBatch:
-        """The Arrow batch for records that are decoded already."""
-        for shape in documents.shapes:
-            self._learn(shape)
+    def batch_of(
+        self,
+        partition: TopicPartition,
+        documents: Documents,
+        problems: Problems,
+        event_types: list[str | None] | None = None,
+    ) -> RecordBatch:
+        """The Arrow batch for records that are decoded already. `event_types` replaces those of their schemas."""
+        schemas = distinct(documents.schemas)
+        names = {id(schema): _event_type(schema) for schema in schemas}
+        for schema in schemas:
+            self._declare(schema)
+            self._needs_connect |= schema.needs_connect
+            self._expects_other_types |= schema.expects_other_types
+            if event_types is None and (name := names[id(schema)]):
+                self.add_event_type(name)
+        event_types = event_types or list(map(names.get, map(id, documents.schemas)))
         records = RecordArrays.of(documents.records)
         values = records.values.as_arrow()
         origins = documents.origins
-        if Origin.SCHEMA in origins or self.watched != UNKNOWN:
-            for index, origin in enumerate(origins):
-                shape = {Origin.SCHEMA: self._checked, Origin.SCHEMA_AND_ORDINARY: self.watched}.get(origin, UNKNOWN)
-                if shape != UNKNOWN:
-                    self._examine(partition, documents, index, problems, infer=False)
+        self._check_declared(partition, documents, problems)
         self.is_inferred |= Origin.INFERRED in origins
-        if Origin.INFERRED in origins and (documents.shapes or not self._is_known(values)):
+        if Origin.INFERRED in origins and (
+            any(not schema.is_partial for schema in schemas) or not self._is_known(values)
+        ):
             indexes = [index for index, origin in enumerate(origins) if origin is Origin.INFERRED]
             self._infer(partition, documents, indexes, problems)
-        return _batch(partition, records, values, documents.columns, problems)
+        return _batch(partition, records, values, documents.columns, event_types, problems)
 
     def count_misfits(
         self, partition: TopicPartition, batch: RecordBatch, fields: dict[str, Shape], problems: Problems
@@ -172,12 +211,26 @@ class TopicTable:
                 content, kind = f"try({field_json(DOCUMENT, field)})", sql_type(self.fields[field], blob=TEXT)
                 shown = parsed_as(content, sql_type(fields[field], blob=TEXT)) if field in fields else "null"
                 differs = f"{parsed_as(f'to_json({shown})', kind)} is distinct from {parsed_as(content, kind)}"
+                if field == BRANCH and field not in fields:
+                    differs += " or e is not null"
                 offsets = [row[0] for row in self._scratch.execute(f"select o from batch where {differs}").fetchall()]
                 if offsets:
                     reason = (
                         f"field {field} is missing or rounded: the sample did not show it so; use a larger --sample"
                     )
                     problems.add_inexact(reason, locations(partition, offsets), len(offsets))
+
+    def _declare(self, schema: ValueSchema) -> None:
+        self._learn(schema.shape)
+
+    def _check_declared(self, partition: TopicPartition, documents: Documents, problems: Problems) -> None:
+        """Check the values with a schema that may be too large or too precise for their columns."""
+        origins = documents.origins
+        if Origin.SCHEMA in origins or self.watched != UNKNOWN:
+            for index, origin in enumerate(origins):
+                shape = {Origin.SCHEMA: self._checked, Origin.SCHEMA_AND_ORDINARY: self.watched}.get(origin, UNKNOWN)
+                if shape != UNKNOWN:
+                    self._examine(partition, documents, index, problems, infer=False)
 
     def _is_known(self, values: Array) -> bool:
         """Return whether the values are certainly JSON objects that have no new field or type."""
@@ -206,7 +259,7 @@ class TopicTable:
                 rejected.append((framed, others))
         for framed, group in rejected:
             offsets = [documents.records.offsets[index] for index in group]
-            if framed and not self._has_registry and self.reader.decoders.value == Decoders().value:
+            if framed and not self._has_registry and self.reader.reads_schemas:
                 problems.undecoded(NO_REGISTRY, partition, offsets)
             elif self.fields:
                 problems.undecoded(NO_OBJECT, partition, offsets)
@@ -299,6 +352,18 @@ class TopicTable:
         return True
 
 
+def distinct(schemas: Sequence[ValueSchema | None]) -> list[ValueSchema]:
+    """Each schema once, in the order of their first records."""
+    return [schema for schema in dict(zip(map(id, schemas), schemas, strict=True)).values() if schema is not None]
+
+
+def _event_type(schema: ValueSchema) -> str | None:
+    """The value of the column `_type`, unless the records have a field of that name themselves."""
+    if schema.event_type is None or (isinstance(schema.shape, dict) and BRANCH in schema.shape):
+        return None
+    return schema.event_type.encode(errors="backslashreplace").decode()
+
+
 def changed_fields(before: dict[str, Shape], after: dict[str, Shape]) -> list[str]:
     """The fields whose column is new in `after`, or has another SQL type."""
     if before is after:
@@ -319,12 +384,18 @@ def _whole(column: str, decoder: str) -> str:
 
 
 def _batch(
-    partition: TopicPartition, records: RecordArrays, values: Array, documents: dict[int, bytes], problems: Problems
+    partition: TopicPartition,
+    records: RecordArrays,
+    values: Array,
+    documents: dict[int, bytes],
+    event_types: list[str | None],
+    problems: Problems,
 ) -> RecordBatch:
     numbers = np.full(records.size, partition.partition, np.int64), records.offsets, records.timestamps
     others = Blobs.of(list(map(documents.get, range(records.size)))).as_arrow() if documents else None
     arrays = [records.keys.as_arrow(), values, _header_texts(partition, records, problems)]
     arrays.append(nulls(records.size, BYTES) if others is None else others)
+    arrays.append(Array(event_types, RAW["e"]) if any(event_types) else nulls(records.size, RAW["e"]))
     return RecordBatch.from_arrays([*map(Array, numbers), *arrays], schema=SCHEMA)
 
 

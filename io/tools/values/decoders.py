@@ -12,8 +12,9 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from odradek.core.quorum.names import OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC
+from odradek.io.tools.values.connect import decode_envelope
 from odradek.io.tools.values.model import Decoded, Part, Undecodable
-from odradek.io.tools.values.names import AUTO, INTERNAL, RAW, SCHEMA, window_parts
+from odradek.io.tools.values.names import AUTO, CONNECT, INTERNAL, RAW, SCHEMA, window_parts
 from odradek.io.tools.values.scalars import scalar_value
 from odradek.io.tools.values.windows import split_window
 
@@ -41,6 +42,8 @@ def _decode(name: str, part: Part, by_schema: SchemaDecode | None) -> Decoded | 
         return _internal(part)
     if name == AUTO:
         return by_schema(part, False) if by_schema else None
+    if name == CONNECT:
+        return _connect(part, by_schema)
     if name == RAW:
         return None
     if name == SCHEMA:
@@ -57,6 +60,13 @@ def _decode(name: str, part: Part, by_schema: SchemaDecode | None) -> Decoded | 
         assert key is not None
         return Decoded(None, window[0], {"key": key.value, **members}, key.losses)
     return Decoded(None, name, scalar_value(name, part.data))
+
+
+def _connect(part: Part, by_schema: SchemaDecode | None) -> Decoded | None:
+    """Decode what a converter of Kafka Connect has written. Other data is read as by `auto`."""
+    if (decoded := decode_envelope(part.data) or _decode(AUTO, part, by_schema)) and decoded.as_connect:
+        return decoded._replace(value=decoded.as_connect(decoded.value), as_connect=None)
+    return decoded
 
 
 def _internal(part: Part) -> Decoded:

@@ -9,7 +9,10 @@ Invariant: whatever a decoder cannot show exactly is listed in `Decoded.losses`.
 import json
 from collections.abc import Sequence
 from decimal import Decimal
-from typing import Any, NamedTuple, NoReturn
+from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn
+
+if TYPE_CHECKING:
+    from odradek.io.tools.values.schemas import Convert, ValueSchema
 
 Headers = Sequence[tuple[bytes, bytes | None]]
 
@@ -27,6 +30,10 @@ class Part(NamedTuple):
     @property
     def name(self) -> str:
         return "key" if self.is_key else "value"
+
+    @property
+    def has_schema_header(self) -> bool:
+        return f"__{self.name}_schema_id".encode() in dict(self.headers)
 
 
 class Loss(NamedTuple):
@@ -60,6 +67,10 @@ class Decoded(NamedTuple):
     registry) numbers its schemas from 1."""
     message: tuple[int, ...] = (0,)
     """For Protobuf, Confluent's message indexes: (1, 0) is the first type nested in the schema's second message."""
+    envelope_schema: "ValueSchema | None" = None
+    """The schema that came with the value, in an envelope of Kafka Connect."""
+    as_connect: "Convert | None" = None
+    """If the schema names types of Kafka Connect that `value` still has as integers or bytes, this converts `value`."""
 
     def text(self, compact: bool = False) -> str:
         """The value as JSON. A string that no schema describes, such as a UUID, has no quotes."""
@@ -72,6 +83,10 @@ class Undecodable(Exception):
 
 class RegistryDown(Undecodable):
     """The registry does not respond, or rejects the request. The record itself may be valid."""
+
+
+class UnknownSchema(Undecodable):
+    """The data names a schema that the registry does not have. Another registry may have it."""
 
 
 class Unencodable(Exception):

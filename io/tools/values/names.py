@@ -4,6 +4,7 @@ It imports nothing else, so that commands can check their options at no cost in 
 """
 
 AUTO, SCHEMA, RAW, INTERNAL = "auto", "schema", "raw", "internal"
+CONNECT = "connect"
 NUMBERS = ("short", "int", "long", "float", "double")
 SCALARS = ("string", *NUMBERS, "boolean", "uuid", "uuid-bytes", "hex", "base64")
 """The formats that `scalars.py` reads and writes."""
@@ -11,7 +12,7 @@ WINDOWS = ("time-window", "session-window", "window-store")
 """The formats of the windowed keys of Kafka Streams, which `windows.py` reads and writes. A suffix, as in
 `time-window:long`, names the format of the application's own key, which precedes the times."""
 
-DECODERS = (AUTO, SCHEMA, RAW, *SCALARS, *WINDOWS, INTERNAL)
+DECODERS = (AUTO, SCHEMA, CONNECT, RAW, *SCALARS, *WINDOWS, INTERNAL)
 ENCODERS = (SCHEMA, RAW, *SCALARS, *WINDOWS)
 
 

@@ -20,7 +20,7 @@ LAYOUTS = {"short": Struct(">h"), "int": Struct(">i"), "long": Struct(">q"), "fl
 LAYOUTS |= {"double": Struct(">d")}
 BOOLEANS = {b"\0": False, b"\1": True}
 UUID_TEXT = re.compile(r"[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}")
-INTEGER = re.compile(r"[-+]?[0-9]{1,30}")
+INTEGER = re.compile(r"[-+]?[0-9]{1,30}(\.0+)?")
 FRACTION = re.compile(r"[-+]?([0-9]{1,400}(\.[0-9]{0,400})?|\.[0-9]{1,400})([eE][-+]?[0-9]{1,4})?")
 
 
@@ -76,7 +76,7 @@ def _parsed(name: str, text: str, losses: list[Loss]) -> bytes:
             losses.append(Loss((), f"is rounded to a {name}"))
         return LAYOUTS[name].pack(float(text))
     if name in LAYOUTS and INTEGER.fullmatch(text):
-        return LAYOUTS[name].pack(int(text))
+        return LAYOUTS[name].pack(int(text.partition(".")[0]))
     if name == "boolean" and text in ("true", "false"):
         return bytes([text == "true"])
     if name in ("uuid", "uuid-bytes") and UUID_TEXT.fullmatch(text):

@@ -1,10 +1,10 @@
 """This module decodes records for the SQL engine with the schemas of a registry.
 
 For each value it also gives its shape, which has the SQL types of its fields, and the document of its columns. These
-come from `avro_columns.py` and `proto_columns.py`. The fields of a JSON Schema are also inferred from the records,
-because a JSON Schema may allow more than it declares.
+come from `avro_columns.py`, `proto_columns.py` and `json_columns.py`. The fields of a JSON Schema are also inferred
+from the records, because a JSON Schema may allow more than it declares.
 
-Invariant: all values of a topic are resolved against the same newest schema, until `shapes` looks it up again.
+Invariant: all values of a topic are resolved against the same newest schema, until `registered` looks it up again.
 """
 
 import json
@@ -16,9 +16,10 @@ from typing import Any, NamedTuple
 
 from odradek.io.client.columns import RecordColumns
 from odradek.io.tools.sql.documents import Typed
-from odradek.io.tools.sql.shapes import BRANCH, DEPTH_MAX, SHORT_INTEGER, TEXT, UNKNOWN, ListOf, Shape
 from odradek.io.tools.values.model import Decoded, Part, RegistryDown, Undecodable, Unencodable, json_text, parse_json
-from odradek.io.web.registry.avro_columns import AvroColumns, Projection
+from odradek.io.tools.values.schemas import Convert, ValueSchema
+from odradek.io.tools.values.shapes import BRANCH
+from odradek.io.web.registry.avro_columns import AvroColumns
 from odradek.io.web.registry.budget import Budget, OverBudget
 from odradek.io.web.registry.decoding import LONG_BYTES, SCHEMAS_MAX, Decoder, Reader
 from odradek.io.web.registry.encoding import Encoder
@@ -27,16 +28,18 @@ from odradek.io.web.registry.formats.avro_schema import AvroSchema
 from odradek.io.web.registry.formats.avro_text import TextReader, text_reader
 from odradek.io.web.registry.formats.proto_schema import ProtoSchema
 from odradek.io.web.registry.formats.proto_writing import FIRST, MessageTypes, Positions
+from odradek.io.web.registry.json_columns import JsonColumns
 from odradek.io.web.registry.proto_columns import ProtoColumns
 
 VERSIONS_MAX = 100
-JSON_SCHEMA = {"string": TEXT, "integer": SHORT_INTEGER, "number": "DOUBLE", "boolean": "BOOLEAN"}
 
 
 class _Columns(NamedTuple):
     """The columns of the records of one schema in one topic."""
 
-    projection: Projection
+    schema: ValueSchema
+    convert: Convert | None = None
+    """Turns a decoded value into the JSON of its columns, if the two differ."""
     additions: tuple[str, ...] = ()
     """A description of each default, alias and type promotion that the records get from the topic's newest Avro
     schema."""
@@ -46,7 +49,8 @@ class SchemaColumns:
     """The implementation of the SQL engine's `RecordDecoder` for the schemas of a registry. Its methods are documented
     there. One thread at a time may use it."""
 
-    def __init__(self, decoder: Decoder) -> None:
+    def __init__(self, decoder: Decoder, connect: bool = False) -> None:
+        self._connect = connect
         self._decoder = decoder
         self._client = decoder.client
         self._versions: dict[str, list[int]] = {}
@@ -60,37 +64,46 @@ class SchemaColumns:
         self._encoder = lru_cache(SCHEMAS_MAX)(lambda topic: Encoder(decoder, f"{topic}-value"))
         self._message_names = lru_cache(SCHEMAS_MAX)(self._message_names_of)
 
+    def for_connect(self) -> "SchemaColumns":
+        return SchemaColumns(self._decoder, connect=True)
+
     def decode(self, part: Part, is_certain: bool) -> Decoded | None:
-        return self._decoder.detect(part, is_certain)
+        decoded = self._decoder.detect(part, is_certain)
+        if decoded is not None and decoded.as_connect and not part.is_key:
+            return decoded._replace(as_connect=None)  # `_value` stays as it was written; `typed` converts the columns.
+        return decoded
 
     def typed(self, topic: str, decoded: Decoded) -> Typed:
-        if decoded.kind == "JSON":
-            return Typed(None)
         assert decoded.id is not None
-        shape, convert = self._resolved(topic, decoded.id, decoded.message).projection
-        return Typed(shape, convert and _document(convert(decoded.value)))
+        schema, convert, _ = self._resolved(topic, decoded.id, decoded.message)
+        return Typed(schema, convert and _document(convert(decoded.value)))
 
     def decode_quickly(
         self, topic: str, records: RecordColumns
-    ) -> tuple[list[bytes | None], dict[int, bytes], list[Shape]]:
-        """Decode on a fast path the values that are Avro with a schema id as their prefix. Return the JSON of each
-        value (None if the fast path declines it), the JSON for the SQL columns by index where that differs, and the
-        field types of the schemas used."""
-        readers: dict[bytes, tuple[TextReader, Projection] | None] = {}
-        documents: list[bytes | None] = []
+    ) -> tuple[list[bytes | None], dict[int, bytes], list[ValueSchema | None]]:
+        """The fast path takes the values that are Avro with a schema id as their prefix."""
+        readers: dict[bytes, tuple[TextReader, ValueSchema, Convert | None] | None] = {}
+        documents: list[bytes | None] = [None] * len(records)
+        schemas: list[ValueSchema | None] = [None] * len(records)
         columns: dict[int, bytes] = {}
-        for value, headers in zip(records.values, records.headers, strict=True):
-            document = None
-            if value and not value[0] and not (headers and b"__value_schema_id" in dict(headers)):
-                prefix = value[:5]
-                if prefix not in readers:
-                    readers[prefix] = self._quick_reader(topic, prefix, len(value))
-                if reader := readers[prefix]:
-                    document = reader[0](value, 5)
-                    if document is not None and (convert := reader[1].convert) is not None:
-                        columns[len(documents)] = _document(convert(json.loads(document)))
-            documents.append(document)
-        return documents, columns, [reader[1].shape for reader in readers.values() if reader]
+        for index, (value, headers) in enumerate(zip(records.values, records.headers, strict=True)):
+            if not value or value[0] or (headers and b"__value_schema_id" in dict(headers)):
+                continue
+            prefix = value[:5]
+            if prefix not in readers:
+                readers[prefix] = self._quick_reader(topic, prefix, len(value))
+            if (reader := readers[prefix]) is None:
+                continue
+            read, schema, convert = reader
+            if (document := read(value, 5)) is not None:
+                try:
+                    if convert is not None:
+                        columns[index] = _document(convert(json.loads(document)))
+                except Undecodable:
+                    continue
+                documents[index] = document
+                schemas[index] = schema
+        return documents, columns, schemas
 
     def typed_again(self, topic: str, document: bytes, names_branches: bool) -> Typed:
         """Find the SQL types of a value that is given as decoded JSON, without the id of its schema. Its schema is
@@ -108,16 +121,16 @@ class SchemaColumns:
                 except Unencodable:
                     continue
                 if decoded is not None and _field_names(decoded.value) == names:
-                    shape, columns = self.typed(topic, decoded)
+                    schema, columns = self.typed(topic, decoded)
                     if columns is not None and not names_branches:
                         columns = _document(_without_branches(json.loads(columns)))
-                    return Typed(shape, columns)
+                    return Typed(schema, columns)
         return Typed(None)
 
-    def shapes(self, topic: str) -> list[Shape]:
+    def registered(self, topic: str) -> list[ValueSchema]:
         self._versions.pop(topic, None)
         try:
-            return [self._resolved(topic, schema_id).projection.shape for schema_id in self._version_ids(topic)]
+            return [self._resolved(topic, schema_id).schema for schema_id in self._version_ids(topic)]
         except (Undecodable, LookupError):  # A record that needs the schema reports the cause.
             return []
 
@@ -157,25 +170,26 @@ class SchemaColumns:
         writer = self._schema(topic, schema_id)
         if isinstance(schema_id, int):
             self._seen.append((topic, schema_id))
-        if isinstance(writer.parsed, ProtoSchema):
-            proto = ProtoColumns(writer.parsed.message_class(list(message)).DESCRIPTOR, writer.parsed.pool)
-            return _Columns(Projection(proto.shape, proto.document if proto.converts else None))
-        if not isinstance(writer.parsed, AvroSchema):
-            return _Columns(Projection(_json_schema(json.loads(writer.source.text), 0)))
         newest = None if newest_id in (None, schema_id) else self._schema(topic, newest_id or 0).parsed
-        try:
-            with Budget().active():
-                avro = AvroColumns(writer.parsed.root, newest.root if isinstance(newest, AvroSchema) else None)
-        except OverBudget as error:
-            raise Undecodable(str(error)) from None
-        if avro.has_alias:
+        if isinstance(writer.parsed, ProtoSchema):
+            columns = _of_protobuf(writer.parsed, message, newest if isinstance(newest, ProtoSchema) else None)
+        elif isinstance(writer.parsed, AvroSchema):
+            columns = _of_avro(writer.parsed, newest if isinstance(newest, AvroSchema) else None, self._connect)
+        else:
+            declared = JsonColumns(json.loads(writer.source.text))
+            columns = _Columns(ValueSchema(declared.shape, declared.title, is_partial=True))
+        if columns.schema.renames:
             self._aliased.add(topic)
-        return _Columns(avro.projection, tuple(avro.additions))
+        if newest_id is None:  # Without a subject TOPIC-value, the subjects are probably named after event types.
+            return columns._replace(schema=columns.schema._replace(expects_other_types=True))
+        return columns
 
     def _schema(self, topic: str, schema_id: int | str) -> Reader:
         return self._decoder.schema(schema_id, f"{topic}-value")
 
-    def _quick_reader(self, topic: str, prefix: bytes, size: int) -> tuple[TextReader, Projection] | None:
+    def _quick_reader(
+        self, topic: str, prefix: bytes, size: int
+    ) -> tuple[TextReader, ValueSchema, Convert | None] | None:
         """Return the fast Avro reader and the SQL columns for the values that begin with `prefix`, or None. With None,
         the caller leaves these values to `decode`, which reports errors, and can tell a binary number from a schema
         id."""
@@ -183,7 +197,8 @@ class SchemaColumns:
         if len(prefix) == 5 and schema_id > 0 and (size != LONG_BYTES or schema_id in self._version_ids(topic)):
             with suppress(Undecodable):
                 if read := self._text_reader(topic, schema_id):
-                    return read, self._resolved(topic, schema_id).projection
+                    columns = self._resolved(topic, schema_id)
+                    return read, columns.schema, columns.convert
         return None
 
     def _text_reader_of(self, topic: str, schema_id: int) -> TextReader | None:
@@ -202,6 +217,29 @@ def record_decoder(decoder: Decoder) -> SchemaColumns:
     return SchemaColumns(decoder)
 
 
+def _of_protobuf(writer: ProtoSchema, message: Positions, newest: ProtoSchema | None) -> _Columns:
+    descriptor = writer.message_class(list(message)).DESCRIPTOR
+    proto = ProtoColumns(descriptor, writer.pool, newest and newest.pool)
+    messages = list(descriptor.file.message_types_by_name.values())
+    parts = {field.message_type for holder in messages for field in holder.fields}
+    has_several = sum(candidate not in parts for candidate in messages) > 1
+    schema = ValueSchema(proto.shape, descriptor.full_name, has_several, renames=tuple(proto.renames))
+    additions = tuple(f"{'.'.join((*parent, old))} as {new}" for parent, old, new in proto.renames)
+    return _Columns(schema, proto.document if proto.converts else None, additions)
+
+
+def _of_avro(writer: AvroSchema, newest: AvroSchema | None, connect: bool) -> _Columns:
+    try:
+        with Budget().active():
+            avro = AvroColumns(writer.root, newest.root if newest else None, connect)
+    except OverBudget as error:
+        raise Undecodable(str(error)) from None
+    shape, convert = avro.projection
+    name = newest.root.name if newest and writer.root.name in newest.root.aliases else writer.root.name
+    schema = ValueSchema(shape, name or None, renames=tuple(avro.renames), needs_connect=avro.has_connect_types)
+    return _Columns(schema, convert, tuple(avro.additions))
+
+
 def _document(value: Any) -> bytes:
     return json_text(value, compact=True).encode()
 
@@ -217,15 +255,3 @@ def _without_branches(value: Any) -> Any:
     if isinstance(value, dict):
         return {name: _without_branches(member) for name, member in value.items() if name != BRANCH}
     return [_without_branches(item) for item in value] if isinstance(value, list) else value
-
-
-def _json_schema(declared: Any, depth: int) -> Shape:
-    """Return the shape of a JSON Schema. What the schema does not declare plainly is `UNKNOWN`, and is inferred from
-    the records."""
-    if not isinstance(declared, dict) or depth > DEPTH_MAX:
-        return UNKNOWN
-    if isinstance(properties := declared.get("properties"), dict):
-        return {name: _json_schema(subschema, depth + 1) for name, subschema in properties.items()}
-    if declared.get("type") == "array":
-        return ListOf(_json_schema(declared.get("items"), depth + 1))
-    return JSON_SCHEMA.get(str(declared.get("type")), UNKNOWN)

@@ -21,7 +21,9 @@ from uuid import UUID
 from avro.errors import AvroException
 from google.protobuf import json_format, message
 
-from odradek.io.tools.values.model import Decoded, Loss, Part, RegistryDown, Undecodable, parse_json
+from odradek.io.tools.values.model import Decoded, Loss, Part, RegistryDown, Undecodable, UnknownSchema, parse_json
+from odradek.io.tools.values.schemas import Convert
+from odradek.io.web.registry.avro_columns import AvroColumns
 from odradek.io.web.registry.budget import Budget, OverBudget
 from odradek.io.web.registry.client import NoAnswer, RegistryClient
 from odradek.io.web.registry.errors import RegistryError, brief
@@ -69,6 +71,8 @@ class Reader(NamedTuple):
     """The parsed schema, or None for JSON Schema."""
     subject: str
     """The subject with which it was looked up. Its context is that of the schema's references."""
+    as_connect: Convert | None = None
+    """See `Decoded.as_connect`."""
 
 
 class PageBudget:
@@ -103,7 +107,7 @@ class _Failures:
 
     def add(self, wanted: object, error: RegistryError) -> Undecodable:
         """Remember a failure, and return the error to raise."""
-        kind = Undecodable if error.status in (404, 422) else RegistryDown
+        kind = {404: UnknownSchema, 422: Undecodable}.get(error.status, RegistryDown)
         self._misses[wanted] = kind, str(error)
         self._forget_at = time.monotonic() + MISS_S
         if kind is RegistryDown:
@@ -209,12 +213,12 @@ class Decoder:
         page.steps_left = min(PAGE_STEPS, page.steps_left + STEPS_PER_BYTE * (len(payload) + 5))
         if page.steps_left <= 0:
             raise Undecodable(TOO_MUCH)
-        kind, read, *_ = self._reader(schema, page, failures)
+        kind, read, *_, as_connect = self._reader(schema, page, failures)
         budget = Budget(page.steps_left)
         try:
             with budget.active():
                 value, losses, message_type = read(payload)
-            return Decoded(schema.id, kind, value, tuple(losses), schema.subject, message_type)
+            return Decoded(schema.id, kind, value, tuple(losses), schema.subject, message_type, as_connect=as_connect)
         except OverBudget:
             raise Undecodable(TOO_MUCH) from None
         except (*BAD_DATA, AvroException, message.Error, json_format.Error) as error:
@@ -264,7 +268,10 @@ class Decoder:
         parsed = parse(source.kind, source.text, self.imports(source, subject))
         if isinstance(parsed, AvroSchema):
             root = parsed.root
-            return Reader(source.kind, lambda data: (avro_value(root, data), [], FIRST), 0, source, parsed, subject)
+            reader = Reader(source.kind, lambda data: (avro_value(root, data), [], FIRST), 0, source, parsed, subject)
+            if "connect.name" in source.text and (columns := AvroColumns(root, None, connect=True)).has_connect_types:
+                return reader._replace(as_connect=columns.projection.apply)
+            return reader
         assert isinstance(parsed, ProtoSchema)
         parsed.pool.FindFileByName(OWN_NAME)
         return Reader(source.kind, partial(proto_value, parsed, MessageTypes(parsed)), 0, source, parsed, subject)

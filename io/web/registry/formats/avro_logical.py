@@ -8,7 +8,6 @@ Invariant: `stored_bytes` and `stored_integer` invert `readable`, and they rejec
 import math
 import re
 from base64 import b64decode, b64encode
-from contextlib import suppress
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Context, Decimal, Inexact, InvalidOperation
 from io import BytesIO
@@ -19,20 +18,16 @@ from avro.errors import AvroException
 from avro.io import BinaryDecoder, BinaryEncoder
 
 from odradek.io.tools.values.floats import shortest_float32
+from odradek.io.tools.values.logical import DECIMAL_BYTES_MAX, EPOCH, NANOSECONDS, SCALE_MAX, decimal_text, time_text
 from odradek.io.web.registry.budget import spend
 from odradek.io.web.registry.formats.avro_schema import BITS
 from odradek.io.web.registry.formats.avro_types import AvroType
 from odradek.io.web.registry.jsontext import exact_number, is_number
 
-DECIMAL_BYTES_MAX = 256
-SCALE_MAX = 999
-EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
-NANOSECONDS = {"millis": 1_000_000, "micros": 1000, "nanos": 1}
 UNIT_NAMES = {"millis": "millisecond", "micros": "microsecond", "nanos": "nanosecond"}
 TIMES = {"time-millis", "time-micros"}
 TIMES |= {f"{kind}-{unit}" for kind in ("timestamp", "local-timestamp") for unit in NANOSECONDS}
 FRACTION = re.compile(r"[.,]([0-9]+)")
-SECONDS_END = len("1970-01-01T00:00:00.000000")
 DECIMAL_TEXT = re.compile(r"[-+]?[0-9]{1,2000}(\.[0-9]{1,2000})?([eE][-+]?[0-9]{1,10})?")
 
 
@@ -63,8 +58,7 @@ def readable(declared: AvroType, value: Any) -> Any:
         if not -(1 << BITS[declared.kind]) <= value < 1 << BITS[declared.kind]:
             raise ValueError(f"a number is out of the range of the type {declared.kind}")
         if logical := logical_type(declared):
-            with suppress(OverflowError):
-                return _time_text(logical, value)
+            return time_text(logical, value)
     return value
 
 
@@ -73,7 +67,7 @@ def _bytes_text(declared: AvroType, data: bytes) -> str:
     if logical == "uuid":
         return str(UUID(bytes=data))
     if logical == "decimal":
-        return decimal_text(data, declared.json.get("scale", 0))
+        return _decimal_text(data, declared.json.get("scale", 0))
     if logical == "big-decimal":
         stream = BytesIO(data)
         try:
@@ -82,45 +76,27 @@ def _bytes_text(declared: AvroType, data: bytes) -> str:
             raise ValueError("a big-decimal ends too early") from None
         if stream.tell() != len(data) or abs(scale) >= 1 << 31:
             raise ValueError("a big-decimal is not a number and a scale")
-        return decimal_text(unscaled, scale)
+        return _decimal_text(unscaled, scale)
     return b64encode(data).decode()
 
 
-def decimal_text(unscaled: bytes, scale: int) -> str:
-    """The text of a decimal whose digits are a big-endian integer, as in Java's BigDecimal. Raises ValueError."""
-    if len(unscaled) > DECIMAL_BYTES_MAX:
-        raise ValueError(f"a decimal has more than {DECIMAL_BYTES_MAX} bytes")
-    digits = int.from_bytes(unscaled, "big", signed=True)
-    if not 0 <= scale <= SCALE_MAX:
-        return f"{digits}E{-scale:+}"
-    spend(scale // 100)
-    return format(Decimal(f"{digits}e-{scale}"), "f")
-
-
-def _time_text(logical: str, ticks: int) -> str | int:
-    if logical == "date":
-        return (EPOCH + timedelta(days=ticks)).date().isoformat()
-    kind, _, unit = logical.rpartition("-")
-    microseconds, nanoseconds = divmod(ticks * NANOSECONDS[unit], 1000)
-    moment = EPOCH + timedelta(microseconds=microseconds)
-    if kind == "time":
-        return moment.time().isoformat() if moment.date() == EPOCH.date() else ticks
-    if kind == "local-timestamp":
-        moment = moment.replace(tzinfo=None)
-    if not nanoseconds:
-        return moment.isoformat()
-    text = moment.isoformat(timespec="microseconds")
-    return f"{text[:SECONDS_END]}{nanoseconds:03}{text[SECONDS_END:]}"
+def _decimal_text(unscaled: bytes, scale: int) -> str:
+    spend(min(abs(scale), SCALE_MAX) // 100)
+    return decimal_text(unscaled, scale)
 
 
 def stored_integer(declared: AvroType, value: Any) -> int:
     """The number that is stored for an int or a long, or for the text of a time. Raises TypeError and ValueError."""
     number = _ticks(logical_type(declared), value) if isinstance(value, str) else value
-    if type(number) is not int:
+    if isinstance(number, float | Decimal):  # Many programs write a whole number as 1.0.
+        number = exact_number(number)
+        if not number.is_finite() or number != number.to_integral_value():
+            raise TypeError
+    elif type(number) is not int:
         raise TypeError
     if not -(1 << BITS[declared.kind]) <= number < 1 << BITS[declared.kind]:
         raise ValueError("it is out of range")
-    return number
+    return int(number)
 
 
 def _ticks(logical: str, text: str) -> int:

@@ -16,6 +16,7 @@ from struct import error as struct_error
 
 from odradek.io.tools.values.floats import shortest_float32
 from odradek.io.tools.values.model import json_text
+from odradek.io.tools.values.shapes import PRECISION_MAX
 from odradek.io.web.registry.formats.avro_logical import logical_type, readable
 from odradek.io.web.registry.formats.avro_types import AvroType
 from odradek.io.web.registry.formats.avro_unions import may_be_named, shown
@@ -186,7 +187,7 @@ def _float(layout: Struct) -> Read:
 
 def _converted(declared: AvroType, fit_columns: bool) -> Read:
     is_decimal, precision = logical_type(declared) == "decimal", declared.json.get("precision")
-    digits_max = precision if type(precision) is int else 0
+    digits_max = min(precision, PRECISION_MAX) if type(precision) is int else PRECISION_MAX
 
     def converted(data: bytes, at: int) -> tuple[str, int]:
         value: int | bytes

@@ -67,6 +67,8 @@ def attempts(union: AvroType, value: Any, default: bool = False) -> list[tuple[i
     branches = list(enumerate(union.parts))
     if not default:
         branches.sort(key=lambda branch: LAST_CHOICES.get(branch[1].kind, 0))
+        if is_number(value) and not isinstance(value, int):  # 1.0 is an integer only if no other branch takes it.
+            branches.sort(key=lambda branch: branch[1].kind in ("int", "long"))
     bare = [(index, value) for index, part in branches if (part.kind == "null") == (value is None)]
     if not isinstance(value, dict) or len(value) != 1:
         return bare

@@ -53,7 +53,7 @@ class Lake:
 
     def column(self, name):
         """The values of a column in the order of the topic, as pyiceberg reads them."""
-        rows = self.table.scan().to_arrow().sort_by([("_partition", "ascending"), ("_offset", "ascending")])
+        rows = self.table.scan().to_arrow().sort_by([("_kafka_partition", "ascending"), ("_offset", "ascending")])
         return rows[name].to_pylist()
 
     def type_of(self, column):

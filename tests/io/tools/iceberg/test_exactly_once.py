@@ -17,7 +17,8 @@ from tests.support.scraping import wait_until
 from tests.support.seaweed import BUCKET, seaweed
 
 extended = pytest.mark.extended
-COUNTS = "select count(), uniqExact(_partition, _offset), uniqExact(n) from TABLE"
+COUNTS = "select count(), uniqExact(_kafka_partition, _offset), uniqExact(n) from TABLE"
+ANY_AGE = {"history.expire.max-snapshot-age-ms": "1"}
 KILLED_AT_COMMIT = """
 import os, signal, sys
 from pyiceberg.catalog.sql import SqlCatalog
@@ -77,6 +78,8 @@ def test_a_later_run_continues_with_one_file_for_all_partitions(lake):
         ([], "either a directory"),
         (["dir", "--iceberg", "a.b"], "either a directory"),
         (["dir", "--catalog", "lake"], "--catalog needs --iceberg"),
+        (["dir", "--keep-offsets"], "--keep-offsets needs --iceberg"),
+        (["--iceberg", "a.b", "--resume-at", "7"], "PARTITION:OFFSET"),
         (["--iceberg", "orders"], "is not NAMESPACE.TABLE"),
         (["--iceberg", "a.b", "--catalog", "absent"], "PYICEBERG_CATALOG__ABSENT__URI"),
     ],
@@ -179,7 +182,9 @@ def test_a_table_in_a_bucket(lake, tmp_path, monkeypatch):
         )
         snapshot = str(lake.table.current_snapshot().snapshot_id)
         assert json.loads(printed) == {"table": "shop.orders", "snapshot": snapshot, "records": 5}
-        lake.table.transaction().set_properties({"history.expire.min-snapshots-to-keep": "1"}).commit_transaction()
+        lake.table.transaction().set_properties(
+            ANY_AGE | {"history.expire.min-snapshots-to-keep": "1"}
+        ).commit_transaction()
         lake.write(*numbered(5, 8))
         lake.export()
 
@@ -217,7 +222,7 @@ def test_a_topic_that_was_created_again_is_noticed_while_following_and_at_a_star
 
     with pytest.raises(Failed, match="was deleted and created again"):
         next(following)
-    with pytest.raises(Failed, match="that was deleted, or is in another cluster"):
+    with pytest.raises(Failed, match="use a new table"):
         lake.export()
     assert lake.column("n") == [0]
 
@@ -278,7 +283,9 @@ def test_expiry_leaves_exactly_the_files_that_snapshots_name_and_spares_a_tag(la
     following = lake.job().run(0.001)
     tagged = next(following).snapshot_id
     lake.table.manage_snapshots().create_tag(tagged, "audit").commit()
-    lake.table.transaction().set_properties({"history.expire.min-snapshots-to-keep": "2"}).commit_transaction()
+    lake.table.transaction().set_properties(
+        ANY_AGE | {"history.expire.min-snapshots-to-keep": "2"}
+    ).commit_transaction()
     for n in range(1, 14):
         lake.write({"n": n})
         next(following)
@@ -300,7 +307,9 @@ def test_a_storage_that_refuses_to_delete_does_not_stop_the_export(lake, monkeyp
         raise PermissionError("access denied")
 
     lake.export()
-    lake.table.transaction().set_properties({"history.expire.min-snapshots-to-keep": "1"}).commit_transaction()
+    lake.table.transaction().set_properties(
+        ANY_AGE | {"history.expire.min-snapshots-to-keep": "1"}
+    ).commit_transaction()
     monkeypatch.setattr(type(lake.table.io), "delete", refuse)
     lake.write({"n": 0})
 
@@ -311,8 +320,8 @@ def test_a_storage_that_refuses_to_delete_does_not_stop_the_export(lake, monkeyp
 @extended
 def test_metadata_grows_no_faster_than_the_number_of_files(lake):
     """This is a slice of `python -m tests.bench.iceberg --commits 1000`."""
-    early, late = metadata_growth(lake.client, lake.topic, lake.catalog, [35, 55])
+    early, late = metadata_growth(lake.client, lake.topic, lake.catalog, [15, 25], snapshots=3)
 
-    assert (early["data_files"], late["data_files"]) == (35, 55)
-    assert late["metadata_bytes"] - early["metadata_bytes"] < 20 * 1000
+    assert (early["data_files"], late["data_files"]) == (15, 25)
+    assert late["metadata_bytes"] - early["metadata_bytes"] < 10 * 1000
     assert late["metadata_files"] <= early["metadata_files"] + 2

@@ -14,8 +14,8 @@ from odradek.io.testing import Broker
 from odradek.io.tools.sql.arrays import RecordArrays
 from odradek.io.tools.sql.database import connect
 from odradek.io.tools.sql.engine import QueryError, Session, bounded_query
-from odradek.io.tools.sql.shapes import ListOf
 from odradek.io.tools.sql.table import Problems, TopicTable
+from odradek.io.tools.values.shapes import ListOf
 
 ODD = {"a'b": 1, 'c"d': {'e"': [2]}, "id": 3, "ID": 4, "_key": 5, "": 6, "v": 7, "k": 8, "fields": 9, "o": 10}
 

@@ -10,7 +10,7 @@ from odradek.io.tools.sql.blobs import Blobs
 from odradek.io.tools.sql.database import connect
 from odradek.io.tools.sql.inference import parse, shape_of
 from odradek.io.tools.sql.known import KnownDocuments
-from odradek.io.tools.sql.shapes import JSON, LONG_INTEGER, ListOf, merged
+from odradek.io.tools.values.shapes import JSON, LONG_INTEGER, ListOf, merged
 
 FIELDS = {"n": "BIGINT", "x": "DOUBLE", "é.": "VARCHAR", "b": "BOOLEAN", "z": "NULL", "j": JSON}
 FIELDS |= {"w": LONG_INTEGER, "l": ListOf("BIGINT"), "s": {"t": "VARCHAR"}}

@@ -22,7 +22,7 @@ from google.protobuf import any_pb2, duration_pb2, message_factory, struct_pb2, 
 from google.protobuf.descriptor_pb2 import FieldDescriptorProto, FileDescriptorProto
 from google.protobuf.descriptor_pool import DescriptorPool
 
-from odradek.io.tools.sql.shapes import literal
+from odradek.io.tools.values.shapes import literal
 
 RECORDS = 6
 TEXTS = ["", "a", "abcd", "AA==", "nan", "12", "1.50", "2024-02-29", 'q"\\\n', "ß€😀\u2028", "=1+1", "long", "@long"]

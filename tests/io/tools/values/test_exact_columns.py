@@ -8,8 +8,9 @@ import duckdb
 import pytest
 
 from odradek.io.client.errors import ClientError
-from odradek.io.tools.sql import arrays, engine, scan, shapes
+from odradek.io.tools.sql import arrays, engine, scan
 from odradek.io.tools.sql.export import Export
+from odradek.io.tools.values import shapes
 from tests.io.web.console.console_scene import record as message
 from tests.io.web.console.console_scene import topic
 from tests.io.web.registry.schema_kit import field, record

@@ -27,6 +27,8 @@ has had more than 15 digits."""
 EXACT = re.compile(r"EXACT\((\d+),(\d+)\)")
 """Matches the type name `EXACT(before,after)`, for numbers that need a decimal column. Its arguments are the most
 digits that were seen before and after the decimal point."""
+ANY_SCALE = "EXACT(1,0)"
+"""The shape of a decimal whose schema leaves the scale to each value."""
 ROUNDED = "ROUNDED"
 """The type of a field whose numbers do not all fit into any one decimal type. Its column is a double, and each value
 that this rounds is counted for a warning."""
@@ -35,7 +37,7 @@ MIXED_SCALARS = "MIXED_SCALARS"
 MIXED_KINDS = "MIXED_KINDS"
 """Objects or arrays in one field with values of another kind. The column has their JSON."""
 WIDE_DECIMAL = "WIDE_DECIMAL"
-"""The decimals of a schema that no decimal type holds. The column has their text."""
+"""The decimals of a schema whose scale no decimal type has. The column has their text."""
 SQL_TYPES = {LONG: "BIGINT", LONG_INTEGER: "BIGINT", DOUBLE_OR_LONG: "DOUBLE", ROUNDED: "DOUBLE"}
 SQL_TYPES |= {MIXED_SCALARS: TEXT, MIXED_KINDS: JSON, WIDE_DECIMAL: TEXT, UNKNOWN: TEXT}
 
@@ -46,9 +48,15 @@ INTEGER_DIGITS = {LONG: 19, LONG_INTEGER: 19, "UBIGINT": 20}
 NANOSECONDS = {"TIMESTAMPTZ": "TIMESTAMPTZ_NS", "TIMESTAMP": "TIMESTAMP_NS", "TIME": "TIME_NS"}
 """For each type of time in microseconds, the type that also holds nanoseconds."""
 TIMES = ("DATE", *NANOSECONDS, *NANOSECONDS.values())
+TIME_SHAPES = {"date": "DATE"} | {
+    f"{kind}-{unit}": NANOSECONDS[shape] if unit == "nanos" else shape
+    for kind, shape in (("time", "TIME"), ("timestamp", "TIMESTAMPTZ"), ("local-timestamp", "TIMESTAMP"))
+    for unit in ("millis", "micros", "nanos")
+}
+"""The shape for each kind of time that `logical.time_text` writes."""
 PRECISION_MAX = 38
 BRANCH = "_type"
-"""The field that names the branch of an Avro union of records, if the other fields do not tell it."""
+"""The field that names the type of an event, in a topic or an Avro union that has several types of record."""
 META = ("_key", "_value", "_headers", "_partition", "_offset", "_timestamp")
 FIELDS_MAX = 500
 DEPTH_MAX = 12
@@ -106,7 +114,7 @@ def merged(first: Shape, second: Shape, depth: int = 0, in_union: bool = False) 
         return JSON
     if not isinstance(first, str) or not isinstance(second, str) or MIXED_KINDS in (first, second):
         return JSON if in_union else MIXED_KINDS
-    return _common_scalar(first, second) or (JSON if in_union else MIXED_SCALARS)
+    return _common_scalar(first, second) or (JSON if in_union else _decimal_and_number(first, second) or MIXED_SCALARS)
 
 
 def merged_all(shapes: Iterable[Shape], depth: int = 0, in_union: bool = False) -> Shape:
@@ -126,9 +134,18 @@ def _common_scalar(first: str, second: str) -> str | None:
         return _common_number({first, second})
     if (left := DECIMAL.fullmatch(first)) and (right := DECIMAL.fullmatch(second)):
         scale = max(int(left[2]), int(right[2]))
-        return decimal(scale + max(int(match[1]) - int(match[2]) for match in (left, right)), scale)
+        precision = scale + max(int(match[1]) - int(match[2]) for match in (left, right))
+        return decimal(precision, scale) if precision <= PRECISION_MAX else exact(1, scale)
     if WIDE_DECIMAL in (first, second) and (DECIMAL.fullmatch(first) or DECIMAL.fullmatch(second)):
         return WIDE_DECIMAL
+    return None
+
+
+def _decimal_and_number(first: str, second: str) -> str | None:
+    """The shape for a field that is a decimal in one schema, and another number in another."""
+    for declared, other in ((first, second), (second, first)):
+        if (sizes := DECIMAL.fullmatch(declared)) and is_numeric(other):
+            return _common_number({exact(1, int(sizes[2])), other})
     return None
 
 
@@ -150,8 +167,10 @@ def is_numeric(shape: str) -> bool:
 
 
 def decimal(precision: int, scale: int) -> str:
-    """The shape of a decimal that a schema declares."""
-    return f"DECIMAL({precision},{scale})" if 0 <= scale <= precision <= PRECISION_MAX and precision else WIDE_DECIMAL
+    """The shape of a decimal that a schema declares. Schemas often declare more digits than SQL has, and than their
+    values need: Connect's default is 64."""
+    precision = min(precision, PRECISION_MAX)
+    return f"DECIMAL({precision},{scale})" if 0 <= scale <= precision and precision else WIDE_DECIMAL
 
 
 def exact(digits: int, scale: int) -> str:
@@ -174,13 +193,13 @@ def sql_type(shape: Shape, unknown: str = TEXT, blob: str = BLOB) -> str:
 
 
 def mixed_fields(shape: Shape, path: str = "") -> Iterator[tuple[str, str]]:
-    """The path and the shape of each field that may have values of different kinds."""
+    """The path and the shape of each field that may have values of different kinds, or numbers as text."""
     if isinstance(shape, dict):
         for name, member in shape.items():
             yield from mixed_fields(member, f"{path}.{name}" if path else name)
     elif isinstance(shape, ListOf | MapOf):
         yield from mixed_fields(shape[0], path)
-    elif shape in (MIXED_SCALARS, MIXED_KINDS, JSON):
+    elif shape in (MIXED_SCALARS, MIXED_KINDS, JSON, WIDE_DECIMAL):
         yield path, shape
 
 
