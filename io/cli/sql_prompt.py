@@ -16,7 +16,7 @@ from prompt_toolkit.history import FileHistory, History, InMemoryHistory
 from odradek.io.base.errors import Failed
 from odradek.io.client.errors import ClientError
 from odradek.io.tools.sql.engine import Session
-from odradek.io.tools.sql.shapes import META, identifier
+from odradek.io.tools.values.shapes import META, identifier
 
 WORD = re.compile(r'"[^"\s]*|\w+')
 

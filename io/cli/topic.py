@@ -50,6 +50,7 @@ def main(argv: list[str]) -> int:
         "delete": (delete, "remove topics and all their records"),
         "size": (verb_in("storage", "size"), "show how many bytes topics take"),
         "delete-records": (verb_in("storage", "trim"), "remove the oldest records"),
+        "replay": (verb_in("replay", "replay"), "send dead letters back to their source, or to another topic"),
     }
     return run(lambda rest: verbs(PROG, "Topics, their partitions and settings.", table, rest), argv)
 
@@ -61,7 +62,7 @@ def create(argv: list[str]) -> int:
         "Create topics.",
         "examples:\n"
         "  odradek topic create events\n"
-        "  odradek topic create events logs -p 12 -r 3 -c retention.ms=86400000\n"
+        "  odradek topic create events logs -p 12 -r 3 -c retention.ms=3d\n"
         "  odradek topic create events --if-not-exists -c cleanup.policy=delete -c max.message.bytes=2097152",
     )
     parser.add_argument("names", nargs="+", metavar="NAME")
@@ -317,13 +318,20 @@ def alter(argv: list[str]) -> int:
     return 0
 
 
+def _setting(text: str) -> tuple[str, str]:
+    from odradek.io.tools.moments import setting_value  # noqa: PLC0415 - start-up time
+
+    name, value = pair(text)
+    return name, setting_value(name, value)
+
+
 def _settings(parser: argparse.ArgumentParser, text: str) -> None:
     parser.add_argument(
         "-c",
         "--config",
         "--topic-config",
         dest="config",
-        type=pair,
+        type=_setting,
         action="append",
         default=[],
         metavar="KEY=VALUE",

@@ -76,6 +76,16 @@ def duration_ms(text: str) -> int:
     return int(sum(float(number) * UNITS_MS[unit] for number, unit in spans))
 
 
+def setting_value(name: str, text: str) -> str:
+    """The value of a setting for a broker. One in milliseconds may be given as a duration, as in `retention.ms=3d`. All
+    other text is left for the broker to judge."""
+    try:
+        # In ISO 8601, P1M is a month. `duration_ms` would take it, and 1M, for a minute.
+        return str(duration_ms(text)) if name.endswith(".ms") and text[:1].isdigit() and "M" not in text else text
+    except BadMoment:
+        return text
+
+
 def resolved(requested: Moment, first: int, last: int) -> int:
     """Convert a position in a log, which must not be a time, to an offset. `first` and `last` are the log's start and
     end offsets. A position relative to the start or the end is clamped to this range; an absolute offset is not."""

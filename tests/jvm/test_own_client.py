@@ -173,6 +173,7 @@ def test_the_registry_and_every_page_of_the_console(kafka, behind):
             "name": TOPIC,
             "principal": "User:own",
             "sql": "select 1",
+            "messages": "0.0",
         }
 
         def page(path, **more):

@@ -9,16 +9,20 @@ Invariant: pages, filters and downloads get a record only through `Lens`, so non
 import fnmatch
 import re
 from collections.abc import Callable, Sequence
-from functools import cached_property
+from contextlib import suppress
+from functools import cached_property, lru_cache
 from typing import Any, NamedTuple
 
 from odradek.core.records.read import Record, RecordHeader
 from odradek.io.client.unpack import Omitted
+from odradek.io.tools.values.connect import decode_envelope
+from odradek.io.tools.values.model import Undecodable, json_text
 from odradek.io.web.console import jsontext
 from odradek.io.web.console.jsontext import INVALID, MASK
 
 VIEWS = {"auto": "Detect", "text": "Text", "hex": "Hex"}
 BINARY = re.compile(r"[\x00-\x08\x0e-\x1a]")
+JSON_FRAGMENT = re.compile(r'"\s?[:,]|[][{}]')
 ROW_BYTES = 16
 NUMBER_SIZES = {4: "int", 8: "long"}
 
@@ -78,6 +82,19 @@ class Content:
         """The parsed JSON, or `INVALID`."""
         return INVALID if self._kind == "binary" or self._values > JSON_VALUES_MAX else jsontext.parsed(self.text)
 
+    @cached_property
+    def payload(self) -> "Content | None":
+        """If this is an envelope of Kafka Connect: its payload, with readable decimals and times."""
+        if self._kind not in ("", "JSON") or '"payload"' not in self.text or self._values > JSON_VALUES_MAX:
+            return None
+        with suppress(RecursionError):
+            try:
+                decoded = decode_envelope(self.data or b"")
+            except Undecodable:  # For example, a mask has replaced a number.
+                return _derived(json_text(self.document["payload"]), self.size, "") if self.structured else None
+            return None if decoded is None else _derived(decoded.text(), self.size, "")
+        return None
+
     @property
     def _values(self) -> int:
         """An estimate from above of the number of values in its JSON. It is 0 for a short text."""
@@ -112,11 +129,13 @@ class Content:
         return self._kind or ("JSON" if self.structured else "text")
 
     def contains(self, folded: str) -> bool:
-        """Whether it has this case-folded text, as it is or in the escapes of JSON."""
-        if folded in self.text.casefold():
+        """Whether it has this case-folded text: as it is, in the escapes of JSON, or in its payload. A fragment of JSON
+        matches in any layout, because pages show JSON indented."""
+        if _has(self.text, folded):
             return True
-        escapes = "\\" in self.text and self.document is not INVALID
-        return escapes and folded in jsontext.unescaped(self.text).casefold()
+        if "\\" in self.text and self.document is not INVALID and _has(jsontext.unescaped(self.text), folded):
+            return True
+        return '"payload"' in self.text and self.payload is not None and _has(self.payload.text, folded)
 
 
 class Message(NamedTuple):
@@ -213,6 +232,17 @@ class Lens:
             note = "Masks cannot be applied to binary data or invalid JSON, so it is not shown."
             return Content(MASK.encode(), MASK, found.size, "withheld", note=note)
         return found
+
+
+def _has(text: str, folded: str) -> bool:
+    text = text.casefold()
+    fragment = _fragment(folded)
+    return folded in text or (bool(fragment) and fragment in jsontext.without_layout(text))
+
+
+@lru_cache(64)
+def _fragment(folded: str) -> str:
+    return jsontext.without_layout(folded) if JSON_FRAGMENT.search(folded) else ""
 
 
 def _derived(text: str, size: int, kind: str, schema_id: SchemaId = None) -> Content:

@@ -8,13 +8,14 @@ from functools import partial
 from odradek.core.records.read import RecordHeader
 from odradek.io.tools.values.decoders import Decoders
 from odradek.io.tools.values.model import Part, Undecodable
-from odradek.io.tools.values.names import AUTO, INTERNAL, RAW, SCALARS, SCHEMA, WINDOWS
+from odradek.io.tools.values.names import AUTO, CONNECT, INTERNAL, RAW, SCALARS, SCHEMA, WINDOWS
 from odradek.io.web.console.contents import Decode, Decoded
 from odradek.io.web.console.pages.schemas import KINDS
 from odradek.io.web.registry.decoding import Decoder, PageBudget
 
 WINDOW_KEYS = ("string", "long", "int", "uuid", "hex", SCHEMA)
-DECODERS = {AUTO: "Detect", SCHEMA: "By its schema", RAW: "Unchanged"} | {name: name for name in SCALARS}
+DECODERS = {AUTO: "Detect", SCHEMA: "By its schema", CONNECT: "Kafka Connect, Debezium", RAW: "Unchanged"}
+DECODERS |= {name: name for name in SCALARS}
 DECODERS |= {f"{window}:{key}": f"{window} of {key}" for window in WINDOWS for key in WINDOW_KEYS}
 DECODERS |= {INTERNAL: "As __consumer_offsets"}
 """The choices of a form, with their labels."""
@@ -33,6 +34,8 @@ def page_decoder(registry: Decoder | None, topic: str, decoders: Decoders) -> De
         if decoded is None:
             return None
         note = f"Not all of it is decoded: {'; '.join(map(str, decoded.losses))}." if decoded.losses else ""
+        if decoded.as_connect and not note:
+            note = f"The decoder “{DECODERS[CONNECT]}” shows its dates, times and decimals."
         shows_bytes = any(loss.shows_bytes for loss in decoded.losses)
         return Decoded(decoded.text(), KINDS.get(decoded.kind, decoded.kind), decoded.id, note, shows_bytes)
 

@@ -56,15 +56,22 @@ class Condition(NamedTuple):
     """The literal as a JSON value."""
 
     def holds(self, message: Message) -> bool:
-        steps = self.steps
-        if self.root.startswith("header"):
-            wanted, steps = steps[0] if steps else None, steps[1:]
-            contents = [value for name, value in message.headers if wanted in (None, name.text)]
-        else:
-            contents = [message.key if self.root == "key" else message.value]
+        contents, steps = self._start(message)
         if self.sign == "~" and not steps:
             return any(content.contains(self.word.casefold()) for content in contents)
         return any(self._compare(value) for content in contents for value in _reached(content, steps))
+
+    def values(self, message: Message) -> Iterable[Any]:
+        """The values that the path leads to."""
+        contents, steps = self._start(message)
+        return (value for content in contents for value in _reached(content, steps))
+
+    def _start(self, message: Message) -> tuple[list[Content], tuple[Step, ...]]:
+        """The parts of the message in which the path begins, and its steps within them."""
+        if self.root.startswith("header"):
+            wanted = self.steps[0] if self.steps else None
+            return [value for name, value in message.headers if wanted in (None, name.text)], self.steps[1:]
+        return [message.key if self.root == "key" else message.value], self.steps
 
     def _compare(self, value: Any) -> bool:
         if not self.sign:
@@ -105,17 +112,35 @@ def compiled(text: str) -> Filter | None:
     )
 
 
+def field_path(text: str) -> Condition:
+    """Parse a path without a comparison. The `$.` before a field of the value may be left out. Raises `Rejected`."""
+    whole = text if BEGINS.match(text) else f"${text}" if text.startswith("[") else f"$.{text}"
+    root = ROOT.match(whole)
+    assert root is not None
+    path, end = _path(whole, root)
+    if end < len(whole):
+        raise Rejected(
+            f'“{text[:40]}” is not a field. Write for example customer.city, ["a b"], key.id or header.source.'
+        )
+    return path
+
+
+def _path(text: str, root: re.Match[str]) -> tuple[Condition, int]:
+    """Parse the steps after a root, and return the path and the index after it."""
+    at = root.end()
+    steps: list[Step] = []
+    while step := STEP.match(text, at):
+        name = _unquoted(step["quoted"]) if step["quoted"] else step["name"]
+        steps.append(int(step["index"]) if step["index"] else name)
+        at = step.end()
+    return Condition(root[0], tuple(steps)), at
+
+
 def _alternatives(text: str) -> list[list[Condition]]:
     alternatives: list[list[Condition]] = [[]]
     at = 0
     while root := ROOT.match(text, at):
-        at = root.end()
-        steps: list[Step] = []
-        while step := STEP.match(text, at):
-            name = _unquoted(step["quoted"]) if step["quoted"] else step["name"]
-            steps.append(int(step["index"]) if step["index"] else name)
-            at = step.end()
-        condition = Condition(root[0], tuple(steps))
+        condition, at = _path(text, root)
         if comparison := COMPARISON.match(text, at):
             sign, word = comparison.groups()
             condition = condition._replace(sign=sign, word=_unquoted(word), literal=parsed(word))
@@ -150,6 +175,8 @@ def _unquoted(word: str) -> str:
 def _reached(content: Content, steps: tuple[Step, ...]) -> list[Any]:
     if not steps:
         return [None if content.data is None else content.text]
+    if steps[0] not in ("schema", "payload", None):
+        content = content.payload or content
     values = [] if content.document is INVALID else [content.document]
     for step in steps:
         values = [child for value in values for child in _children(value, step)]

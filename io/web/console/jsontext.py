@@ -54,6 +54,14 @@ def indented(text: str) -> str:
     return "".join(parts)
 
 
+def without_layout(text: str) -> str:
+    """JSON, or any part of it, without the blanks and line breaks around its punctuation."""
+    text = " ".join(text.split())
+    for mark in "[]{},:":
+        text = text.replace(f" {mark}", mark).replace(f"{mark} ", mark)
+    return text
+
+
 def coloured(text: str) -> Iterator[tuple[str, str]]:
     """Split JSON text for syntax highlighting, and yield (kind, piece) for each piece. The kind is "name", "string",
     "atom" (a number, true, false or null), or "" for the text in between."""

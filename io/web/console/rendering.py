@@ -17,6 +17,7 @@ from odradek.io.web.console.banner import headline
 from odradek.io.web.console.contents import hex_dump
 from odradek.io.web.console.jsontext import indented
 from odradek.io.web.console.outcomes import OUTCOMES
+from odradek.io.web.console.previews import gist, letter_source
 from odradek.io.web.console.series import chart
 
 HERE = Path(__file__).parent
@@ -40,7 +41,9 @@ TEMPLATES = Environment(
     lstrip_blocks=True,
     auto_reload=False,
 )
-TEMPLATES.filters.update({function.__name__: function for function in (*WORDING, headline, hex_dump, indented)})
+TEMPLATES.filters.update(
+    {function.__name__: function for function in (*WORDING, headline, hex_dump, indented, gist, letter_source)}
+)
 TEMPLATES.globals.update(
     url=url, chart=chart, MEANING=MEANING, OUTCOMES=OUTCOMES, VERSION=VERSION, is_odradek_only=is_odradek_only
 )

@@ -15,6 +15,7 @@ from odradek.io.client.admin.groups import by_topic, commit, delete_groups, desc
 from odradek.io.client.admin.share_groups import set_share_offsets
 from odradek.io.client.admin.share_waits import waiting_records
 from odradek.io.client.errors import ClientError
+from odradek.io.tools.lag.verdict import Status
 from odradek.io.tools.moments import AT, END, START, TIME, Moment
 from odradek.io.tools.offset_reset import SHIFT, new_offsets
 from odradek.io.tools.rebalances import summarize
@@ -26,6 +27,8 @@ from odradek.io.web.console.visit import INT32_MAX, INT64_MAX, Visit
 from odradek.io.web.console.wording import plural, sentence
 
 SORTS = ("-lag", "name", "state", "members", "status", "seconds")
+URGENCY = {Status.STALL: 4, Status.STOP: 3, Status.REWIND: 2, Status.WARN: 1}
+"""Unless the visitor sorts them, the partitions of a group are listed by this number, the highest first."""
 TARGETS = {START: "The oldest message", END: "The end", TIME: "A time", AT: "An offset", SHIFT: "Shift by a number"}
 HISTORY_ROWS, HISTORY_WAIT_S = 30, 2.0
 WAITING_ROWS, WAITING_WAIT_S = 30, 2.0
@@ -42,7 +45,8 @@ def listed(visit: Visit) -> Response:
 
 def single(visit: Visit) -> Response:
     group = _row(visit)
-    table = listing(visit, group.detail.partitions.values(), ("place", "lag", "seconds"), lambda lag: str(lag.place))
+    rows = sorted(group.detail.partitions.values(), key=lambda lag: (-URGENCY.get(lag.status, 0), lag.place))
+    table = listing(visit, rows, ("place", "lag", "seconds") if visit.text("sort") else (), lambda lag: str(lag.place))
     readers = Counter(partition for member in group.detail.group.members for partition in member.assigned or ())
     history = _history(visit, group)
     waiting = _waiting(visit, group)

@@ -23,6 +23,7 @@ from odradek.io.web.console.errors import Rejected
 from odradek.io.web.console.filters import compiled
 from odradek.io.web.console.outcomes import Outcomes
 from odradek.io.web.console.pages.topics import topic_of
+from odradek.io.web.console.previews import field_columns, suggestions
 from odradek.io.web.console.search import Found, Ranges, Search, Windows, find, windows
 from odradek.io.web.console.visit import FAILURES, INT32_MAX, INT64_MAX, Visit
 
@@ -55,6 +56,7 @@ def browse(visit: Visit) -> Response:
         visit.render, "messages", topic=topic, origins=ORIGINS, views=VIEWS, decoders=DECODERS, isolations=ISOLATIONS
     )
     try:
+        columns = field_columns(visit.text("columns"))
         plan = _plan(visit, topic)
         found = _marked(visit, topic, plan, plan.ahead)
     except FAILURES as error:
@@ -63,6 +65,8 @@ def browse(visit: Visit) -> Response:
     return page(
         plan=plan,
         found=found,
+        columns=columns,
+        suggestions=suggestions(found.messages, columns),
         total=_count(plan.whole),
         left=_count(found.left),
         here=_cursor(plan.ahead, backward),
@@ -79,7 +83,8 @@ def tail(visit: Visit) -> Response:
     new = {number: log[max(0, seen.get(number, 0) - log.start) :] for number, log in plan.whole.items()}
     found = _marked(visit, topic, plan, new)
     onward = _written(seen | {number: log.stop for number, log in plan.whole.items()})
-    return visit.render("tail", topic=topic, found=found, onward=onward, skipped=_count(found.left))
+    columns = field_columns(visit.text("columns"))
+    return visit.render("tail", topic=topic, columns=columns, found=found, onward=onward, skipped=_count(found.left))
 
 
 def download(visit: Visit) -> Response:

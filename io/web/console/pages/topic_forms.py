@@ -12,6 +12,7 @@ from odradek.io.client.admin.configs import TOPIC, ConfigEntry, describe_configs
 from odradek.io.client.admin.logs import delete_records
 from odradek.io.client.admin.offsets import LATEST
 from odradek.io.client.admin.topics import alter_configs, create_topics, delete_topics, grow_topic
+from odradek.io.tools.moments import setting_value
 from odradek.io.web.console.errors import Rejected
 from odradek.io.web.console.pages.topics import topic_of
 from odradek.io.web.console.rendering import url
@@ -19,6 +20,11 @@ from odradek.io.web.console.visit import Visit
 
 PARTITIONS_MAX = 100_000
 REPLICAS_MAX = 32_767
+POLICIES = {
+    "delete": "Delete old messages",
+    "compact": "Compact: keep the latest of each key",
+    "compact,delete": "Both",
+}
 SPREAD_PAUSES_S = (0.02, 0.05, 0.1, 0.3, 0.5, 1.0)
 """The pauses between checks whether a broker shows a change yet. A broker learns of a change a moment after the
 controller has accepted it."""
@@ -30,19 +36,32 @@ def create(visit: Visit) -> Response:
         partitions = visit.number("partitions", 1, PARTITIONS_MAX, -1)
         replicas = visit.number("replicas", 1, REPLICAS_MAX, -1)
         configs = dict(map(_pair, filter(str.strip, visit.text("settings").split("\n"))))
+        for setting, value in {"retention.ms": _retention(visit), "cleanup.policy": visit.text("cleanup")}.items():
+            if value and configs.setdefault(setting, value) != value:
+                raise Rejected(f"{setting} has two different values: remove it from the settings.")
         with visit.client() as client:
             if error := create_topics(client, (name,), partitions=partitions, replicas=replicas, configs=configs)[name]:
                 raise error
         return visit.done(f"Created topic {name}.", url("partitions", topic=name), lambda new: name in new.topics)
 
-    return visit.form("create_topic", act)
+    return visit.form("create_topic", act, policies=POLICIES)
+
+
+def _retention(visit: Visit) -> str:
+    """The field "Retention" as a value of `retention.ms`. A number needs a unit, because 7 would delete at once."""
+    text = visit.text("retention").replace(" ", "")
+    if text.lower() in ("forever", "-1"):
+        return "-1"
+    if text and setting_value("retention.ms", text) == text:
+        raise Rejected(f"Retention: “{text[:40]}” is not a duration. Use for example 90m, 12h, 3d, 2w or forever.")
+    return setting_value("retention.ms", text)
 
 
 def _pair(line: str) -> tuple[str, str]:
     name, equals, value = line.partition("=")
     if not equals:
         raise Rejected(f"The setting “{line[:60]}” is not of the form name=value.")
-    return name.strip(), value.strip()
+    return name.strip(), setting_value(name.strip(), value.strip())
 
 
 def change(visit: Visit) -> Response:
@@ -54,7 +73,7 @@ def change(visit: Visit) -> Response:
     visit.given.setdefault("value", old.value or "")
 
     def act() -> Response:
-        value = None if visit.text("remove") else visit.text("value").strip()
+        value = None if visit.text("remove") else setting_value(old.name, visit.text("value").strip())
         changes, removals = ({}, [old.name]) if value is None else ({old.name: value}, [])
         confirmed = "old" in visit.given
         if confirmed and visit.text("old") != (old.value or ""):

@@ -13,6 +13,7 @@ from datetime import datetime
 from functools import partial
 from types import SimpleNamespace
 from urllib.parse import quote
+from uuid import UUID
 from zoneinfo import ZoneInfo
 
 import pytest
@@ -34,6 +35,7 @@ from odradek.io.web.console.options import Options
 from odradek.io.web.registry.client import RegistryClient
 from odradek.io.web.registry.service import SchemaRegistry
 from odradek.io.web.site import Site, bound
+from tests.io.tools.values.connect_data import change, envelope, struct
 from tests.io.web.console.console_scene import MARKUP, WAIT_S, ask, order, record, register, topic, until, write
 
 FLAGS = ["--disable-gpu", "--disable-quic", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]
@@ -338,6 +340,7 @@ def test_offsets_are_reset_after_a_preview(page, world):
 
 
 def test_groups_show_members_lag_and_verdict(page, world):
+    commit(world.client, "returns", {Place("orders", n): 100 - (n == 4) for n in range(6)})
     commit(world.client, "shipping", {Place("orders", n): 100 for n in range(6)})
     with Consumer({"bootstrap.servers": world.cluster.bootstrap_servers, "group.id": "shipping"}) as consumer:
         consumer.subscribe(["orders"])
@@ -358,6 +361,9 @@ def test_groups_show_members_lag_and_verdict(page, world):
     look(page, "group", "STOP", "240")
     follow(page, "orders-0")
     assert keys(page) == list(range(540, 600, 6))
+    page.goto("group?group=returns")
+    look(page, "stopped-first", "STOP")
+    expect(page.locator("td.name").first).to_have_text("orders-4")
 
 
 def test_schemas_are_shown_and_decode_messages(page, world):
@@ -493,6 +499,58 @@ def test_the_cluster_and_its_topics_are_described(page):
     follow(page, "Next")
     submit(page, "Find", q="broker.rack")
     assert page.locator("tbody tr").count() == 1
+
+
+def test_changes_of_a_database_show_their_rows_and_picked_fields(page, world):
+    row = {"id": 1, "price": "A7Y=", "day": 20512, "email": "ann@example.com"}
+    other = {"id": 2, "price": "BNI=", "day": 20513, "email": MARKUP}
+    events = [("r", None, row), ("c", None, other), ("u", row, row | {"price": "JxA="}), ("d", other, None)]
+    keys = [envelope(struct(id="int32"), id=number) for number in (1, 2, 1, 2)]
+    page.goto("create-topic")
+    refused(page, "is not a duration", "Create topic", name="changes", retention="3")
+    look(page, "create-topic-retention")
+    submit(page, "Create topic", retention="3d", cleanup="compact,delete")
+    write(world.client, "changes", [record(change(*event), key) for event, key in zip(events, keys, strict=True)])
+
+    page.goto("messages?topic=changes")
+    follow(page, "+ after.price")
+    follow(page, "+ after.day")
+    assert page.locator("td.picked").all_inner_texts()[2:4] == ["100.00", "2026-02-28"]
+    page.locator(".value summary").nth(1).click()
+    look(page, "changes", 'update {"price": "100.00"')
+    page.goto("message?topic=changes&partition=0&offset=0")
+    look(page, "change")
+    follow(page, "Show its payload")
+    expect(page.locator("#value")).to_contain_text('"9.50"')
+    page.goto("change-setting?topic=changes&setting=retention.ms")
+    look(page, "change-retention", "It is 259200000")
+    submit(page, "Review", value="1h")
+    expect(page.locator("main")).to_contain_text("3600000")
+
+
+def test_dead_letters_go_back_after_a_preview(page, world):
+    def letter(number, source):
+        fields = {"topic": source, "partition": "0", "offset": str(number), "exception.message": f"Timeout {MARKUP}"}
+        headers = [(f"__connect.errors.{name}".encode(), text.encode()) for name, text in fields.items()]
+        return record(order(number).value, str(UUID(int=7**45 + number)).encode(), headers)
+
+    topic(world.client, "jobs")
+    topic(world.client, "jobs-dlq", [letter(0, "jobs"), letter(1, "jobs"), letter(2, "deleted")])
+    page.goto("messages?topic=jobs-dlq")
+    look(page, "dead-letters")
+    submit(page, "Send all 3 on this page back")
+    look(page, "replay", "The target topic does not exist")
+    assert "0 messages" in ask(f"{world.url}/messages?topic=jobs").text
+    submit(page, "Send 2 messages back", to="copies")  # Another target needs another preview.
+    submit(page, "Send 3 messages to copies", to="")
+    submit(page, "Send 2 messages back")
+
+    page.get_by_label("Select 0 / 2").check()
+    submit(page, "Send the selected back")
+    submit(page, "Preview", to="jobs")
+    submit(page, "Send 1 message to jobs")
+    sent = ask(f"{world.url}/messages?topic=jobs").text
+    assert ("3 messages" in sent, "__connect" in sent) == (True, False)
 
 
 def test_an_open_page_shows_a_reassignment_and_then_a_dead_broker(page, world):

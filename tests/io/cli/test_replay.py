@@ -1,0 +1,90 @@
+"""`odradek topic replay` shows what it would send, and sends dead letters back as their applications wrote them."""
+
+import pytest
+
+from odradek.io.client import TopicPartition
+from odradek.io.client.fetcher import Fetcher
+from tests.io.web.console.console_scene import record, topic, write
+
+OWN = (b"trace", b"\xff")
+
+
+def named(prefix, source, partition=1, offset=0):
+    fields = {"topic": source, "partition": partition, "offset": offset}
+    return [(f"{prefix}{name}".encode(), str(value).encode()) for name, value in fields.items()]
+
+
+def spring(prefix, source):
+    return [(prefix + b"topic", source.encode()), (prefix + b"partition", b"\0\0\0\1"), (prefix + b"offset", bytes(8))]
+
+
+def contents(client, name, partition=1):
+    chunks = Fetcher(client, {TopicPartition(name, partition): 0}, wait_ms=0).poll()
+    return [(found.key, found.value, found.headers) for chunk in chunks for found in chunk.records]
+
+
+@pytest.mark.parametrize(
+    "headers",
+    [
+        lambda name: [*named("__connect.errors.", name), (b"__connect.errors.stage", b"VALUE_CONVERTER")],
+        lambda name: [*spring(b"kafka_dlt-original-", name), (b"kafka_dlt-exception-message", b"\x1b[2J")],
+        lambda name: [
+            *spring(b"kafka_original-", name),
+            *spring(b"kafka_original-", "retry"),
+            (b"retry_topic-attempts", b""),
+        ],
+    ],
+    ids=["connect", "spring", "spring with retry topics"],
+)
+def test_a_letter_returns_to_its_partition_with_its_own_headers_after_a_preview(odradek, client, name, headers):
+    topic(client, name, partitions=2)
+    topic(client, f"{name}-dlt", [record(b"\0v", b"k", [OWN, *headers(name)])])
+
+    preview = odradek.ok("topic", "replay", f"{name}-dlt")
+    assert (f"{name}:1@0" in preview.out, "\x1b" in preview.out, contents(client, name)) == (True, False, [])
+    for _ in range(2):
+        odradek.ok("topic", "replay", f"{name}-dlt", "--group", name, "--execute")
+
+    assert contents(client, name) == [(b"k", b"\0v", (OWN,))]
+
+
+def test_a_letter_of_the_broker_is_sent_as_its_original_once_and_never_as_a_tombstone(odradek, client, name):
+    topic(client, name, [record(b"gone", b"k"), record(b"job", b"k", [OWN])])
+    odradek.ok("topic", "delete-records", name, "--before", "1", "--execute")
+    letters = [record(None, None, named("__dlq.errors.", name, 0, offset)) for offset in (1, 1, 0, 99)]
+    topic(client, f"dlq.{name}", [*letters, record(b"gone", b"k", letters[2].headers)])
+    topic(client, f"{name}-again")
+    command = ("topic", "replay", f"dlq.{name}", "--to", f"{name}-again", "--execute")
+
+    assert "nothing was sent, because 2 records cannot be sent" in odradek(*command).err
+    assert "without its headers" in odradek.ok(*command, "--skip-unsendable").out
+    assert contents(client, f"{name}-again", 0) == [(b"k", b"job", (OWN,)), (b"k", b"gone", ())]
+
+
+def test_offsets_select_the_records_and_a_replay_into_the_same_topic_ends(odradek, client, name):
+    topic(client, name, [record(b"%d" % number) for number in range(4)])
+    for selection in (("--offset", 3), ("--from", 1, "--until", 3), ("--from", "-1")):
+        odradek.ok("topic", "replay", name, "--to", name, *selection, "--execute")
+
+    assert b"".join(value for _, value, _ in contents(client, name, 0)) == b"0123" + b"3" + b"12" + b"2"
+    assert "no committed record at offset 99" in odradek("topic", "replay", name, "--offset", 99).err
+
+
+def test_headers_cannot_create_a_topic_or_choose_an_internal_one(odradek, client, name):
+    topic(client, name, [record(b"no headers")])
+    sources = (f"{name}-absent", "_schemas", "not a name\0", "x" * 40_000)
+    write(client, name, [record(b"v", None, named("__connect.errors.", source, "-1", "x")) for source in sources])
+
+    result = odradek.ok("topic", "replay", name, "--execute", "--skip-unsendable", "-o", "json")
+
+    assert [row["action"][:4] for row in result.objects] == ["skip"] * 5
+    assert sources[0] not in odradek.ok("topic", "list").lines
+
+
+def test_a_refused_record_is_reported_and_the_group_stays_before_it(odradek, client, name):
+    topic(client, name, [record(b"without a key")])
+    topic(client, f"{name}-table", cleanup_policy="compact")
+    command = ("topic", "replay", name, "--to", f"{name}-table", "--group", name)
+
+    assert "has sent 0 records" in odradek(*command, "--execute").err
+    assert "1 record would be sent" in odradek.ok(*command).err
