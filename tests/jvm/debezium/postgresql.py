@@ -32,8 +32,8 @@ def programs() -> Path:
 
 
 @contextmanager
-def postgresql() -> Iterator[tuple[int, Callable[[str], None]]]:
-    """The port, and a function that runs a statement and returns when it is committed."""
+def postgresql() -> Iterator[tuple[int, Callable[[str], str]]]:
+    """The port, and a function that runs a statement and returns its one line of output when it is committed."""
     folder = programs()
     with ExitStack() as stack:
         home = stack.enter_context(tempfile.TemporaryDirectory(prefix="postgresql-"))
@@ -54,14 +54,16 @@ def postgresql() -> Iterator[tuple[int, Callable[[str], None]]]:
         ready = [folder / "pg_isready", "--quiet", *where]
         eventually(lambda: subprocess.call(ready, timeout=TIMEOUT_S), lambda code: code == 0, TIMEOUT_S, "pg_isready")
 
-        psql = [folder / "psql", "--no-psqlrc", "--set=ON_ERROR_STOP=1", *where]
-        environment = os.environ | {"PGOPTIONS": f"--statement_timeout={TIMEOUT_S}s"}
+        psql = [folder / "psql", "--no-psqlrc", "--tuples-only", "--no-align", "--set=ON_ERROR_STOP=1", *where]
+        environment = os.environ | {"PGCLIENTENCODING": "UTF8", "PGOPTIONS": f"--statement_timeout={TIMEOUT_S}s"}
         session = stack.enter_context(
-            subprocess.Popen(psql, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=environment)
+            subprocess.Popen(psql, stdin=subprocess.PIPE, stdout=subprocess.PIPE, encoding="utf-8", env=environment)
         )
 
-        def execute(statement: str) -> None:
+        def execute(statement: str) -> str:
             print(f"{statement};", file=session.stdin, flush=True)
-            assert session.stdout.readline(), f"psql ended at: {statement}"
+            line = session.stdout.readline()
+            assert line, f"psql ended at: {statement}"
+            return line
 
         yield port, execute
