@@ -49,7 +49,7 @@ WORKLOAD_OF: Final = {**dict.fromkeys(TXN_MODULES, "transactions"), "Compaction"
 EPILOG: Final = """\
 to test a service of your own, without writing a scenario:
 
-  sim service billing.py --topic orders --records samples.jsonl --group billing
+  sim service billing.py --topic orders --records samples.jsonl
 
 The other commands test the broker.  A seed becomes a plan (settings, clients, faults), and the plan one run in
 simulated time, with every step checked.  The same seed takes the same steps on every machine.
@@ -244,26 +244,43 @@ def add_walkthroughs_options(command: Parser) -> None:
 
 
 def add_service_options(command: Parser) -> None:
-    add = command.add_argument
+    command.epilog = "Options marked with + may be repeated.  Exit codes: 0 passed, 2 failed, 3 no verdict."
+
+    def repeated(name: str, metavar: str, about: str, required: bool = False) -> None:
+        add(name, action="append", default=[], required=required, metavar=metavar, help=f"+ {about}")
+
+    add = command.add_argument_group("the service").add_argument
     add("entry_point", metavar="ENTRY_POINT", help="a script, a module, module:function, or a quoted Python command")
-    add("--topic", required=True, help="the topic that the service reads")
-    add("--records", required=True, metavar="FILE", help="sample records, one on each line; {n} is a running number")
-    add("--group", required=True, help="the consumer group of the service")
-    add("--count", type=count, metavar="N", help="records to write (each line once; 200 if they have {n})")
-    add("--key-separator", metavar="TEXT", help="each line is a key, this text, and a value")
-    add("--partitions", type=count, default=3, metavar="N", help="partitions of each topic (3)")
     add("--instances", type=count, default=2, metavar="N", help="processes of the service (2)")
-    add("--output", action="append", default=[], metavar="TOPIC", help="a topic that it writes; may be repeated")
-    add("--exactly-once", action="store_true", help="fail if a record is twice in a topic of --output")
-    add("--env", action="append", default=[], metavar="NAME=VALUE", help="an environment variable; may be repeated")
-    about = "a further address of the cluster, besides localhost:9092; may be repeated"
-    add("--cluster-address", action="append", default=[], metavar="HOST:PORT", help=about)
+    repeated("--env", "NAME=VALUE", "an environment variable; {home} is an empty directory for each run")
+    add("--group", help="a consumer group that must commit all input (the groups that it uses)")
+    repeated("--output", "TOPIC", "a topic that it must write (the topics that it writes)")
+    add("--exactly-once", action="store_true", help="fail if an input has an effect twice")
+    add = command.add_argument_group("its input").add_argument
+    repeated("--topic", "TOPIC", "a topic that the service reads", True)
+    repeated("--records", "FILE", "samples for each --topic, as lines or a JSON array; {n} is a running number", True)
+    add("--count", type=count, metavar="N", help="records for each topic (each sample once; 200 if they have {n})")
+    add("--key-separator", metavar="TEXT", help="each line is a key, this text, and a value")
+    add("--key-field", metavar="NAME", help="the key is this field of the JSON value, such as customer.id")
+    repeated("--header", "NAME=VALUE", "a header of each record; it may contain {n}")
+    repeated("--key-schema", "[TOPIC=]FILE", "register this .avsc, .proto or .json file, and encode the keys with it")
+    repeated("--value-schema", "[TOPIC=]FILE", "the same for the values")
+    add("--partitions", type=count, default=3, metavar="N", help="partitions of each topic (3)")
+    add = command.add_argument_group("what it connects to").add_argument
+    repeated("--cluster-address", "HOST:PORT", "a further address of the cluster, besides localhost:9092")
     add("--postgres", metavar="URL", help="serve an empty PostgreSQL database at this URL")
     add("--schema", metavar="FILE", help="SQL that prepares that database")
+    add("--migrate", metavar="COMMAND", help="a Python command that runs first, such as 'alembic upgrade head'")
+    add("--redis", metavar="URL", help="serve an empty Redis at this URL")
+    add("--registry", metavar="URL", help="serve a schema registry at this URL (with a schema, http://localhost:8081)")
+    repeated("--http", "URL[=REPLY]", "answer the requests below this URL with BODY, @FILE or STATUS:BODY (200:{})")
+    repeated("--refuse", "HOST:PORT", "an address at which nothing listens, such as that of a collector of traces")
+    add = command.add_argument_group("the runs").add_argument
+    add("--junit", metavar="FILE", help="write the results as JUnit XML")
     add("--seeds", type=count, default=50, metavar="COUNT", help="run the seeds from 0 to COUNT - 1 (50)")
     add("--seed", type=int, action="append", metavar="N", help="run only this seed; may be repeated")
     add("--faults", default="all", metavar="KIND[,KIND]", help="all, services, nodes, databases, none, or kinds (all)")
-    add("--seconds", type=count, default=15, metavar="N", help="the period of faults (15)")
+    add("--seconds", type=count, default=15, metavar="N", help="the working time over which input and faults come (15)")
     add("--nodes", type=count, default=3, metavar="N", help="nodes of the cluster (3)")
     add("--shrink", action="store_true", help="reduce the faults, records and time of a failing seed")
 

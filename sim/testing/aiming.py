@@ -52,7 +52,7 @@ async def strike_node(
     await asyncio.sleep(at)
     node = target if isinstance(target, str) else await target()
     text = OF_NODES[fault].text.format(s=f"{seconds:.1f}")
-    stage.observed.add(node, observed.FAULT, f"({role}) {text}" if role else text, detail=fault)
+    stage.observed.add(node, observed.FAULT, f"({role}) {text}" if role else text, detail=fault, seconds=seconds)
     stage.strike(fault if stage.can(fault) else "node-kill", node, seconds)
     await asyncio.sleep(seconds)
 

@@ -17,7 +17,7 @@ from odradek.core.config.address import Address, parse_address
 from odradek.core.errors import RETRIABLE, ErrorCode
 from odradek.core.records.batch import parse
 from odradek.core.records.build import build
-from odradek.core.records.read import Record, records
+from odradek.core.records.read import Record, RecordHeader, records
 from odradek.core.wire import commits, fetch, membership, metadata, produce, producers, topics
 from odradek.core.wire.frames import decode_response, encode_request
 from odradek.sim.testing.batches import batches_in
@@ -28,7 +28,7 @@ Route = tuple[Address, str, int]
 """The key by which batches are grouped into one Produce request: the leader's address, the topic and the producer
 id."""
 
-VERSIONS: Final = {0: 8, 1: 11, 3: 8, 9: 7, 10: 2, 19: 5, 22: 1}
+VERSIONS: Final = {0: 8, 1: 11, 3: 8, 8: 7, 9: 7, 10: 2, 19: 5, 22: 1}
 """The version in which each API is used, by API key."""
 REQUEST_TIMEOUT_S: Final = 3.0
 """The timeout of one request, including the time to connect."""
@@ -68,6 +68,8 @@ class ScenarioClient:
         """The batches of the next request, and the task that sends it."""
         self._read: dict[Partition, tuple[int, list[Message]]] = {}
         """For each partition: the offset up to which it was read, and its records so far."""
+        self.records: dict[Partition, list[Record]] = {}
+        """The records that `read` has returned, with their timestamps and headers."""
         self.unstable: dict[Partition, range] = {}
         """For each partition, as it was last read: the offsets from its last stable offset to its high watermark."""
 
@@ -105,14 +107,22 @@ class ScenarioClient:
         return await self._retry(attempt)
 
     async def append(
-        self, partition: Partition, pairs: Sequence[tuple[bytes | None, bytes | None]], producer: int, sequence: int
+        self,
+        partition: Partition,
+        pairs: Sequence[tuple[bytes | None, bytes | None]],
+        producer: int,
+        sequence: int,
+        headers: Sequence[tuple[RecordHeader, ...]] = (),
     ) -> range:
         """Write keys and values as one batch of an idempotent producer, and return their offsets.
 
         As with any client, the batches that are ready for one leader at the same moment travel in one request.
         """
         now_ms = int(time.time() * 1000)
-        batch_records = [Record(number, now_ms, key, value) for number, (key, value) in enumerate(pairs)]
+        batch_records = [
+            Record(number, now_ms, key, value, headers[number] if headers else ())
+            for number, (key, value) in enumerate(pairs)
+        ]
         batch = build(batch_records, producer_id=producer, producer_epoch=0, base_sequence=sequence)
         data = produce.PartitionProduceData(index=partition[1], records=memoryview(batch))
 
@@ -144,6 +154,7 @@ class ScenarioClient:
                 if header.is_control:
                     aborted -= began
                 elif not (began and header.is_transactional):
+                    self.records.setdefault(partition, []).extend(unread)
                     messages += [
                         Message(partition[1], visible.offset, visible.key, visible.value) for visible in unread
                     ]
@@ -170,14 +181,28 @@ class ScenarioClient:
                 position = header.next_offset
         return False
 
+    async def commit(self, group: str, offsets: Mapping[Partition, int]) -> None:
+        """Set the offsets of a group that has no member."""
+        by_topic: dict[str, list[commits.OffsetCommitRequestPartition]] = {}
+        for (topic, index), offset in offsets.items():
+            entry = commits.OffsetCommitRequestPartition(partition_index=index, committed_offset=offset)
+            by_topic.setdefault(topic, []).append(entry)
+        entries = (commits.OffsetCommitRequestTopic(name=name, partitions=tuple(own)) for name, own in by_topic.items())
+        request = commits.OffsetCommitRequest(group_id=group, topics=tuple(entries))
+
+        async def attempt() -> None:
+            for topic in (await self._call_coordinator(group, request)).topics:
+                for result in topic.partitions:
+                    check(result.error_code, f"group {group}")
+
+        await self._retry(attempt)
+
     async def committed(self, group: str) -> dict[Partition, int]:
         """Return the committed offsets of a group, once no open transaction has offsets pending."""
 
         async def attempt() -> dict[Partition, int]:
-            coordinator = await self._call_any(membership.FindCoordinatorRequest(key=group))
-            check(coordinator.error_code, f"group {group}")
             request = commits.OffsetFetchRequest(group_id=group, topics=None, require_stable=True)
-            response = await self._call(Address(coordinator.host, coordinator.port), request)
+            response = await self._call_coordinator(group, request)
             results = {
                 (topic.name, fetched.partition_index): fetched
                 for topic in response.topics
@@ -254,6 +279,11 @@ class ScenarioClient:
         if partition not in self._leaders:
             await self._fetch_metadata(partition[0])
         return self._leaders[partition]
+
+    async def _call_coordinator(self, group: str, body: Any) -> Any:
+        coordinator = await self._call_any(membership.FindCoordinatorRequest(key=group))
+        check(coordinator.error_code, f"group {group}")
+        return await self._call(Address(coordinator.host, coordinator.port), body)
 
     async def _call_any(self, body: Any) -> Any:
         return await self._call(self._bootstrap[0], body)

@@ -1,142 +1,114 @@
-"""`sim service` tests a service without a scenario. It checks only the promises that need no assertion.
+"""`sim service` tests a service without a scenario. This module runs the campaign (`verdict/`), and prints the verdict.
 
-The scenario that it runs is `scenario` below. A user who needs more can start from that function.
+The verdict goes to standard output. Progress and warnings go to standard error.
 """
 
 import argparse
-import os
 import shlex
 import sys
-import warnings
+from collections import Counter
 from functools import partial
 from pathlib import Path
-from typing import NamedTuple
+from typing import Final
 
-from odradek.sim.testing.faults import kinds_named
-from odradek.sim.testing.services import program_of
-from odradek.sim.testing.simulation import ScenarioFailed, Seeds, simulate
-from odradek.sim.testing.world import Input, World
+from odradek.sim.testing.faults import OF_DATABASES, kinds_named
+from odradek.sim.testing.observed import GROUP_PROMISES
+from odradek.sim.testing.runs import Run, Setup
+from odradek.sim.testing.search import Findings, Search
+from odradek.sim.testing.services import name_of
+from odradek.sim.testing.shipping import packed
+from odradek.sim.testing.simulation import NODES_MAX, failure_report, search_in_child, write_timeline
+from odradek.sim.testing.verdict import setup_problems
+from odradek.sim.testing.verdict.campaign import Campaign, Coverage, name_of_run
+from odradek.sim.testing.verdict.junit import Case, junit_xml
+from odradek.sim.testing.verdict.model import ServiceTest
+from odradek.sim.testing.verdict.options import service_test
 
-FAILED = 2
-NUMBER = b"{n}"
-"""In a sample record this stands for a running number."""
-
-
-class ServiceTest(NamedTuple):
-    """This is what the command line says about the service."""
-
-    entry_point: str
-    topic: str
-    group: str
-    records: list[Input]
-    partitions: int
-    instances: int
-    outputs: list[str]
-    """The topics that the service writes."""
-    exactly_once: bool
-    environment: dict[str, str]
-    cluster_addresses: list[str]
-    postgres_url: str | None
-    schema: str
-    """SQL that prepares the database."""
-
-
-async def scenario(test: ServiceTest, world: World) -> None:
-    """Produce the input records, start the instances of the user's service, and check that its group consumes all input
-    and loses no record. With `test.exactly_once`, also check that no output appears twice."""
-    world.expose_cluster(*test.cluster_addresses)
-    if test.postgres_url is not None:
-        database = world.postgres(test.postgres_url)
-        if test.schema:
-            await database.query(test.schema)
-    for topic in (test.topic, *test.outputs):
-        await world.create_topic(topic, test.partitions)
-    world.produce(test.topic, test.records)
-    for _ in range(test.instances):
-        world.spawn(test.entry_point, env=test.environment)
-    await world.settled(test.group, [test.topic])
-    await world.nothing_lost(*test.outputs)
-    for topic in test.outputs if test.exactly_once else ():
-        await world.nothing_twice(topic)
+FAILED: Final = 2
+NO_VERDICT: Final = 3
+"""The exit code after a problem of the set-up, and if the effects of the service could not be checked."""
+LIMIT_S: Final = 7200.0
+"""The simulated time that a run may take. Each of its faults may cost the service a timeout of minutes."""
+VARIES: Final = "its effects differ between runs without faults, or do not depend on the input"
 
 
 def run(options: argparse.Namespace) -> int:
     """Run the command, and return its exit code. Raises ValueError for options that cannot work."""
-    test = _test_of(options)
-    seeds = Seeds(options.seed or range(options.seeds))
-    seeds.repeat = shlex.join(_without_seeds(options.words)) + " --seed"
-    with warnings.catch_warnings():
-        warnings.showwarning = lambda message, *details: print(f"warning: {message}", file=sys.stderr)
+    test = service_test(options)
+    if options.nodes > NODES_MAX:
+        raise ValueError(f"use 1 to {NODES_MAX} nodes, not {options.nodes}")
+    config = {"num.partitions": str(test.partitions)}
+    setup = Setup(kinds_named(options.faults), test.seconds, options.nodes, config, LIMIT_S)
+    if setup.kinds and set(setup.kinds) <= set(OF_DATABASES) and not (test.postgres_url or test.redis_url):
+        print(f"warning: no fault will strike: --faults {options.faults} needs --postgres or --redis", file=sys.stderr)
+    _write_junit(options, [Case("verdict", result="error", text="The command was interrupted.")])
+    runs = [Run(seed, ()) for seed in options.seed or range(options.seeds)]
+    parcel = packed(partial(programs, test.entry_point, test.migration))
+    search = Search(parcel, setup, runs, options.shrink, Campaign(test, aims=not options.seed))
+    findings = search_in_child(search, partial(print, file=sys.stderr))
+    cases = [Case(name_of_run(passed, findings.summary), passed.processor_s) for passed in findings.passed]
+    code, text = _failed(options, findings, cases) if findings.failure else _passed(test, findings, cases)
+    print(text)
+    _write_junit(options, cases)
+    return code
+
+
+def programs(*commands: str | None) -> tuple[str | None, ...]:
+    """This takes the position of a scenario, in whose arguments the search process looks for libraries to preload."""
+    return commands
+
+
+def _failed(options: argparse.Namespace, findings: Findings, cases: list[Case]) -> tuple[int, str]:
+    """Return the exit code and the report of a campaign with a failed run, and add that run to `cases`."""
+    failure = findings.shrunk or findings.failure
+    assert failure is not None
+    coverage: Coverage | None = findings.summary
+    if coverage is None and failure.rule not in GROUP_PROMISES:
+        cases.append(Case("set-up", failure.processor_s, "error", setup_problems.report(failure)))
+        return NO_VERDICT, cases[-1].text
+    name = "a run without faults" if coverage is None else name_of_run(failure, coverage)
+    note = "It has no faults." if coverage is None else ""
+    if coverage is not None and failure.seed in coverage.aimed:
+        note = f"It kills each instance at this moment: {coverage.aimed[failure.seed]}."
+    report = failure_report(findings, shlex.join(_without_seeds(options.words)) + " --seed", note=note)
+    page = write_timeline(name_of(options.entry_point), report, failure)
+    cases.append(Case(name, failure.processor_s, "failure", f"{report}\ntimeline: {page.as_uri()}"))
+    return FAILED, cases[-1].text
+
+
+def _passed(test: ServiceTest, findings: Findings, cases: list[Case]) -> tuple[int, str]:
+    """Return the exit code and the verdict of a campaign without a failure, and add to `cases` what is unchecked."""
+    coverage: Coverage = findings.summary
+    runs = findings.passed
+    aimed = [coverage.aimed[passed.seed] for passed in runs if passed.seed in coverage.aimed]
+    seeds = len(runs) - len(aimed) or len(runs)
+    faults = sum(passed.result.faults for passed in runs)
+    lines = [f"checked:     {check}" for check in coverage.checked]
+    lines += [f"not checked: {target}: {VARIES}" for target in coverage.unchecked]
+    if not lines:
+        lines.append("not checked: loss and duplicates, since the service only reads: no record, row or call was seen")
+    if not coverage.checked and (coverage.unchecked or test.exactly_once):
+        lines.append(f"There is no verdict. {seeds} seeds with {faults} faults show only that nothing stalls or skips.")
+        cases.append(Case("verdict", result="error", text="\n".join(lines)))
+        return NO_VERDICT, cases[-1].text
+    cases += [Case(target, result="skipped", text=f"not checked: {VARIES}") for target in coverage.unchecked]
+    if aimed:
+        lines.append(f"killed at:   {', '.join(dict.fromkeys(aimed))}")
+    for target, count in Counter(target for passed in runs for target in passed.result.duplicated).items():
+        lines.append(f"duplicates:  {target}, in {count} of {len(runs)} runs; --exactly-once forbids them")
+    promises = ", ".join(GROUP_PROMISES)
+    promises += ", no proven loss" if coverage.checked else "; only stalls and skips were checked"
+    promises += ", nothing twice" * test.exactly_once
+    return 0, "\n".join([f"{seeds} seeds passed, with {faults} faults: {promises}", *lines])
+
+
+def _write_junit(options: argparse.Namespace, cases: list[Case]) -> None:
+    if options.junit:
         try:
-            runs = simulate(
-                partial(scenario, test),
-                seeds,
-                faults=options.faults,
-                seconds=options.seconds,
-                nodes=options.nodes,
-                shrink=options.shrink,
-            )
-        except ScenarioFailed as failure:
-            print(failure)
-            return FAILED
-    promises = ["no partition stalls", "nothing skipped", "no proven loss", *["nothing twice"] * test.exactly_once]
-    print(f"{len(runs)} seeds passed, with {sum(len(run.faults) for run in runs)} faults: {', '.join(promises)}")
-    return 0
-
-
-def _test_of(options: argparse.Namespace) -> ServiceTest:
-    program_of(options.entry_point, ())
-    kinds_named(options.faults)
-    if options.exactly_once and not options.output:
-        raise ValueError("--exactly-once checks the topics of --output: name one")
-    if options.schema and not options.postgres:
-        raise ValueError("--schema prepares the database of --postgres: give its URL")
-    for setting in options.env:
-        if "=" not in setting[1:]:
-            raise ValueError(f"--env takes NAME=VALUE, not {setting!r}")
-    records = _records(options.records, options.count, options.key_separator)
-    if options.exactly_once and len(set(records)) < len(records):
-        raise ValueError(f"--exactly-once needs records that differ: put {NUMBER.decode()} into the samples")
-    return ServiceTest(
-        entry_point=options.entry_point,
-        topic=options.topic,
-        group=options.group,
-        records=records,
-        partitions=options.partitions,
-        instances=options.instances,
-        outputs=options.output,
-        exactly_once=options.exactly_once,
-        environment=dict(setting.split("=", 1) for setting in options.env),
-        cluster_addresses=options.cluster_address,
-        postgres_url=options.postgres,
-        schema=_read(options.schema).decode("utf-8-sig") if options.schema else "",
-    )
-
-
-def _records(path: str, count: int | None, key_separator: str | None) -> list[Input]:
-    """Return `count` records from the lines of a file. By default, samples with a running number make 200 records, and
-    others are written once each."""
-    samples = [line for line in _read(path).removeprefix(b"\xef\xbb\xbf").splitlines() if line.strip()]
-    if not samples:
-        raise ValueError(f"{path} has no record: put one on each line")
-    count = count or max(len(samples), 200 * any(NUMBER in sample for sample in samples))
-    lines = [samples[number % len(samples)].replace(NUMBER, b"%d" % number) for number in range(count)]
-    if key_separator is None:
-        return list(lines)
-    records: list[Input] = []
-    for line in lines:
-        key, separator, value = line.partition(os.fsencode(key_separator))
-        if not separator:
-            raise ValueError(f"{path}: the record {line[:80]!r} has no key separator {key_separator!r}")
-        records.append((key, value))
-    return records
-
-
-def _read(path: str) -> bytes:
-    try:
-        return Path(path).read_bytes()
-    except OSError as error:
-        raise ValueError(f"{path}: {error.strerror}") from None
+            Path(options.junit).parent.mkdir(parents=True, exist_ok=True)
+            Path(options.junit).write_text(junit_xml(name_of(options.entry_point), cases), "utf-8")
+        except OSError as error:
+            raise ValueError(f"--junit {options.junit}: {error.strerror}") from None
 
 
 def _without_seeds(words: list[str]) -> list[str]:

@@ -10,6 +10,7 @@ Invariant: a finding has a cause only if the events show every step of it. A rec
 been filtered out on purpose, so such a finding has no cause, and no advice.
 """
 
+import re
 from collections.abc import Iterator
 from functools import cached_property
 from itertools import pairwise
@@ -31,6 +32,8 @@ DEADLY: Final = ("kill", "stop")
 INTERRUPTING: Final = (*DEADLY, "pause", "cut")
 CRASHES_FOR_POISON: Final = 3
 """The fewest crashes after deliveries of one record for which that record is reported as their cause."""
+WORKING_MS: Final = 10_000
+"""A process that ends within this time after a delivery may still have been working on it."""
 ASCENDING_SHARE: Final = 0.7
 """The numbers in records count as their intended order if they ascend in at least this fraction of adjacent pairs."""
 IDEMPOTENT: Final = "Make the effect idempotent, for example with a unique key from the record."
@@ -95,6 +98,44 @@ class Diagnosis:
                 yield from self._miscounted(target, attempts)
                 yield from self._reordered(target, attempts)
         yield from self._aborted_reads()
+
+    def established(self, kind: str, record: Followed, target: str) -> Finding:
+        """Explain a loss or a duplicate that the comparison with a run without faults has established. The last word
+        of `target` is the name of the topic, the table or the route."""
+        name = re.compile(rf'(^|[ ."]){re.escape(target.rsplit(maxsplit=1)[-1])}($|[ "])')
+        for found in self.findings():
+            explains = found.cause or (kind == DOUBLED and found.possibility)
+            if explains and (found.kind, found.record) == (kind, record) and name.search(found.target):
+                return found
+        deliveries = list(record.deliveries)
+        if kind == DOUBLED:
+            finding = Finding(kind, record, target, f"reached {target} too often")
+            if len(deliveries) < 2:
+                return finding
+            life = self._events[deliveries[0]].who
+            reason, evidence = self._why_not_committed(life, deliveries[0], deliveries[1])
+            text = f"It was delivered again: {life} {reason}. {IDEMPOTENT}"
+            return finding._replace(possibility=text, evidence=evidence)
+        finding = Finding(kind, record, target, f"lacks an effect in {target} that it has without faults")
+        for delivery in reversed(deliveries):
+            if (commit := self._history.commit_past(record, delivery, (COMMIT_SENT, COMMIT))) is not None:
+                return self._with_commit(finding, delivery, commit)
+        return finding
+
+    def _with_commit(self, finding: Finding, delivery: int, commit: int) -> Finding:
+        """Add to an established loss what the events show around the commit that has passed its record."""
+        life = self._events[commit].who
+        text = f"{life} committed past it before it reached {finding.target}"
+        writes = (observed.ACK, observed.DATABASE_COMMIT, observed.HTTP_CALL)
+        end = self._end_of(life, commit)
+        faults = [at for at in range(commit) if self._events[at].detail.startswith("db-")][-1:]
+        was_working = end is not None and self._events[end].ms - self._events[delivery].ms < WORKING_MS
+        is_untouched = len(finding.record.deliveries) == 1 and not finding.record.actions and not faults
+        if end and was_working and is_untouched and not any(self._history.of_life(life, writes, commit, end)):
+            cause = f"{text}, and then {self._ending(end)}. Commit an offset only after its work is complete."
+            return finding._replace(cause=cause, evidence=(commit, end))
+        hint = "Look for an error that the service ignores, for work in a buffer, or for state that a restart loses."
+        return finding._replace(possibility=f"{text}. {hint}", evidence=(*faults, commit, *filter(None, [end])))
 
     def uncommitted(self, partition: Partition, offsets: range) -> Finding | None:
         """Explain why a group has skipped these records, or has not committed them."""

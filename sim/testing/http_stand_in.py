@@ -29,6 +29,7 @@ READ_BYTES: Final = 1 << 16
 BODY_BYTES_SHOWN: Final = 200
 KEY_HEADER: Final = re.compile(r"idempoten|^paypal-request-id$")
 """The names of the headers that hold an idempotency key."""
+READING_METHODS: Final = ("GET", "HEAD", "OPTIONS")
 DEFAULT_PORTS: Final = {"http": 80, "https": 443}
 
 
@@ -68,6 +69,16 @@ def address_of(url: str) -> str:
     if parts.scheme not in DEFAULT_PORTS or not parts.hostname or parts.path.strip("/") or parts.query:
         raise ValueError(f"give a URL without a path, such as 'https://payments.example', not {url!r}")
     return f"{parts.hostname}:{parts.port or DEFAULT_PORTS[parts.scheme]}"
+
+
+def route_of(address: str, request: HttpRequest) -> str:
+    """Return the method and the URL of a request, without the segments that have a digit and so are most likely ids."""
+    return f"{request.method} {address}" + re.sub(r"/[^/]*\d[^/]*(?<!/v\d)", "/…", request.path)
+
+
+def idempotency_key(request: HttpRequest) -> str:
+    """Return the idempotency key in the headers of a request; empty if it has none."""
+    return next((value for name, value in request.headers.items() if KEY_HEADER.search(name)), "")
 
 
 def _with_scheme(url: str) -> str:
@@ -142,13 +153,12 @@ class HttpStandIn:
     def _record(self, request: HttpRequest, status: int | None) -> None:
         """Record the HTTP call as an event of the run. A request that only reads is recorded without a `Change`."""
         body = request.body[:BODY_BYTES_SHOWN].decode(errors="replace")
-        key = next((value for name, value in request.headers.items() if KEY_HEADER.search(name)), "")
+        key = idempotency_key(request)
         text = f"called {request.method} {self.address}{request.target} {body}".rstrip()
         text += (f" with the idempotency key {key}" if key else "") + ("" if status is None else f": {status}")
-        route = re.sub(r"/[^/]*\d[^/]*(?<!/v\d)", "/…", request.path)  # A segment with a digit is most likely an id.
-        target = f"{request.method} {self.address}{route}"
+        target = route_of(self.address, request)
         change = Change(target, f"{request.target} {body}", text, key, may_be_idempotent=request.method != "POST")
-        changes = () if request.method in ("GET", "HEAD", "OPTIONS") else (change,)
+        changes = () if request.method in READING_METHODS else (change,)
         observed = self._stage.observed
         tag = FAILED if status is not None and status >= 400 else ""
         observed.add(observed.latest_life(request.client), HTTP_CALL, text, tag=tag, changes=changes)

@@ -57,7 +57,7 @@ OVERWRITES: Final = "overwrites"
 """The tag of an event for a shared list, set or dict from which values are also removed. Its contents are seen only
 when a thread blocks, so a missing value does not prove that it was never added."""
 FAILED: Final = "failed"
-"""An HTTP call was answered with an error status."""
+"""An HTTP call was answered with an error status, or a database has refused a statement."""
 
 LOST_RESPONSE: Final = "lost-response"
 """The `detail` of the fault in which a fake web service has handled a request, and its response was lost."""
@@ -67,6 +67,10 @@ NO_STALL: Final = "no partition stalls"
 NOTHING_SKIPPED: Final = "nothing skipped"
 GROUP_PROMISES: Final = (NO_STALL, NOTHING_SKIPPED)
 """The names of the built-in checks whose failure (`PromiseBroken`) carries offsets of a consumer group's input."""
+LOSS: Final = "loss"
+DUPLICATE: Final = "duplicate"
+WRONG_STATE: Final = "wrong state"
+"""These three name the ways in which a run of `sim service` can differ from its runs without faults."""
 
 ANY_SERVICE: Final = "*"
 SOURCE: Final = "the scenario"
@@ -125,6 +129,27 @@ class Event(NamedTuple):
     changes: tuple[Change, ...] = ()
     batches: Mapping[Partition, bytes] = {}
     """The record batches that were sent or delivered. Only a report decodes them."""
+    seconds: float = 0.0
+    """How long a fault lasts."""
+
+
+class Clients:
+    """This is what the requests of the services have shown about their Kafka clients."""
+
+    def __init__(self) -> None:
+        self.groups: dict[str, set[str]] = {}
+        """The topics for which each consumer group has requested or committed offsets."""
+        self.positions: dict[Partition, int] = {}
+        """The highest offset that any consumer has reached in each partition that was fetched."""
+        self.starts_at_end = False
+        """Whether a consumer has begun at the end of a partition, as with `auto.offset.reset=latest`."""
+        self.session_ms = 0
+        """The longest session timeout. The next two are the longest timeouts of a rebalance and of a transaction."""
+        self.rebalance_ms = 0
+        self.transaction_ms = 0
+
+    def reached(self, partition: Partition, offset: int) -> None:
+        self.positions[partition] = max(offset, self.positions.get(partition, 0))
 
 
 class Observed:
@@ -141,6 +166,8 @@ class Observed:
         """False if records or changes are missing from the events, because a size limit was reached."""
         self.before_event: Callable[[], None] = lambda: None
         """Called first by `add`, to record what has happened before that event."""
+        self.after_event: Callable[[Event], None] = lambda event: None
+        self.clients = Clients()
         self._batch_bytes = 0
         self._lives: dict[str, str] = {}
 
@@ -155,6 +182,7 @@ class Observed:
         tag: str = "",
         changes: tuple[Change, ...] = (),
         batches: Mapping[Partition, bytes] | None = None,
+        seconds: float = 0.0,
     ) -> None:
         """Record an event.  Raises OverflowError beyond `EVENTS_MAX`."""
         self.before_event()
@@ -163,8 +191,10 @@ class Observed:
         self._batch_bytes += sum(map(len, (batches or {}).values()))
         if self._batch_bytes > BATCH_BYTES_MAX:
             self.is_complete = False
-            batches = None
-        self.events.append(Event(self.clock(), who, kind, text, offsets or {}, detail, tag, changes, batches or {}))
+            batches = dict.fromkeys(batches or (), b"")
+        event = Event(self.clock(), who, kind, text, offsets or {}, detail, tag, changes, batches or {}, seconds)
+        self.events.append(event)
+        self.after_event(event)
         if kind == START:
             self._lives[service_of(who)] = who
         if self.triggers and who != SOURCE:

@@ -79,6 +79,9 @@ class ChildProcess:
         code = self._exit_code()
         return None if code is None else f"exit code {code}" if code else ""
 
+    def error_line(self) -> str:
+        return ""  # A real process prints its traceback.
+
     def kill(self) -> None:
         if self._exit_code() is None:
             self._signal(signal.SIGKILL)

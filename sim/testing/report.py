@@ -11,7 +11,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from odradek.sim.testing import observed
-from odradek.sim.testing.diagnosis import LOST, REORDERED, Diagnosis, Finding
+from odradek.sim.testing.diagnosis import DOUBLED, LOST, REORDERED, Diagnosis, Finding
 from odradek.sim.testing.following import WORD, Followed, History
 from odradek.sim.testing.observed import COMMIT, COMMIT_SENT, CRASH, FAULT, OUTPUT, REFUSED, Event, Partition, named
 from odradek.sim.testing.runs import Run
@@ -26,6 +26,26 @@ OUTPUT_LINES: Final = 8
 LINE_CHARS_MAX: Final = 240
 LINGER_MS: Final = 10_000
 """The last fault of a node before a record's first step is shown if it began within this time."""
+PROMISE_HEADLINES: Final = {
+    observed.NO_STALL: "A partition stalls",
+    observed.NOTHING_SKIPPED: "Records were skipped",
+    "nothing lost": "Data was lost",
+    "nothing twice in the output": "Data was duplicated",
+    "all records are visible": "Records are hidden",
+    "a condition comes true": "A condition stays false",
+}
+"""What has gone wrong if the built-in check with this name fails."""
+HEADLINES: Final = PROMISE_HEADLINES | {
+    observed.LOSS: "Data was lost",
+    observed.DUPLICATE: "Data was duplicated",
+    observed.WRONG_STATE: "The final state is wrong",
+}
+
+
+def headline(run: Run) -> str:
+    """Return one line that says what went wrong in a failed run."""
+    line = (run.message or run.failure).strip().partition("\n")[0]
+    return HEADLINES[run.rule] + line.removeprefix(run.rule) if run.rule in HEADLINES else line
 
 
 def explanation(run: Run) -> list[str]:
@@ -35,26 +55,53 @@ def explanation(run: Run) -> list[str]:
     else:
         lines, is_explained = ["The run has too much data to follow single records.", ""], False
     lines += ["Faults and errors:", *(_incidents(run.events, is_explained) or ["  No fault had come."]), ""]
+    return lines + last_output(run)
+
+
+def last_output(run: Run) -> list[str]:
+    """Return the section with the last lines that the services have printed, if there are any."""
     output = [_line(event) for event in run.events if event.kind == OUTPUT] or [
         f"  {line[:LINE_CHARS_MAX]}" for line in run.output.splitlines()
     ]
-    return [*lines, "The last output of the services:", *output[-OUTPUT_LINES:], ""] if output else lines
+    return ["The last output of the services:", *output[-OUTPUT_LINES:], ""] if output else []
+
+
+def path_of(run: Run) -> dict[int, str]:
+    """Return the steps of the first record that the report follows, by the indexes of their events."""
+    if not run.is_complete:
+        return {}
+    history = History(run.events, run.logs)
+    chosen, _, _ = _choose(run, history)
+    return _path(history, min(chosen, key=_priority)) if chosen else {}
+
+
+def _choose(run: Run, history: History) -> tuple[list[Finding], list[Finding], bool]:
+    """Return the findings that explain a failure, all findings of the run, and whether the former are only a guess."""
+    diagnosis = Diagnosis(history)
+    if run.rule in (observed.LOSS, observed.DUPLICATE, observed.WRONG_STATE):
+        kind = DOUBLED if run.rule == observed.DUPLICATE else LOST
+        records = [history.at[partition, offsets.start] for partition, offsets in run.offsets.items()]
+        return [diagnosis.established(kind, record, run.target) for record in records], [], False
+    findings = list(diagnosis.findings())
+    chosen = _named_by_promise(run, diagnosis, findings) if run.offsets else _named_by_message(run.message, findings)
+    if chosen or run.offsets:
+        return chosen, findings, False
+    explained = [finding for finding in findings if finding.cause or finding.possibility]
+    # Many services do not keep the order of their records, and do not need to.
+    return [finding for finding in explained if finding.kind != REORDERED] or explained, findings, bool(explained)
+
+
+def _priority(finding: Finding) -> tuple[bool, bool]:
+    return not finding.cause, finding.kind != LOST
 
 
 def _findings(run: Run) -> tuple[list[str], bool]:
     """Return the lines about the records that went wrong, and whether they have a proven cause."""
-    lines: list[str] = []
     history = History(run.events, run.logs)
-    diagnosis = Diagnosis(history)
-    findings = list(diagnosis.findings())
-    chosen = _named_by_promise(run, diagnosis, findings) if run.offsets else _named_by_message(run.message, findings)
-    if not chosen and not run.offsets:
-        explained = [finding for finding in findings if finding.cause or finding.possibility]
-        # Many services do not keep the order of their records, and do not need to.
-        if chosen := [finding for finding in explained if finding.kind != REORDERED] or explained:
-            lines += ["The failure names no record. This happened in the run, and may have led to it:", ""]
+    chosen, findings, is_guess = _choose(run, history)
+    lines = ["The failure names no record. This happened in the run, and may have led to it:", ""] if is_guess else []
     sorts: dict[tuple[str, str], Finding] = {}
-    for finding in sorted(chosen, key=lambda finding: (not finding.cause, finding.kind != LOST)):
+    for finding in sorted(chosen, key=_priority):
         if finding.cause or not sorts:
             sorts.setdefault((finding.kind, finding.target), finding)
     counts = Counter((finding.kind, finding.target) for finding in findings)
@@ -108,7 +155,7 @@ def _mentions(run: Run) -> Iterator[str]:
 # The steps of one record ---------------------------------------------------------------------------------------------
 
 
-def _trail(history: History, finding: Finding) -> list[str]:
+def _path(history: History, finding: Finding) -> dict[int, str]:
     events = history.events
     steps = _steps(history, finding.record)
     if finding.other is not None:
@@ -118,7 +165,11 @@ def _trail(history: History, finding: Finding) -> list[str]:
         steps.setdefault(position, events[position].text)
     if steps:
         steps = _circumstances(history, finding.record, steps) | steps
-    lines = [_line(events[position]._replace(text=steps[position])) for position in sorted(steps)]
+    return dict(sorted(steps.items()))
+
+
+def _trail(history: History, finding: Finding) -> list[str]:
+    lines = [_line(history.events[position]._replace(text=text)) for position, text in _path(history, finding).items()]
     if len(lines) > STEPS_MAX:
         half = STEPS_MAX // 2
         lines[half:-half] = [f"           and {len(lines) - STEPS_MAX} more steps"]

@@ -47,6 +47,7 @@ class Setup(NamedTuple):
     """The length of the period in which faults strike."""
     nodes: int
     config: dict[str, str]
+    limit_s: float = LIMIT_S
 
 
 class Run(NamedTuple):
@@ -76,16 +77,23 @@ class Run(NamedTuple):
     """The partitions that the scenario has read."""
     is_complete: bool = True
     """False if records or changes are missing from `events`, because a size limit was reached."""
+    target: str = ""
+    """The topic, table or route that the failure concerns, if it is known."""
+    start_s: int = 0
+    """How much later than usual the simulated clocks begin."""
+    result: Any = None
+    """The value of `World.result` at the end."""
 
     def planned(self) -> "Run":
         """Return the input of this run, without its result."""
-        return Run(self.seed, self.faults, records_max=self.records_max)
+        return Run(self.seed, self.faults, records_max=self.records_max, start_s=self.start_s)
 
 
 def failed(run: Run, error: BaseException) -> Run:
     """The run with this exception of its scenario as its failure."""
     if isinstance(error, PromiseBroken):
-        return run._replace(failure=str(error), rule=str(error).partition(":")[0], offsets=error.offsets)
+        rule = str(error).partition(":")[0]
+        return run._replace(failure=str(error), rule=rule, offsets=error.offsets, target=error.target)
     frames = traceback.extract_tb(error.__traceback__)
     own = [frame for frame in frames if not frame.filename.startswith(_HIDDEN)] or frames
     message = "".join(traceback.format_exception_only(error))[:FAILURE_CHARS_MAX]
@@ -102,14 +110,14 @@ def simulated(scenario: Scenario, setup: Setup, run: Run, home: str) -> Run:
     gc.disable()  # A finalizer would run in whichever thread holds the baton.
     began, escapes = time.process_time(), Escapes()
     lives, output_path = Lives(scenario, home, escapes), os.path.join(home, OUTPUT_FILE)
-    stage = VirtualStage(run.seed, setup.nodes, CONFIG | setup.config, escapes, lives, output_path)
+    stage = VirtualStage(run.seed, setup.nodes, CONFIG | setup.config, escapes, lives, output_path, run.start_s)
     patches.before_run(str(run.seed), home)
     world = World(stage, run.seed, run.faults, setup.seconds, home, run.records_max)
     process = stage.start(SCENARIO, SCENARIO, partial(world.play, scenario), Launch({}))
     try:
-        if not stage.run_until(lambda: process.ending() is not None, setup.seconds + LIMIT_S):
-            failure = f"the scenario did not end within {LIMIT_S:g} simulated seconds: it waits at {world.waits_at()}"
-            run = run._replace(failure=failure, rule="end")
+        if not stage.run_until(lambda: process.ending() is not None, setup.seconds + setup.limit_s):
+            failure = f"the scenario did not end within {setup.limit_s:g} simulated seconds"
+            run = run._replace(failure=f"{failure}: it waits at {world.waits_at()}", rule="end")
     except Escaped:
         assert escapes.found
     if escapes.found:
@@ -124,6 +132,7 @@ def simulated(scenario: Scenario, setup: Setup, run: Run, home: str) -> Run:
         logs=stage.observed.logs if run.failure else {},
         is_complete=stage.observed.is_complete,
         records_produced=world.records_produced,
+        result=world.result,
         digest=stage.digest,
         warnings=(*escapes.warnings, *world.warnings),
         processor_s=time.process_time() - began + os.times().children_user + os.times().children_system,

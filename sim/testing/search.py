@@ -15,7 +15,7 @@ from collections.abc import Callable, Generator, Sequence
 from contextlib import closing, suppress
 from importlib import import_module
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from odradek.core.wire.compile import compiled, decoder, encoder
 from odradek.sim.testing.librdkafka.watchdog import describe_death
@@ -41,6 +41,8 @@ class Search(NamedTuple):
     setup: Setup
     runs: list[Run]
     shrink: bool
+    strategy: "Callable[[Forks, Search, Callable[[str], object]], Findings] | None" = None
+    """What the child process calls in place of `searched`."""
 
 
 class Findings(NamedTuple):
@@ -52,13 +54,15 @@ class Findings(NamedTuple):
     repeated: Run | None = None
     """The second run of the seed that failed."""
     shrunk: Run | None = None
+    summary: Any = None
+    """What a `Search.strategy` has found out besides."""
 
 
 class Forks:
     """Runs a scenario in forks of this process, one on each core.  A core that becomes free gets the next run."""
 
     def __init__(self, scenario: Scenario, setup: Setup, home: Path) -> None:
-        self._scenario = scenario
+        self.scenario = scenario
         self._setup = setup
         self._home = home
         self._cores = sorted(os.sched_getaffinity(0)) if sys.platform == "linux" else list(range(os.cpu_count() or 1))
@@ -101,7 +105,7 @@ class Forks:
             output = os.open(home / OUTPUT_FILE, os.O_WRONLY | os.O_CREAT | os.O_APPEND)
             os.dup2(output, 1)
             os.dup2(output, 2)
-            result = simulated(self._scenario, self._setup, run, str(home))
+            result = simulated(self.scenario, self._setup, run, str(home))
             (home / "result").write_bytes(pickle.dumps((result, _loaded())))
         except BaseException:
             traceback.print_exc()
@@ -139,11 +143,16 @@ def _load(modules: list[str], decoders: Codecs, encoders: Codecs) -> None:
             make(declared, version)
 
 
-def searched(forks: Forks, search: Search, show: Callable[[str], object]) -> Findings:
-    """Run the seeds up to the first that fails, and that one again. `show` gets the progress of shrinking."""
+def searched(
+    forks: Forks, search: Search, show: Callable[[str], object], ended: Callable[[int, Run], None] | None = None
+) -> Findings:
+    """Run the seeds up to the first that fails, and that one again. `show` gets the progress of shrinking, and
+    `ended` gets each run with its number."""
     passed = []
     with closing(forks.results(search.runs)) as results:
-        for run in results:
+        for number, run in enumerate(results, 1):
+            if ended is not None:
+                ended(number, run)
             if run.failure:
                 break
             passed.append(run._replace(events=(), output=""))
@@ -168,4 +177,4 @@ def main(home: Path) -> None:
         with open(home / PROGRESS_FILE, "a", encoding="utf-8") as file:
             print(line, file=file)
 
-    (home / "findings").write_bytes(pickle.dumps(searched(forks, search, show)))
+    (home / "findings").write_bytes(pickle.dumps((search.strategy or searched)(forks, search, show)))

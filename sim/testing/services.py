@@ -2,7 +2,7 @@
 
 Each start of a service is called a life.
 
-Invariant: at most one life runs at a time. A service whose code returns by itself is not restarted.
+Invariant: at most one life runs at a time. By default, a service whose code returns by itself is not restarted.
 """
 
 import asyncio
@@ -21,6 +21,8 @@ from odradek.sim.testing.observed import CRASH, FAULT, START
 from odradek.sim.testing.stage import Launch, Process, Program, Stage
 
 LOOK_S: Final = 0.25
+ARRIVAL_S: Final = 0.1
+"""A request reaches its server within this time, unless a fault delays it."""
 RESTART_S: Final = 1.0
 GRACE_S: Final = 30.0
 """The time from SIGTERM to SIGKILL."""
@@ -100,6 +102,8 @@ class Service:
         self.crashes = 0
         """How many of the service's processes have ended with an error of their own, rather than by a fault."""
         self.last_error = ""
+        self.always_restarts = False
+        """Whether it is also restarted after it has ended without an error, as in a Deployment of Kubernetes."""
         self.life = ""
         """The name of its latest process, such as `billing-2#1`."""
         self._stage = stage
@@ -135,6 +139,12 @@ class Service:
         self._record_fault("pause", seconds)
         self._process.pause(seconds)
 
+    async def kill_after_sending(self, down_s: float) -> None:
+        """Like `kill`, but what the process has sent so far is sure to be handled. A plain kill may lose that."""
+        self._process.pause(2 * ARRIVAL_S)
+        await asyncio.sleep(ARRIVAL_S)
+        self.kill(down_s)
+
     def upgrade(self, code: Code, *arguments: object) -> None:
         """Stop the service gracefully, and run this code from its next start on."""
         self._program = program_of(code, arguments, self._launch.directory)
@@ -142,7 +152,8 @@ class Service:
 
     def _record_fault(self, kind: str, seconds: float = 0) -> None:
         if self.running:
-            self._stage.observed.add(self.life, FAULT, OF_SERVICES[kind].text.format(s=f"{seconds:.1f}"), detail=kind)
+            text = OF_SERVICES[kind].text.format(s=f"{seconds:.1f}")
+            self._stage.observed.add(self.life, FAULT, text, detail=kind, seconds=seconds)
 
     def _start(self) -> Process:
         self.lives += 1
@@ -158,12 +169,13 @@ class Service:
                     await asyncio.sleep(LOOK_S)
                 if self._deadline is not None:
                     self._deadline.cancel()
-                if self._down_s is None and not ending:
+                if self._down_s is None and not ending and not self.always_restarts:
                     return
-                if self._down_s is None:
+                if self._down_s is None and ending:
                     self.crashes += 1
                     self.last_error = ending[:300]
-                    self._stage.observed.add(self.life, CRASH, f"ended with {ending[:300]}")
+                    where = f", at {line}" if (line := self._process.error_line()) else ""
+                    self._stage.observed.add(self.life, CRASH, f"ended with {ending[:300]}{where}")
                 await asyncio.sleep(RESTART_S if self._down_s is None else self._down_s)
                 self._process = self._start()
         finally:

@@ -23,7 +23,7 @@ from typing import Final
 from odradek.sim.testing.faults import draw, kinds_named
 from odradek.sim.testing.kept import FOLDER, keep, kept_runs, stem_of
 from odradek.sim.testing.real_time import RealCluster, in_real_time
-from odradek.sim.testing.report import explanation
+from odradek.sim.testing.report import PROMISE_HEADLINES, explanation, headline, path_of
 from odradek.sim.testing.runs import CONFIG, Run, Scenario, Setup
 from odradek.sim.testing.search import PROGRESS_FILE, Findings, Search
 from odradek.sim.testing.shipping import packed
@@ -37,13 +37,6 @@ PROGRESS_S: Final = 0.5
 ADDR_NO_RANDOMIZE: Final = 0x0040000
 PROXY_VARIABLES: Final = ("http_proxy", "https_proxy", "all_proxy")
 """The simulation does not inherit these, because its network has no such proxy."""
-
-
-class Seeds(list[int]):
-    """These are the seeds of a command. The fixture `kafka_seeds` has a similar class."""
-
-    repeat = ""
-    """The command that runs a single seed, without that seed at its end."""
 
 
 class ScenarioFailed(AssertionError):
@@ -94,7 +87,7 @@ def simulate(
         raise ValueError("there is no seed to run")
     if real is None:
         search = Search(parcel, setup, runs, shrink or getattr(seeds, "shrink", False))
-        findings = _searched(search, getattr(seeds, "show_progress", partial(print, file=sys.stderr)))
+        findings = search_in_child(search, getattr(seeds, "show_progress", partial(print, file=sys.stderr)))
     else:
         findings = _in_turn(runs, lambda run: in_real_time(scenario, setup, run, real))
     seen = [text for run in (*findings.passed, findings.repeated) if run is not None for text in run.warnings]
@@ -103,10 +96,9 @@ def simulate(
     if findings.failure is None:
         return findings.passed
     run = findings.shrunk or findings.failure
-    command = f"pytest {shlex.quote(test)} --kafka-seed" if test else getattr(seeds, "repeat", "")
-    report = _report(findings, run, command, real is not None)
-    page = Path(tempfile.mkdtemp(prefix="odradek-timeline-"), f"{stem}-{run.seed}.html")
-    page.write_text(timeline(f"{_name(scenario)}, seed {run.seed}", report, run.events), "utf-8")
+    command = f"pytest {shlex.quote(test)} --kafka-seed" if test else ""
+    report = failure_report(findings, command, real=real is not None)
+    page = write_timeline(test.rpartition("::")[2] or _name(scenario), report, run)
     kept = f"\nkept:     {keep(folder, stem, run)}" if getattr(seeds, "keep", False) else ""
     raise ScenarioFailed(f"{report}\ntimeline: {page.as_uri()}{kept}", run, page)
 
@@ -126,7 +118,7 @@ def _name(scenario: Callable[..., object]) -> str:
     return str(getattr(getattr(scenario, "func", scenario), "__name__", "scenario"))
 
 
-def _searched(search: Search, show: Callable[[str], object]) -> Findings:
+def search_in_child(search: Search, show: Callable[[str], object]) -> Findings:
     """Run the seeds in a child process, and return its results. The child has a fixed `PYTHONHASHSEED`, because the
     order of sets of strings affects a run."""
     with tempfile.TemporaryDirectory(prefix="odradek-scenario-") as home, Warden(home) as warden:
@@ -194,9 +186,24 @@ def _in_turn(runs: list[Run], perform: Callable[[Run], Run]) -> Findings:
     return Findings(passed)
 
 
-def _report(findings: Findings, run: Run, command: str, real: bool) -> str:
+def write_timeline(name: str, report: str, run: Run) -> Path:
+    """Write the timeline of a failed run to a new temporary directory, and return the file."""
+    page = Path(tempfile.mkdtemp(prefix="odradek-timeline-"), f"{stem_of(name)}-{run.seed}.html")
+    page.write_text(timeline(f"{name}, seed {run.seed}", report, run.events, path_of(run)), "utf-8", "backslashreplace")
+    return page
+
+
+def failure_report(findings: Findings, command: str, *, real: bool = False, note: str = "") -> str:
+    """Return the report of a search that has failed. `command` repeats a seed that is appended to it, and `note` says
+    what is special about the run."""
     assert findings.failure is not None
-    lines = [f"seed {run.seed} failed, after {len(findings.passed)} that passed", "", run.failure.rstrip(), ""]
+    run = findings.shrunk or findings.failure
+    position = f"seed {run.seed} failed, after {len(findings.passed)} that passed" + (f". {note}" if note else "")
+    lines = [headline(run), position, ""]
+    if run.rule in PROMISE_HEADLINES:  # Tests match the message of the check.
+        lines += [f"The check that failed is {run.failure}", ""]
+    elif "\n" in run.failure:
+        lines += [run.failure.rstrip(), ""]
     if findings.shrunk is not None:
         full = findings.failure
         faults = f"{len(run.faults)} of its {len(full.faults)} faults"

@@ -30,6 +30,9 @@ class Process(Protocol):
         """Return how the process ended: None while it runs, "" if it ended without an error, and otherwise the
         error."""
 
+    def error_line(self) -> str:
+        """Return the file and the line at which the process has failed; empty if they are unknown."""
+
     def kill(self) -> None:
         """`kill -9`: none of its code runs again."""
 

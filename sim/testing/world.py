@@ -14,7 +14,7 @@ from collections import Counter
 from collections.abc import Awaitable, Callable, Coroutine, Hashable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from odradek.sim.testing import aiming
 from odradek.sim.testing.client import ScenarioClient
@@ -66,9 +66,20 @@ JOIN_S: Final = 15.0
 class PromiseBroken(AssertionError):
     """A built-in check failed.  `offsets` are the records or positions that it concerns."""
 
-    def __init__(self, text: str, offsets: dict[Partition, range] | None = None) -> None:
+    def __init__(self, text: str, offsets: dict[Partition, range] | None = None, target: str = "") -> None:
         super().__init__(text)
         self.offsets = offsets or {}
+        self.target = target
+        """The topic, table or route in which these records went wrong, if the check knows it."""
+
+
+class Controls(NamedTuple):
+    """These are the parts of a world with which `sim service` schedules inputs and faults itself."""
+
+    stage: Stage
+    client: ScenarioClient
+    faults: Sequence[Fault]
+    records_max: int | None
 
 
 class World:
@@ -96,6 +107,8 @@ class World:
         self.databases: list[Database] = []
         self.warnings: list[str] = []
         """What `simulate` warns of after this run."""
+        self.result: object = None
+        """What `sim service` passes from a run to the search process, as `Run.result`."""
         self._stage = stage
         self._faults = faults
         self._seconds = seconds
@@ -245,7 +258,7 @@ class World:
     def _begin_database_faults(self) -> None:
         async def strike(fault: Fault) -> None:
             await asyncio.sleep(fault.at_ms / 1000)
-            await self.databases[fault.other % len(self.databases)].strike(fault, self.services)
+            await self.apply(fault, None)
 
         for fault in self._faults:
             if fault.kind in OF_DATABASES:
@@ -401,6 +414,12 @@ class World:
 
     # The run -----------------------------------------------------------------------------------------------------
 
+    def take_controls(self) -> Controls:
+        """Leave the drawn faults to the caller, which passes them to `apply`. Call it before the first `spawn`."""
+        controls = Controls(self._stage, self._client, self._faults, self._records_max)
+        self._faults = ()
+        return controls
+
     async def play(self, scenario: Callable[["World"], Coroutine[Any, Any, object]]) -> None:
         """Run a scenario, and end everything that it started."""
         try:
@@ -413,7 +432,8 @@ class World:
             finally:
                 self._raise_from_background()
             self._warn_of_crash_loops()
-            if not self._records_read and not any(event.kind == ACK for event in self._stage.observed.events):
+            has_records = self._records_read or any(event.kind == ACK for event in self._stage.observed.events)
+            if not has_records and self.result is None:
                 raise PromiseBroken("no record was acknowledged, so this run tested nothing")
         finally:
             tasks = [*self._pending, *self._stand_ins.values(), *(service.supervisor for service in self.services)]
@@ -463,7 +483,7 @@ class World:
             sequence = 0
             for tick, due in queues[partition].items():
                 await asyncio.sleep(began + tick * TICK_S - time.monotonic())
-                for batch in _batches(due):
+                for batch in batches_of(due):
                     written = {partition: await self._client.append(partition, batch, producer, sequence)}
                     self._stage.observed.add(SOURCE, ACK, f"wrote {spans(written)}", written)
                     sequence += len(batch)
@@ -471,19 +491,29 @@ class World:
         await asyncio.gather(*map(write, partitions))
 
     async def _strike(self, fault: Fault) -> None:
-        stage, seconds = self._stage, fault.ms / 1000
-        if not stage.can(fault.kind):
+        if not self._stage.can(fault.kind):
             return
         await asyncio.sleep(fault.at_ms / 1000)
-        node = stage.nodes[fault.other % len(stage.nodes)]
-        text = KINDS[fault.kind].text.format(s=f"{seconds:.1f}", node=node)
+        service = None
         if fault.kind in OF_SERVICES:
             service = self.services[fault.target % len(self.services)]
             await self._triggered(service, fault)
+        await self.apply(fault, service)
+
+    async def apply(self, fault: Fault, service: Service | None) -> None:
+        """Apply a drawn fault now, and return when it is over. Only a fault of a service has a `service`."""
+        stage, seconds = self._stage, fault.ms / 1000
+        if fault.kind in OF_DATABASES and self.databases:
+            await self.databases[fault.other % len(self.databases)].strike(fault, self.services)
+        if fault.kind in OF_DATABASES or not stage.can(fault.kind):
+            return
+        node = stage.nodes[fault.other % len(stage.nodes)]
+        text = KINDS[fault.kind].text.format(s=f"{seconds:.1f}", node=node)
+        if service is not None:
             if not service.running:
                 return
             if fault.kind == "cut":  # A service records its other faults itself.
-                stage.observed.add(service.life, FAULT, text, detail=fault.kind)
+                stage.observed.add(service.life, FAULT, text, detail=fault.kind, seconds=seconds)
             acts: dict[str, Callable[[float], None]] = {
                 "kill": service.kill,
                 "stop": service.stop,
@@ -492,7 +522,7 @@ class World:
             }
             acts[fault.kind](seconds)
         else:
-            stage.observed.add(node, FAULT, text, detail=fault.kind)
+            stage.observed.add(node, FAULT, text, detail=fault.kind, seconds=seconds)
             stage.strike(fault.kind, node, seconds)
         await asyncio.sleep(seconds)
 
@@ -506,7 +536,7 @@ class World:
                 await asyncio.sleep(fault.lag_ms / 1000)
 
 
-def _batches(pairs: list[Pair]) -> Iterator[list[Pair]]:
+def batches_of(pairs: list[Pair]) -> Iterator[list[Pair]]:
     """Split (key, value) pairs into batches of at most `BATCH_BYTES_MAX` bytes. A larger record has a batch to
     itself."""
     batch: list[Pair] = []

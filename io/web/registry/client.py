@@ -174,7 +174,7 @@ class RegistryClient:
         """Send any request, with `document` as its JSON body. Return the JSON of the response, which must have the type
         `kind`."""
         body = b"" if document is None else json.dumps(document, ensure_ascii=False).encode(errors="backslashreplace")
-        reply = exchange(self.url, method, target, body, self._headers, self._trust, self._timeout_s)
+        reply = self._exchange(method, target, body)
         try:
             response = json.loads(reply.body)
         except (ValueError, RecursionError):
@@ -187,6 +187,9 @@ class RegistryClient:
         raise RegistryError(
             Code.UNAVAILABLE, f"{self.url} does not answer like a schema registry (HTTP {reply.status})"
         )
+
+    def _exchange(self, method: str, target: str, body: bytes) -> Reply:
+        return exchange(self.url, method, target, body, self._headers, self._trust, self._timeout_s)
 
 
 def exchange(

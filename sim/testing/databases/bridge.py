@@ -269,7 +269,8 @@ class Bridge:
 
     def crash(self, seconds: float) -> None:
         """Kill the server, and start it again after this time. It keeps what was committed."""
-        self.observed.add(self.name, FAULT, KINDS["db-restart"].text.format(s=f"{seconds:.1f}"), detail="db-restart")
+        text = KINDS["db-restart"].text.format(s=f"{seconds:.1f}")
+        self.observed.add(self.name, FAULT, text, detail="db-restart", seconds=seconds)
         self.stop()
         for link in list(self._links):
             self._forget(link)
@@ -288,7 +289,7 @@ class Bridge:
     def cut(self, service: str, who: str, seconds: float) -> None:
         """Let no bytes pass between the server and a service, or all machines if `service` is "*"."""
         text = KINDS["db-cut"].text.format(node="all services" if service == "*" else self.name, s=f"{seconds:.1f}")
-        self.observed.add(who, FAULT, text, detail="db-cut")
+        self.observed.add(who, FAULT, text, detail="db-cut", seconds=seconds)
         for way in ((service, self.name), (self.name, service)):
             self._network.net.block(way, int(seconds * 1000))
 

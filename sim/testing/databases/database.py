@@ -58,6 +58,11 @@ class Database:
     def __str__(self) -> str:
         return self.url
 
+    @property
+    def clients(self) -> frozenset[str]:
+        """The names of the services that have ever connected."""
+        return frozenset(self._bridge.clients)
+
     def _serve(self, make_engine: Callable[[], Engine], observed: Observed) -> None:
         """Start the server. The first server on a port is also at `localhost`."""
         network = Network.active

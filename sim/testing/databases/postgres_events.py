@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 
 from odradek.sim.testing.databases.postgres_wire import BOOL, INTEGERS, JSONB, UUID, Body, take_messages
 from odradek.sim.testing.databases.recorder import Recorder, summary
-from odradek.sim.testing.observed import DATABASE_COMMIT, DATABASE_ROLLBACK
+from odradek.sim.testing.observed import DATABASE_COMMIT, DATABASE_ROLLBACK, FAILED
 
 ENCRYPTION_REQUESTS: Final = (80877103, 80877104)
 """The codes of SSLRequest and GSSENCRequest. The server refuses each with a single byte."""
@@ -166,7 +166,8 @@ class PostgresDecoder:
     def _failed(self, request: Request, fields: dict[str, str]) -> None:
         error = f"{fields.get('M')} (SQLSTATE {fields.get('C')})"
         self._error = self._error or error
-        self._recorder.statement(f"failed in {request.text}: {error}" if request.text else f"got the error {error}")
+        text = f"failed in {request.text}: {error}" if request.text else f"got the error {error}"
+        self._recorder.statement(text, FAILED)
 
     def _end_transaction(self, committed: bool, reason: str = "") -> None:
         if self._changes:

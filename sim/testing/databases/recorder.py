@@ -21,11 +21,11 @@ class Recorder:
         self._life = life
         self._last_statement = ""
 
-    def statement(self, text: str) -> None:
+    def statement(self, text: str, tag: str = "") -> None:
         """Record a statement as an event of the run, unless it repeats this connection's last event, as in a polling
         loop. Once the run has half of `EVENTS_MAX` events, statements are dropped to leave space for other events."""
         if text != self._last_statement and len(self._observed.events) < EVENTS_MAX // 2:
-            self._observed.add(self._life, STATEMENT, text, detail=self.server)
+            self._observed.add(self._life, STATEMENT, text, detail=self.server, tag=tag)
         self._last_statement = text
 
     def outcome(self, kind: str, text: str, statements: list[str]) -> None:

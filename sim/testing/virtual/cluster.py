@@ -86,10 +86,18 @@ class VirtualStage:
     sees_wire = True
 
     def __init__(
-        self, seed: int, nodes: int, config: Mapping[str, str], escapes: Escapes, lives: Lives, output_path: str
+        self,
+        seed: int,
+        nodes: int,
+        config: Mapping[str, str],
+        escapes: Escapes,
+        lives: Lives,
+        output_path: str,
+        start_s: int,
     ) -> None:
         plan = _plan(seed, nodes, config)
         self.world = World(plan.seed, hashed=False)
+        self.world.now += start_s * SECOND
         self.net = Net(self.world, plan.net)
         self._hosts = {node.name: Host(self.world, self.net, node, plan.disk, Unwatched()) for node in plan.nodes}
         for host in self._hosts.values():
@@ -135,7 +143,7 @@ class VirtualStage:
             world.after(BOOT_MS * MS, first.name, partial(first.pause, ELECTION_MS))
         for host in hosts:
             if host is not first:
-                world.at(ELECTION_MS * MS, host.name, host.start)
+                world.after(ELECTION_MS * MS, host.name, host.start)
         self.run_until(lambda: not unsettled(hosts, ()), 60)
 
     @property

@@ -7,7 +7,7 @@ import os
 import stat
 import sys
 import traceback
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from types import FrameType
 from typing import Any, Final
@@ -146,7 +146,12 @@ def application_line(frame: FrameType | None = None) -> str:
     thread = Scheduler.active.current if Scheduler.active else None
     if thread is not None and thread.origin:
         return thread.origin
-    lines = [(caller.f_code.co_filename, line) for caller, line in traceback.walk_stack(frame or sys._getframe())]
+    return innermost_line(traceback.walk_stack(frame or sys._getframe()))
+
+
+def innermost_line(frames: Iterable[tuple[FrameType, int]]) -> str:
+    """Return the first of these lines that is in the application, or else in a library, or else in Python's code."""
+    lines = [(caller.f_code.co_filename, line) for caller, line in frames]
     lines = [(file, line) for file, line in lines if not file.startswith(OWN_CODE)]
     in_libraries = [(file, line) for file, line in lines if "-packages" in file]
     in_application = [(file, line) for file, line in lines if "-packages" not in file and not file.startswith(PYTHON)]

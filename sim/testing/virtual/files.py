@@ -80,7 +80,7 @@ def check_written(path: Any) -> None:
         return
     name = os.path.realpath(os.fsdecode(path))
     if not name.startswith((os.path.realpath(thread.process.home), "/dev/", "/proc/")):
-        advice = "All seeds share it, so a seed may not repeat: keep it in world.home"
+        advice = "All seeds share it, so a seed may not repeat: keep it in world.home ({home} in --env)"
         Network.active.escapes.warn_once(f"writes the file {name}", advice)
 
 

@@ -16,7 +16,7 @@ from typing import Any, Final
 from odradek.sim.testing.services import call_by_name
 from odradek.sim.testing.stage import Launch, Program
 from odradek.sim.testing.virtual import imports, process_globals, programs, signals
-from odradek.sim.testing.virtual.escapes import Escapes
+from odradek.sim.testing.virtual.escapes import Escapes, innermost_line
 from odradek.sim.testing.virtual.files import close_files_of
 from odradek.sim.testing.virtual.process_globals import ProcessGlobals
 from odradek.sim.testing.virtual.sharing import SharedGlobals
@@ -49,6 +49,9 @@ class VirtualProcess:
         if not self._process.dead:
             return None
         return "" if self.error is None else "".join(traceback.format_exception_only(self.error)).strip()
+
+    def error_line(self) -> str:
+        return innermost_line(reversed(list(traceback.walk_tb(self.error.__traceback__)))) if self.error else ""
 
     def kill(self) -> None:
         self._process.end()

@@ -190,10 +190,11 @@ class Network:
 def _advice(address: Endpoint) -> str:
     if address.port == REGISTRY_PORT:
         call = f"world.serve_http('{address}', InMemoryRegistry())"
-        return f"If it is the schema registry, call {call}, with the class of odradek.io.web.registry.memory"
+        advice = f"If it is the schema registry, call {call}, with the class of odradek.io.web.registry.memory"
+        return f"{advice}. For `sim service`, give --registry http://{address}"
     return (
         "Name the address in the scenario: world.expose_cluster if it is Kafka, world.serve_http for a stand-in, or "
-        "world.refuse_connections"
+        "world.refuse_connections. `sim service` has --cluster-address, --http, --postgres, --redis and --refuse"
     )
 
 

@@ -45,6 +45,9 @@ from odradek.sim.testing.observed import (
 PRODUCE, FETCH, LIST_OFFSETS, METADATA, OFFSET_COMMIT, OFFSET_FETCH = 0, 1, 2, 3, 8, 9
 HEARTBEAT, SYNC_GROUP, END_TXN, TXN_OFFSET_COMMIT = 12, 14, 26, 28
 JOIN_GROUP, LEAVE_GROUP, CONSUMER_GROUP_HEARTBEAT = 11, 13, 68
+INIT_PRODUCER_ID: Final = 22
+BROKER_SESSION_MS: Final = 45_000
+"""The default of `group.consumer.session.timeout.ms`. In the protocol of KIP-848 the broker sets the session."""
 LATEST: Final = -1
 """The timestamp with which ListOffsets asks for the end of a partition."""
 FENCED: Final = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.ILLEGAL_GENERATION, ErrorCode.FENCED_INSTANCE_ID)
@@ -69,9 +72,12 @@ class Conversation:
         """The partitions for which OffsetFetch found no offset, and which it has not fetched since."""
         self._latest: dict[Partition, int] = {}
         """The ends of partitions that it has looked up."""
+        self._other_lookups: set[Partition] = set()
+        """The partitions in which it has looked up another offset than the end."""
 
     def request_sent(self, request: Request, node: str) -> None:
         """The service has sent this request to `node`."""
+        self._note_client(request)
         if request.api_key == OFFSET_COMMIT and (offsets := self._offsets_of(request)):
             self._add(COMMIT_SENT, f"sent a commit of {spans(offsets)}", offsets)
         elif request.api_key == PRODUCE:
@@ -93,6 +99,22 @@ class Conversation:
 
     def _add(self, kind: str, text: str, offsets: dict[Partition, range] | None = None, **fields: Any) -> None:
         self._observed.add(self._life, kind, text, offsets, self._group, **fields)
+
+    def _note_client(self, request: Request) -> None:
+        clients = self._observed.clients
+        body = request.body
+        if request.api_key in (JOIN_GROUP, CONSUMER_GROUP_HEARTBEAT):
+            session_ms = body.session_timeout_ms if request.api_key == JOIN_GROUP else BROKER_SESSION_MS
+            clients.session_ms = max(clients.session_ms, session_ms)
+            clients.rebalance_ms = max(clients.rebalance_ms, body.rebalance_timeout_ms)
+        elif request.api_key == INIT_PRODUCER_ID and body.transactional_id:
+            clients.transaction_ms = max(clients.transaction_ms, body.transaction_timeout_ms)
+        elif request.api_key == FETCH:
+            for topic in body.topics:
+                for wanted in topic.partitions:
+                    partition = self._name(topic), wanted.partition
+                    clients.reached(partition, wanted.fetch_offset)
+                    clients.starts_at_end |= partition in self._latest and partition not in self._other_lookups
 
     def _batches_of(self, request: Request) -> dict[Partition, bytes]:
         return {
@@ -163,6 +185,7 @@ class Conversation:
                 if any(not header.is_control for header in headers):
                     delivered[partition] = range(self._positions.get(partition, 0), headers[-1].next_offset)
                     batches[partition] = bytes(partition_data.records)
+                    self._observed.clients.reached(partition, headers[-1].next_offset)
         if delivered:
             tag = "" if request.body.isolation_level else READ_UNCOMMITTED
             self._add(DELIVERY, f"received {spans(delivered)}", delivered, tag=tag, batches=batches)
@@ -173,6 +196,8 @@ class Conversation:
             for result in topic.partitions:
                 if not result.error_code and timestamps.get((topic.name, result.partition_index)) == LATEST:
                     self._latest[topic.name, result.partition_index] = result.offset
+                elif not result.error_code:
+                    self._other_lookups.add((topic.name, result.partition_index))
                 self._stale_lookups += result.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
                 if self._stale_lookups == STALE_LOOKUPS_MAX and result.error_code:
                     partition = (topic.name, result.partition_index)
@@ -183,6 +208,7 @@ class Conversation:
         body, group_response = (request.body.groups or [request.body])[0], (response.groups or [response])[0]
         self._group = body.group_id
         for topic in body.topics or ():
+            self._observed.clients.groups.setdefault(self._group, set()).add(self._name(topic))
             for index in topic.partition_indexes:
                 self._unanswered.pop((self._name(topic), index), None)
                 if group_response.error_code:
@@ -194,6 +220,7 @@ class Conversation:
 
     def _offsets_of(self, request: Request) -> dict[Partition, range]:
         self._group = request.body.group_id
+        self._observed.clients.groups.setdefault(self._group, set()).update(map(self._name, request.body.topics))
         return {
             (self._name(topic), partition.partition_index): range(
                 partition.committed_offset, partition.committed_offset

@@ -13,7 +13,7 @@ def readme(page):
     page.replace('"localhost:9092"', '"localhost"')
     page.run("In the simulator")
     page.shell("sed -i 's/consumer.commit/producer.flush(); consumer.commit/' invoicing.py")
-    options = "--topic orders --records orders.jsonl --group invoicing --output invoices --seeds 1"
+    options = "--topic orders --records orders.jsonl --count 30 --nodes 1 --seed 1000000"
     assert "1 seeds passed" in page.shell(f"sim service invoicing.py {options}")
     assert sorted(page.run("On the command line").splitlines()[-2:]) == ["alice says hello", "bob says hi"]
 

@@ -29,6 +29,10 @@ def simulation(page):
     page.run()
 
 
+def simulation_command(page):
+    page.run()
+
+
 def simulation_services(page):
     page.run()
 

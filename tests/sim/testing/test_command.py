@@ -1,30 +1,54 @@
 """`sim service` tests a service without a scenario."""
 
 import re
+from xml.etree import ElementTree
 
 import pytest
 
 from odradek.sim.main import BAD_COMMAND, main
+from odradek.sim.testing.verdict.profile import Profile, fitted_faults
 
 SERVICE = """
-import asyncio, os
+import asyncio, json, logging, os, random, time
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer
+MODE = os.environ["MODE"]
 
 async def main():
-    settings = dict(group_id="billing", auto_offset_reset="earliest", enable_auto_commit=False)
-    async with AIOKafkaConsumer("orders", **settings) as consumer, AIOKafkaProducer() as producer:
+    consumer = AIOKafkaConsumer("orders", group_id="billing", enable_auto_commit=False)
+    async with consumer, AIOKafkaProducer(linger_ms=50) as producer:
         async for record in consumer:
-            if os.environ["COMMIT"] == "first":
+            try:
+                invoice = json.dumps({"order": json.loads(record.value)["id"], "at": time.time()}).encode()
+                if MODE != "reads" and (MODE != "samples" or random.random() < 0.5):
+                    await producer.send("invoices", invoice)
+            except ValueError:
+                logging.exception("cannot invoice")
+            if MODE == "commits-first":
                 await consumer.commit()
-            await asyncio.sleep(0.2)
-            await producer.send_and_wait("invoices", record.value)
-            if os.environ["COMMIT"] == "last":
-                await consumer.commit()
+            await producer.flush()
+            await consumer.commit()
 
 asyncio.run(main())
 """
-COMMAND = ["service", "billing.py", "--topic", "orders", "--records", "samples", "--group", "billing"]
-SMALL = ["--count", "30", "--seconds", "5", "--nodes", "1", "--instances", "1", "--faults", "kill"]
+WITH_SCHEMAS = """
+import asyncio, json, os
+from urllib.request import urlopen
+from aiokafka import AIOKafkaConsumer, AIOKafkaProducer
+
+async def main():
+    assert os.path.exists(os.environ["MARK"])
+    async with AIOKafkaConsumer("orders", "refunds", group_id="billing") as consumer, AIOKafkaProducer() as producer:
+        async for record in consumer:
+            schema = json.load(urlopen(f"http://localhost:8081/schemas/ids/{record.value[4]}"))
+            assert (schema.get("schemaType") == "PROTOBUF") == (record.topic == "refunds")
+            assert record.key in (b"tea", b"milk")
+            assert json.load(urlopen("http://pay/charges", dict(record.headers)["trace"])) == {"paid": True}
+            await producer.send_and_wait(f"seen-{record.topic}", record.value)
+
+asyncio.run(main())
+"""
+COMMAND = ["service", "billing.py", "--topic", "orders", "--records", "samples"]
+SMALL = ["--count", "20", "--seconds", "3", "--nodes", "1", "--instances", "1", "--faults", "kill", "--seeds", "1"]
 
 
 @pytest.fixture(autouse=True)
@@ -34,25 +58,78 @@ def files(tmp_path, monkeypatch):
     (tmp_path / "samples").write_text('{"id": {n}, "item": "tea"}\n\n{"id": {n}, "item": "milk"}\n')
     (tmp_path / "empty").touch()
     (tmp_path / "constant").write_text("tea\n")
+    (tmp_path / "cut").write_text('[\n{"id": 1},\n')
 
 
 @pytest.mark.extended
-def test_a_loss_is_found_shrunk_and_explained_without_a_scenario(capsys):
-    code = main([*COMMAND, *SMALL, "--output", "invoices", "--env", "COMMIT=first", "--seeds", "5", "--shrink"])
+def test_a_commit_before_the_flush_is_found_shrunk_and_explained(capsys):
+    code = main([*COMMAND, *SMALL, "--instances", "2", "--env", "MODE=commits-first", "--shrink", "--junit", "ci.xml"])
 
     report, progress = capsys.readouterr()
     assert code == 2, report
-    assert re.search(r"nothing lost: the record .* never reached invoices", report)
-    assert re.search(r"It needs 1 of its \d faults, .* and [12]?\d of 30 records", report)
-    assert re.search(r"Cause: billing-1#1 committed past it before it reached invoices, and then was killed", report)
-    assert re.search(r"repeat:   sim service billing.py .*COMMIT=first --shrink --seed \d\n", report)
+    assert re.match(r"Data was lost: the record .* never reached invoices", report)
+    assert re.search(r"It needs 1 of its \d faults, .* of 20 records", report)
+    assert re.search(r"Cause: billing-\d#1 committed past it before it reached invoices, and then was killed", report)
+    assert re.search(r"repeat:   sim service billing.py .* --seed \d+\n", report)
     assert "shrinking the records of seed" in progress
+    assert ElementTree.parse("ci.xml").find("testsuite/testcase/failure").text == report.rstrip()
 
 
-def test_a_correct_service_passes(capsys):
-    code = main([*COMMAND, *SMALL, "--output", "invoices", "--env", "COMMIT=last", "--seeds", "2"])
+def test_a_correct_service_passes_with_a_warning_of_its_offset_reset(capsys):
+    code = main([*COMMAND, *SMALL, "--group", "billing", "--output", "invoices", "--env", "MODE=correct"])
 
-    assert (code, capsys.readouterr().out[:14]) == (0, "2 seeds passed")
+    verdict, progress = capsys.readouterr()
+    assert (code, verdict[:14]) == (0, "1 seeds passed"), verdict
+    assert "invoices, for each of 20 inputs" in verdict
+    assert "warning: auto.offset.reset is latest" in progress
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(
+    ("options", "code", "beginning"),
+    [
+        ("--env MODE=correct --exactly-once", 2, "Data was duplicated: .* reached invoices 2 times"),
+        ("--env MODE=samples --faults none", 3, "not checked: invoices"),
+        ("--env MODE=reads --faults none", 0, "1 seeds passed.* only stalls and skips were checked"),
+        ("", 3, r"billing-1#1 ended with KeyError: 'MODE', at .*billing.py:4\n\n.*set-up.*crashes at every start"),
+        ("--env MODE=correct --records constant --output invoices", 3, r".*JSONDecodeError.*\n\n.*set-up"),
+    ],
+)
+def test_the_verdict_opens_with_what_matters(options, code, beginning, capsys):
+    result = main([*COMMAND, *SMALL, *options.split()])
+
+    verdict = capsys.readouterr().out
+    assert (result, bool(re.match(beginning, verdict))) == (code, True), verdict
+
+
+@pytest.mark.extended
+def test_a_service_gets_topics_keys_headers_schemas_a_migration_and_http_replies(tmp_path, capsys):
+    fields = '[{"name": "id", "type": "int"}, {"name": "item", "type": "string"}]'
+    (tmp_path / "order.avsc").write_text(f'{{"type": "record", "name": "Order", "fields": {fields}}}')
+    (tmp_path / "refund.proto").write_text('syntax = "proto3"; message Refund { string refund = 1; string item = 2; }')
+    (tmp_path / "refunds").write_text('[{"refund": "refund-{n}", "item": "tea"}]')
+    (tmp_path / "migrate.py").write_text("import os; os.mkdir(os.environ['MARK'])")
+    (tmp_path / "billing.py").write_text(WITH_SCHEMAS)
+    options = """--topic refunds --records refunds --key-field item --header trace=t-{n} --faults none
+        --value-schema orders=order.avsc --value-schema refunds=refund.proto --migrate migrate.py
+        --env MARK={home}/migrated --http http://pay/charges=201:{"paid":true}"""
+
+    code = main([*COMMAND, *SMALL, *options.split()])
+
+    verdict = capsys.readouterr().out
+    assert code == 0, verdict
+    assert re.findall(r"checked: +(.*), for each of 20", verdict) == [
+        "seen-orders",
+        "seen-refunds",
+        "POST pay:80/charges",
+    ]
+
+
+@pytest.mark.parametrize("session_ms", [45_000, 120_000])
+def test_some_pauses_outlast_the_session_of_the_service(session_ms):
+    pauses = [fault for seed in range(8) for fault in fitted_faults(Profile({}, session_ms), seed, ("pause",), 15)]
+
+    assert {pause.ms > session_ms for pause in pauses} == {True, False}
 
 
 @pytest.mark.parametrize(
@@ -63,7 +140,11 @@ def test_a_correct_service_passes(capsys):
         (["--key-separator", "|"], "has no key separator '|'"),
         (["--env", "COMMIT"], "--env takes NAME=VALUE"),
         (["--faults", "kil"], "no fault is called 'kil'"),
-        (["--exactly-once"], "checks the topics of --output"),
+        (["--records", "cut"], "cut: it begins like one JSON document"),
+        (["--key-field", "customer"], "no single value in the field 'customer'"),
+        (["--value-schema", "samples"], "a file that ends with .avsc"),
+        (["--http", "ftp://pay"], "give a URL"),
+        (["--junit", "samples/ci.xml"], "--junit samples/ci.xml"),
         (["--exactly-once", "--output", "x", "--records", "constant", "--count", "2"], "needs records that differ"),
         (["--schema", "samples"], "the database of --postgres"),
     ],

@@ -7,7 +7,7 @@ from functools import partial
 import pytest
 
 from odradek.sim.testing import Run, ScenarioFailed, simulate
-from odradek.sim.testing.report import explanation
+from odradek.sim.testing.report import explanation, path_of
 from odradek.sim.testing.runs import failed
 from odradek.sim.testing.timeline import timeline
 from tests.sim.testing import aimed_bugs
@@ -59,6 +59,15 @@ def test_the_timeline_has_output_with_its_service_and_time(run_of):
     page = timeline("title", "report", run_of("swallowed_send_error").events)
 
     assert re.search(r"<td>\d+\.\d+ s<td>forward_and_log-1#1<td [^>]+>output<td>giving up on order-7", page)
+
+
+def test_the_timeline_opens_with_the_path_of_the_record_and_shows_a_pause_as_a_span(run_of):
+    run = run_of("zombie_writer")
+
+    page = timeline("title", "Data was duplicated: <script>", run.events, path_of(run))
+
+    assert re.search(r"(?s)<h1[^>]*>Data was duplicated<.*&lt;script&gt;.*<polyline.*received it.*The whole run", page)
+    assert float(re.search(r'was paused.*\n<rect class="span"[^>]* width="([\d.]+)"', page)[1]) > 50
 
 
 @pytest.mark.extended

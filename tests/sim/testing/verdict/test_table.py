@@ -1,0 +1,25 @@
+"""This is a small slice of the table of services (`table.py`)."""
+
+import pytest
+
+from odradek.sim.testing.databases.installation import find_postgres, find_redis
+from tests.sim.testing.databases.cases import require
+from tests.sim.testing.verdict.table import verdict
+
+pytestmark = pytest.mark.extended
+
+
+@pytest.mark.parametrize(
+    ("kind", "has_bug", "faults", "find_server"),
+    [
+        ("dead_letters", False, "db-restart", find_postgres),
+        ("dead_letters", True, "db-restart", find_postgres),
+        ("aggregate", True, "kill", find_redis),
+    ],
+)
+def test_the_verdict_is_right(kind, has_bug, faults, find_server):
+    require(find_server)
+
+    is_right, output = verdict(kind, has_bug, f"--nodes 1 --instances 1 --count 20 --seeds 1 --faults {faults}".split())
+
+    assert is_right, output
