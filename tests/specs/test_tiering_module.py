@@ -33,6 +33,18 @@ def test_a_configuration_holds_or_breaks_as_it_says(config):
         assert result.found.what == spec.config.expect
 
 
+@pytest.mark.parametrize("config", sorted(HOME.glob("BucketInventory*.cfg")), ids=lambda path: path.stem)
+def test_a_configuration_of_the_inventory_holds_or_breaks_as_it_says(config):
+    spec = Spec.load(HOME / "BucketInventory.tla", config)
+
+    result = bfs.check(spec, None)
+
+    if spec.config.expect:
+        assert result.found.what == spec.config.expect
+    else:
+        assert (result.found, result.complete) == (None, True)
+
+
 def test_a_guard_is_needed_unless_it_is_marked_as_defensive():
     module, config = parse_file(HOME / "Tiering.tla"), read_config(HOME / "Tiering_any.cfg")
     needed = [guard for guard in mutate.guards(Spec(module, (HOME,), config)) if not guard.defensive]
