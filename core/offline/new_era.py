@@ -59,7 +59,9 @@ def begin_era(known: KnownMetadata, era_id: bytes, origin: Origin) -> Image:
     image.features[level.FEATURE] = max(level.current(image), level.ERAS)
     image.brokers = {node: broker._replace(fenced=True) for node, broker in image.brokers.items()}
     if origin is Origin.RECOVERY:
-        image.trash.clear()  # The parent era may have restored these topics, so their logs must not expire.
+        # The parent era may have restored these topics, so neither their logs nor their uploads must expire.
+        image.ended_tiers = {ended: None for ended in image.ended_tiers if ended[0].topic_id not in image.trash}
+        image.trash.clear()
     for topic in image.topics.values():
         topic.partitions = [_jumped(_without_leader(partition)) for partition in topic.partitions]
     node_id, epoch, next_id = image.producer_ids or (-1, -1, 0)

@@ -7,8 +7,6 @@ of the parent era that meets this one follows it, and replaces its own metadata 
 or newer: a lost voter returns as an observer.
 """
 
-from typing import Final
-
 from odradek.core.config.node import CONTROLLER_ROLE
 from odradek.core.configs import BrokerConfig
 from odradek.core.errors import Unusable
@@ -18,7 +16,6 @@ from odradek.core.offline.ports import Row, WritableDisk
 from odradek.core.offline.survey import Survey
 from odradek.core.quorum.era import Origin
 from odradek.core.quorum.identity import new_topic_id
-from odradek.core.quorum.image import Image
 from odradek.core.raft.history import VoterHistory
 from odradek.core.raft.voters import ReplicaKey, Voter, VoterSet, voter_set
 
@@ -26,9 +23,6 @@ OTHER_ONLY_VOTER = (
     "node {} is the only voter: if you recover the quorum here, never start that node with its old data, because it"
     " would elect itself and serve as a second cluster"
 )
-UNCOMMITTED_DECISIONS_MAX: Final = 8
-"""How many decisions about one tiered partition are assumed to be uncommitted at most. A broker sends a proposal only
-when its last request has been committed or has failed, and a controller that cannot commit soon resigns."""
 
 
 class QuorumRecovery:
@@ -80,22 +74,4 @@ class QuorumRecovery:
         survey, known = self._survey, self._known
         snapshot = new_era.first_snapshot(survey, known, Origin.RECOVERY)
         image = new_era.begin_era(known, new_topic_id(survey.node.rng, ()), Origin.RECOVERY)
-        _reopen_last_uploads(image)
         return new_era.store(survey, snapshot, VoterHistory(voter_set(self._me), DYNAMIC_VOTERS), image, files)
-
-
-def _reopen_last_uploads(image: Image) -> None:
-    """Lower `Tier.number`, the count of the controller's decisions, for each tiered partition in `image`.
-
-    The end of this node's metadata log may never have been committed, and the lost voters may have accepted another
-    upload under the same number. An object counts as garbage once its partition has reached the number in its name
-    without including it, so that upload would be deleted, although it may be the only copy of its records. With the
-    lower number it stays, and the leader finds it like any other upload that the metadata lacks.
-
-    Earlier uploads are not in doubt, because a leader begins an upload only when the one before is committed. But a
-    deletion of all uploaded records takes a number too, and does not wait for the upload before it. So a partition
-    without a manifest may have several numbers that are in doubt.
-    """
-    for partition, tier in image.tiers.items():
-        in_doubt = 1 if tier.manifest else UNCOMMITTED_DECISIONS_MAX
-        image.tiers[partition] = tier._replace(number=max(0, tier.number - in_doubt))

@@ -12,11 +12,19 @@ from typing import Any, NamedTuple
 
 from odradek.core.config.tiering import ENABLE
 from odradek.core.log.tier import Tier
+from odradek.core.quorum import level
 from odradek.core.quorum import records as r
 from odradek.core.quorum.era import Era, EraRecord, era_in, era_record
 from odradek.core.quorum.mirror_records import AnyMirrorRecord, MirrorPartitionRecord, Mirrors
 from odradek.core.quorum.names import collides, metric_name
-from odradek.core.quorum.tier_records import IncarnationRecord, TierRecord, tier_in, tier_record
+from odradek.core.quorum.tier_records import (
+    ENDED_TIERS_MAX,
+    EndedTierRecord,
+    IncarnationRecord,
+    TierRecord,
+    tier_in,
+    tier_record,
+)
 from odradek.core.security.access import AccessRules
 from odradek.core.security.records import AccessRecord
 from odradek.core.security.sasl.records import CredentialRecord, Credentials
@@ -167,6 +175,7 @@ class Image:
         "configs",
         "controllers",
         "credentials",
+        "ended_tiers",
         "era",
         "features",
         "incarnation",
@@ -218,6 +227,9 @@ class Image:
         self.incarnation = b""
         """The random id that prefixes this cluster's objects in the object store of tiered storage
         (`IncarnationRecord`). It is empty until a broker with an object store requests it."""
+        self.ended_tiers: dict[tuple[TopicPartition, int], None] = {}
+        """The partition and the generation of the latest tiers that have ended, oldest first. Snapshots have them only
+        from `level.RECEIPTS` on, so equal images may differ in them."""
         self.tiers: dict[TopicPartition, Tier] = {}
         self.reshapes = 0
         """Counts the changes to topics, replicas and registrations that were applied to this object. It is not
@@ -249,6 +261,7 @@ class Image:
         image.era = self.era
         image.producer_ids = self.producer_ids
         image.incarnation, image.tiers = self.incarnation, self.tiers.copy()
+        image.ended_tiers = self.ended_tiers.copy()
         return image
 
     def clear(self) -> None:
@@ -272,6 +285,7 @@ class Image:
         self.features.clear()
         self.era = Era()
         self.incarnation, self.tiers = b"", {}
+        self.ended_tiers = {}
         self.producer_ids = None
 
     def __eq__(self, other: object) -> bool:
@@ -324,7 +338,9 @@ class Image:
         elif isinstance(record, r.EraseTopicRecord):
             del self.trash[bytes(record.topic_id)]
         elif isinstance(record, TierRecord):
-            self.tiers[TopicPartition(bytes(record.topic_id), record.partition_id)] = tier_in(record)
+            self._set_tier(TopicPartition(bytes(record.topic_id), record.partition_id), tier_in(record))
+        elif isinstance(record, EndedTierRecord):
+            self._record_end(TopicPartition(bytes(record.topic_id), record.partition_id), record.generation)
         elif isinstance(record, IncarnationRecord):
             self.incarnation = bytes(record.incarnation)
         elif isinstance(record, EraRecord):
@@ -394,6 +410,9 @@ class Image:
                 yield r.ConfigRecord(resource_type=kind, resource_name=resource, name=name, value=values[name])
         if self.incarnation:
             yield IncarnationRecord(incarnation=self.incarnation)
+        if level.reached(self, level.RECEIPTS):
+            for (topic_id, number), generation in self.ended_tiers:
+                yield EndedTierRecord(topic_id=topic_id, partition_id=number, generation=generation)
         for topic_partition in sorted(self.tiers):
             yield tier_record(topic_partition, self.tiers[topic_partition])
         if self.producer_ids is not None:
@@ -498,11 +517,27 @@ class Image:
         if isinstance(record, MirrorPartitionRecord):
             topic_partition = TopicPartition(bytes(record.topic_id), record.partition_index)
             if record.resets != self.mirrors.partition(topic_partition).resets:
-                self.tiers.pop(topic_partition, None)
+                self._end_tier(topic_partition)
 
     def _end_tiers(self, topic: TopicImage) -> None:
         for number in range(len(topic.partitions) if self.tiers else 0):
-            self.tiers.pop(TopicPartition(topic.topic_id, number), None)
+            self._end_tier(TopicPartition(topic.topic_id, number))
+
+    def _set_tier(self, partition: TopicPartition, tier: Tier) -> None:
+        if self.tiers.get(partition, tier).generation != tier.generation:
+            self._end_tier(partition)
+        self.ended_tiers.pop((partition, tier.generation), None)  # A topic may return from the trash.
+        self.tiers[partition] = tier
+
+    def _end_tier(self, partition: TopicPartition) -> None:
+        if (tier := self.tiers.pop(partition, None)) is not None:
+            self._record_end(partition, tier.generation)
+
+    def _record_end(self, partition: TopicPartition, generation: int) -> None:
+        self.ended_tiers.pop((partition, generation), None)
+        self.ended_tiers[partition, generation] = None
+        if len(self.ended_tiers) > ENDED_TIERS_MAX:
+            del self.ended_tiers[next(iter(self.ended_tiers))]
 
     def _set_config(self, record: r.ConfigRecord) -> None:
         resource = (record.resource_type, record.resource_name)
@@ -561,7 +596,7 @@ class Image:
         )
 
 
-_content = attrgetter(*[name for name in Image.__slots__ if name != "reshapes"])
+_content = attrgetter(*[name for name in Image.__slots__ if name not in ("ended_tiers", "reshapes")])
 
 
 def is_true(text: str | None) -> bool:

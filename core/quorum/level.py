@@ -90,6 +90,9 @@ UNCLEAN_EPOCHS: Final = 4
 """The level from which every controller marks an unclean election in `PartitionImage.unclean_epoch`. Below it, a
 follower cannot tell such an election from a leader whose disk went back in time."""
 
+RECEIPTS: Final = 5
+"""The level that allows receipts for uploads in the bucket, and the metadata record for a tier that has ended."""
+
 ERAS: Final = 5
 """The level that allows the metadata record that names the cluster's era."""
 

@@ -39,9 +39,26 @@ class TierRecord:
     producer_max: int = int64()
 
 
-TieringRecord = IncarnationRecord | TierRecord
+@record(versions=(0, 0), flexible=0)
+class EndedTierRecord:
+    """States in a snapshot that one generation of a partition's tier has ended, so that its objects may be removed. In
+    the log, that follows from the records that delete a topic or switch its tiering off."""
 
-TIERING_TYPES: Final[dict[int, tuple[Any, int]]] = {1000: (IncarnationRecord, 0), 1001: (TierRecord, 0)}
+    topic_id: bytes = uuid()
+    partition_id: int = int32()
+    generation: int = int64()
+
+
+ENDED_TIERS_MAX: Final = 20_000
+"""The metadata remembers this many ended tiers. If an older one still has objects, they stay, and are reported."""
+
+TieringRecord = IncarnationRecord | TierRecord | EndedTierRecord
+
+TIERING_TYPES: Final[dict[int, tuple[Any, int]]] = {
+    1000: (IncarnationRecord, 0),
+    1001: (TierRecord, 0),
+    1002: (EndedTierRecord, 0),
+}
 
 
 def tier_record(partition: TopicPartition, tier: Tier) -> TierRecord:

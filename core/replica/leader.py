@@ -64,18 +64,6 @@ class Wait(NamedTuple):
     number: int
 
 
-class StartGuard(Protocol):
-    """A start guard decides whether followers may delete their records before the leader's log start offset. After a
-    lost quorum was recovered, the metadata may have lost the partition's tiered storage state. The offset may then be
-    only the start of the leader's local files, and no proof of a deletion."""
-
-    def holds(self) -> bool:
-        """Whether replicas must keep the records before the leader's start."""
-
-    def deletion_requested(self, before: Offset) -> None:
-        """DeleteRecords has given up the records before this offset."""
-
-
 class Leader:
     """A leader serves one partition in one leader epoch. After an election there is a new object."""
 
@@ -99,7 +87,6 @@ class Leader:
         "predecessor",
         "replicas",
         "reports_high_watermark",
-        "start_guard",
         "sync_waits",
         "throttle",
         "under_min_isr",
@@ -145,7 +132,6 @@ class Leader:
         self.throttle: Throttle | None = None
         """The replication throttle, if the topic's settings name this replica. Followers that are not in sync wait for
         it."""
-        self.start_guard: StartGuard | None = None
         self.failure: ErrorCode | None = None
         self.high_watermark_waits: list[Wait] = []
         self.write_waits: list[Wait] = []

@@ -74,8 +74,6 @@ class DeleteRecordsCall:
         except Refused as refused:
             result.error_code = refused.code
             return result
-        if leader.start_guard is not None:
-            leader.start_guard.deletion_requested(upto)
         if upto > start:
             out.note(
                 "records deleted on request", topic=name, partition=requested.partition_index, start=start, before=upto

@@ -53,16 +53,10 @@ class ReplicaView:
         broker epoch (see `Leader.admit`).
 
         A response without an error can make a follower delete records, and the follower's own metadata may be out of
-        date. So two more cases get REPLICA_NOT_AVAILABLE: a follower that reports a damaged log while it may still be
-        elected, and a follower with records before the leader's log start while a `StartGuard` says that they must be
-        kept.
+        date. So a follower that reports a damaged log while it may still be elected gets REPLICA_NOT_AVAILABLE.
         """
         leader = broker.leader_by_key(key)
         leader.admit(self.node, self.epoch, requested.current_leader_epoch)
-        if leader.start_guard is not None and requested.log_start_offset < leader.log.start:
-            may_have_records = requested.log_start_offset < requested.fetch_offset or reports_loss(requested)
-            if may_have_records and leader.start_guard.holds():
-                raise Refused(ErrorCode.REPLICA_NOT_AVAILABLE)
         if reports_loss(requested):
             # The high watermark of a new leader may lag behind what is committed.
             lost = (

@@ -2,7 +2,13 @@
 
 from __future__ import annotations
 
-from odradek.core.wire.schema import array, int16, int32, int64, message, string, struct, uuid
+from typing import Final
+
+from odradek.core.wire.schema import array, int16, int32, int64, message, nested, string, struct, uuid
+
+KEEP_LOCAL: Final = -1000
+"""The offset with which DeleteRecords ends the conflict of a held partition with its bucket, in favour of the local
+log. For any other partition it is OFFSET_OUT_OF_RANGE, as in Kafka."""
 
 
 @struct
@@ -31,6 +37,16 @@ class TierProposal:
     producer_max: int = int64()
 
 
+@struct
+class ReconciledTier:
+    """The state that an elected replica has found in the object store, after the metadata has gone back in time. It
+    replaces the state with the given generation (-1 for none) and number."""
+
+    tier: TierProposal = nested(TierProposal)
+    old_generation: int = int64()
+    old_number: int = int64()
+
+
 @message(key=20010, versions=(0, 0), flexible=0)
 class AlterTiersRequest:
     """Carries the changes of tiered storage state that the partition leaders on one broker propose.
@@ -42,6 +58,7 @@ class AlterTiersRequest:
     broker_id: int = int32()
     broker_epoch: int = int64(default=-1)
     tiers: tuple[TierProposal, ...] = array(TierProposal)
+    reconciled: tuple[ReconciledTier, ...] = array(ReconciledTier, tag=0)
 
 
 @message(key=20010, versions=(0, 0), flexible=0)

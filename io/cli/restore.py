@@ -102,13 +102,15 @@ def _options(argv: list[str]) -> argparse.Namespace:
     add("--store-config", metavar="FILE", help="for a bucket: a node's file, with the endpoint and the keys")
     add("--incarnation", default="", metavar="ID", help="for a bucket that several clusters used: which one")
     add("--list", action="store_true", help="for a bucket: only show what it has, and how old; needs no cluster")
+    add("--all-uploads", action="store_true", help="for a bucket: also the uploads that its description lacks")
     add("--no-acls", action="store_true", help="for a bucket: leave out the ACLs, which are restored by default")
     output_option(parser, "one object")
     add_cluster_options(parser, streams=True)
     args = parser.parse_args(argv)
     if (args.home is None) == (args.from_bucket is None):
         parser.error("name either DIR or --from-bucket URL")
-    for flag in ("store-config", "incarnation", "list", "no-acls") if args.home else ("acls", "quotas", "new-offsets"):
+    for_bucket = ("store-config", "incarnation", "list", "all-uploads", "no-acls")
+    for flag in for_bucket if args.home else ("acls", "quotas", "new-offsets"):
         if getattr(args, flag.replace("-", "_")):
             parser.error(f"--{flag} needs {'--from-bucket' if args.home else 'DIR'}")
     return args

@@ -55,7 +55,7 @@ def restore(args: argparse.Namespace, choice: Choice) -> int:
         status = stack.enter_context(StatusLine(results=sys.stderr))
         stack.callback(progress.end)
         connected = None if args.verify or args.list else stack.enter_context(client(args))
-        lost = _select_cluster(bucket, args.incarnation.lower(), connected)
+        lost = _select_cluster(bucket, args.incarnation.lower(), connected, args.all_uploads)
         try:
             plan = from_bucket.planned(lost, choice, not args.no_acls, status)
             if args.verify:
@@ -102,8 +102,10 @@ def _store(args: argparse.Namespace) -> tuple[ObjectStore, float]:
         raise Failed(f"{error.name}: {error.message}{hint}") from None
 
 
-def _select_cluster(bucket: Bucket, beginning: str, connected: Client | None) -> LostCluster:
-    clusters = sorted(from_bucket.clusters_in(bucket, beginning, connected), key=lambda cluster: -cluster.at)
+def _select_cluster(bucket: Bucket, beginning: str, connected: Client | None, all_uploads: bool) -> LostCluster:
+    clusters = sorted(
+        from_bucket.clusters_in(bucket, beginning, connected, all_uploads), key=lambda cluster: -cluster.at
+    )
     if not clusters:
         which = (
             f"of an incarnation {shown(beginning)}"

@@ -51,6 +51,7 @@ def main(argv: list[str]) -> int:
         "size": (verb_in("storage", "size"), "show how many bytes topics take"),
         "delete-records": (verb_in("storage", "trim"), "remove the oldest records"),
         "replay": (verb_in("replay", "replay"), "send dead letters back to their source, or to another topic"),
+        "keep-local": (verb_in("keep_local", "keep_local"), "end the conflict of a held partition with its bucket"),
     }
     return run(lambda rest: verbs(PROG, "Topics, their partitions and settings.", table, rest), argv)
 

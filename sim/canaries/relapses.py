@@ -149,7 +149,10 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "SlowSnapshotsLoseNothing",
     ),
     "led-before-the-forgotten-uploads": _without(
-        "core.features.tiering.service", "and needs_search(log, tier, leader_epoch)", "and False", "AckedSurvives"
+        "core.features.tiering.service",
+        "if not self.reconciler.admit(election, now, out):",
+        "if False:",
+        "AckedSurvives",
     ),
     "confirmed-by-the-third-replica": _without(
         "core.offline.completion",
@@ -163,14 +166,20 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "repair-advises-emptying-the-only-voter": _without(
         "core.offline.repair", "why = NO_OTHER_VOTER", "pass", "SurvivorRebuildsTheQuorum"
     ),
-    "upload-that-only-the-survivor-knew": _without(
-        "core.offline.quorum", "max(0, tier.number - in_doubt)", "tier.number", "AckedSurvives"
+    "uploads-that-the-metadata-forgot": _without(
+        "core.features.tiering.folders",
+        "if tier is None:\n        return newest",
+        "if tier is None:\n        return None",
+        "AckedSurvives",
     ),
     "restore-beyond-the-uploaded-end": _without(
         "core.offline.restore.holes", "data=run.data[:size]", "data=run.data", "RestoreIgnoresLeftovers"
     ),
     "emptied-only-on-the-survivor": _without(
-        "core.offline.quorum", "else UNCOMMITTED_DECISIONS_MAX", "else 1", "RecoveriesKeepCommittedUploads"
+        "core.features.tiering.folders",
+        "(manifest.offset, manifest.number) > (tier.end, tier.number)",
+        "manifest.number > tier.number",
+        "RecoveriesKeepCommittedUploads",
     ),
     "largest-timestamp-deleted-meanwhile": _without(
         "core.features.tiering.lookup", "self._found = self._local =", "self._found =", "SearchesFollowTheirLog"
@@ -492,7 +501,10 @@ RELAPSES: Final[dict[str, Relapse]] = {
     ),
     "elected-beside-a-starting-broker": Relapse(ELECTS_AT_ONCE, ("ElectionWaitsForStartingBrokers",)),
     "adopted-after-an-unclean-election": _without(
-        "core.features.tiering.adoption", "if tier.epoch < old.epoch:", "if False:", "ReplacedUploadsAreNotAdopted"
+        "core.features.tiering.reconciliation",
+        "and tier.epoch < known.epoch",
+        "and False",
+        "ReplacedUploadsAreNotAdopted",
     ),
     "damaged-journal-without-any-log": _without(
         "core.offline.survey", "if store.directory.may_lack_records and", "if False and", "ServiceReturns"

@@ -17,6 +17,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.features.tiering.feature import TIERING
 from odradek.core.quorum.names import INTERNAL_TOPICS
 from odradek.core.types import MS
+from odradek.core.wire.tiers import KEEP_LOCAL
 from odradek.sim.checkers.model import Model, NamedPartition, Payload
 from odradek.sim.checkers.pending_work import pauses_until_work_ends
 from odradek.sim.clients import messages
@@ -66,22 +67,19 @@ def return_to_service(client: Client, operator: Operator, model: Model) -> Progr
 
 
 def _release_held_partitions(client: Client, operator: Operator, model: Model) -> Program:
-    """Delete the old records of each tiered partition for which `odradek cluster health` reports `bucket-held`.
-
-    A recovered quorum has forgotten their uploads. Followers keep their copies, and stay out of the ISR, until the
-    operator gives up the records before the leader's local start (`docs/operating/tiered-storage.md`).
-    """
+    """Run `odradek topic keep-local` for each partition that `odradek cluster health` reports as held by a conflict
+    with its bucket. That may give up the records before the leader's local start."""
     for host in operator.brokers:
         if host.node is None or (tiering := TIERING.if_loaded(host.node.broker)) is None:
             continue
         replicas = host.node.broker.replicas.by_partition
-        for leader in [replicas[held.partition] for held in tiering.stranded if held.is_stranded]:
+        for leader in [replicas[held.partition] for held in tiering.reconciler.held()]:
             partition, local_start = (leader.name, leader.partition.partition), leader.log.start
             # The checkers of deleted segments must know that a client has requested this.
             model.deletions[partition] = max(local_start, model.deletions.get(partition, 0))
             if (yield from client.reached(host.name)):
                 operator.did("held partitions released", host.name)
-                yield from client.request(messages.delete_records(partition, local_start), at=host.name)
+                yield from client.request(messages.delete_records(partition, KEEP_LOCAL), at=host.name)
 
 
 def _health_problem(operator: Operator) -> str:

@@ -4,7 +4,8 @@ import json
 from types import SimpleNamespace
 
 from odradek.core.requests.node_state import _state
-from odradek.io.tools.health.bucket import unreadable_records
+from odradek.core.types import Now
+from odradek.io.tools.health.bucket import conflicts_with_bucket, unreadable_records
 from odradek.io.tools.health.evidence import parse_state
 from tests.support.exchanges import TOPIC, alter
 from tests.support.tiers import (
@@ -13,9 +14,14 @@ from tests.support.tiers import (
 )
 
 
+def reported_state(lab):
+    return parse_state(json.dumps(_state(lab.node.broker, str, Now(lab.mono, lab.wall))))
+
+
 def findings(*labs):
-    states = [parse_state(json.dumps(_state(lab.node.broker, str))) for lab in labs]
-    return list(unreadable_records([SimpleNamespace(id=state.node, state=state) for state in states]))
+    states = [reported_state(lab) for lab in labs]
+    nodes = [SimpleNamespace(id=state.node, state=state) for state in states]
+    return [*unreadable_records(nodes), *conflicts_with_bucket(nodes)]
 
 
 def named(lab, kind, offset):

@@ -3,7 +3,7 @@
 from copy import deepcopy
 
 from odradek.core.configs import parse_broker
-from odradek.core.quorum.identity import id_text
+from odradek.core.quorum.identity import Identity, id_text
 from odradek.core.wire.quorum import AddRaftVoterRequest, AddRaftVoterRequestListener
 from odradek.core.wire.topics import CreatableTopic, CreateTopicsRequest
 from odradek.io.tools.offline.durable import DurableFiles, survey_of
@@ -81,14 +81,22 @@ class CopyingCluster(LabCluster):
     def offline(self, machine, root, plan):
         """Apply `plan(survey, config)` to the files of a stopped machine, and return its rows."""
         config = parse_broker(self.config(machine))
-        for name, data in self.files[machine].items():
-            (root / name).parent.mkdir(parents=True, exist_ok=True)
-            (root / name).write_bytes(data)
-        directory = id_text(self.directory_id(machine))
-        marker = f"version=1\nnode.id={config.node_id}\ncluster.id=town\ndirectory.id={directory}\n"
-        (root / "meta.properties").write_text(marker)
-        planned = plan(survey_of(root), config)
-        planned.apply(DurableFiles(root))
-        found = (path for path in root.rglob("*") if path.is_file())
-        self.files[machine] = {path.relative_to(root).as_posix(): bytearray(path.read_bytes()) for path in found}
-        return planned.rows
+        identity = Identity("town", self.directory_id(machine))
+        rows = []
+        self.files[machine] = changed_offline(self.files[machine], root, identity, config, plan, rows)
+        return rows
+
+
+def changed_offline(files, root, identity, config, plan, rows=None):
+    """Return the files of a node after `plan(survey, config)` was applied to them. Its rows are added to `rows`."""
+    for name, data in files.items():
+        (root / name).parent.mkdir(parents=True, exist_ok=True)
+        (root / name).write_bytes(data)
+    ids = f"node.id={config.node_id}\ncluster.id={identity.cluster_id}\ndirectory.id={id_text(identity.directory_id)}"
+    (root / "meta.properties").write_text(f"version=1\n{ids}\n")
+    planned = plan(survey_of(root), config)
+    planned.apply(DurableFiles(root))
+    if rows is not None:
+        rows += planned.rows
+    found = (path for path in root.rglob("*") if path.is_file())
+    return {path.relative_to(root).as_posix(): bytearray(path.read_bytes()) for path in found}

@@ -32,9 +32,9 @@ class StoreInMemory:
         return sorted({name.partition("/")[0] for name in self.objects})
 
 
-def lost(objects: dict[str, bytes]) -> LostCluster:
+def lost(objects: dict[str, bytes], all_uploads: bool = False) -> LostCluster:
     """Return the cluster that a restore would find in these objects, if the real one were lost now."""
-    (found,) = clusters_in(Bucket(StoreInMemory(dict(objects)), 0), "", None)
+    (found,) = clusters_in(Bucket(StoreInMemory(dict(objects)), 0), "", None, all_uploads)
     return found
 
 

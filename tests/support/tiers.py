@@ -33,6 +33,7 @@ STORE = {
     "remote.storage.description.interval.ms": "0",
     "remote.log.manager.task.interval.ms": str(CHECK_MS),
     "log.retention.check.interval.ms": str(CHECK_MS),
+    "log.trash.ms": "0",
     "log.segment.delete.delay.ms": "0",
 }
 TIERED = {"remote_storage_enable": "true", "segment_bytes": "1024", "local_retention_bytes": "1", "retention_ms": "-1"}
@@ -116,6 +117,11 @@ def fails(why, kind=ef.ObjectEffect):
 
 def stored(lab):
     return [name for name in map(names.parse_name, sorted(lab.objects)) if name is not None]
+
+
+def remove_objects(lab, suffix):
+    for name in [name for name in lab.objects if name.endswith(suffix)]:
+        del lab.objects[name]
 
 
 def restarted(lab, **more):

@@ -18,7 +18,7 @@ from odradek.core.base.machine import Out
 from odradek.core.base.work import Sweep
 from odradek.core.features.tiering import names
 from odradek.core.features.tiering.cache import ChunkCache
-from odradek.core.features.tiering.pages import TierPages, folder_in
+from odradek.core.features.tiering.pages import TierPages
 from odradek.core.log.tier import Tier
 from odradek.core.types import MS, FileName, Instant, Now, TopicPartition
 
@@ -40,8 +40,8 @@ class CacheCleaner:
         self._pages = pages
         self._due: Instant | None = None
         self._running = False
-        self._tiers: dict[str, Tier] = {}
-        """During a pass, the tier of each partition with a replica here, by its folder in the bucket."""
+        self._tiers: dict[TopicPartition, Tier] = {}
+        """During a pass, the tier of each partition with a replica here."""
 
     def clean_if_due(self, tiered: Collection[TopicPartition], now: Now, out: Out) -> None:
         """Begin a pass if the last one began `INTERVAL_MS` ago. `tiered` are the broker's tiered partitions."""
@@ -57,7 +57,7 @@ class CacheCleaner:
     def _visit_partition(self, partition: TopicPartition, now: Now, out: Out) -> int:
         tier = self._broker.metadata.image.tiers.get(partition)
         if tier is not None and tier.manifest:
-            self._tiers[folder_in(tier)] = tier
+            self._tiers[partition] = tier
         return 1
 
     def _sweep_chunks(self, now: Now, out: Out) -> None:
@@ -87,4 +87,5 @@ class CacheCleaner:
 
     def _tier_of(self, object_name: str) -> Tier | None:
         name = names.parse_name(object_name)
-        return None if name is None else self._tiers.get(name.folder)
+        tier = None if name is None else self._tiers.get(name.partition)
+        return tier if name is not None and tier is not None and tier.generation == name.generation else None

@@ -1,7 +1,8 @@
 """This module keeps the description of the cluster in the bucket up to date, so that the cluster can be restored from
 it.
 
-Each broker runs one round per interval. A step that fails is left to the next round.
+Each broker runs one round per interval. A step that fails is left to the next round. No round begins while the
+metadata may be older than the bucket (`reconciler.py`).
 
 1. Delete the objects that have been replaced.
 2. Store the metadata, if this is the live broker with the lowest id.
@@ -34,6 +35,7 @@ from odradek.core.types import MS, Now, Offset, TopicId, TopicPartition, WallMs
 
 if TYPE_CHECKING:
     from odradek.core.features.tiering.ports import TieringServices
+    from odradek.core.features.tiering.reconciler import Reconciler, Timeline
 
 FIRST_MS_MAX: Final = 5_000
 """The longest delay before a broker first updates the cluster's backup in the bucket. That update comes early, because
@@ -54,6 +56,7 @@ class StoredCluster(NamedTuple):
 
     stamp: WriterStamp
     image: Image
+    timeline: Timeline
 
 
 class Describer:
@@ -71,6 +74,7 @@ class Describer:
         "_failed",
         "_more_after",
         "_names",
+        "_reconciler",
         "_release",
         "_replacing",
         "_to_delete",
@@ -79,9 +83,12 @@ class Describer:
         "rivals",
     )  # fmt: skip
 
-    def __init__(self, broker: TieringServices, calls: StoreCalls, release: Release, now: Now) -> None:
+    def __init__(
+        self, broker: TieringServices, calls: StoreCalls, reconciler: Reconciler, release: Release, now: Now
+    ) -> None:
         self._broker = broker
         self._calls = calls
+        self._reconciler = reconciler
         self._release = release
         self.copies = Copies(broker, calls, self._name)
         self.rivals = Rivals(broker.config.node_id)
@@ -114,6 +121,11 @@ class Describer:
     def _is_first(self) -> bool:
         return self._broker.metadata.image.live_brokers()[:1] == [self._broker.config.node_id]
 
+    @property
+    def _may_describe(self) -> bool:
+        has_folder = bool(self._broker.metadata.image.incarnation)
+        return has_folder and self._reconciler.is_all_settled and not self._reconciler.is_superseded
+
     def _name(self, subject: str, kind: str) -> DescriptionName:
         broker = self._broker
         self._names += 1
@@ -127,7 +139,7 @@ class Describer:
         broker = self._broker
         self._failed = False
         self._epoch = max(self._epoch, broker.epoch)
-        if not broker.ready or not broker.metadata.image.incarnation:
+        if not broker.ready or not self._may_describe:
             broker.timers.set(self, now.mono + min(FIRST_MS_MAX, self._interval_ms) * MS)
         else:
             self.rivals.begin(self._epoch)
@@ -190,7 +202,9 @@ class Describer:
             return
         if self._cluster is not None and self._is_first and self.rivals.has_full_listing:
             # Objects that cannot be deleted must not stop this: a restore takes the newest description.
-            self._release(Horizon(self._cluster.stamp.applied, self._cluster.image.tiers), now, out)
+            self._release(
+                Horizon.of(self._cluster.image, self._cluster.stamp.applied, self._cluster.timeline), now, out
+            )
         self._describe_cluster(now, out)
 
     def _deleted(self, event: Completion, now: Now, out: Out) -> None:
@@ -205,6 +219,9 @@ class Describer:
     def _describe_cluster(self, now: Now, out: Out) -> None:
         broker = self._broker
         self._failed = False
+        if not self._may_describe:
+            broker.timers.set(self, now.mono)
+            return
         if not self._is_first:
             self._cluster = None
         elif self._cluster is None or self._cluster.stamp.applied != broker.metadata.applied:
@@ -212,16 +229,15 @@ class Describer:
                 key: text for key, text in broker.config.properties.items() if key.startswith(description.DEFAULTS)
             }
             cluster = DescribedCluster(now.wall, broker.metadata.image.copy(), defaults)
-            encoded = partial(self._encoded, self._name(CLUSTER, CLUSTER), cluster.image)
+            name = self._name(CLUSTER, CLUSTER)
+            encoded = partial(self._encoded, name, StoredCluster(name.stamp, cluster.image, self._reconciler.timeline))
             task = Computation(broker.scheduler, partial(description.encoding_cluster, cluster), encoded)
             broker.scheduler.run(self, task, now, out)
             return
         self._describe_logs(now, out)
 
-    def _encoded(self, name: DescriptionName, image: Image, data: bytes, now: Now, out: Out) -> None:
-        self._calls.send_request(
-            PutObject(name.text, (data,), None), partial(self._cluster_put, StoredCluster(name.stamp, image)), now, out
-        )
+    def _encoded(self, name: DescriptionName, stored: StoredCluster, data: bytes, now: Now, out: Out) -> None:
+        self._calls.send_request(PutObject(name.text, (data,), None), partial(self._cluster_put, stored), now, out)
 
     def _cluster_put(self, stored: StoredCluster, event: Completion, now: Now, out: Out) -> None:
         self._failed = isinstance(event, ObjectFailed)

@@ -189,7 +189,8 @@ class ReplicaEvidence:
         self.forget_deleted(out)
         if self.losses.ranges:
             self.checks.enqueue(Recheck, self)
-        if self.checks.check_number >= self._audit_at_check and self.tier.manifest:
+        is_settled = TIERING.of(self.checks.broker).reconciler.is_settled(self.partition)
+        if is_settled and self.checks.check_number >= self._audit_at_check and self.tier.manifest:
             self.checks.enqueue(Audit, self)
         if not self.wanted:
             self._failure = ""
@@ -359,7 +360,9 @@ class BucketChecks:
                     inspection.proceed(now, out)
 
     def unreadable(self) -> Iterator[UnreadableRange]:
-        """What all replicas here cannot read from the bucket."""
-        for evidence in self.replicas.values():
-            if (evidence.losses.ranges or evidence.wanted) and evidence.is_current:
+        """What all replicas here cannot read from the bucket. Metadata that may be older than the bucket names objects
+        that were rightly replaced, so such partitions are left out."""
+        reconciler = TIERING.of(self.broker).reconciler
+        for partition, evidence in self.replicas.items():
+            if (evidence.losses.ranges or evidence.wanted) and evidence.is_current and reconciler.is_settled(partition):
                 yield from evidence.unreadable()

@@ -13,9 +13,8 @@ from odradek.core.features.feature import Feature
 from odradek.core.features.tiering.apis import APIS
 from odradek.core.kernel.broker import Broker
 from odradek.core.kernel.features import RemoteStorage, ReplicaHooks, RoleChange
-from odradek.core.quorum.jumps import EPOCH_JUMP
 from odradek.core.quorum.records import Metadata
-from odradek.core.quorum.tier_records import IncarnationRecord, TierRecord
+from odradek.core.quorum.tier_records import TieringRecord, TierRecord
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.topic import Topic
@@ -44,7 +43,7 @@ class TieringFeature(Feature["Tiering"], ReplicaHooks):
 
     def broker_ready(self, broker: Broker) -> None:
         if broker.config.remote_storage_url:
-            self.of(broker)
+            broker.timers.set(self.of(broker), 0)
 
     def disk_full(self, broker: Broker, out: Out) -> None:
         tiering = self.if_loaded(broker)
@@ -70,18 +69,18 @@ class TieringFeature(Feature["Tiering"], ReplicaHooks):
         leads = state.leader == broker.config.node_id
         is_new_epoch = previous is None or previous.epoch != state.leader_epoch
         has_waited = leads and not is_new_epoch and not isinstance(previous, Leader)
-        if not has_waited and not (is_new_epoch and _is_tiered(change)):
+        if not has_waited and not (is_new_epoch and (_is_tiered(change) or _may_have_been_tiered(broker, change))):
             return
-        leader_epoch = state.leader_epoch if leads else None
-        if not self.of(broker).prepare(change.partition, change.log, leader_epoch, change.retry, now, out):
+        if not self.of(broker).prepare(change.partition, change.log, state, change.retry, now, out):
             change.state = state._replace(leader=NodeId(-1))
 
     def after_role(self, broker: Broker, change: RoleChange, replica: Leader | Follower, now: Now, out: Out) -> None:
-        is_recovered_with_bucket = change.state.leader_epoch >= EPOCH_JUMP and broker.config.remote_storage_url
-        if is_recovered_with_bucket and isinstance(replica, Leader) and replica is not change.previous:
-            self.of(broker).guard_start(replica)
         if _is_tiered(change):
             self.of(broker).changed(change.partition, now, out)
+
+    def dropped(self, broker: Broker, partition: TopicPartition) -> None:
+        if (tiering := self.if_loaded(broker)) is not None:
+            tiering.reconciler.dismiss(partition)
 
     def topic_configured(self, broker: Broker, topic: Topic, previous: TopicConfig, now: Now, out: Out) -> None:
         if previous.remote_storage_enable or topic.config.remote_storage_enable:
@@ -89,11 +88,19 @@ class TieringFeature(Feature["Tiering"], ReplicaHooks):
                 self.of(broker).changed(TopicPartition(topic.id, index), now, out)
 
     def owns(self, record: Metadata) -> bool:
-        return isinstance(record, (TierRecord, IncarnationRecord))
+        return isinstance(record, TieringRecord)
 
     def record_applied(self, broker: Broker, record: Metadata, now: Now, out: Out) -> None:
         if isinstance(record, TierRecord):
             self.of(broker).changed(TopicPartition(bytes(record.topic_id), record.partition_id), now, out)
+        elif (tiering := self.if_loaded(broker)) is not None:
+            tiering.reconciler.follow_timeline(now, out)
+
+
+def _may_have_been_tiered(broker: Broker, change: RoleChange) -> bool:
+    """Whether the bucket may have uploads of a topic that is not tiered, because the metadata has gone back in time."""
+    config = change.log.config
+    return bool(broker.config.remote_storage_url) and config.compaction is None and not config.system
 
 
 def _is_tiered(change: RoleChange) -> bool:

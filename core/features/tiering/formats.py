@@ -22,8 +22,12 @@ from odradek.core.types import Buffer, Offset, WallMs
 
 _CRC: Final = struct.Struct(">I")
 _MANIFEST_MAGIC: Final = b"OTM1"
+_COPY_MANIFEST_MAGIC: Final = b"OTM2"
+"""The format of a manifest or page that names objects in another cluster's folder. Only a copy of a cluster writes it,
+and a copy has at least `level.ERAS`."""
 _INDEX_MAGIC: Final = b"OTI1"
 _ENTRY: Final = struct.Struct(">BqqqqqqqiqQq")
+_COPY_ENTRY: Final = struct.Struct(_ENTRY.format + "17p")
 _INDEX_HEAD: Final = struct.Struct(">qIII")
 _CHUNK: Final = struct.Struct(">qqqIqqI")
 _EPOCH: Final = struct.Struct(">iq")
@@ -61,10 +65,18 @@ class ManifestEntry(NamedTuple):
     """A random number that makes the name of the object unique."""
     stored: int
     """The size in bytes of the segment's index object, or of the page object."""
+    origin: bytes = b""
+    """In a copy of a cluster, the incarnation (the top folder) of the original that has the entry's objects; empty if
+    they lie beside the manifest."""
+
+    def folder(self, manifest_folder: str) -> str:
+        """Return the folder of the entry's objects."""
+        return f"{self.origin.hex()}/{manifest_folder.partition('/')[2]}" if self.origin else manifest_folder
 
     def name(self, folder: str, kind: str = "") -> str:
         """Return the object name of the page, or of the segment's index. If `kind` is given, return the name of the
-        segment's object of that kind."""
+        segment's object of that kind. `folder` is that of the manifest."""
+        folder = self.folder(folder)
         if self.level:
             return ObjectName(folder, self.next, self.number, self.salt, names.PAGE).text
         return ObjectName(folder, self.base, self.number, self.salt, kind or names.INDEX).text
@@ -104,15 +116,26 @@ class SegmentIndex(NamedTuple):
 
 def encode_manifest(entries: Iterable[ManifestEntry]) -> bytes:
     """Encode the entries of a manifest or a page."""
-    return with_crc(_MANIFEST_MAGIC, *starmap(_ENTRY.pack, entries))
+    entries = list(entries)
+    if any(entry.origin for entry in entries):
+        return with_crc(_COPY_MANIFEST_MAGIC, *starmap(_COPY_ENTRY.pack, entries))
+    return with_crc(_MANIFEST_MAGIC, *(_ENTRY.pack(*entry[:-1]) for entry in entries))
 
 
-def decode_manifest(data: Buffer) -> tuple[ManifestEntry, ...]:
-    """Decode a manifest or a page into its entries, in offset order."""
-    body = checked_body(_MANIFEST_MAGIC, data)
-    if len(body) % _ENTRY.size:
+def decode_manifest(data: Buffer, origin: bytes = b"") -> tuple[ManifestEntry, ...]:
+    """Decode a manifest or a page into its entries, in offset order. `origin` is that of the page's own entry."""
+    is_of_copy = data[: len(_COPY_MANIFEST_MAGIC)] == _COPY_MANIFEST_MAGIC
+    layout = _COPY_ENTRY if is_of_copy else _ENTRY
+    body = checked_body(_COPY_MANIFEST_MAGIC if is_of_copy else _MANIFEST_MAGIC, data)
+    if len(body) % layout.size:
         raise DamagedObject(f"{len(body)} bytes are not whole entries")
-    return tuple(map(ManifestEntry._make, _ENTRY.iter_unpack(body)))
+    entries = tuple(starmap(ManifestEntry, layout.iter_unpack(body)))
+    return inherited(entries, origin) if origin else entries
+
+
+def inherited(entries: Iterable[ManifestEntry], origin: bytes) -> tuple[ManifestEntry, ...]:
+    """Return the entries of a manifest or page of the cluster `origin`, as a copy of that cluster refers to them."""
+    return tuple(entry._replace(origin=entry.origin or origin) for entry in entries)
 
 
 def encode_index(index: SegmentIndex) -> bytes:

@@ -195,7 +195,9 @@ class Recheck(Inspection):
 
     def _after_loss(self, lost: LostRange, now: Now, out: Out) -> bool:
         name = names.parse_name(lost.name)
-        if name is not None and name.is_part and lost.name != self._repaired:
+        # A copy of a cluster never writes into the folder of its original.
+        is_own = lost.name.startswith(names.logs_of(self.evidence.checks.broker.metadata.image.incarnation))
+        if name is not None and name.is_part and is_own and lost.name != self._repaired:
             _, index, position = self._index()
             chunks = [chunk for chunk in index.chunks if chunk.part == index.chunks[position].part]
             if chunks[0].base >= self.evidence.log.start:
@@ -247,6 +249,7 @@ class Audit(Inspection):
         self._segment_bytes: dict[tuple[Offset, int], int] = {}
         """The total size of the listed objects that hold each segment's batches. The key is the segment's base offset
         and the random number (salt) in its objects' names."""
+        self._listed_folder = ""
         self._listed_until = tier.end
         """The listing has all objects of the segments that begin before this offset."""
 
@@ -257,11 +260,15 @@ class Audit(Inspection):
             self.offset = known.end
             return True
         segment = self._segment()
+        folder = segment.folder(self._folder)
         if self._sizes is None:
             self._is_paused = True
-            listing = ListObjects(self._folder.rstrip("/"), f"{self._folder}{segment.base:020}", LISTED_MAX, None)
+            self._listed_folder = folder
+            listing = ListObjects(folder.rstrip("/"), f"{folder}{segment.base:020}", LISTED_MAX, None)
             self.evidence.checks.calls.send_request(listing, self._listed, now, out)
             return True
+        if folder != self._listed_folder:
+            return False  # The uploads of a copy follow those of its original. The next audit lists their folder.
         has_index = self._sizes.get(segment.name(self._folder)) == segment.stored
         if has_index and self._segment_bytes.get((segment.base, segment.salt)) == segment.size:
             self.offset = segment.next

@@ -5,7 +5,9 @@ works with a horizon: the tiers as they were at one offset of the metadata log.
 
 An object is made for one decision, whose number is in its name, and later manifests only keep or drop it. So it is
 garbage when its tier has reached that number and does not name it. In a tier that exists, nothing is removed unless its
-manifest was read with the right checksum, so a janitor with the wrong bucket or a lost manifest keeps its records.
+manifest was read with the right checksum, so a janitor with the wrong bucket or a lost manifest keeps its records. A
+whole folder is removed only if the metadata records that its tier has ended, and its topic has left the trash. That the
+metadata lacks a folder proves nothing, because the metadata may have gone back in time.
 
 Invariant: nothing is removed that the metadata names at the horizon or later. A janitor with old metadata is therefore
 safe, and needs no knowledge of leaders or of uploads in progress.
@@ -21,20 +23,22 @@ from odradek.core.base.machine import Out
 from odradek.core.effects import DeleteObject, ListObjects
 from odradek.core.events import ObjectFailed
 from odradek.core.features.tiering import names
+from odradek.core.features.tiering.listing import LISTED_MAX, NameRange
 from odradek.core.features.tiering.names import ObjectName
+from odradek.core.features.tiering.receipts import parse_receipt
 from odradek.core.features.tiering.store_requests import Completion
 from odradek.core.log.tier import Awaited, Tier
-from odradek.core.quorum.jumps import OFFSET_JUMP
+from odradek.core.quorum.image import Image
 from odradek.core.types import MS, Instant, Now, Offset, TopicPartition
 
 if TYPE_CHECKING:
+    from odradek.core.features.tiering.reconciler import Timeline
     from odradek.core.features.tiering.service import Tiering
 
-LISTED_MAX: Final = 250
 DELETES_MAX: Final = 8
 
 REMOVING: Final = "uploaded segments that no tier names any more are removed from the bucket"
-UNKNOWN: Final = "a folder of the bucket is kept: it may hold a tier that only the lost quorum knew"
+UNKNOWN: Final = "a folder of the bucket is kept: the metadata has no record of its tier"
 
 
 class Horizon(NamedTuple):
@@ -43,14 +47,15 @@ class Horizon(NamedTuple):
 
     applied: Offset
     tiers: Mapping[TopicPartition, Tier]
+    ended: frozenset[tuple[TopicPartition, int]]
+    """The partition and the generation of each tier that has ended for good."""
+    timeline: Timeline
+    """The horizon holds only while the broker has this timeline."""
 
-
-class NameRange(NamedTuple):
-    """The objects below `folder` whose names lie between `after` and `before`."""
-
-    folder: str
-    after: str = ""
-    before: str = "~"
+    @staticmethod
+    def of(image: Image, applied: Offset, timeline: Timeline) -> Horizon:
+        ended = frozenset(key for key in image.ended_tiers if key[0].topic_id not in image.trash)
+        return Horizon(applied, dict(image.tiers), ended, timeline)
 
 
 class Janitor:
@@ -61,13 +66,13 @@ class Janitor:
     """
 
     __slots__ = (
-        "_applied", "_busy", "_listed", "_next", "_ranges", "_removed", "_scan_at", "_tiering", "_tiers", "deleted",
+        "_busy", "_horizon", "_listed", "_next", "_ranges", "_removed", "_scan_at", "_tiering", "_tiers", "deleted",
         "errors",
     )  # fmt: skip
 
     def __init__(self, tiering: Tiering) -> None:
         self._tiering = tiering
-        self._applied: Offset = 0
+        self._horizon: Horizon | None = None
         self._tiers: dict[str, Tier] = {}
         """The metadata of each partition's uploaded records as of the oldest snapshot that is still needed (the
         `Horizon`), by the partition's folder in the bucket."""
@@ -93,39 +98,52 @@ class Janitor:
     def _plan(self, horizon: Horizon, now: Now) -> None:
         broker = self._tiering.broker
         incarnation, before = broker.metadata.image.incarnation, self._tiers
-        if not incarnation or horizon.applied < self._applied:
+        previous = self._horizon or horizon
+        if (
+            not incarnation
+            or horizon.timeline != self._tiering.reconciler.timeline
+            or horizon.applied < previous.applied
+        ):
             return
-        if horizon.applied // OFFSET_JUMP > self._applied // OFFSET_JUMP:
-            before, self._applied = {}, 0  # The quorum was recovered: a tier that it lacks has not ended.
-        is_first, self._applied = not self._applied, horizon.applied
+        is_first = self._horizon is None
+        self._horizon = horizon
         self._tiers = {names.folder_of(incarnation, at, tier.generation): tier for at, tier in horizon.tiers.items()}
         if self._scan_at is None:
             self._scan_at = now.mono + broker.limits.tier_scan_ms * MS // 8
-        ended = [NameRange(folder) for folder in before if folder not in self._tiers]
         if now.mono >= self._scan_at:
-            self._ranges += ended if self._applied >= OFFSET_JUMP else []  # The scan may pass over them.
             self._scan_at = now.mono + broker.limits.tier_scan_ms * MS
             self._ranges.append(NameRange(names.logs_of(incarnation)))
             return
-        self._ranges += ended
+        self._ranges += [
+            NameRange(names.folder_of(incarnation, *key)) for key in sorted(horizon.ended - previous.ended)
+        ]
         for folder, tier in self._tiers.items():
             old = before.get(folder, tier if is_first else Tier(tier.generation, 0, 0, 0))
+            if tier != old:
+                self._ranges.append(NameRange(folder, f"{folder}{old.end:020}"))
             if tier.start > old.start:
                 self._ranges.append(NameRange(folder, "", f"{folder}{tier.start + 1:020}"))
-            if tier.number > old.number:
-                self._ranges.append(NameRange(folder, f"{folder}{old.end:020}"))
 
     def proceed(self, now: Now, out: Out) -> None:
         """Delete the listed objects that are garbage, then list more objects."""
         calls = self._tiering.calls
+        if self._horizon is not None and self._horizon.timeline != self._tiering.reconciler.timeline:
+            self._listed.clear()
+            if self._busy:
+                return
+            self._ranges.clear()
+            self._horizon, self._tiers = None, {}
         if self._tiering.is_disputed:
             self._scan_at, self._next = now.mono, None
             self._listed.clear()
             return
         while self._listed and self._busy < DELETES_MAX:
-            name = names.parse_name(self._listed[0])
+            receipt = parse_receipt(self._listed[0])
+            name = names.parse_name(self._listed[0]) if receipt is None else receipt.stem
             try:
                 if name is not None and self.is_garbage(name):
+                    if not self._has_receipt(name):
+                        return
                     if name.kind == names.INDEX:
                         self._removed.setdefault(name.folder, []).append(name.offset)
                     self._busy += 1
@@ -156,11 +174,11 @@ class Janitor:
     def is_garbage(self, name: ObjectName) -> bool:
         """Whether this object may be deleted: neither the janitor's snapshot of the metadata nor any later metadata
         names it. Raises `Awaited` if a download is needed to tell."""
-        if self._tiering.broker.metadata.applied // OFFSET_JUMP > self._applied // OFFSET_JUMP:
-            return False  # The horizon is of a lost quorum, whose numbers are used again.
         tier = self._tiers.get(name.folder)
         if tier is None:
-            return name.generation < self._applied
+            return self._horizon is not None and (name.partition, name.generation) in self._horizon.ended
+        if (receipt := parse_receipt(name.text)) is not None:
+            return not receipt.covers(tier)
         if name.number > tier.number:
             return False
         if name.kind == names.MANIFEST:
@@ -175,6 +193,13 @@ class Janitor:
                 return False
         return True
 
+    def _has_receipt(self, name: ObjectName) -> bool:
+        """Whether the bucket has the receipt that must precede the deletion of this object. If not, it is requested."""
+        tier, current = self._tiers.get(name.folder), self._tiering.broker.metadata.image.tiers.get(name.partition)
+        if tier is None or current is None or current.generation != tier.generation:
+            return True
+        return self._tiering.receipts.require(name.partition, tier)
+
     def _got_list(self, event: Completion, now: Now, out: Out) -> None:
         self._busy -= 1
         if isinstance(event, ObjectFailed):
@@ -184,23 +209,17 @@ class Janitor:
         self._listed += [name for name, _ in event.value if name < scanned.before]
         if len(self._listed) >= LISTED_MAX:
             self._ranges.appendleft(scanned._replace(after=self._listed[-1]))
-        if self._applied >= OFFSET_JUMP:
-            self._spare_unknown(scanned, out)
+        for receipt in filter(None, map(parse_receipt, self._listed)):
+            self._tiering.receipts.remember(receipt)
+        self._warn_of_unknown_folders(scanned, out)
         self.proceed(now, out)
 
-    def _spare_unknown(self, scanned: NameRange, out: Out) -> None:
-        """Exempt from deletion the listed objects of folders that the metadata does not know, and that date from before
-        a recovery of the quorum. The recovery may have forgotten them, so such a folder is removed only if this janitor
-        has seen the metadata drop it."""
-        unknown = {
-            name.folder: None
-            for name in map(names.parse_name, self._listed)
-            if name is not None and name.folder != scanned.folder and name.folder not in self._tiers
-            if name.generation // OFFSET_JUMP < self._applied // OFFSET_JUMP
-        }
-        self._listed = deque(text for text in self._listed if text[: text.rfind("/") + 1] not in unknown)
-        for folder in unknown:
-            if not scanned.after.startswith(folder):
+    def _warn_of_unknown_folders(self, scanned: NameRange, out: Out) -> None:
+        image = self._tiering.broker.metadata.image
+        for folder, name in {name.folder: name for name in filter(None, map(names.parse_name, self._listed))}.items():
+            tier = image.tiers.get(name.partition)
+            is_known = (tier is not None and tier.generation == name.generation) or scanned.after.startswith(folder)
+            if not is_known and (name.partition, name.generation) not in image.ended_tiers:
                 out.note(UNKNOWN, level="warning", folder=folder)
 
     def _deleted(self, event: Completion, now: Now, out: Out) -> None:

@@ -14,12 +14,10 @@ from typing import TYPE_CHECKING
 
 from odradek.core.base.machine import Out
 from odradek.core.configs import TopicConfig
-from odradek.core.features.tiering.adoption import STRANDED, Adoption
 from odradek.core.features.tiering.formats import ManifestEntry
 from odradek.core.features.tiering.upload import TierUpload
 from odradek.core.log.segment import Segment
 from odradek.core.log.tier import NO_GENERATION, Awaited, Tier, is_locally_older, untiered_bytes
-from odradek.core.quorum.jumps import EPOCH_JUMP
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, Instant, Now, Offset
 
@@ -31,7 +29,7 @@ class LedTier:
     """The state of uploads and retention at the leader of one tiered partition. Each election creates a new object."""
 
     __slots__ = (
-        "_adoption", "_first", "_sized", "_waits_since", "leader", "log", "partition", "proposed", "start", "tiering",
+        "_first", "_sized", "_waits_since", "leader", "log", "partition", "proposed", "start", "tiering",
         "traffic", "upload",
     )  # fmt: skip
 
@@ -55,10 +53,6 @@ class LedTier:
         self._sized: Offset = 0
         """A log start offset for which the metadata is known to have the right size and number of uploaded segments.
         They are computed again when the log start passes it."""
-        self._adoption: Adoption | None = None
-        tier = self.log.tier
-        if tier is not None and leader.epoch - tier.epoch >= EPOCH_JUMP:  # The quorum was recovered since that upload.
-            self._adoption = Adoption(self, tier)
 
     @property
     def is_current(self) -> bool:
@@ -75,34 +69,23 @@ class LedTier:
         return self.tiering.broker.topics_by_id[self.partition.topic_id].config
 
     @property
-    def is_stranded(self) -> bool:
-        """Whether the bucket holds records that are separated from the local log by a gap, and that no request has
-        deleted."""
-        adoption, tier = self._adoption, self.log.tier
-        if adoption is None or tier is None or not self.is_current or adoption.found is not None:
-            return False
-        return adoption.is_over and adoption.saw_manifest and max(tier.end, self.start) < self.log.start
-
-    @property
-    def _is_held(self) -> bool:
-        return self._adoption is not None and (not self._adoption.is_over or self.is_stranded)
+    def _may_move_start(self) -> bool:
+        """Whether retention and DeleteRecords may go on. They also do while the bucket cannot be listed, so that a disk
+        can be freed during an outage, unless the log itself shows that the metadata lacks uploads."""
+        reconciler, tier = self.tiering.reconciler, self.log.tier
+        if reconciler.has_inventory:
+            return reconciler.is_settled(self.partition)
+        return tier is not None and self.log.start <= tier.end
 
     @property
     def proposal(self) -> Tier | None:
         """The new metadata of the partition's uploaded records that this leader wants, and that the controller has not
         committed yet; None if there is nothing to propose."""
         log, tier = self.log, self.log.tier
-        if not self.is_current:
+        if not self.is_current or not self._may_move_start:
             return None
         if tier is None:
-            if self.leader.start_guard is not None and self.leader.start_guard.holds():
-                return None
             return Tier(NO_GENERATION, 0, max(self.start, log.start), 0)
-        if self._is_held:
-            return None
-        found = None if self._adoption is None else self._adoption.found
-        if found is not None and found[:2] == (tier.generation, tier.number + 1):
-            return found._replace(start=max(self.start, found.start))
         start = max(self.start, log.earliest)
         if self.proposed is not None and self.proposed[:2] == (tier.generation, tier.number + 1):
             return self.proposed._replace(start=start)
@@ -112,10 +95,10 @@ class LedTier:
         """Do what is due for this partition: propose a finished upload or a new log start offset to the controller, or
         queue for an upload."""
         tier = self.log.tier
-        if not self.is_current:
+        if not self.is_current or not self._may_move_start:
             return
-        if self._adoption is not None and not self._adopt(self._adoption, now, out):
-            return
+        if tier is not None:
+            self.tiering.receipts.require(self.partition, tier)
         resize = False
         if tier is not None and self.log.start <= tier.end:
             try:
@@ -125,7 +108,7 @@ class LedTier:
                     self.start = max(self.start, retained)
                 else:
                     out.note("tiered retention waits for the high watermark", level="debug", log=self.log.name)
-                resize = self._sized < tier.start and self.tiering.live_size(tier) != (tier.size, tier.segments)
+                resize = self._sized < tier.start and self.tiering.pages.live_size(tier) != (tier.size, tier.segments)
                 self._sized = self._sized if resize else tier.start
             except Awaited as awaited:
                 if not awaited.download.failure:
@@ -137,25 +120,11 @@ class LedTier:
 
     arrived = expire = visit
 
-    def _adopt(self, adoption: Adoption, now: Now, out: Out) -> bool:
-        """Continue the search of the bucket for uploads that the metadata lost in a recovery of the quorum. Returns
-        whether the search has ended without finding any, so that uploads and retention may go on."""
-        tier = self.log.tier
-        if tier is None or tier[:2] != adoption.tier[:2]:
-            self._adoption = None
-            return True
-        if not adoption.is_over:
-            adoption.proceed(now, out)
-        if self.is_stranded and self not in self.tiering.stranded:
-            self.tiering.stranded[self] = None
-            out.note(STRANDED, level="error", log=self.log.name, tiered_end=tier.end, local_start=self.log.start)
-        if adoption.found is not None:
-            self.tiering.proposals.want(self, now)
-        return adoption.found is None and not self._is_held
-
     def begin_upload(self, now: Now, out: Out) -> bool:
         """Begin an upload in a free slot, if that is still possible. Returns whether the slot was taken."""
         if not self.is_current or self.upload is not None or self.log.tier is None or self.proposal is not None:
+            return False
+        if not self.tiering.reconciler.is_settled(self.partition):
             return False
         self.upload = TierUpload(self, self.log.tier)
         self.tiering.broker.timers.set(self.upload, now.mono)
@@ -215,12 +184,13 @@ class LedTier:
         `log.retention`. Each record counts once, and counts as remote only once the controller has accepted its upload
         (KAFKA-15479, KAFKA-17062). Raises `Awaited` if a manifest must be downloaded first."""
         log, config, pages = self.log, self.log.config, self.tiering.pages
-        if log.mirrored or not config.deletes or (config.retention_ms < 0 and config.retention_bytes < 0):
+        retention_ms = config.retention_ms if now.may_expire else -1
+        if log.mirrored or not config.deletes or (retention_ms < 0 and config.retention_bytes < 0):
             return tier.start
         # Bytes at the end of the tier that must stay.  If negative, local segments are too many as well.
         needed = config.retention_bytes - untiered_bytes(log) if config.retention_bytes >= 0 else 1 << 62
         if tier.manifest and needed > 0:
-            oldest = now.wall - config.retention_ms if config.retention_ms >= 0 else -1
+            oldest = now.wall - retention_ms if retention_ms >= 0 else -1
             first = self._first[1] if self._first is not None and self._first[0] == tier.generation else None
             is_first = first is not None and first.base <= tier.start < first.next
             if first is not None and is_first and first.aged >= oldest and tier.size - first.size < needed:
@@ -239,7 +209,7 @@ class LedTier:
             if segment.next <= tier.end:
                 continue
             too_many = excess >= segment.size
-            if segment.next > stable or not (too_many or segment.is_older(config.retention_ms, now.wall)):
+            if segment.next > stable or not (too_many or segment.is_older(retention_ms, now.wall)):
                 break
             excess -= segment.size
             start = segment.next

@@ -56,6 +56,11 @@ class ObjectName(NamedTuple):
         return self.kind.endswith(".log")
 
 
+def incarnation_in(text: str) -> bytes:
+    """Return the id of the cluster in whose folder an object or a tier's folder lies."""
+    return bytes.fromhex(text.partition("/")[0])
+
+
 def logs_of(incarnation: bytes) -> str:
     """Return the name prefix of the uploaded records of all partitions of a cluster. `incarnation` is the random id
     with which all of the cluster's object names begin."""

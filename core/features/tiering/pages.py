@@ -126,7 +126,8 @@ class TierPages:
         return Awaited(download)
 
     def _page(self, tier: Tier, entry: ManifestEntry) -> Entries:
-        page: Entries = self._get(entry.name(folder_in(tier)), entry.stored, formats.decode_manifest)
+        decode = partial(formats.decode_manifest, origin=entry.origin)
+        page: Entries = self._get(entry.name(folder_in(tier)), entry.stored, decode)
         return page
 
     def index(self, tier: Tier, segment: ManifestEntry) -> SegmentIndex:
@@ -160,6 +161,18 @@ class TierPages:
         index = self.index(tier, segment)
         chunk = index.chunks[index.chunk_position(offset)]
         return ChunkLocation(segment.name(folder_in(tier), names.part_kind(chunk.part)), chunk, index)
+
+    def live_size(self, tier: Tier) -> tuple[int, int]:
+        """Return the total bytes and the number of the segments that end after the tier's start offset. Raises
+        `Awaited` if a manifest page must be downloaded first."""
+        size = count = 0
+        for entries, at in self.path(tier, tier.start):
+            whole = not entries[at].level or entries[at].base >= tier.start
+            for entry in entries[at if whole else at + 1 :]:
+                size, count = size + entry.size, count + entry.segments
+            if whole:
+                break
+        return size, count
 
     def producers(self, tier: Tier) -> ProducerTable:
         """Return the producer state at the end offset of the tier. The caller may modify the returned table."""

@@ -12,9 +12,10 @@ from itertools import islice
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 from odradek.core.base.machine import Out
-from odradek.core.log.tier import Tier
+from odradek.core.features.tiering.reconciliation import Reconciliation
+from odradek.core.log.tier import NO_GENERATION, Tier
 from odradek.core.types import MS, Now, TopicPartition
-from odradek.core.wire.tiers import AlterTiersRequest, TierProposal
+from odradek.core.wire.tiers import AlterTiersRequest, ReconciledTier, TierProposal
 
 if TYPE_CHECKING:
     from odradek.core.features.tiering.ports import TieringServices
@@ -84,20 +85,34 @@ class TierProposals:
 
     def expire(self, now: Now, out: Out) -> None:
         """Send up to `PROPOSALS_MAX` queued proposals to the controller in one AlterTiers request."""
-        broker, tiers = self._broker, []
+        broker = self._broker
+        tiers: list[TierProposal] = []
+        reconciled: list[ReconciledTier] = []
         for proposer in list(islice(self._waiting, PROPOSALS_MAX)):
             del self._waiting[proposer]
             if (tier := proposer.proposal) is not None:
                 self._sent[proposer] = None
                 topic_id, index = proposer.partition
                 epoch = proposer.leader_epoch
-                tiers.append(
-                    TierProposal(topic_id=topic_id, partition_index=index, leader_epoch=epoch, **tier._asdict())
-                )
-        if broker.ready and (tiers or (self.wants_incarnation and not broker.metadata.image.incarnation)):
+                proposal = TierProposal(topic_id=topic_id, partition_index=index, leader_epoch=epoch, **tier._asdict())
+                if isinstance(proposer, Reconciliation):
+                    old = proposer.replaced or Tier(NO_GENERATION, 0, 0, 0)
+                    reconciled.append(
+                        ReconciledTier(tier=proposal, old_generation=old.generation, old_number=old.number)
+                    )
+                else:
+                    tiers.append(proposal)
+        if broker.ready and (tiers or reconciled or (self.wants_incarnation and not broker.metadata.image.incarnation)):
             self._in_flight = True
-            request = AlterTiersRequest(broker_id=broker.config.node_id, broker_epoch=broker.epoch, tiers=tuple(tiers))
+            request = AlterTiersRequest(
+                broker_id=broker.config.node_id,
+                broker_epoch=broker.epoch,
+                tiers=tuple(tiers),
+                reconciled=tuple(reconciled),
+            )
             broker.controllers.send_request(request, REQUEST_TIMEOUT_MS, self, now, out)
+        elif tiers or reconciled:
+            self.on_no_response(None, now, out)
         elif self._waiting:
             self.schedule(now)
 

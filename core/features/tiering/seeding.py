@@ -82,7 +82,7 @@ class Seeder:
 
     def _adopt(self, log: Log, generation: int, table: ProducerTable, producer_id: int, now: Now, out: Out) -> int:
         state = table[producer_id]
-        expired = state.timestamp < now.wall - log.config.producer_expiration_ms
+        expired = now.may_expire and state.timestamp < now.wall - log.config.producer_expiration_ms
         if log.generation == generation and log.producers.partial and not expired:
             log.producers.adopt(producer_id, state)
         return PRODUCER_WORK

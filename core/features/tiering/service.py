@@ -16,19 +16,20 @@ from odradek.core.base.machine import Out
 from odradek.core.base.traffic import TierTraffic
 from odradek.core.base.work import Sweep
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.tiering.before_leading import SearchBeforeLeading, needs_search
 from odradek.core.features.tiering.bucket_health import UploadBacklog
 from odradek.core.features.tiering.cache import ChunkCache
 from odradek.core.features.tiering.cache_cleaner import CacheCleaner
 from odradek.core.features.tiering.describer import Describer
 from odradek.core.features.tiering.evidence import BucketChecks
-from odradek.core.features.tiering.forgotten import ForgottenTierGuard
 from odradek.core.features.tiering.janitor import Horizon, Janitor
 from odradek.core.features.tiering.leader import LedTier
 from odradek.core.features.tiering.lookup import TieredLookup
 from odradek.core.features.tiering.pages import TierPages
 from odradek.core.features.tiering.proposals import TierProposals
 from odradek.core.features.tiering.reading import RemoteReader
+from odradek.core.features.tiering.receipts import Receipts
+from odradek.core.features.tiering.reconciler import Reconciler
+from odradek.core.features.tiering.reconciliation import Election
 from odradek.core.features.tiering.seeding import Seeder
 from odradek.core.features.tiering.store_requests import Completion, StoreCalls
 from odradek.core.log.epochs import Epochs
@@ -36,9 +37,12 @@ from odradek.core.log.log import Log
 from odradek.core.log.store import partition_of
 from odradek.core.log.tier import Awaited, Tier, continues, may_restart_at_tiered_end
 from odradek.core.quorum import level
+from odradek.core.quorum.era import Origin
+from odradek.core.quorum.image import PartitionImage
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.throttle import Throttle
 from odradek.core.types import MS, Now, Offset, TopicId, TopicPartition, WallMs
+from odradek.core.wire.tiers import KEEP_LOCAL
 
 if TYPE_CHECKING:
     from odradek.core.features.tiering.ports import TieringServices
@@ -67,6 +71,8 @@ class Tiering:
         self.reader = RemoteReader(self)
         self.checks = BucketChecks(broker, self.calls)
         self.seeder = Seeder(self)
+        self.reconciler: Reconciler = Reconciler(self)
+        self.receipts = Receipts(self)
         self.janitor = Janitor(self)
         self.backlog = UploadBacklog(self)
         self.describer: Describer | None = None
@@ -77,14 +83,9 @@ class Tiering:
         """The tiered partitions with a replica here. Those that no longer qualify stay until the next check."""
         self.led: dict[TopicPartition, LedTier] = {}
         """The state of uploads and retention for each tiered partition that this broker leads."""
-        self.stranded: dict[LedTier | ForgottenTierGuard, None] = {}
-        """The partitions that have undeleted records in the bucket which a gap separates from their local log
-        (`is_stranded`)."""
         self.waiting_to_lead: dict[TopicPartition, Retry] = {}
-        """The partitions for which this broker is elected, but must first search the bucket or read records back from
-        it (see `prepare`). Each has the callback that tries again to make it the leader."""
-        self.searches: dict[TopicPartition, SearchBeforeLeading] = {}
-        """The searches of the bucket that the partitions in `waiting_to_lead` have begun."""
+        """The partitions for which this broker is elected, but must first read records back from the bucket
+        (see `prepare`). Each has the callback that tries again to make it the leader."""
         self.traffic: dict[TopicId, TierTraffic] = {}
         self.uploads = 0
         """The number of uploads in progress."""
@@ -97,8 +98,9 @@ class Tiering:
 
     @property
     def is_disputed(self) -> bool:
-        """Whether a clone of this cluster has written to this cluster's folder in the bucket (see `rivals`)."""
-        return self.describer is not None and bool(self.describer.rivals.evidence)
+        """Whether another history of this cluster has written to its folder in the bucket: a clone (see `rivals`), or a
+        later era."""
+        return self.reconciler.is_superseded or (self.describer is not None and bool(self.describer.rivals.evidence))
 
     def traffic_of(self, log: Log) -> TierTraffic:
         """The counters of a log's topic."""
@@ -109,10 +111,10 @@ class Tiering:
     # The metadata ------------------------------------------------------------------------------------------------
 
     def prepare(
-        self, partition: TopicPartition, log: Log, leader_epoch: int | None, retry: Retry, now: Now, out: Out
+        self, partition: TopicPartition, log: Log, state: PartitionImage, retry: Retry, now: Now, out: Out
     ) -> bool:
         """Make a replica's log consistent with the partition's uploaded records, before the replica gets a new role.
-        `leader_epoch` is the epoch in which it is to lead, or None for a follower.
+        `state` is the partition's metadata, from which the role follows.
 
         A follower with an empty log begins where the uploaded records end. So does a leader whose log does not reach
         that offset with the same leader epoch: otherwise it would acknowledge new records at offsets that are uploaded.
@@ -123,38 +125,32 @@ class Tiering:
         """
         tier = self._give_tier(partition, log)
         was_waiting = self.waiting_to_lead.pop(partition, None) is not None
-        search = self.searches.pop(partition, None)
+        leads = state.leader == self.broker.config.node_id
+        if leads:
+            election = Election(partition, log, state.leader_epoch, self._follows_recovery(log, state), retry, log.end)
+            if not self.reconciler.admit(election, now, out):
+                return False
+        else:
+            self.reconciler.dismiss(partition)
         if tier is None or log.quarantined or log.closed:
             return True
-        if leader_epoch is not None and self.broker.config.remote_storage_url and needs_search(log, tier, leader_epoch):
-            if search is None or (search.log, search.leader_epoch) != (log, leader_epoch):
-                search = SearchBeforeLeading(self, partition, log, tier, leader_epoch)
-            self.searches[partition] = search
-            was_waiting = search.has_ended  # Until then the replica has waited for the search, not for its records.
-            search.proceed(now, out)
-            if not search.has_ended:
-                self.waiting_to_lead[partition] = retry
-                return False
-        if not _begin_at_tiered_end_if_needed(log, tier, leader_epoch is not None, now, out):
+        if not _begin_at_tiered_end_if_needed(log, tier, leads, now, out):
             self.waiting_to_lead[partition] = retry
             if not was_waiting:
                 out.note(WAITS_TO_LEAD, level="warning", log=log.name, end=log.end, tiered_end=tier.end)
             return False
-        self.searches.pop(partition, None)
-        if leader_epoch is not None:
+        if leads:
             log.raise_start(tier.start, now, out)
         return True
 
-    def guard_start(self, leader: Leader) -> None:
-        """Give a new leader a `ForgottenTierGuard`, if a recovery of the quorum may have forgotten that the records
-        before its log start were uploaded. The guard keeps followers from deleting their copies."""
-        log = leader.log
-        may_have_been_tiered = log.config.compaction is None and not log.config.system and log.mirrored is None
-        if may_have_been_tiered and log.tier is None and log.start and self.broker.metadata.image.incarnation:
-            leader.start_guard = ForgottenTierGuard(self, leader)
+    def _follows_recovery(self, log: Log, state: PartitionImage) -> bool:
+        """Whether a log has had no leader since a recovery of the quorum, which counts as an unclean election."""
+        era = self.broker.metadata.image.era
+        last_epoch = log.latest_epoch if log.tier is None else max(log.latest_epoch, log.tier.epoch)
+        return era.number > 0 and era.origin is not Origin.COPY and state.unclean_epoch > last_epoch
 
     def lead_if_waiting(self, partition: TopicPartition, now: Now, out: Out) -> None:
-        """Try again to make an elected replica the leader, if it waits for the bucket. Its search, its reading, or
+        """Try again to make an elected replica the leader, if it waits for the bucket. Its reading, or
         the metadata of the uploaded records may have advanced."""
         if partition in self.waiting_to_lead:
             self.waiting_to_lead[partition](now, out)
@@ -172,6 +168,7 @@ class Tiering:
             return
         log = replica.log
         before, tier = log.tier, self._give_tier(partition, log)
+        self.reconciler.changed(partition)
         if log.config.tiered:
             self.tiered[partition] = None
         start = 0 if tier is None else tier.start
@@ -189,8 +186,6 @@ class Tiering:
         self.seeder.want(log)
         if tier == before:
             return
-        if partition in self.searches:
-            broker.timers.set(self.searches[partition], now.mono)
         if before is not None and isinstance(replica, Leader):
             _log_deletion(replica, before, out)
         if tier is not None and before is not None and tier.end > before.end:
@@ -213,9 +208,13 @@ class Tiering:
     # Requests ----------------------------------------------------------------------------------------------------
 
     def delete_before(self, leader: Leader, offset: Offset, stable: Offset, now: Now) -> None:
-        """Propose a new log start offset for DeleteRecords. Raises `Refused` as `Log.advance_start` does."""
+        """Propose a new log start offset for DeleteRecords. Raises `Refused` as `Log.advance_start` does. The
+        offset `KEEP_LOCAL` deletes nothing, and is valid only for a held partition."""
+        if offset == KEEP_LOCAL and self.reconciler.end_hold(leader.partition, offset):
+            return
         if not 0 <= offset <= stable:
             raise Refused(ErrorCode.OFFSET_OUT_OF_RANGE, f"offset {offset} is not in 0..{stable}")
+        self.reconciler.end_hold(leader.partition, offset)
         led = self._led(leader)
         led.start = max(led.start, offset)
         self.proposals.want(led, now)
@@ -244,18 +243,6 @@ class Tiering:
             raise Refused(ErrorCode.REPLICA_NOT_AVAILABLE) from None
         known, end = Epochs(epochs).end_offset_for(epoch, segment.next)
         return known, max(end, tier.start)
-
-    def live_size(self, tier: Tier) -> tuple[int, int]:
-        """Return the total bytes and the number of the segments that end after the tier's start offset. Raises
-        `Awaited` if a manifest page must be downloaded first."""
-        size = count = 0
-        for entries, at in self.pages.path(tier, tier.start):
-            whole = not entries[at].level or entries[at].base >= tier.start
-            for entry in entries[at if whole else at + 1 :]:
-                size, count = size + entry.size, count + entry.segments
-            if whole:
-                break
-        return size, count
 
     # Uploads -----------------------------------------------------------------------------------------------------
 
@@ -289,14 +276,15 @@ class Tiering:
             self._started = True
             self.cache.remove_leftovers(out)
             if config.remote_storage_url and config.remote_storage_description_interval_ms:
-                self.describer = Describer(broker, self.calls, self.janitor.release, now)
+                self.describer = Describer(broker, self.calls, self.reconciler, self.janitor.release, now)
         self.throttle.limit(config.remote_log_manager_copy_max_bytes_per_second)
         self.cache.downloads.throttle.limit(config.remote_log_manager_fetch_max_bytes_per_second)
         self.traffic = {
             topic_id: counts for topic_id, counts in self.traffic.items() if topic_id in broker.topics_by_id
         }
         self._upload_queue = {led: None for led in self._upload_queue if led.is_current}
-        self.stranded = {led: None for led in self.stranded if led.is_stranded}
+        self.reconciler.check(now, out)
+        self.receipts.forget_ended_tiers()
         if not config.remote_storage_url and self.tiered and now.mono >= self._quiet_until:
             self._quiet_until = now.mono + WARN_MS * MS
             out.note("tiered topics need remote.storage.url: this node neither uploads nor reads them", level="error")
@@ -319,7 +307,6 @@ class Tiering:
             self.checks.of(replica.log).visit(now, out)
         if replica is None or not replica.log.config.tiered:
             self.waiting_to_lead.pop(partition, None)
-            self.searches.pop(partition, None)
             self.tiered.pop(partition, None)
             self.led.pop(partition, None)
             return 1
@@ -336,8 +323,9 @@ class Tiering:
         Readers have newer metadata by now. Only the live broker with the lowest id does this."""
         broker, horizon = self.broker, self._horizon
         image, self._horizon = broker.metadata.image, None
-        if broker.config.remote_storage_url and image.live_brokers()[:1] == [broker.config.node_id]:
-            self._horizon = Horizon(broker.metadata.applied, dict(image.tiers))
+        is_first = image.live_brokers()[:1] == [broker.config.node_id]
+        if broker.config.remote_storage_url and is_first and self.reconciler.is_all_settled:
+            self._horizon = Horizon.of(image, broker.metadata.applied, self.reconciler.timeline)
             if horizon is not None:
                 self.janitor.release(horizon, now, out)
 

@@ -2,9 +2,11 @@
 
 from collections.abc import Callable
 from heapq import nsmallest
+from itertools import islice
 
 from odradek.core.features.tiering.service import Tiering
 from odradek.core.requests.node_state import QUARANTINED_MAX
+from odradek.core.types import TopicPartition
 
 
 def bucket_report(tiering: Tiering, visible_name: Callable[[str], str]) -> dict[str, object]:
@@ -12,6 +14,14 @@ def bucket_report(tiering: Tiering, visible_name: Callable[[str], str]) -> dict[
     broker = tiering.broker
     failing, backlog = tiering.calls.condition.failing, tiering.backlog
     unreadable = nsmallest(QUARANTINED_MAX, tiering.checks.unreadable(), key=lambda entry: entry.is_local)
+    reconciler, image = tiering.reconciler, broker.metadata.image
+    held = list(islice(reconciler.held(), QUARANTINED_MAX))
+    affected = (TopicPartition(image.topics[entry.topic].topic_id, entry.partition) for entry in unreadable)
+    starts = {partition: image.tiers[partition].start for partition in affected if partition in image.tiers}
+
+    def named(partition: TopicPartition) -> list[object]:
+        return [visible_name(broker.topics_by_id[partition.topic_id].name), partition.partition]
+
     return {
         "incarnation": broker.metadata.image.incarnation.hex(),
         "failing": [[name, failure.why, failure.detail] for name, failure in failing.items()],
@@ -20,9 +30,9 @@ def bucket_report(tiering: Tiering, visible_name: Callable[[str], str]) -> dict[
         "url": broker.config.remote_storage_url or "",
         "unreadable": [entry._replace(topic=visible_name(entry.topic)) for entry in unreadable],
         "disputed": tiering.is_disputed,
-        "stranded": [
-            [visible_name(broker.topics_by_id[led.partition.topic_id].name), led.partition.partition]
-            for led in list(tiering.stranded)[:QUARANTINED_MAX]
-            if led.is_stranded and led.partition.topic_id in broker.topics_by_id
-        ],
+        "starts": [[*named(partition), start] for partition, start in starts.items()],
+        "stranded": [named(election.partition) for election in held],
+        "hold_reasons": [election.hold for election in held],
+        "unreconciled": [named(partition) for partition in islice(reconciler.overdue(), QUARANTINED_MAX)],
+        "unserved": list(islice(reconciler.unserved_folders(), QUARANTINED_MAX)),
     }

@@ -239,7 +239,7 @@ class TierUpload:
         if self._root is None:
             self._root = [entry for entry in led.tiering.pages.root(tier) if entry.next > tier.start]
             self.new = self.new._replace(max_time=max([NO_TIMESTAMP, *(kept.max_time for kept in self._root)]))
-        size, segments = led.tiering.live_size(tier)
+        size, segments = led.tiering.pages.live_size(tier)
         if not self.uploaded:
             self.new = self.new._replace(size=size, segments=segments)
         enough = self.uploaded >= SEGMENTS_MAX or self.new.size - size >= BYTES_ENOUGH
@@ -336,7 +336,8 @@ class TierUpload:
         if log.rebuild is not None:
             raise log.refusal()  # It does not know its aborted transactions.
         self._close_chunk(draft, True, now, out)
-        producers.expire(now.wall - log.config.producer_expiration_ms)
+        if now.may_expire:
+            producers.expire(now.wall - log.config.producer_expiration_ms)
         snapshot = producers.table.encode(draft.next) if len(producers) else b""
         later = [pair for pair in log.epochs.entries if draft.base < pair[1] < draft.next]
         epochs = ((log.epochs.at(draft.base), draft.base), *later)

@@ -97,14 +97,14 @@ class LostLogs:
         return log._replace(at=max([*complete, log.at or 0]) or None)
 
 
-def newest_description(remains: Remains) -> tuple[int, DescribedCluster] | None:
+def newest_description(remains: Remains, all_uploads: bool = False) -> tuple[int, DescribedCluster] | None:
     """Return the metadata that a cluster has stored, after the offset up to which it reaches (-1 if unknown). If the
-    newest metadata is missing or damaged, it is completed from the names of the objects. Return None if the cluster has
-    stored nothing to restore yet."""
+    newest metadata is missing or damaged, or with `all_uploads`, it is completed from the names of the objects. Return
+    None if the cluster has stored nothing to restore yet."""
     newest = remains.cluster()
-    if newest is not None and not remains.damage:
+    if newest is not None and not remains.damage and not all_uploads:
         return (newest[0].stamp.applied, newest[1])
-    if not remains.sizes:
+    if not remains.sizes and not all_uploads:
         return None
     described = undescribed.completed(remains, None if newest is None else newest[1])
     if newest is None and not remains.newest_first(CLUSTER, CLUSTER):

@@ -6,7 +6,7 @@ has a checksum of its own.  So only the loss of a part costs records, and of a d
 """
 
 from collections.abc import Callable, Iterator, Sequence
-from functools import cached_property, partial
+from functools import partial
 from typing import NamedTuple, TypeVar
 
 from odradek.core.features.tiering import formats, manifest, names
@@ -45,6 +45,7 @@ class RemoteLog:
     ) -> None:
         self._bucket = remains.bucket
         self._folder = names.folder_of(remains.incarnation, partition, tier.generation)
+        self._listings: dict[str, dict[ObjectName, dict[str, int]]] = {}
         self._tier = tier
         self._start = start
         self._damage = damage
@@ -87,42 +88,49 @@ class RemoteLog:
 
     # Segments ----------------------------------------------------------------------------------------------------
 
-    @cached_property
-    def _listing(self) -> dict[ObjectName, dict[str, int]]:
-        """The objects in the partition's folder, grouped by segment. The key is the name of the segment's index, even
-        if that object is missing. The value maps the kind of each of the segment's objects to its size."""
+    def _listing(self, folder: str) -> dict[ObjectName, dict[str, int]]:
+        """Return the objects in a folder, grouped by segment. The key is the name of the segment's index, even
+        if that object is missing. The value maps the kind of each of the segment's objects to its size. A copy of
+        a cluster has its older segments in the folder of its original."""
+        if folder in self._listings:
+            return self._listings[folder]
         sizes: dict[ObjectName, dict[str, int]] = {}
-        for text, size in self._bucket.listing(self._folder.rstrip("/")):
+        for text, size in self._bucket.listing(folder.rstrip("/")):
             name = names.parse_name(text)
             if name is not None and name.kind not in (names.MANIFEST, names.PAGE):
                 sizes.setdefault(name._replace(kind=names.INDEX), {})[name.kind] = size
+        self._listings[folder] = sizes
         return sizes
 
     def _segments(self, offset: int) -> Iterator[_Segment]:
         """The segments that may reach beyond `offset`, in order."""
         if self._root is None:
-            return self._listed_segments(0, self._tier.end)
+            return self._listed_segments(self._folder, 0, self._tier.end)
         return self._segments_in(self._root, offset)
 
     def _segments_in(self, entries: manifest.Entries, offset: int) -> Iterator[_Segment]:
         for entry in entries:
             if entry.next <= offset:
                 continue
+            folder = entry.folder(self._folder)
             if not entry.level:
-                index = ObjectName(self._folder, entry.base, entry.number, entry.salt, names.INDEX)
+                index = ObjectName(folder, entry.base, entry.number, entry.salt, names.INDEX)
                 yield _Segment(index, entry.next, entry)
                 continue
-            page = self._read(entry.name(self._folder), entry.stored, formats.decode_manifest, entry.base, entry.next)
+            decode = partial(formats.decode_manifest, origin=entry.origin)
+            page = self._read(entry.name(folder), entry.stored, decode, entry.base, entry.next)
             yield from (
-                self._listed_segments(entry.base, entry.next) if page is None else self._segments_in(page, offset)
+                self._listed_segments(folder, entry.base, entry.next)
+                if page is None
+                else self._segments_in(page, offset)
             )
 
-    def _listed_segments(self, first: int, end: int) -> Iterator[_Segment]:
+    def _listed_segments(self, folder: str, first: int, end: int) -> Iterator[_Segment]:
         """Return the segments that begin between `first` and `end`, found by listing the folder because their manifest
         cannot be read. The folder may also have uploads that no manifest ever included. They hold committed records of
         the same log, so they do no harm. Of two segments that begin at the same offset, the later upload comes
         first."""
-        indexes = sorted(self._listing, key=lambda name: (name.offset, -name.number))
+        indexes = sorted(self._listing(folder), key=lambda name: (name.offset, -name.number))
         return (_Segment(index, end, None) for index in indexes if first <= index.offset < end)
 
     def _index(self, segment: _Segment) -> SegmentIndex | None:
@@ -135,20 +143,24 @@ class RemoteLog:
                 raise DamagedObject("it is the index of another segment")
             return index
 
-        size = segment.entry.stored if segment.entry else self._listing[segment.index_name].get(names.INDEX)
+        size = segment.entry.stored if segment.entry else self._sizes(segment).get(names.INDEX)
         if size is None:
             return None
         return self._read(segment.index_name.text, max(1, size), decode, segment.index_name.offset, segment.end)
 
+    def _sizes(self, segment: _Segment) -> dict[str, int]:
+        """Return the size of each listed object of a segment, by its kind."""
+        return self._listing(segment.index_name.folder).get(segment.index_name, {})
+
     def _listed_parts(self, segment: _Segment) -> dict[str, int]:
         """Return the name and size of each object in the folder that holds batches of this segment (its parts), in
         order."""
-        sizes = self._listing.get(segment.index_name, {})
+        sizes = self._sizes(segment)
         kinds = sorted(sizes.keys() - {names.INDEX, names.PRODUCERS}, key=lambda kind: (len(kind), kind))
         return {segment.index_name._replace(kind=kind).text: sizes[kind] for kind in kinds}
 
     def _is_complete(self, segment: _Segment) -> bool:
-        index_size = self._listing.get(segment.index_name, {}).get(names.INDEX)
+        index_size = self._sizes(segment).get(names.INDEX)
         sizes = (index_size, sum(self._listed_parts(segment).values()))
         return segment.entry is not None and sizes == (segment.entry.stored, segment.entry.size)
 

@@ -8,6 +8,7 @@ replica, and keeps its records for ever.
 from odradek.core.config.tiering import ENABLE
 from odradek.core.features.tiering import description, names
 from odradek.core.features.tiering.description import DescribedCluster
+from odradek.core.features.tiering.receipts import parse_receipt
 from odradek.core.log.tier import Tier
 from odradek.core.offline.restore.remains import Remains
 from odradek.core.quorum import records
@@ -25,7 +26,10 @@ def completed(remains: Remains, older: DescribedCluster | None) -> DescribedClus
     bucket's objects show."""
     described = older or DescribedCluster(0, Image("unknown"), {})
     image = described.image
-    tiers = _listed_tiers(remains)
+    listed = _listed_tiers(remains)
+    tiers = {
+        partition: tier for partition, tier in listed.items() if (partition, tier.generation) not in image.ended_tiers
+    }
     logs = [*tiers, *(_partition_in(subject) for subject in remains.sizes if _is_copied_log(remains, subject))]
     counts: dict[TopicId, int] = {}
     for partition in logs:
@@ -77,6 +81,12 @@ def _listed_tiers(remains: Remains) -> dict[TopicPartition, Tier]:
     sizes: dict[str, int] = {}
     for text, size in remains.bucket.listing(names.logs_of(remains.incarnation).rstrip("/")):
         name = names.parse_name(text)
+        if (receipt := parse_receipt(text)) is not None and receipt.start < receipt.end:
+            name = receipt.stem._replace(kind=names.MANIFEST)
+            known = tiers.get(name.partition)
+            if known is not None and (known.generation, known.end) == (name.generation, name.offset):
+                continue
+            text = name.text  # The manifest is lost, unless it is the next object. Its segments may be intact.
         if name is None or name.kind == names.PAGE:
             continue
         if name.kind != names.MANIFEST:
@@ -87,6 +97,6 @@ def _listed_tiers(remains: Remains) -> dict[TopicPartition, Tier]:
         start = starts.get(name.folder, name.offset)
         tier = Tier(name.generation, name.number, start, name.offset, manifest=text, manifest_size=max(1, size))
         known = tiers.get(partition)
-        if known is None or (known.generation, known.end, known.number) < (tier.generation, tier.end, tier.number):
+        if known is None or (known.generation, known.end, known.number) <= (tier.generation, tier.end, tier.number):
             tiers[partition] = tier._replace(size=sizes.get(name.folder, 0))
     return tiers

@@ -66,16 +66,20 @@ class Restoration(NamedTuple):
         return f"bucket/{self.lost.remains.incarnation.hex()}/{topic.topic_id.hex()}"
 
 
-def clusters_in(bucket: Bucket, beginning: str, connected: Client | None) -> Iterator[LostCluster]:
+def clusters_in(
+    bucket: Bucket, beginning: str, connected: Client | None, all_uploads: bool = False
+) -> Iterator[LostCluster]:
     """Yield the clusters that have described themselves in the bucket, and whose incarnation id (the name of their
     folder, in hex) starts with `beginning`. The cluster of the client `connected` is left out. Its id is requested
-    after the bucket is listed, because it may get its id during the listing."""
+    after the bucket is listed, because it may get its id during the listing.
+
+    `all_uploads` adds the uploads that a description lacks. A cluster may restore those from its own folder."""
     incarnations = bucket.incarnations()
-    own = "" if connected is None else _incarnation_of(connected)
+    own = "" if connected is None or all_uploads else _incarnation_of(connected)
     for incarnation in incarnations:
         if incarnation.hex().startswith(beginning) and incarnation.hex() != own:
             remains = Remains(bucket, incarnation)
-            if (newest := newest_description(remains)) is not None:
+            if (newest := newest_description(remains, all_uploads)) is not None:
                 yield LostCluster(remains, *newest)
 
 

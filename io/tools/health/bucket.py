@@ -1,7 +1,11 @@
-"""This module makes the findings about uploaded records that brokers cannot read from their buckets."""
+"""This module makes the findings about uploaded records that brokers cannot read, or that conflict with the metadata.
+
+Invariant: no finding advises to delete records whose objects may be intact.
+"""
 
 import shlex
 from collections.abc import Iterator, Sequence
+from itertools import zip_longest
 
 from odradek.core.events import ARCHIVED, DENIED
 from odradek.core.types import HIDDEN_NAME
@@ -38,14 +42,14 @@ def unreadable_records(nodes: Sequence[NodeEvidence]) -> Iterator[Finding]:
         yield from _unconfirmed(node, bucket, mismatch)
     partitions = sorted(lost)
     for partition in partitions[:PARTITIONS_MAX]:
-        yield _lost(lost[partition], mismatch)
+        yield _lost(lost[partition], buckets[min(lost[partition])], mismatch)
     if others := partitions[PARTITIONS_MAX:]:
         text = f"the bucket has lost records of further partitions: {len(others)}"
         advice = "The brokers' logs name them. They are listed here when the partitions above are dealt with."
         yield Finding(kinds.BUCKET_LOST, text, advice, amount=len(others))
 
 
-def _lost(by_node: dict[int, list[UnreadableOffsets]], mismatch: str) -> Finding:
+def _lost(by_node: dict[int, list[UnreadableOffsets]], bucket: BucketState, mismatch: str) -> Finding:
     """The finding for one partition, from the unreadable offsets of the brokers that report it."""
     rows = sorted((row for rows in by_node.values() for row in rows), key=lambda row: row.first)
     ranges = [[rows[0].first, rows[0].end]]
@@ -66,12 +70,70 @@ def _lost(by_node: dict[int, list[UnreadableOffsets]], mismatch: str) -> Finding
     elif row.topic.startswith(HIDDEN_NAME):
         advice = "Put the objects back from a version or a copy. A user who may describe the topic sees its name."
     else:
-        advice = (
-            "Put the objects back from a version or a copy, and check the bucket's lifecycle rules. Or give up these "
-            f"and all older records: `odradek topic delete-records {shlex.quote(partition)} --before {ranges[-1][1]} "
-            "--execute`."
-        )
+        advice = "Put the objects back from a version or a copy, and check the bucket's lifecycle rules. "
+        if row.name.endswith(".log") and (row.topic, row.partition, row.first) in bucket.starts:
+            command = f"odradek topic delete-records {shlex.quote(partition)} --before {row.end} --execute"
+            advice += f"Or give up the lost records at the start of the log: `{command}`."
+        else:
+            advice += f"Or save the records that are intact: `{_restore_command(bucket, row.topic)}`."
     return Finding(kinds.BUCKET_LOST, text, mismatch or advice, list(by_node))
+
+
+def _restore_command(bucket: BucketState, topic: str) -> str:
+    """Return the command that copies all that the bucket has of a topic into a new topic."""
+    url = bucket.url or "URL"
+    keys = [] if url.startswith("file:") else ["--store-config", "server.properties"]
+    source = ["--from-bucket", url, *keys, "--incarnation", bucket.incarnation, "--all-uploads"]
+    return shlex.join(["odradek", "restore", *source, "--topic", topic, "--prefix", "saved.", "--no-groups"])
+
+
+def conflicts_with_bucket(nodes: Sequence[NodeEvidence]) -> Iterator[Finding]:
+    """Yield the `bucket-held` findings: the bucket is ahead of the metadata, and an operator must decide."""
+    buckets = {node.id: node.state.bucket for node in nodes if node.state and node.state.bucket}
+    held = {partition for bucket in buckets.values() for partition in bucket.stranded}
+    unserved: dict[str, int] = {}
+    for node, bucket in buckets.items():
+        if bucket.disputed:
+            yield _disputed(node, bucket)
+        for (topic, number), why in list(zip_longest(bucket.stranded, bucket.hold_reasons))[:PARTITIONS_MAX]:
+            yield _held(node, bucket, topic, number, why or "its uploads do not reach the local log")
+        if waiting := [f"{topic}:{number}" for topic, number in bucket.unreconciled if (topic, number) not in held]:
+            listed = ", ".join(waiting[:RANGES_MAX])
+            text = f"node {node} deletes no objects and stores no description: the bucket is ahead of {listed}"
+            advice = "Each of these partitions needs a leader that can read the bucket."
+            yield Finding(kinds.BUCKET_HELD, text, advice, [node])
+        unserved |= dict.fromkeys(bucket.unserved, node)
+    if unserved:
+        folder, node = min(unserved.items())
+        more = f" and {len(unserved) - 1} more" if len(unserved) > 1 else ""
+        text = f"the bucket has uploads that the metadata does not know, which are kept and not served: {folder}{more}"
+        command = _restore_command(buckets[node], "NAME")
+        advice = f"Restore them: `{command}`. With --list in place of --topic NAME, it shows the names."
+        yield Finding(kinds.BUCKET_HELD, text, advice, [node])
+
+
+def _disputed(node: int, bucket: BucketState) -> Finding:
+    text = (
+        f"node {node} deletes no objects: a copy of this cluster has written to {bucket.incarnation}/, or this cluster "
+        "was put back from a snapshot"
+    )
+    advice = (
+        "If there is a copy, stop it, and give it a folder of its own with `odradek log fork`. When only this cluster "
+        "uses the folder, delete description/ there, and restart the brokers one by one."
+    )
+    return Finding(kinds.BUCKET_HELD, text, advice, [node])
+
+
+def _held(node: int, bucket: BucketState, topic: str, number: int, why: str) -> Finding:
+    partition = f"{topic}:{number}"
+    text = f"{partition} conflicts with the bucket, so it does not upload, and the cluster is not described: {why}"
+    advice = (
+        f"Save the bucket's version: `{_restore_command(bucket, topic)}`. Then go on with the local log: "
+        f"`odradek topic keep-local {shlex.quote(partition)} --execute`."
+    )
+    if topic.startswith(HIDDEN_NAME):
+        advice = "A user who may describe the topic sees its name, and the commands that end the conflict."
+    return Finding(kinds.BUCKET_HELD, text, advice, [node])
 
 
 def _unconfirmed(node: int, bucket: BucketState, mismatch: str) -> Iterator[Finding]:

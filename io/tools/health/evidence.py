@@ -76,11 +76,18 @@ class BucketState(NamedTuple):
     disputed: bool = False
     """Whether a copy of the cluster has written to the bucket."""
     stranded: Sequence[TopicPartition] = ()
-    """The partitions that the broker does not upload, because their records in the bucket do not reach the start of its
-    local log."""
+    """The partitions that the broker leads, and that are held because they conflict with the bucket."""
     unreadable: Sequence[UnreadableOffsets] = ()
     url: str | None = None
     """The broker's setting `remote.storage.url`; None if the broker runs a release that does not report it."""
+    hold_reasons: Sequence[str] = ()
+    """The reason for each entry of `stranded`; empty if the broker runs a release that does not report them."""
+    unreconciled: Sequence[TopicPartition] = ()
+    """The partitions whose bucket has been ahead of the metadata for some time."""
+    unserved: Sequence[str] = ()
+    """The folders with uploads that the metadata does not know."""
+    starts: Sequence[tuple[str, int, int]] = ()
+    """The topic, the number and the log start offset of each partition in `unreadable`."""
 
 
 class Observation(NamedTuple):
@@ -160,7 +167,20 @@ def _bucket(fields: Any) -> BucketState:
     ]
     url = str(fields["url"]) if "url" in fields else None
     incarnation, pending = str(fields["incarnation"]), int(fields["pending"])
-    return BucketState(incarnation, failing, pending, behind_ms, disputed, stranded, unreadable, url)
+    return BucketState(
+        incarnation,
+        failing,
+        pending,
+        behind_ms,
+        disputed,
+        stranded,
+        unreadable,
+        url,
+        hold_reasons=[str(why) for why in fields.get("hold_reasons", ())],
+        unreconciled=[TopicPartition(str(topic), int(number)) for topic, number in fields.get("unreconciled", ())],
+        unserved=[str(folder) for folder in fields.get("unserved", ())],
+        starts=[(str(topic), int(number), int(start)) for topic, number, start in fields.get("starts", ())],
+    )
 
 
 class NodeEvidence(NamedTuple):

@@ -15,7 +15,7 @@ from odradek.io.base.text import lasting, sized
 from odradek.io.client import Partition, TopicPartition
 from odradek.io.client.admin.cluster import Quorum, Replica
 from odradek.io.tools.health import findings as kinds
-from odradek.io.tools.health.bucket import unreadable_records
+from odradek.io.tools.health.bucket import conflicts_with_bucket, unreadable_records
 from odradek.io.tools.health.elections import election_findings
 from odradek.io.tools.health.evidence import Evidence, Gap, NodeEvidence
 from odradek.io.tools.health.findings import KINDS, Finding, Health, Kind, TroubledPartition
@@ -52,7 +52,7 @@ def judge(evidence: Evidence) -> Health:
         replicas = _some(shortfall.replicas, "replica")
         text = f"{shortfall.topic} has {replicas} of a partition, and should have {shortfall.wanted}"
         findings.append(Finding(kinds.INTERNAL_TOPIC, text, f"Run `{shortfall.command}`."))
-    findings += [*_hanging(evidence), *_mirrors(evidence), *unreadable_records(nodes)]
+    findings += [*_hanging(evidence), *_mirrors(evidence), *unreadable_records(nodes), *conflicts_with_bucket(nodes)]
     findings += election_findings(nodes)
     findings += [*machine_faults(nodes), *_stalled(evidence, troubled)]
     findings.sort(key=lambda finding: KINDS.index(finding.kind))
@@ -258,14 +258,6 @@ def _bucket(node: NodeEvidence) -> Iterator[Finding]:
         text = f"the uploads of node {node.id} are behind by {lasting(bucket.behind_ms / 1000)}; {backlog}"
         advice = "Check the way to the bucket and the limit of uploads, or slow the producers."
         yield Finding(kinds.BUCKET_BEHIND, text, advice, [node.id])
-    if bucket.disputed:
-        text = f"node {node.id} deletes no objects: a copy of this cluster has written to {bucket.incarnation}/"
-        advice = "Stop the copy. Then delete the folder description/ there, and restart the brokers one by one."
-        yield Finding(kinds.BUCKET_HELD, text, advice, [node.id])
-    elif partitions := bucket.stranded:
-        text = f"the bucket does not reach the logs of node {node.id}, which does not upload them: {_first(partitions)}"
-        advice = "Copy their folders in the bucket. Then delete their records before the local start."
-        yield Finding(kinds.BUCKET_HELD, text, advice, [node.id])
 
 
 def _upgrade(nodes: Sequence[NodeEvidence]) -> Iterator[Finding]:

@@ -17,6 +17,7 @@ from odradek.core import events as ev
 from odradek.core.effects import DeleteObject, GetObject, ListObjects, ObjectEffect, PutObject
 from odradek.core.events import UNAVAILABLE, ObjectDone, ObjectFailed
 from odradek.core.features.tiering import formats, names
+from odradek.core.features.tiering.feature import TIERING
 from odradek.core.log.tier import CACHE, Tier
 from odradek.core.types import MS
 from odradek.sim.walkthroughs.cluster import SandboxCluster, Settings
@@ -182,6 +183,13 @@ class TieredCluster(SandboxCluster):
         bucket.on_change.append(self._object_changed)
         sandbox.at_end.append(self._check_metrics)
         super().__init__(sandbox, settings, nodes=nodes, limits=limits, bucket=bucket)
+
+    def _obstacle(self) -> str:
+        services = filter(None, (TIERING.if_loaded(node.broker) for node in self.running.values()))
+        is_working = self._bucket.failure_of is None and not self._bucket.until and not self._bucket.held
+        if is_working and not all(tiering.reconciler.has_inventory for tiering in services):
+            return "a broker still lists the bucket"
+        return super()._obstacle()
 
     def _object_changed(self, effect: PutObject | DeleteObject) -> None:
         if isinstance(effect, PutObject):

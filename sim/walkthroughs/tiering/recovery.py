@@ -5,6 +5,7 @@ from copy import deepcopy
 from typing import Any, Final
 
 from odradek.core.features.tiering import names
+from odradek.core.features.tiering.reconciler import ADOPTED, HELD, IS_SLOW
 from odradek.core.log.tier import Tier
 from odradek.core.node import Node
 from odradek.core.offline.quorum import QuorumRecovery
@@ -77,24 +78,27 @@ def objects_of(client: TieredClient, topic: str, suffix: str = "") -> list[str]:
     return sorted(text for text in client.bucket.objects if topic_id in text and text.endswith(suffix))
 
 
+def remove_receipts(client: TieredClient) -> None:
+    """Leave the bucket as a release without receipts would have written it."""
+    for text in [text for text in client.bucket.objects if text.endswith(".receipt")]:
+        del client.bucket.objects[text]
+
+
 def _spoil_newest_uploads(client: TieredClient, earlier_upload: dict[str, bytes]) -> None:
-    """Make the newest upload of four topics unusable, each in another way. The topic "short" gets back the objects of
-    `earlier_upload`, which ends before its local log begins."""
+    """Make the newest manifest of two topics unusable. The topic "short" gets back the objects of `earlier_upload`,
+    which ends before its local log begins."""
     objects = client.bucket.objects
-    del objects[objects_of(client, "gap", ".log")[-1]]
     del objects[objects_of(client, "short", names.MANIFEST)[-1]]
     objects |= earlier_upload
     objects[objects_of(client, "empty", names.MANIFEST)[-1]] = b""
-    for text in objects_of(client, "unindexed", names.INDEX):
-        del objects[text]
 
 
 def recovered_quorum_finds_uploads(sandbox: Sandbox) -> None:
-    """Leaders find the uploads that a recovered quorum lacks. If those do not reach the local start, or the quorum has
-    forgotten the whole tier, the objects stay and the partition is reported, until its old records are given up."""
+    """Leaders find the uploads that a recovered quorum lacks, even a whole tier, with or without receipts. If those do
+    not reach the local start, the objects stay and the partition is reported, until its old records are given up."""
     client = TieredClient(sandbox, None, {TASK_INTERVAL: 1000}, 2, FREQUENT_SCANS, ClusterWithController)
     cluster, objects = client.cluster, client.bucket.objects
-    adopted, held = [TOPIC, "trimmed"], ["forgotten", "gap", "short", "empty", "unindexed"]
+    adopted, held = [TOPIC, "trimmed", "forgotten"], ["short", "empty"]
     records: dict[str, list[Record]] = {name: [] for name in (*adopted, *held, "unchanged", "plain")}
     producer = {"producer_id": client.new_producer_id(), "producer_epoch": 0}
 
@@ -118,7 +122,7 @@ def recovered_quorum_finds_uploads(sandbox: Sandbox) -> None:
         )
     fill(["forgotten", "plain"], 0)
     client.delete_records(("plain", 0), 2)
-    fill([*adopted, *held[1:], "unchanged"], 2)
+    fill([TOPIC, "trimmed", *held, "unchanged"], 2)
     older_files = deepcopy(cluster.hosts[CONTROLLER].disk.files)
     client.configure("forgotten", {ENABLE: "true"})
     fill(adopted + held, 4, count=2)
@@ -128,35 +132,33 @@ def recovered_quorum_finds_uploads(sandbox: Sandbox) -> None:
     sandbox.sleep(1500)
     client.check_no_leftovers()
     _spoil_newest_uploads(client, earlier_upload)
+    if sandbox.happens():
+        remove_receipts(client)
     tiers_before, kept = tiers(), [objects_of(client, name) for name in held]
 
     client.bucket.fail_first(1)
     recover_quorum(cluster, older_files)
     start_after_recovery(cluster)
-    sandbox.eventually("the logged adoptions", lambda: len(cluster.logged("uploads that the recovered")), len(adopted))
+    sandbox.eventually("the logged adoptions", lambda: len(cluster.logged(ADOPTED)), len(adopted))
     sandbox.eventually("the uploads in the metadata", tiers, tiers_before)
-    for name in ("forgotten", "plain"):
-        client.configure(name, {ENABLE: "true"})
+    client.configure("plain", {ENABLE: "true"})
     fill(held, None)
-    client.once(messages.delete_records(("forgotten", 0), 5), ("forgotten", 0))
+    client.once(messages.delete_records(("short", 0), 5), ("short", 0))
     fill(adopted, 10)
     fill(["plain", "unchanged"], 6)
-    sandbox.eventually("a kept folder is logged", lambda: bool(cluster.logged("a folder of the bucket is kept")))
     sandbox.expect("the held partitions", sorted(client.health("stranded")), [[name, 0] for name in sorted(held)])
     sandbox.expect("the objects of the held partitions", [objects_of(client, name) for name in held], kept)
-    for line, count in (("the bucket does not reach", len(held) - 1), ("the recovered quorum has forgotten", 1)):
-        starts = [fields["local_start"] for fields in cluster.logged(line)]
-        sandbox.expect(f"the local starts in the lines {line!r}", starts, [6] * count)
+    sandbox.expect("the logged local starts", [fields["local_start"] for fields in cluster.logged(HELD)], [6, 6])
 
     for name in held:
         client.delete_records((name, 0), 6)
     fill(held, 14)
     sandbox.expect("the held partitions after DeleteRecords", client.health("stranded"), [])
-    for name, start in {TOPIC: 0, "trimmed": 4, "plain": 2, **dict.fromkeys(held, 6)}.items():
+    for name, start in {TOPIC: 0, "forgotten": 0, "trimmed": 4, "plain": 2, **dict.fromkeys(held, 6)}.items():
         sandbox.expect(f"the records of {name}", client.read((name, 0)), records[name][start:])
     for name in records:
         client.delete_topic(name)
-    sandbox.eventually("the objects that stay without any topic", lambda: sorted(objects), kept[0])
+    client.await_empty_bucket()
 
 
 def recovered_leader_searches_first(sandbox: Sandbox) -> None:
@@ -179,7 +181,7 @@ def recovered_leader_searches_first(sandbox: Sandbox) -> None:
     sandbox.sleep(50)
     for name in (CONTROLLER, follower):
         cluster.hosts[name].start()
-    sandbox.eventually("the slow search is logged", lambda: bool(cluster.logged("an elected replica waits")), ms=60_000)
+    sandbox.eventually("the slow search is logged", lambda: bool(cluster.logged(IS_SLOW)), ms=60_000)
     early = messages.produce(EVENTS, bytes(build(client.new_records(1, 10))), -1)
     error = errors_in(client.once(early, EVENTS, messages.BY_NAME))
     sandbox.expect("the error of the elected replica", error, "NOT_LEADER_OR_FOLLOWER")
@@ -202,16 +204,21 @@ def replaced_uploads_are_not_adopted(sandbox: Sandbox) -> None:
     files_without_uploads = deepcopy(controller.disk.files)
     client.fill(6)
     client.await_upload(10)
+    remove_receipts(client)
     never_committed = dict(objects)
 
     broker.wipe()
     controller.kill()
     controller.disk.files = files_without_uploads
+    sandbox.sleep(500)
+    objects.clear()
     cluster.start()
     client.records.clear()
     client.fill(2)
     client.await_upload(2)
 
+    sandbox.sleep(500)
+    remove_receipts(client)
     objects |= never_committed
     recover_quorum(cluster, controller.disk.files)
     start_after_recovery(cluster)

@@ -5,11 +5,12 @@ from copy import deepcopy
 from typing import Any, Final
 
 from odradek.core.features.tiering import formats, names
-from odradek.core.log.tier import NO_GENERATION, Tier
+from odradek.core.features.tiering.reconciler import ADOPTED
+from odradek.core.log.tier import Tier
 from odradek.core.quorum.image import TOPIC_RESOURCE
 from odradek.core.records.build import Record
 from odradek.core.types import TopicPartition
-from odradek.core.wire.tiers import AlterTiersRequest, TierProposal
+from odradek.core.wire.tiers import KEEP_LOCAL, AlterTiersRequest, TierProposal
 from odradek.sim.clients import messages
 from odradek.sim.clients.channel import Channel
 from odradek.sim.clients.operators import alteration
@@ -30,6 +31,7 @@ from odradek.sim.walkthroughs.tiering.recovery import (
     ClusterWithController,
     objects_of,
     recover_quorum,
+    remove_receipts,
     start_after_recovery,
 )
 
@@ -125,7 +127,8 @@ def _files_with_uncommitted_decisions(client: RecoveryClient, deletions: dict[st
         cluster.hosts[node].disk.files = files
     client.bucket.held.clear()
     client.bucket.release()
-    client.sandbox.sleep(50)
+    client.sandbox.sleep(500)
+    remove_receipts(client)
     cluster.start()
     return survivor_files
 
@@ -159,7 +162,7 @@ def recoveries_keep_committed_uploads(sandbox: Sandbox) -> None:
     start_after_recovery(cluster)
     client.await_records(starts)
     sandbox.expect("the manifest of deleted records", client.stored_tier("all-deleted").manifest, "")
-    adoptions = [line for line in cluster.logged("uploads that the recovered") if line["end"] == 2]
+    adoptions = [line for line in cluster.logged(ADOPTED) if line["end"] == 2]
     sandbox.expect("the adoptions of uploads that the survivor knew", adoptions, [])
     client.upload(["uploaded-once", "all-deleted"], 4)
     sandbox.sleep(SCAN_MS + TASKS_MS)
@@ -214,79 +217,31 @@ def _held(client: RecoveryClient) -> list[str]:
     return sorted(name for name, _ in client.health("stranded"))
 
 
-def _check_ignored_proposals(client: RecoveryClient) -> None:
-    """A late or invalid proposal begins no tier for a held partition, and one that changes nothing takes no number."""
-    before = [client.tier("paged"), client.stored_tier("gap-deleted")]
-    proposed = [
-        ("paged", Tier(generation=5, number=1, start=2, end=2)),
-        ("paged", Tier(generation=NO_GENERATION, number=0, start=-1, end=0)),
-        ("gap-deleted", client.stored_tier("gap-deleted")),
-    ]
-    for name, tier in proposed:
-        OnlyController(client.cluster).succeed(client.proposal(name, tier))
-    client.cluster.settle()
-    client.sandbox.expect("the tiers", [client.tier("paged"), client.stored_tier("gap-deleted")], before)
-
-
-def _check_holds_end(client: RecoveryClient) -> None:
-    """A partition is no longer reported as soon as its topic, its tier or its old records are gone."""
-    sandbox = client.sandbox
-    held = ["deleted", "expired", "gap-deleted", "gap-switched", "paged"]
-    sandbox.eventually("the held partitions", lambda: _held(client), held)
-    logged = sorted(line["topic"] for line in client.cluster.logged("the recovered quorum has forgotten"))
-    sandbox.expect("the topics whose forgotten tiers are logged", logged, ["deleted", "expired", "paged"])
-    client.once(messages.delete_records(("gap-switched", 0), 1), ("gap-switched", 0))  # This leaves a part of the gap.
-    _check_ignored_proposals(client)
-    sandbox.expect("the held partitions after requests that give up too little", _held(client), held)
-    for name in ("deleted", "gap-deleted"):
-        client.delete_topic(name)
-        held.remove(name)
-        sandbox.expect(f"the held partitions without the topic {name}", _held(client), held)
-    client.configure("gap-switched", {ENABLE: "false"})
-    client.configure("expired", {ENABLE: "false", "retention.bytes": 1})
-    client.upload(["expired"], 4)
-    sandbox.expect("the held partitions after retention", _held(client), ["paged"])
-    client.configure("expired", {ENABLE: "true", "retention.bytes": -1})
-    client.upload(["expired"], 6)
-
-
 def only_forgotten_tiers_are_held(sandbox: Sandbox) -> None:
-    """After a recovery, a partition is held only for uploads of the lost quorum that reach its local start. It is not
-    held for records that were deleted, nor for a tier that the recovered quorum has ended."""
+    """After a recovery, a partition is held only if committed uploads cannot be read. It is not held for records that
+    were deleted. A hold ends with the topic, with its tiering, or with the operator's decision."""
     client = RecoveryClient(sandbox, FOR_EVER_MS)
-    cluster, bucket = client.cluster, client.bucket
-    forgotten = ["paged", "deleted", "expired", "trimmed", "deleted-early"]
-    with_gap = ["gap-deleted", "gap-switched"]
-    client.create_topics(with_gap)
-    client.create_topics(forgotten, {ENABLE: "false"})
-    client.create_topics(["all-local"], {ENABLE: "false", "local.retention.bytes": -2})
-    client.write(["all-local"], 3)
+    cluster = client.cluster
+    held = ["decided", "deleted", "switched"]
+    client.create_topics(held)
+    client.create_topics(["trimmed"], {ENABLE: "false"})
     survivor_files = client.controller_files()
-    for name in ("all-local", *forgotten):
-        client.configure(name, {ENABLE: "true"})
-    client.upload(forgotten + with_gap, 2)
-    bucket.hold("delete", "")
+    client.configure("trimmed", {ENABLE: "true"})
+    client.upload([*held, "trimmed"], 2)
     client.delete_records(("trimmed", 0), 3)
-    client.add_foreign_objects("paged", 0)
-    for name in with_gap:
-        del bucket.objects[objects_of(client, name, ".log")[0]]
+    sandbox.sleep(500)
+    for name in held:
+        del client.bucket.objects[objects_of(client, name, names.MANIFEST)[-1]]
     cluster.hosts[BROKER].kill()
-    bucket.held.clear()
     recover_quorum(cluster, survivor_files)
     cluster.start()
+    sandbox.eventually("the held partitions", lambda: _held(client), held)
 
-    bucket.hold("list", "/logs")
-    for name in ("all-local", *forgotten):
-        client.configure(name, {ENABLE: "true"})
-    client.delete_topic("deleted-early")
-    bucket.release()
-    _check_holds_end(client)
-
-    client.upload(["trimmed"], 6)
-    bucket.fail("delete")
-    client.configure("trimmed", {ENABLE: "false"})
-    cluster.crash(BROKER)
-    client.configure("trimmed", {ENABLE: "true"})
-    client.upload(["trimmed"], 8)
-    bucket.heal()
-    client.await_records({"trimmed": 6, "expired": 4, "paged": 2})
+    client.once(messages.delete_records(("decided", 0), 1), ("decided", 0))
+    sandbox.expect("the held partitions after a request that gives up too little", _held(client), held)
+    client.delete_topic("deleted")
+    client.configure("switched", {ENABLE: "false"})
+    client.succeed(messages.delete_records(("decided", 0), KEEP_LOCAL), ("decided", 0))
+    sandbox.eventually("the held partitions at the end", lambda: _held(client), [])
+    client.upload(["decided", "trimmed"], 6)
+    client.await_records({"decided": 2, "switched": 2, "trimmed": 3})

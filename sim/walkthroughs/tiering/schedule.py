@@ -130,7 +130,7 @@ def settings_decide_uploads(sandbox: Sandbox) -> None:
     sandbox.expect("the bytes read back", confirmed, sum(case.local_start - case.start for case in CASES) * BATCH_BYTES)
     sandbox.require(most_at_once(bucket.sent("put", names.MANIFEST)) <= at_once, "too many partitions upload at once")
     counted = sum(client.cluster.metrics().series(f"{OF_TOPIC}copyrequests_total").values())
-    sandbox.expect("the counted puts", counted, len(bucket.sent("put")))
+    sandbox.expect("the counted puts", counted, len([put for put in bucket.sent("put") if names.parse_name(put.name)]))
     sandbox.expect(
         "the logged uploads", len(client.cluster.logged("segments uploaded")), len(bucket.sent("put", names.MANIFEST))
     )
@@ -195,7 +195,8 @@ def _check_retention(client: TieredClient) -> None:
         client.configure(name, {ENABLE: "true"})
     _check_at_rest(client, dict.fromkeys(cases, CASES[0]))
     errors = sum(client.cluster.metrics().series(f"{OF_TOPIC}copyerrors_total").values())
-    sandbox.expect("the counted errors", errors, sum(request.result != DONE for request in client.bucket.sent("put")))
+    uploads = [put for put in client.bucket.sent("put") if names.parse_name(put.name)]
+    sandbox.expect("the counted errors", errors, sum(put.result != DONE for put in uploads))
 
     for name, case in cases.items():
         client.configure(name, case.settings)

@@ -1,20 +1,18 @@
 """What a broker says about its bucket."""
 
-import json
 from random import Random
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.features.tiering import bucket_health
 from odradek.core.features.tiering.feature import TIERING
-from odradek.core.requests.node_state import _state
-from odradek.io.tools.health.evidence import parse_state
+from tests.support.bucket_findings import reported_state
 from tests.support.described import DESCRIBING
 from tests.support.tiers import fill, filled, tiered_lab
 
 
 def state(lab):
-    return parse_state(json.dumps(_state(lab.node.broker, str))).bucket
+    return reported_state(lab).bucket
 
 
 def lines(lab):

@@ -38,7 +38,7 @@ def test_an_idle_cluster_keeps_one_description_and_renews_only_its_age():
     before = names(lab.objects, "cluster")
     lab.sleep(10 * ROUND_MS)
 
-    assert (len(before), names(lab.objects, "cluster"), len(lab.objects)) == (1, before, 3)
+    assert (len(before), names(lab.objects, "cluster"), len(lab.objects)) == (1, before, 4)
     assert lost(lab.objects).at >= lab.wall - ROUND_MS
 
 
@@ -71,7 +71,7 @@ def test_with_interval_0_nothing_is_described():
     lab, _ = filled(12, describing(**{"remote.storage.description.interval.ms": "0"}))
 
     assert lab.objects
-    assert not any("/description/" in name for name in lab.objects)
+    assert [name for name in lab.objects if "/description/" in name] == names(lab.objects, "era")
 
 
 def test_other_brokers_take_over_and_clear_away_what_the_first_one_left():

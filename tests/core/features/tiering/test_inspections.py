@@ -27,7 +27,8 @@ def test_a_missing_object_is_found_without_a_reader_and_again_after_a_restart():
 
     assert findings(lab) == [before]
     assert "offsets 370 to 379 of t:0" in before.text
-    assert "`odradek topic delete-records t:0 --before 380 --execute`" in before.advice
+    assert "--all-uploads --topic t" in before.advice
+    assert "delete-records" not in before.advice, "the earlier records are intact"
     assert delete_before(lab, client, 380).error_code == 0
     assert findings(lab) == []
 

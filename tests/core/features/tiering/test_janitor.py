@@ -4,6 +4,7 @@ from random import Random
 
 from odradek.core import effects as ef
 from odradek.core.events import UNAVAILABLE
+from tests.support import trash
 from tests.support.exchanges import (
     deletion,
 )
@@ -15,8 +16,37 @@ from tests.support.tiers import (
     read_from,
     restarted,
     stored,
+    tiered_lab,
     value,
 )
+
+
+def test_the_objects_of_a_deleted_topic_stay_for_as_long_as_it_can_be_restored():
+    config = {"log.trash.ms": "200000"}
+    lab, client = filled(30, tiered_lab(config))
+    client.request(deletion("t"))
+    lab, client = restarted(lab, config=config)
+    lab.sleep(100_000)
+
+    assert trash.restore(lab, "t").error_code == 0
+    lab.sleep(300_000)
+    assert read_from(lab, client, 0) == list(map(value, range(30)))
+
+    client.request(deletion("t"))
+    lab.sleep(GARBAGE_MS)
+    assert [name for name in lab.objects if "/logs/" in name] == []
+
+
+def test_retention_in_the_bucket_waits_after_a_jump_of_the_clock():
+    lab, _ = filled(30, tiered_lab({"clock.jump.wait.ms": "60000"}), retention_ms="3600000")
+    kept = stored(lab)
+
+    lab.wall += 10**9
+    lab.sleep(30_000)
+    assert set(kept) - {name for name in kept if name.kind == "manifest"} <= set(stored(lab))
+
+    lab.sleep(60_000)
+    assert stored(lab) == []
 
 
 def test_a_deleted_topic_leaves_the_store_although_most_deletes_fail():

@@ -1,21 +1,19 @@
 """A copy of a cluster's disks that is started with the same bucket."""
 
-import json
 from copy import deepcopy
 
 import pytest
 
 from odradek.core.effects import DeleteObject
 from odradek.core.features.tiering import rivals
-from odradek.core.requests.node_state import _state
-from odradek.io.tools.health.evidence import parse_state
+from tests.support.bucket_findings import reported_state
 from tests.support.described import DESCRIBING, ROUND_MS
 from tests.support.exchanges import deletion
 from tests.support.tiers import fill, filled, read_from, restarted, stored, tiered_lab, value
 
 
 def is_disputed(lab):
-    return parse_state(json.dumps(_state(lab.node.broker, str))).bucket.disputed
+    return reported_state(lab).bucket.disputed
 
 
 def run(rounds, *labs):

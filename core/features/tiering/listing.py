@@ -1,0 +1,73 @@
+"""This module lists a range of object names page by page, and repeats the requests that fail."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from odradek.core.base.machine import Out
+from odradek.core.effects import ListObjects
+from odradek.core.events import ObjectFailed
+from odradek.core.features.tiering.store_requests import Completion
+from odradek.core.types import MS, Now
+
+if TYPE_CHECKING:
+    from odradek.core.features.tiering.service import Tiering
+
+LISTED_MAX: Final = 250
+RETRY_MS_FIRST: Final = 200
+RETRY_MS_MAX: Final = 2000
+
+Page = Sequence[tuple[str, int]]
+"""The names and sizes of listed objects."""
+
+
+class NameRange(NamedTuple):
+    """The objects below `folder` whose names lie between `after` and `before`."""
+
+    folder: str
+    after: str = ""
+    before: str = "~"
+
+
+class Listing:
+    """One pass over a range of names. `take` gets each page, and may return a name up to which the listing is to skip.
+    `then` is called after the last page."""
+
+    def __init__(
+        self,
+        tiering: Tiering,
+        names: NameRange,
+        take: Callable[[Page, Now], str | None],
+        then: Callable[[Now, Out], None],
+    ) -> None:
+        self._tiering = tiering
+        self._remaining = names
+        self._take = take
+        self._then = then
+        self._retry_ms = RETRY_MS_FIRST
+        self.is_cancelled = False
+
+    def request_page(self, now: Now, out: Out) -> None:
+        """Begin or continue the listing."""
+        if not self.is_cancelled:
+            request = ListObjects(self._remaining.folder.rstrip("/"), self._remaining.after, LISTED_MAX, None)
+            self._tiering.calls.send_request(request, self._listed, now, out)
+
+    expire = request_page
+
+    def _listed(self, event: Completion, now: Now, out: Out) -> None:
+        if self.is_cancelled:
+            return
+        if isinstance(event, ObjectFailed):
+            self._tiering.broker.timers.set(self, now.mono + self._retry_ms * MS)
+            self._retry_ms = min(2 * self._retry_ms, RETRY_MS_MAX)
+            return
+        self._retry_ms = RETRY_MS_FIRST
+        page = [(name, size) for name, size in event.value if name < self._remaining.before]
+        skip_to = self._take(page, now)
+        if len(page) < LISTED_MAX:
+            self._then(now, out)
+            return
+        self._remaining = self._remaining._replace(after=max(page[-1][0], skip_to or ""))
+        self.request_page(now, out)
