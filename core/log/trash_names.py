@@ -43,7 +43,7 @@ class Reason(Enum):
     DELETED = "deleted"
     """The topic was deleted."""
     LOST = "lost"
-    """A follower truncated records that may have been committed."""
+    """These records may have been committed. A follower truncated them, or a recovery could not write them back."""
     FORGOTTEN = "forgotten"
     """The metadata lacks the partition, and nothing shows that it was deleted. Only an operator erases it."""
     REPAIR = "repair"

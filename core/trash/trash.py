@@ -96,7 +96,7 @@ class Trash:
             self.enter(entry)
         for file in files.files:
             if file.endswith(".tail") and re.fullmatch(TAIL_FILE_NAME, file) and self._broker.links_files:
-                origin = self.unused(EntryOrigin(now.wall, Reason.TAIL, file.partition("/")[0]))
+                origin = self.unused(EntryOrigin(now.wall, Reason.LOST, file.partition("/")[0]))
                 self._link(origin, {file: files[file]}, now, out, removes_sources=True)
         self.losses.load(files.get(LOSSES_FILE), out)
         self.check_within(0, now)

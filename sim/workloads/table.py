@@ -122,7 +122,7 @@ WORKLOADS: Final[dict[str, Workload]] = {
     "tiering-misconfigured": Workload(misconfigured.extend, misconfigured.attach, share=0.4, fits=misconfigured.fits),
     "tiering-restore": Workload(restore.extend, restore.attach, share=1.0, fits=restore.fits),
     "transactions": Workload(transactions.extend, transactions.attach, share=0.5),
-    "trash": Workload(trash.extend, trash.attach, share=0.0, fits=trash.fits),
+    "trash": Workload(trash.extend, trash.attach, share=0.08, fits=trash.fits),
     "trespass": Workload(trespass.extend, trespass.attach, share=0.7, fits=trespass.fits),
     "uneven": Workload(uneven.extend, fits=uneven.fits),
     "waiting": Workload(waiting.extend, waiting.attach, share=0.5, fits=waiting.fits),

@@ -2,6 +2,7 @@
 
 from typing import Any, Final
 
+from odradek.core.base.notes import REPLICA_CUT
 from odradek.core.errors import ErrorCode
 from odradek.core.records.build import Record, build
 from odradek.core.types import MS
@@ -544,7 +545,12 @@ def _stable_offset_waits_for_the_producers(sandbox: Sandbox) -> None:
     request = previous_leader.take(FetchRequest)
     sandbox.sleep(SOON_MS)
     disk = controller.node.host.timed_disk
-    disk.hung_until = sandbox.world.now + REBUILD_MS * MS
+
+    def hang_after_the_copy(note: str) -> None:
+        if note == REPLICA_CUT:
+            disk.hung_until = sandbox.world.now + REBUILD_MS * MS
+
+    controller.node.host.on_note = hang_after_the_copy
     request.respond(fetch_response(0, 0, topic_id=TOPIC_ID, diverging_epoch=EpochEndOffset(epoch=0, end_offset=end)))
     sandbox.sleep(SOON_MS)
     disk.hung_until = 0  # Only the operations of the truncation are late, so the node can store the election.

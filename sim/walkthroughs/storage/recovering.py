@@ -290,7 +290,7 @@ def quarantine_keeps_journaled_records(sandbox: Sandbox) -> None:
 
 def _interrupt_restorations(cluster: StorageCluster) -> None:
     """Either the tail file or the segment must have an intact tail. Otherwise the log is quarantined, and the file
-    stays."""
+    moves to the trash."""
     sandbox = cluster.sandbox
     *logs, unlucky = new_logs(cluster, "restored", 5, 100)
     cases = (("intact", False), ("cut", False), ("damaged", False), ("intact", True))
@@ -301,12 +301,14 @@ def _interrupt_restorations(cluster: StorageCluster) -> None:
         sandbox.expect(f"the quarantined logs, warnings and tail files of {log.label}", reports, ([], [], {}))
         log.check()
     tail_files = _interrupt_restoration(unlucky, "cut", is_copy_damaged=True)
-    for _ in range(2):
+    for to_warn_of in (list(tail_files), []):
         cluster.start()
         sandbox.expect("the quarantined logs without an intact tail", cluster.newly_quarantined(), [unlucky.folder])
-        sandbox.expect("the tail files that stay", unlucky.files(".tail"), tail_files)
+        disk = cluster.host.disk
+        kept = [(name.partition("/")[0], disk.read(name, 0, size)) for name, size in disk.listing() if ".tail" in name]
+        sandbox.expect("the tail files that stay", kept, [("trash", data) for data in tail_files.values()])
         warned = [line["file"] for line in cluster.new_lines(TAIL_FILE_LEFT)]
-        sandbox.expect("the tail files in the warnings", warned, list(tail_files))
+        sandbox.expect("the tail files in the warnings", warned, to_warn_of)
         cluster.end()
     cluster.start()
 

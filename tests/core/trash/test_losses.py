@@ -1,15 +1,13 @@
 """Elections after lost disks, and what becomes of the records that an unclean election gives up."""
 
-import json
-
 import pytest
 
 from odradek.core.effects import Read
 from odradek.core.log.losses import LOSSES_FILE, UNKNOWN_END
 from odradek.core.log.trash_names import TRASH_FOLDER
 from odradek.core.records.batch import scan
-from odradek.core.requests.node_state import _state
 from odradek.core.wire.losses import DismissLossesRequest
+from odradek.core.wire.node_state import DescribeNodeStateRequest
 from odradek.core.wire.placement import ElectLeadersRequest
 from odradek.core.wire.topics import CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest
 from odradek.io.tools.health.elections import election_findings
@@ -28,7 +26,7 @@ def log(cluster, node):
 
 
 def state(cluster, node):
-    return parse_state(json.dumps(_state(cluster.labs[node].node.broker, str)))
+    return parse_state(bytes(cluster.request(node, DescribeNodeStateRequest()).state).decode())
 
 
 def findings(cluster, node):

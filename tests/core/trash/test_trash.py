@@ -67,7 +67,7 @@ def test_a_torn_tail_and_a_leftover_tail_file_are_kept():
     lab.files[f"{segment}.9.0.00000000.tail"] = bytearray(b"left over")
     lab = Lab(lab.files).boot()
     kept = [data for name, data in lab.files.items() if name.startswith(TRASH_FOLDER) or name.endswith(".tail")]
-    assert (reasons(lab), sorted(kept)) == (["tail", "tail"], [b"left over", b"torn"])
+    assert (reasons(lab), sorted(kept)) == (["lost", "tail"], [b"left over", b"torn"])
 
 
 @pytest.mark.parametrize(("setting", "kept_ms"), [({}, HOUR_MS), ({"log.trash.ms": "0"}, 0)])
