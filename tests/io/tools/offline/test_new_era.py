@@ -6,12 +6,17 @@ import pytest
 
 from odradek.core.config.node import parse_voters
 from odradek.core.errors import Unusable
+from odradek.core.metadata import snapshots
 from odradek.core.offline.fork import Fork
 from odradek.core.offline.quorum import QuorumRecovery
-from odradek.core.quorum.image import NO_LEADER
+from odradek.core.quorum.era import Era
+from odradek.core.quorum.image import NO_LEADER, Image
 from odradek.core.quorum.leaders import UNCLEAN
+from odradek.core.raft.ports import SnapshotId
+from odradek.core.raft.voters import VoterSet
 from odradek.core.wire.placement import ElectLeadersRequest
 from odradek.core.wire.topics import CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest
+from odradek.io.main import main
 from tests.support.copies import CopyingCluster
 from tests.support.exchanges import batch, production
 
@@ -158,3 +163,18 @@ def test_conflicting_logs_hold_their_partition_until_an_unclean_election(tmp_pat
     assert cluster.image(1).topics["u"].partitions[0].leader == NO_LEADER
     cluster.request(1, election)
     assert cluster.image(1).topics["u"].partitions[0].leader == 5
+
+
+def test_a_recovery_by_an_earlier_release_has_a_number_but_writes_no_record():
+    stored = snapshots.encode(SnapshotId(2_000_000_040, 200_003), VoterSet(), 1, ())
+    image = Image("cluster")
+    for record in snapshots.decode(stored)[1].records:
+        image.apply(record)
+    assert image.era == Era(number=2)
+    assert list(image.records()) == []
+
+
+@pytest.mark.parametrize("options", [["--id", "staging"], ["--id", "A" * 22], ["--id", "Q" * 22, "--voters", "a:1"]])
+def test_the_command_names_a_wrong_option(tmp_path, capsys, options):
+    assert main(["log", "fork", str(tmp_path), *options]) == 2
+    assert options[-2] in capsys.readouterr().err
