@@ -230,7 +230,7 @@ def fork(argv: list[str]) -> int:
     try:
         voters = () if args.voters is None else parse_voters("--voters", map(str.strip, args.voters.split(",")))
     except ConfigError as error:
-        raise Usage(str(error)) from None
+        raise Usage(f"--voters: {error}") from None
     _require_data_directory(args.directory)
     config = None if args.config is None else configuration(args.config)
     with _surveyed(args.directory, args.execute) as (survey, files):
