@@ -124,8 +124,7 @@ class Log:
         self.config = config
         self.directory = directory
         self.generation = next(directory.generations)
-        """A number that changes with every truncation. Two logs of one name never share a value, and a completion that
-        carries an older generation is ignored."""
+        """Each truncation takes a new number of the directory. A completion with an older one is ignored."""
         self.start: Offset = start
         """No earlier record is on this disk. Unless the log is tiered, this is the log start offset."""
         self.tier: Tier | None = None
@@ -173,8 +172,7 @@ class Log:
         self.pending_end = Mark(0, start, 0, 0)
         """Where the active segment ends when every append is complete."""
         self.staged: list[memoryview] = []
-        """The batches that are staged for the next `Append` effect. The list is empty between steps. `staged_crc` is
-        the CRC of the last staged batch."""
+        """The batches for the next `Append` effect; none between steps. `staged_crc` is the CRC of the last one."""
         self.staged_crc = 0
         self.cutting = 0
         """Number of truncations that wait for the journal; appends are refused meanwhile."""

@@ -499,7 +499,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "caught-up-while-behind": _without(
         "core.raft.leader", "self.leader_end_time.wall", "self.last_fetch_wall", "QuorumCommitsWithAMajority"
     ),
-    "elected-beside-a-starting-broker": Relapse(ELECTS_AT_ONCE, ("ElectionWaitsForStartingBrokers",)),
+    "elected-beside-a-starting-broker": _without(
+        "core.quorum.comparison", "if len(logs) == len(state.replicas):", "if True:", "ElectionWaitsForStartingBrokers"
+    ),
     "adopted-after-an-unclean-election": _without(
         "core.features.tiering.reconciliation",
         "and tier.epoch < known.epoch",
