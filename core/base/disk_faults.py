@@ -21,6 +21,10 @@ DAMAGED_DISK: Final = FaultKind("damaged-disk", "Check the disk. The node's log 
 FAILED_SYNC: Final = FaultKind(
     "failed-sync", "Check the disk and the kernel's log, and replace the disk if the error repeats."
 )
+LOST_METADATA: Final = FaultKind(
+    "lost-metadata",
+    "Another voter went back in time while this node was down. Check the latest changes of topics, settings and ACLs.",
+)
 TWO_HISTORIES: Final = FaultKind(
     "conflicting-logs",
     "Such a partition stays without a leader. `odradek partition elect TOPIC:PARTITION --unclean` continues with the"

@@ -9,7 +9,9 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from odradek.core.base.disk_faults import HEALED_FAULT_MS, LOST_METADATA
 from odradek.core.base.machine import Out
+from odradek.core.base.observations import Observed
 from odradek.core.effects import Read
 from odradek.core.errors import Refused
 from odradek.core.log import checked
@@ -21,11 +23,6 @@ from odradek.core.records.batch import parse
 from odradek.core.services import DiskServices
 from odradek.core.types import MS, NO_EPOCH, Now, Offset
 from odradek.core.wire.schema import Records
-
-COMMITTED_METADATA_CUT = (
-    "the quorum has lost metadata that this node knew as committed, because a voter went back in time while this node"
-    " was absent: check the latest changes of topics, settings and ACLs"
-)
 
 
 class Backing:
@@ -93,7 +90,8 @@ class Backing:
             self._look_up(probe, out)
             return False
         if to < self.log.committed:
-            out.note(COMMITTED_METADATA_CUT, level="error", to=to, committed=self.log.committed)
+            detail = f"had committed metadata that the quorum has lost, from offset {to} to {self.log.committed - 1}"
+            out.emit(Observed(self._broker.config.node_id, LOST_METADATA, detail, HEALED_FAULT_MS))
         self.log.truncate(to, now, out)
         self.tail.cut(self.log.end)
         return True

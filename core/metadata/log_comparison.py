@@ -14,9 +14,9 @@ from odradek.core.base.machine import Out
 from odradek.core.base.observations import Observed
 from odradek.core.errors import Refused
 from odradek.core.quorum.brokers import has_new_disk
-from odradek.core.quorum.comparison import Reported, compare
+from odradek.core.quorum.comparison import Logs, Reported, compare
 from odradek.core.quorum.controller import Controller
-from odradek.core.quorum.image import Image
+from odradek.core.quorum.image import Image, PartitionImage
 from odradek.core.quorum.log_ends import lacking_committed
 from odradek.core.types import NodeId, Now, TopicPartition
 from odradek.core.wire.brokers import BrokerHeartbeatRequest, BrokerRegistrationRequest
@@ -30,7 +30,7 @@ LOGS_COMPARED: Final = "the logs of replicas were compared"
 class LogComparison:
     """This machine handles the reports of logs during one term of the active controller."""
 
-    __slots__ = ("_before_outage", "_metadata", "_term_start")
+    __slots__ = ("_before_outage", "_claims_intact", "_metadata", "_term_start")
 
     def __init__(self, metadata: MetadataLog, has_served: bool) -> None:
         """`has_served` is whether this process has served as a broker before the term."""
@@ -39,6 +39,8 @@ class LogComparison:
         self._before_outage: Image | None = None
         """The metadata at the beginning of this term, as long as it seems that all brokers were down then. Its ISRs
         show which replicas had everything that the last processes of the brokers knew as committed."""
+        self._claims_intact: set[NodeId] = set()
+        """The brokers that have registered in this term with the claim that no power cut has shortened their logs."""
         if not has_served and len(metadata.image.brokers) > 1:
             self._before_outage = metadata.image.copy()
 
@@ -54,7 +56,7 @@ class LogComparison:
         records, findings = controller.decide(compare, Reported(partitions, now.mono))
         went_back = dict.fromkeys([*findings.went_back, *self._shortened_in_outage(controller, partitions)])
         for node, count in Counter(node for node, _ in went_back).items():
-            detail = f"lacks committed records that other replicas have, in at least {count} of its partitions"
+            detail = f"has lost records that other replicas have, in at least {count} of its partitions"
             out.emit(Observed(node, WENT_BACK, detail, HEALED_FAULT_MS))
         for node, count in Counter(node for node, _ in findings.in_conflict).items():
             detail = f"and another replica have different committed records, in at least {count} of its partitions"
@@ -72,6 +74,9 @@ class LogComparison:
         old = image.brokers.get(node)
         if old is None or old.incarnation == request.incarnation_id:
             return
+        self._claims_intact &= image.brokers.keys() - {node}
+        if request.previous_broker_epoch >= 0:
+            self._claims_intact.add(node)
         last_served = image.last_served_epochs.get(node, old.epoch)
         if last_served >= self._term_start:
             self._before_outage = None
@@ -84,8 +89,8 @@ class LogComparison:
     def _shortened_in_outage(
         self, controller: Controller, partitions: Sequence[TopicPartition]
     ) -> Iterator[tuple[NodeId, TopicPartition]]:
-        """Yield the replicas that were in the ISR when the whole cluster went down, and now lack committed records.
-        The first broker that returns is not eligible, so the election takes it for one that has merely lagged."""
+        """Yield the replicas that were in the ISR when the whole cluster went down, and have lost records since. The
+        election may take such a replica for one that has merely lagged."""
         image = controller.image
         if self._before_outage is None or controller.log_ends is None:
             return
@@ -94,11 +99,23 @@ class LogComparison:
             state = image.partition(partition)
             if before is None or state is None:
                 continue
-            logs = controller.log_ends.reports(image, partition, before.isr)
-            if not any(log.was_in_sync for log in logs.values()):
-                for node in lacking_committed(logs, state.unclean_epoch):
-                    if node not in state.catching_up and _is_synced(controller, partition):
-                        yield node, partition
+            logs = controller.log_ends.reports(image, partition, state.replicas)
+            if any(log.was_in_sync for log in logs.values()):
+                continue
+            for node in lacking_committed(logs, state.unclean_epoch):
+                was_complete = node in before.isr and node not in state.catching_up
+                if was_complete and (node in self._claims_intact or _is_synced(controller, partition)):
+                    yield node, partition
+            if before.leader in self._claims_intact and _lacks_own_records(logs, before):
+                yield before.leader, partition
+
+
+def _lacks_own_records(logs: Logs, before: PartitionImage) -> bool:
+    """Return whether the leader from before the outage lacks records that it has sent to its followers."""
+    own = logs.get(before.leader)
+    if own is None or own.is_damaged:
+        return False
+    return any(log.end.last_epoch == before.leader_epoch and log.end.extends(own.end) for log in logs.values())
 
 
 def _is_synced(controller: Controller, partition: TopicPartition) -> bool:

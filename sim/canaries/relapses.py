@@ -90,10 +90,10 @@ RELAPSES: Final[dict[str, Relapse]] = {
     ),
     "eligible-after-a-garbled-tail": _without(
         "core.log.scanner", "self.garbled = True", "pass", "CandidateCompleteness", "LogEqualsModel"
-    ),
+    )._replace(later_fixes=(ELECTS_AT_ONCE, IGNORES_LOG_ENDS)),
     "eligible-after-a-flipped-length": _without(
         "core.log.torn_batch", "if search.found else", "if False else", "CandidateCompleteness", "LogEqualsModel"
-    ),
+    )._replace(later_fixes=(ELECTS_AT_ONCE, IGNORES_LOG_ENDS)),
     "interval-of-existing-logs": _without(
         "core.kernel.catalog",
         "replica.log.config != config",

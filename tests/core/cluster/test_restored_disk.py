@@ -8,7 +8,6 @@ from odradek.core.base.notes import UNCLEAN_ELECTION
 from odradek.core.cluster import log_reports
 from odradek.core.log.store import log_name
 from odradek.core.log.watermarks import WRITE_DELAY_MS
-from odradek.core.metadata.backing import COMMITTED_METADATA_CUT
 from odradek.core.quorum.image import NO_LEADER
 from odradek.core.quorum.leaders import UNCLEAN
 from odradek.core.raft.voting import WITHOUT_ALL_VOTERS
@@ -103,7 +102,7 @@ def test_a_restored_disk_costs_no_record(restored, outage, is_clean):
 
     assert cluster.ends() == [2, 2, 2]
     assert not cluster.noted(UNCLEAN_ELECTION)
-    if is_clean or outage != "killed at once":  # Otherwise no disk shows that the record was committed.
+    if is_clean or restored == 1 or outage != "killed at once":  # Otherwise it looks like a follower that lagged.
         assert cluster.faults() == {(restored, WENT_BACK)}
 
 
@@ -248,4 +247,4 @@ def test_a_restored_voter_and_one_that_lags_wait_a_while_for_the_third(late_ms, 
     cluster.settle()
 
     assert ("new" in cluster.image.topics) == survives
-    assert cluster.noted(COMMITTED_METADATA_CUT) == cluster.noted(WITHOUT_ALL_VOTERS) == (not survives)
+    assert ((2, "lost-metadata") in cluster.faults()) == cluster.noted(WITHOUT_ALL_VOTERS) == (not survives)
