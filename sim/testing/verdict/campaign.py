@@ -18,8 +18,9 @@ from odradek.sim.testing.verdict.profile import Profile, aimed_kills, fitted_fau
 from odradek.sim.testing.verdict.registry import registry_with
 from odradek.sim.testing.verdict.trial import Reference, scenario
 
-START_S: Final = {Reference.RETIMED: 617}
-"""The retimed reference begins so much later that times differ even if they are rounded to a quarter of an hour."""
+START_S: Final = {Reference.RETIMED: 950}
+"""The retimed reference begins so much later that the clock passes a full half hour during its break. So times differ
+even if they are rounded, and windows that follow the clock are split."""
 LATEST: Final = (
     "auto.offset.reset is latest, so a consumer without a committed offset skips the records before its start."
 )

@@ -32,6 +32,8 @@ class Judge:
         """The targets with effects that no check covers."""
         self._inputs = inputs
         self._plain = references.plain
+        self._ignores_commits = references.plain.uncommitted != references.retimed.uncommitted
+        """Whether the references show that the final states do not depend on which inputs stay uncommitted."""
         self._unique = unique_fields(inputs)
         for target in references.plain.effects:
             self._learn(target, references)
@@ -68,12 +70,13 @@ class Judge:
         ids = {path for path in own if 2 * len({effect.get(path) for effect in effects[0]}) > len(effects[0])}
         without_ids = [[{path: row[path] for path in row if path not in ids} for row in run] for run in effects]
         if (state := learn_per_key(target, without_ids, self._inputs)) is not None and state.key_paths:
-            totals = {path: trend for path, trend in state.trends.items() if trend in (Trend.RISES, Trend.FALLS)}
-            if totals := {path: trend for path, trend in totals.items() if path not in own}:
+            monotonic = [path for path, trend in state.trends.items() if trend in (Trend.RISES, Trend.FALLS)]
+            if totals := {path: state.trends[path] for path in monotonic if path not in own}:
                 self.running_totals[target] = state._replace(trends=totals, is_counted=False)
 
     def _compare(self, outcome: Outcome) -> Iterator[Difference]:
-        is_final = len(outcome.written) == len(self._inputs)
+        # A final state rightly lacks the inputs that wait, uncommitted, for their batch to fill.
+        is_final = len(outcome.written) == len(self._inputs) and (self._ignores_commits or not outcome.uncommitted)
         for target in self.checked:
             effects = rest = outcome.effects.get(target, [])
             for check in self.per_input.get(target, ()):

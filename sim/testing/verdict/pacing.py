@@ -16,7 +16,7 @@ from odradek.sim.testing.following import Location
 from odradek.sim.testing.observed import ACK, COMMIT_SENT, SOURCE, Event, Partition, spans
 from odradek.sim.testing.services import Service
 from odradek.sim.testing.verdict.model import ServiceTest
-from odradek.sim.testing.verdict.profile import EVERY_INSTANCE, Profile, moment_of
+from odradek.sim.testing.verdict.profile import EVERY_INSTANCE, QUIET_S_MAX, Profile, moment_of
 from odradek.sim.testing.world import Controls, World, batches_of
 
 BURST_S: Final = 0.75
@@ -83,18 +83,29 @@ class Pacer:
             await self._wait_for_service()
         await self._finish()
 
-    async def play_by_partition(self) -> None:
-        """Write all inputs of one partition at once, and then those of the next. The partition of the last input comes
-        first, so that a state which depends on the order between partitions ends differently than after `play`."""
+    async def play_retimed(self) -> None:
+        """Write the inputs as faults may deliver them: in large bursts, one partition after the other, and with a long
+        break, which ends any window of processing time."""
         self._producer_id = await self._client.producer_id()
-        partitions = [(record.topic, record.partition) for record in self._test.inputs]
-        for current in dict.fromkeys(reversed(partitions)):
-            for index, partition in enumerate(partitions):
-                if partition == current:
-                    self._release(index)
+        indexes = range(len(self._test.inputs))
+        before_break = 2 * len(indexes) // 5
+        await self._write_by_partition(indexes[:before_break])
+        await asyncio.sleep(QUIET_S_MAX)
+        await self._write_by_partition(indexes[before_break:])
+        await self._finish()
+
+    async def _write_by_partition(self, indexes: range) -> None:
+        """The partition of the last input comes first, so that a state which depends on the order between partitions
+        ends differently than after `play`."""
+        by_partition: dict[Partition, list[int]] = {}
+        for index in reversed(indexes):
+            record = self._test.inputs[index]
+            by_partition.setdefault((record.topic, record.partition), []).append(index)
+        for own in by_partition.values():
+            for index in reversed(own):
+                self._release(index)
             await asyncio.sleep(2 * BURST_S)
             await self._wait_for_service()
-        await self._finish()
 
     def unfetched(self) -> dict[Partition, range]:
         """Return the offsets of the due inputs that no instance has reached yet."""

@@ -16,6 +16,7 @@ ERROR_LINES: Final = (
     re.compile(r"error|exception|fatal|panic|fail|cannot|invalid", re.IGNORECASE),
 )
 """What a line of output that reports an error looks like, the most telling first. It only selects what is shown."""
+LOGGED_ERROR: Final = re.compile(r"^Traceback |^[Ee]rror\b|\bERROR\b|\w(Error|Exception)[:(]")
 READS_DATA: Final = re.compile(r"^sent |\bfrom\b(?! pg_)", re.IGNORECASE)
 """A command of Redis, or SQL that reads a table."""
 
@@ -39,6 +40,12 @@ def check_effects(test: ServiceTest, world: World, outcome: Outcome, events: lis
             text = f"the service stored nothing in the database at {database.name} for {len(test.inputs)} records"
             raise PromiseBroken(f"{SETUP}: {text}, without any fault. Check the samples, the URL and the tables")
         world.warnings.append(f"the service stores nothing in the database at {database.name}, so that is not checked")
+    errors = sum(event.kind == observed.OUTPUT and bool(LOGGED_ERROR.search(event.text)) for event in events)
+    may_be_echoes = any(LOGGED_ERROR.search(str(record.fields)) for record in test.inputs)
+    if not outcome.effects and errors >= len(test.inputs) and not may_be_echoes:
+        raise PromiseBroken(
+            f"{SETUP}: the service logs an error for each record, and writes nothing. Check the samples"
+        )
     if (not outcome.effects or any(service.crashes for service in world.services)) and (error := own_error(events)):
         world.warnings.append(f"without any fault, {error}")
 

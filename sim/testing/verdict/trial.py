@@ -85,7 +85,7 @@ class Trial:
         first_event = len(self._observed.events)
         if reference is Reference.RETIMED:
             await self._surroundings.advance_sequences()
-            await self._pacer.play_by_partition()
+            await self._pacer.play_retimed()
         else:
             inputs = self._test.inputs
             await self._pacer.play(thinned(inputs) if reference is Reference.THINNED else range(len(inputs)))
@@ -206,8 +206,8 @@ class Trial:
                     wait_s = max(STALL_S, profile.session_ms / 1000 + profile.quiet_s)
                 else:
                     wait_s = profile.patience_s
-                if idle_s >= wait_s:  # A final state rightly lacks the inputs that wait for their batch to fill.
-                    return [each for each in differences if not lag or each.input is not None or each.rule == DUPLICATE]
+                if idle_s >= wait_s:
+                    return differences
             await asyncio.sleep(_poll_s(idle_s))
 
     async def _lag(self) -> dict[Partition, range]:

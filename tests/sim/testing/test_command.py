@@ -9,7 +9,7 @@ from odradek.sim.main import BAD_COMMAND, main
 from odradek.sim.testing.verdict.profile import Profile, fitted_faults
 
 SERVICE = """
-import asyncio, json, logging, os, random, time
+import asyncio, json, logging, os, time
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer
 MODE = os.environ["MODE"]
 
@@ -19,7 +19,7 @@ async def main():
         async for record in consumer:
             try:
                 invoice = json.dumps({"order": json.loads(record.value)["id"], "at": time.time()}).encode()
-                if MODE != "reads" and (MODE != "samples" or random.random() < 0.5):
+                if MODE != "reads":
                     await producer.send("invoices", invoice)
             except ValueError:
                 logging.exception("cannot invoice")
@@ -27,6 +27,24 @@ async def main():
                 await consumer.commit()
             await producer.flush()
             await consumer.commit()
+
+asyncio.run(main())
+"""
+WINDOWS = """
+import asyncio
+from aiokafka import AIOKafkaConsumer, AIOKafkaProducer
+
+async def main():
+    consumer = AIOKafkaConsumer("orders", group_id="billing", enable_auto_commit=False)
+    async with consumer, AIOKafkaProducer() as producer:
+        while True:
+            await asyncio.sleep(30)
+            count = 0
+            while polled := await consumer.getmany(timeout_ms=1000):
+                count += sum(map(len, polled.values()))
+            if count:
+                await producer.send_and_wait("counts", b"%d" % count, b"orders")
+                await consumer.commit()
 
 asyncio.run(main())
 """
@@ -89,7 +107,7 @@ def test_a_correct_service_passes_with_a_warning_of_its_offset_reset(capsys):
     ("options", "code", "beginning"),
     [
         ("--env MODE=correct --exactly-once", 2, "Data was duplicated: .* reached invoices 2 times"),
-        ("--env MODE=samples --faults none", 3, "not checked: invoices"),
+        ("--env MODE=correct --records constant", 3, r".*JSONDecodeError.*\n\n.*set-up.*an error for each record"),
         ("--env MODE=reads --faults none", 0, "1 seeds passed.* only stalls and skips were checked"),
         ("", 3, r"billing-1#1 ended with KeyError: 'MODE', at .*billing.py:4\n\n.*set-up.*crashes at every start"),
         ("--env MODE=correct --records constant --output invoices", 3, r".*JSONDecodeError.*\n\n.*set-up"),
@@ -123,6 +141,15 @@ def test_a_service_gets_topics_keys_headers_schemas_a_migration_and_http_replies
         "seen-refunds",
         "POST pay:80/charges",
     ]
+
+
+@pytest.mark.extended
+def test_a_window_of_processing_time_is_not_taken_for_a_total(tmp_path, capsys):
+    (tmp_path / "billing.py").write_text(WINDOWS)
+
+    code = main([*COMMAND, *SMALL, "--faults", "none"])
+
+    assert (code, capsys.readouterr().out[:19]) == (3, "not checked: counts")
 
 
 @pytest.mark.parametrize("session_ms", [45_000, 120_000])
