@@ -6,6 +6,7 @@ many effects in all three, and an input that was left out must have none. A seri
 by chance fails this test, and so does a service that samples its input.
 """
 
+import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
@@ -19,6 +20,8 @@ Ids = dict[str, int]
 Content = tuple[tuple[str, ...], ...]
 """The values of some fields of one effect."""
 
+DIAGNOSTIC: Final = re.compile(r"error|exception|reason|attempt|retry|retries", re.IGNORECASE)
+"""Fields with such names describe the processing, which faults rightly change."""
 CANDIDATES_MAX: Final = 200
 PATHS_MAX: Final = 300
 """Only so many fields of the inputs and of the effects are searched for ids."""
@@ -112,6 +115,9 @@ def learn_per_input(
             holds_back = holds_back or bool(differing)
         else:
             paths = [path for path in paths_of(effects[0])[:PATHS_MAX] if _is_compared(path, target, known, runs)]
+            if 2 * len(known) <= len(ids):
+                # These may be dead letters. After a fault, the same input may become one with another explanation.
+                paths = [path for path in paths if not (target.is_log or _has_sentences(path, effects[0]))]
             expected = {index: _contents(known[index], paths) for index in sorted(known)}
             return PerInput(target, selector, ids, paths, expected, holds_back)
     return None
@@ -150,11 +156,17 @@ def _after_last_effect(by_input: dict[int, list[Fields]], outcome: Outcome) -> s
 def _is_compared(
     path: str, target: Target, known: dict[int, list[Fields]], runs: list[dict[int, list[Fields]]]
 ) -> bool:
+    if DIAGNOSTIC.search(path):
+        return False
     # In a log, a constant such as `"attempt": 1` may change after a fault. In a table, a constant such as
     # `status = 'sent'` may be all that shows the last step of the work.
     if target.is_log and len({effect.get(path) for effects in known.values() for effect in effects}) == 1:
         return False
     return all(_contents(run[index], [path]) == _contents(known[index], [path]) for run in runs for index in run)
+
+
+def _has_sentences(path: str, effects: list[Fields]) -> bool:
+    return any(" " in text for effect in effects for text in effect.get(path, ()))
 
 
 def _contents(effects: list[Fields], paths: list[str]) -> Counter[Content]:

@@ -109,6 +109,16 @@ def test_what_varies_by_itself_or_ignores_the_input_is_not_checked(service):
     assert (judge.checked, judge.unchecked) == ([], [TOPIC])
 
 
+@pytest.mark.parametrize("target", [TOPIC, TABLE])
+def test_a_dead_letter_may_have_another_explanation_after_a_fault(target):
+    def service(why):
+        return lambda orders: [{"id": bad["id"], "why": f"{bad['n']} {why}"} for bad in orders if bad["n"] % 5 == 0]
+
+    judge = judge_of(target, service("is invalid"))
+
+    assert [found.input for found in judge.differences(outcome(target, service("timed out"), ALL[1:]))] == [0]
+
+
 def test_only_the_last_write_of_an_upsert_counts():
     judge = judge_of(TABLE, last_rows)
 
