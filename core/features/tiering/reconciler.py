@@ -82,7 +82,7 @@ class Reconciler:
         """The periodic checks since the first inventory was complete."""
         self._is_marking = False
         self._unresolved: dict[TopicPartition, None] = {}
-        """The partitions that may be unsettled, or may have a folder that the metadata does not know."""
+        """The partitions that may be unsettled, lack their manifest, or have a folder that the metadata lacks."""
         self._elections: dict[TopicPartition, Election] = {}
         self._attempts: dict[TopicPartition, Reconciliation] = {}
         self._running: set[TopicPartition] = set()
@@ -228,21 +228,30 @@ class Reconciler:
         out: Out,
     ) -> int:
         tier = self._broker.metadata.image.tiers.get(partition)
-        if self._inventory is not None and tier is not None and self.is_settled(partition):
-            # A settled partition stays settled. What is ahead in its folder is an upload in progress.
+        was_in_order = self._inventory is not None and not self._lacks_manifest(partition, self._inventory)
+        if was_in_order and tier is not None and self.is_settled(partition):
+            # Such a partition stays settled. What is ahead in its folder is an upload in progress.
             inventory.folders[partition].pop(tier.generation, None)
         if self._is_unresolved(partition, inventory):
             unresolved[partition] = None
         return REVIEW_WORK
 
+    def _lacks_manifest(self, partition: TopicPartition, inventory: Inventory) -> bool:
+        """Whether the listing lacks the partition's manifest. Its folder may yet appear, as a late mount does."""
+        tier = self._broker.metadata.image.tiers.get(partition)
+        folders = inventory.folders.get(partition, {}).values()
+        return tier is not None and any(folder.lacks_manifest_of(tier) for folder in folders)
+
     def _is_unresolved(self, partition: TopicPartition, inventory: Inventory) -> bool:
-        return self._folder_ahead(partition, inventory) is not None or bool(self._unknown_folders(partition, inventory))
+        if self._folder_ahead(partition, inventory) is not None or self._lacks_manifest(partition, inventory):
+            return True
+        return bool(self._unknown_folders(partition, inventory))
 
     def _completed(self, inventory: Inventory, unresolved: dict[TopicPartition, None], now: Now, out: Out) -> None:
         if inventory is not self._next_inventory:
             return
-        if self._inventory is None:
-            self._broker.scheduler.add(self, Sweep(self._broker.scheduler, self._elections, self.review))
+        due = list(self._elections) if self._inventory is None else [*self._unresolved, *unresolved]
+        self._broker.scheduler.add(self, Sweep(self._broker.scheduler, due, self.review))
         self._inventory, self._next_inventory = inventory, None
         self._unresolved = unresolved
         for partition in [partition for partition, attempt in self._attempts.items() if attempt.hold]:

@@ -128,6 +128,19 @@ def test_a_leader_that_began_during_an_outage_takes_the_uploads_when_the_bucket_
     assert read_from(lab, client, 0) == list(map(value, range(62)))
 
 
+def test_the_uploads_in_a_directory_that_is_mounted_late_are_taken():
+    original, _, files = with_snapshot()
+    mounted = dict(original.objects)
+    original.objects.clear()
+    lab, client = put_back(original, files)
+
+    lab.objects.clear()
+    lab.objects.update(mounted)
+    lab.sleep(SCAN_MS)
+
+    assert read_from(lab, client, 0) == list(map(value, range(60)))
+
+
 @pytest.mark.parametrize(("count", "restarts"), [(3, False), (3, True), (50, True)])
 def test_records_that_took_uploaded_offsets_hold_the_partition_until_an_operator_decides(any_bucket, count, restarts):
     original, _, files = with_snapshot()
