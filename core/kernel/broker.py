@@ -288,7 +288,10 @@ class Broker:
         if 0 <= index < len(topic.leaders) and topic.leaders[index] is None:
             follower = self.replicas.by_partition.get(TopicPartition(topic.id, index))
             if isinstance(follower, Follower) and follower.failure is None:
-                return follower
+                # An elected replica that waits to lead has no leader from which it could learn the high watermark.
+                state = self.metadata.image.partition(follower.partition)
+                if state is None or state.leader != self.config.node_id:
+                    return follower
         return self.leader_at(topic, index)
 
     def leader_by_key(self, key: Key) -> Leader:

@@ -25,6 +25,7 @@ from tests.support.tiers import (
     fill,
     filled,
     log_of,
+    read,
     read_from,
     remove_objects,
     restarted,
@@ -114,6 +115,17 @@ def test_the_leader_epoch_rises_to_that_of_the_uploads_and_their_producer_ids_ar
     log = log_of(lab)
     assert log.latest_epoch >= log.tier.epoch == log_of(original).latest_epoch > 1
     assert produce(client, "t", batch(b"new", producer_id=5, producer_epoch=0, base_sequence=0)).base_offset == 70
+
+
+def test_a_replica_that_waits_for_the_inventory_shows_consumers_no_false_end():
+    original, _ = filled(22)
+    lab = Lab(config=STORE, limits=SMALL, files=original.files, objects=original.objects)
+    lab.fail = fails(UNAVAILABLE)
+    client = lab.boot().connect()
+
+    assert read(lab, client, 20).error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+    lab.sleep(reconciler.SILENCE_MS_MAX)
+    assert read(lab, client, 20).high_watermark == 22
 
 
 def test_a_leader_that_began_during_an_outage_takes_the_uploads_when_the_bucket_is_back():
