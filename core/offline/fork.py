@@ -51,7 +51,7 @@ class Fork:
                 "from 'odradek random-uuid' for another copy"
             )
         self._voters = self._new_voters(config, named_voters)
-        self.rows = new_era.metadata_rows(survey, known, list(known.voter_ids))
+        self.rows = new_era.metadata_rows(survey, known, known.voter_ids)
         """The plan as the user sees it."""
         self.rows.append({"kind": "fork", "id": id_text(era_id), "voters": voters_text(self._voters.current)})
 

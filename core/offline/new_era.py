@@ -6,6 +6,8 @@ jump ahead. Every broker is fenced, and no partition has a leader until the inve
 Invariant: the change is one new snapshot, so it is made wholly or not at all.
 """
 
+from collections.abc import Iterable
+
 from odradek.core.errors import Refused, Unusable
 from odradek.core.limits import Limits
 from odradek.core.metadata import snapshots
@@ -22,7 +24,7 @@ from odradek.core.raft.history import VoterHistory
 from odradek.core.raft.ports import SnapshotId
 
 
-def metadata_rows(survey: Survey, known: KnownMetadata, voter_ids: list[int]) -> list[Row]:
+def metadata_rows(survey: Survey, known: KnownMetadata, voter_ids: Iterable[int]) -> list[Row]:
     """Describe the metadata from which a new era would begin. Its age is None if the disk has only a snapshot."""
     age_s = None if known.written_at is None else max(0, survey.node.now.wall - known.written_at) // 1000
     rows: list[Row] = [
@@ -32,7 +34,7 @@ def metadata_rows(survey: Survey, known: KnownMetadata, voter_ids: list[int]) ->
             "epoch": known.last.epoch,
             "end_offset": known.last.end,
             "topics": len(known.image.topics),
-            "voters": voter_ids,
+            "voters": list(voter_ids),
             "era": known.image.era.number,
             "age_seconds": age_s,
         }
