@@ -130,3 +130,13 @@ def test_a_state_with_wrong_fields_is_none_and_never_an_error():
         found = parse_state(json.dumps({**good, chance.choice(list(good)): chance.choice(junk)}))
         assert found is None or isinstance(found, NodeState)
     assert [parse_state(text) for text in ("", "[]", "1", "[" * 100_000)] == [None] * 4
+
+
+@pytest.mark.parametrize(
+    ("leader", "cause"), [(node(1, failure="timed out"), 1), (reporting(1, stalled=[(TopicPartition("t", 0), 3)]), 3)]
+)
+def test_a_partition_without_progress_is_critical_and_names_the_node_that_it_waits_for(leader, cause):
+    health = judge(cluster(leader))
+
+    assert str(health.status) == "critical"
+    assert health.findings[0].text == f"1 partition without progress, waiting for node {cause}: t-0"
