@@ -53,7 +53,6 @@ from odradek.core.requests.serving import (
     serve_own_request,
 )
 from odradek.core.types import Instant, Now
-from odradek.core.watchdog.disk import PROBE_FILE
 
 SCANNED_BYTES_PER_WORK = 100
 """Scanning this many bytes of a log for producer state counts as one unit of work (see `work`)."""
@@ -66,7 +65,7 @@ start or a group commit may concern the log of every partition."""
 def _is_known(file: str) -> bool:
     """Return whether a file that belongs to no log is one that the node itself keeps in its data directory: quorum
     metadata, the scrub's state, or the tier cache."""
-    return is_metadata(file) or file in (SCRUB_FILE, PROBE_FILE) or file.startswith(CACHE)
+    return is_metadata(file) or file == SCRUB_FILE or file.startswith(CACHE)
 
 
 class Node:

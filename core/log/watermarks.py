@@ -61,7 +61,7 @@ class Watermarks:
         self._entries: dict[str, bytes] = {}
         """The encoded entry of each log, so that a write encodes only those that have moved."""
         self._is_outdated = False
-        """Whether the last write has failed on a full disk."""
+        """Whether the file must be written although nothing has moved, as after a write that met a full disk."""
 
     def restore(self, log: Log, stored: Watermark) -> None:
         """Give a recovered log its stored watermark, as far as it still has those records."""
@@ -92,6 +92,12 @@ class Watermarks:
         self._is_outdated = False
         body = _MAGIC + b"".join(self._entries.values())
         out.do(Replace(WATERMARKS_FILE, body + _CRC.pack(crc32c(body)), WatermarksStored()))
+
+    def rewrite(self, out: Out) -> None:
+        """Replace the file even if it is current, to see whether the disk works. A write in flight serves as well."""
+        if not self.is_writing:
+            self._is_outdated = True
+            self.write(out)
 
     def written(self) -> None:
         """Handle the completion of a write."""

@@ -132,7 +132,7 @@ class Watchdog:
         broker, raft = self._broker, self._broker.metadata.raft
         assert raft is not None
         assert self._due is not None
-        self.disk.check(self._due, now, out)
+        self.disk.check(self._due, any(peer.status.slow_checks for peer in self.peers.known.values()), now, out)
         self._full_checks = self._full_checks + 1 if broker.store.committer.fullness.full else 0
         epoch = raft.epoch if broker.metadata.has_quorum_leader else None
         self._quorum_checks = self._quorum_checks + 1 if epoch == self._quorum_epoch else 0

@@ -5,7 +5,6 @@ import pytest
 from odradek.core import effects as ef
 from odradek.core.errors import ErrorCode
 from odradek.core.types import MS
-from odradek.core.watchdog.disk import PROBE_FILE
 from odradek.core.watchdog.watchdog import GIVES_WAY
 from odradek.core.wire.metadata import MetadataRequest
 from odradek.core.wire.peers import CheckPeerRequest, PeerStatus
@@ -71,7 +70,26 @@ def test_a_faulty_node_gives_up_every_role_for_as_long_as_the_fault_lasts(fault,
     cluster.run(5000)
     assert cluster.write("led")
     assert not cluster.faults(*cluster.labs)
-    assert PROBE_FILE not in cluster.files[bad]
+
+
+@pytest.mark.parametrize("fault", ["hung syncs", "slow syncs"])
+def test_an_idle_leader_notices_its_disk(fault):
+    cluster, bad, others = with_topic()
+    FAULTS[fault][1](cluster, bad)
+
+    assert cluster.run(35_000, lambda: cluster.partition("led").leader in others)
+
+
+def test_a_busy_node_does_not_give_way_to_idle_ones_whose_disks_are_as_slow():
+    cluster, busy, _ = with_topic()
+    cluster.create("single", [busy])
+    cluster.run(4000)
+    for node in cluster.labs:
+        cluster.slow_disk(node, 5000)
+
+    assert all(cluster.write("single", 20_000) for _ in range(6))
+
+    assert not any(lab.noted(GIVES_WAY) for lab in cluster.labs.values())
 
 
 def test_an_idle_leader_that_reaches_only_the_controller_gives_way():
