@@ -205,7 +205,6 @@ class Broker:
         self.compaction_enabled = False
         """Whether this node compacts its logs."""
         self.trash: Trash | None = None
-        """What this node has discarded; None until `open_trash` is called."""
         self.access = AccessRules()
         """The committed ACLs and quotas: this object is a part of the metadata image."""
         self.authorizer = Authorizer(config, limits, self.access)

@@ -250,7 +250,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "led-beside-its-own-files": _without(
         "core.kernel.catalog",
         "if partition is None or name == METADATA_LOG:",
-        "if partition is None or partition.topic_id not in self._known_topics:",
+        "if partition is None or partition.topic_id not in names:",
         "AckedSurvives",
         "CandidateCompleteness",
     ),

@@ -45,6 +45,7 @@ NODE_SETTINGS = RETENTION_SETTINGS | {
     "log.cleaner.backoff.ms": CHECK_INTERVAL_MS,
     "log.cleaner.delete.retention.ms": "60000",
     "log.scrub.interval.ms": "300000",
+    "log.trash.ms": "60000",
     "offsets.retention.minutes": "2",
     "offsets.retention.check.interval.ms": CHECK_INTERVAL_MS,
     "offsets.topic.num.partitions": "3",
