@@ -456,7 +456,8 @@ class MetadataLog:
         voters, level = self.raft.history.at(self.applied)
         self.snapshot_at = self.log.size
         image, scheduler = self.image, self._broker.scheduler
-        if image.partition_count + len(image.access.acls) + len(image.access.quotas) <= SMALL_IMAGE:
+        partitions = image.partition_count + image.deleted_partition_count
+        if partitions + len(image.access.acls) + len(image.access.quotas) <= SMALL_IMAGE:
             self._encoded(snapshot, encode(snapshot, voters, level, image.records()), now, out)
             return
         image = image.copy()

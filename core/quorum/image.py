@@ -314,6 +314,11 @@ class Image:
         """The settings that are set for a resource; empty if there are none."""
         return self.configs.get((resource_type, name), _NOTHING)
 
+    @property
+    def deleted_partition_count(self) -> int:
+        """The number of partitions of the topics in the trash."""
+        return sum(len(topic.partitions) for topic in self.trash.values())
+
     def live_brokers(self) -> list[NodeId]:
         """Brokers that can lead partitions, in ascending order."""
         return sorted(

@@ -253,7 +253,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "if partition is None or partition.topic_id not in names:",
         "AckedSurvives",
         "CandidateCompleteness",
-    ),
+    )._replace(later_fixes=(ELECTS_AT_ONCE,)),
     "pause-taken-for-the-cause": _without(
         "core.features.groups.events", "if text != PAUSED:", "if True:", "HistoriesFollowOwners"
     ),
