@@ -15,6 +15,8 @@ class MetadataServices(PeerServices, DiskServices, Protocol):
     """What is needed to keep the metadata log, to take part in its quorum, and to answer the requests of the quorum."""
 
     cluster_id: str
+    ready: bool
+    """Whether this node serves as a broker."""
     access: AccessRules
     """The ACLs and quotas of the node, which the image updates in place."""
     sessions: dict[ConnId, Session]

@@ -17,6 +17,8 @@ from typing import Any
 
 import attrs
 
+from odradek.core.cluster import registration
+from odradek.core.cluster.log_reports import LogReports
 from odradek.core.log.epochs import Epochs
 from odradek.core.quorum import brokers, in_sync, partitions
 from odradek.core.raft import ballot, following, leading, voting
@@ -197,9 +199,22 @@ def _fenced_replicas_join() -> list[Patch]:
     return [Patch(in_sync, "_check_eligible", always(None)), Patch(ReplicaContext, "may_join", always(True))]
 
 
+def no_comparison_of_logs() -> list[Patch]:
+    """Let the metadata alone decide each election. The comparison of the logs would hide a wrong eligible replica."""
+    return [
+        Patch(registration, "REPORTS_LOGS", ("unknown", 1, 1)),
+        Patch(LogReports, "take", always(())),
+        Patch(LogReports, "are_needed", always(False)),
+        Patch(Follower, "_must_keep", always(False)),
+    ]
+
+
 def _last_replica_stands() -> list[Patch]:
     original = partitions.terms_of
-    return [Patch(partitions, "terms_of", lambda own, config: original(own, config)._replace(synced=True))]
+    return [
+        Patch(partitions, "terms_of", lambda own, config: original(own, config)._replace(synced=True)),
+        *no_comparison_of_logs(),
+    ]
 
 
 def _small_isr_commits() -> list[Patch]:

@@ -7,6 +7,7 @@ from typing import Final
 
 import attrs
 
+from odradek.sim.canaries.clusters import no_comparison_of_logs
 from odradek.sim.canaries.edits import Edit
 from odradek.sim.canaries.planted import Canary
 from odradek.sim.canaries.scripted import scripted
@@ -43,7 +44,8 @@ MIRROR: Final = CORE + "features.mirroring.client."
 # fmt: off
 DATA_LOSS_CANARIES: Final = (
     _drawn("DL1", "an empty disk is elected while a replica has the records", "AckedSurvives", 3, "operator",
-           Edit(CORE + "quorum.partitions", "catching_up=(*earlier, node_id)", "catching_up=()")),
+           Edit(CORE + "quorum.partitions", "catching_up=(*earlier, node_id)", "catching_up=()"),
+           )._replace(plant=no_comparison_of_logs),
     _drawn("DL2", "a feature is raised below the level of its release", "WayBackStays", 1, "upgrade",
            Edit(CORE + "quorum.features", "if not is_raised or", "if True or")),
     _drawn("DL3", "replicas discard what one node has uploaded to another bucket", "SurvivesOneMachine", 3,

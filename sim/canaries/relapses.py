@@ -235,9 +235,6 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "last-leader-with-the-shortest-log": _without(
         "core.quorum.partitions", "back[0] if longest_log is None", "back[0] if True", "AckedSurvives"
     ),
-    "longer-log-in-a-heartbeat": _without(
-        "core.cluster.log_reports", "return tuple(reports)", "return ()", "AckedSurvives"
-    )._replace(later_fixes=(ELECTS_AT_ONCE,)),
     "journal-gone-before-the-sync": _without(
         "core.log.write_back", " and file in files:", " and False:", "QuarantineKeepsJournaledRecords"
     ),

@@ -594,7 +594,62 @@ def _wiped_under_a_dead_leader(plan: Plan) -> Plan:
     return scene.plan
 
 
+def _unsynced_records(plan: Plan) -> Scene:
+    """Return a scene with a separate controller, in which three brokers acknowledge records without a sync."""
+    scene = Scene(plan.seed, 3, 14_000, topic={"durability": "replicated"})
+    scene.client("plain", 30, ops=20)
+    scene.plan = dedicated(scene.plan, 1, scene.rng)
+    scene.change(short_ending=True)
+    return scene
+
+
+def _only_a_follower_keeps_its_cache(plan: Plan) -> Plan:
+    """Return a plan in which one broker is killed, while the others lose their records in a power cut."""
+    scene = _unsynced_records(plan)
+    scene.fault(6000, "kill", "n1")
+    for name in ("n2", "n3"):
+        scene.fault(6000, "power", name, down_ms=4000, mood=1)
+    return scene.plan
+
+
+def _only_n3_stays_eligible(plan: Plan) -> Scene:
+    """Return a scene in which n1 and then n2 lose their records in power cuts. The caller ends n3 in between."""
+    scene = _unsynced_records(plan)
+    scene.fault(4000, "power", "n1", down_ms=4500, mood=1)
+    scene.fault(6600, "power", "n2", mood=1)
+    return scene
+
+
+def _eligible_replica_killed_twice(plan: Plan) -> Plan:
+    """Return a plan in which the only eligible replica is killed while the controller decides on its registration."""
+    scene = _only_n3_stays_eligible(plan)
+    scene.fault(6000, "kill", "n3", down_ms=5000)
+    scene.aimed(11_000, "broker registers", 0, "kill", "n3")
+    return scene.plan
+
+
+def _marker_damaged_while_stopped(plan: Plan) -> Plan:
+    """Return a plan in which the clean-shutdown marker of the only eligible replica is damaged."""
+    scene = _only_n3_stays_eligible(plan)
+    scene.fault(6000, "stop", "n3")
+    scene.fault(6600, "flip_rest", "n3", files="clean")
+    return scene.plan
+
+
+def _tail_garbled_after_a_kill(plan: Plan) -> Plan:
+    """Return a plan in which all brokers are killed. The last one has a damaged log, and is the first to return."""
+    scene = _unsynced_records(plan)
+    for at_ms, name, down_ms in ((4000, "n1", 7000), (5000, "n2", 6000), (6000, "n3", 1000)):
+        scene.fault(at_ms, "kill", name, down_ms=down_ms)
+    scene.fault(6500, "flip_rest", "n3", files=DATA, header_byte=TIME_BYTE)
+    return scene.plan
+
+
 SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
+    "eligible-after-a-garbled-tail": _tail_garbled_after_a_kill,
+    "ineligible-after-a-misread-marker": _marker_damaged_while_stopped,
+    "killed-before-reading-its-epoch": _eligible_replica_killed_twice,
+    "last-leader-with-the-shortest-log": _only_a_follower_keeps_its_cache,
     "added-again-after-a-recovery": _grown_before_and_after_a_recovery,
     "second-quorum-with-a-new-machine": _lost_voter_meets_a_new_machine,
     "ahead-of-a-deposed-leader": _leaders_cut_off,
