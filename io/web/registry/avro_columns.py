@@ -9,6 +9,7 @@ JSON, and is not resolved.
 """
 
 from base64 import b64decode, b64encode
+from functools import cache
 from typing import Any
 
 from odradek.io.tools.values.connect import MISFITS, named_type
@@ -55,6 +56,7 @@ class AvroColumns:
         self.renames: list[Rename] = []
         self.has_connect_types = False
         self._connect = connect
+        self._names_records = cache(_names_records)
         self._types_left = TYPES_MAX
         self.projection = self._of(writer, reader, (), ())
 
@@ -71,7 +73,7 @@ class AvroColumns:
                 return named
         if writer.kind == "record":
             record = self._record(writer, _counterpart(writer, reader), above, path)
-            return _with_branch(record, writer.name) if reader and _names_records(reader) else record
+            return _with_branch(record, writer.name) if reader and self._names_records(reader) else record
         reader = _counterpart(writer, reader)
         if writer.kind in ("array", "map"):
             element = self._of(writer.parts[0], reader and reader.parts[0], above, path)

@@ -36,6 +36,7 @@ ARGUMENTS = {
     "topic alter": "t -c retention.ms=86400000",
     "topic delete": "t",
     "topic delete-records": "t --before end --execute",
+    "topic replay": "t --execute",
     "partition reassign": "t:0=1 --wait",
     "partition elect": "--all",
     "acl add": ACL,

@@ -79,6 +79,7 @@ def world():
         for name in ("clicks", "copies", "ledger", "payments", "warehouse.inventory.stock_movements.dead_letters.v2"):
             topic(client, name)
         commit(client, "billing", {Place("orders", n): 90 - 12 * n for n in range(6)})
+        commit(client, "returns", {Place("orders", n): 100 - (n == 4) for n in range(6)})
         commit(client, MARKUP, {Place("odd", 0): len(ODD)})
         options = Options(name="staging", writable=True, interval_s=1)
         with console(connect, Site(bound("127.0.0.1:0")), options, RegistryClient(registry.url)) as server:
@@ -340,7 +341,6 @@ def test_offsets_are_reset_after_a_preview(page, world):
 
 
 def test_groups_show_members_lag_and_verdict(page, world):
-    commit(world.client, "returns", {Place("orders", n): 100 - (n == 4) for n in range(6)})
     commit(world.client, "shipping", {Place("orders", n): 100 for n in range(6)})
     with Consumer({"bootstrap.servers": world.cluster.bootstrap_servers, "group.id": "shipping"}) as consumer:
         consumer.subscribe(["orders"])
