@@ -46,7 +46,7 @@ class QuorumRecovery:
         """The plan as the user sees it: the metadata on this disk, what is lost, and the partitions at risk."""
         lost = frozenset(voter_ids) - {survey.node.node_id}
         if len(voter_ids) == len(lost) == 1:
-            self.rows.append({"kind": "note", "text": OTHER_ONLY_VOTER.format(*lost)})
+            self.rows.append({"kind": "note", "text": OTHER_ONLY_VOTER.format(*voter_ids)})
         for topic, number, partition in known.image.partitions():
             whole = (*partition.isr, *partition.elr)
             if lost.issuperset(whole or partition.last_known_elr or partition.replicas):
