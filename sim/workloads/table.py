@@ -89,7 +89,7 @@ WORKLOADS: Final[dict[str, Workload]] = {
     "bad-machine": Workload(
         bad_machine.extend,
         bad_machine.attach,
-        share=0.0,
+        share=0.2,
         fits=bad_machine.fits,
         is_first=True,
         others=bad_machine.others,

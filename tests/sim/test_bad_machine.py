@@ -1,0 +1,37 @@
+"""The promise of `docs/reference/limits.md`, with one episode of each fault."""
+
+import attrs
+import pytest
+
+from odradek.sim.operating.machine_faults import FAULTS
+from odradek.sim.plans.draw import draw_plan
+from odradek.sim.run import OK, perform
+from odradek.sim.workloads.bad_machine import NAME
+from odradek.sim.world import TOOK_EFFECT
+
+
+def with_one_episode(fault):
+    plan = draw_plan("1", 8000, within=True, nodes=3, workloads=(NAME, "fast-ending"))
+    options = {"episodes": [[fault, "controller"]]}
+    clients = [attrs.evolve(client, options=options) if client.kind == NAME else client for client in plan.clients]
+    return attrs.evolve(plan, clients=tuple(clients))
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("fault", FAULTS)
+def test_a_fault_of_the_active_controller_costs_no_record(fault):
+    outcome = perform(with_one_episode(fault), hashed=False)
+
+    assert outcome.code == OK, f"{outcome.rule}: {outcome.what}"
+    assert outcome.tallies[TOOK_EFFECT + fault] == 1
+    assert outcome.tallies["account: read back"] > 0
+
+
+def test_a_cluster_without_a_working_leader_fails_the_run(monkeypatch):
+    def all_die(episode):
+        episode.operator.stop(episode.operator.hosts)
+        yield from episode.endure()
+
+    monkeypatch.setitem(FAULTS, "death", all_die)
+
+    assert perform(with_one_episode("death"), hashed=False).rule == "WorkingLeader"
