@@ -358,6 +358,8 @@ class Reconciler:
                 self._unresolved[partition] = self._queue[partition] = None
             if not self._leads(partition) and self._may_lead(election):
                 election.assign_role(now, out)
+                # That counts as a change. A replica that waits for another reason would be reviewed without end.
+                self._to_review.pop(partition, None)
             elif (led := self._tiering.led.get(partition)) is not None:
                 led.visit(now, out)
         self._begin_attempts(now, out)
