@@ -149,10 +149,10 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "SlowSnapshotsLoseNothing",
     ),
     "led-before-the-forgotten-uploads": _without(
-        "core.features.tiering.service",
-        "if not self.reconciler.admit(election, now, out):",
-        "if False:",
-        "AckedSurvives",
+        "core.features.tiering.reconciler",
+        "self._is_late and not election.follows_recovery",
+        "True",
+        "RecoveredLeaderSearchesFirst",
     ),
     "confirmed-by-the-third-replica": _without(
         "core.offline.completion",
@@ -167,9 +167,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.offline.repair", "why = NO_OTHER_VOTER", "pass", "SurvivorRebuildsTheQuorum"
     ),
     "uploads-that-the-metadata-forgot": _without(
-        "core.features.tiering.folders",
-        "if tier is None:\n        return newest",
-        "if tier is None:\n        return None",
+        "core.features.tiering.reconciler",
+        "if inventory is None or image.partition(partition) is None:",
+        "if True:",
         "AckedSurvives",
     ),
     "restore-beyond-the-uploaded-end": _without(
@@ -501,8 +501,8 @@ RELAPSES: Final[dict[str, Relapse]] = {
     ),
     "adopted-after-an-unclean-election": _without(
         "core.features.tiering.reconciliation",
-        "and tier.epoch < known.epoch",
-        "and False",
+        "if not is_outdated and not self._contradicts_log(tier, now, out):",
+        "if True:",
         "ReplacedUploadsAreNotAdopted",
     ),
     "damaged-journal-without-any-log": _without(

@@ -409,6 +409,45 @@ def _expired_while_one_broker_runs(plan: Plan) -> Plan:
     return scene.plan
 
 
+def _uploading(seed: str) -> Scene:
+    """Return a scene in which one node uploads often, and keeps no uploaded record on its disk."""
+    config = {ENABLE: "true", "durability": "sync", "segment.bytes": "1024", "local.retention.bytes": "0"}
+    config |= {"local.retention.ms": "-2", "retention.ms": "-1", "retention.bytes": "-1"}
+    scene = Scene(seed, 1, 8000)
+    scene.plan = tiering.extend(scene.plan, scene.rng)
+    scene.change(topics=(TopicPlan(name=TOPIC, partitions=1, config=config),))
+    scene.change(workloads=("tiering",), clients=(), faults=())
+    scene.configure({"log.retention.check.interval.ms": "300", "remote.log.manager.task.interval.ms": "300"})
+    scene.client("plain", 100, ops=60)
+    return scene
+
+
+def _restored_while_puts_are_damaged(plan: Plan) -> Plan:
+    scene = _uploading(plan.seed)
+    scene.change(workloads=("tiering", "tiering-restore"))
+    scene.configure({"remote.storage.description.interval.ms": "1000"})
+    scene.client("restorer", 20, ops=200, start_ms=2000)
+    scene.fault(2000, "bucket_damaging", ms=5000, everywhere=True)
+    return scene.plan
+
+
+def _power_cuts_while_deleted_files_wait(plan: Plan) -> Plan:
+    """Return a plan in which the files of deleted segments outlast the journals that name them."""
+    scene = _uploading(plan.seed)
+    scene.change(tied=True)
+    scene.configure({"log.segment.delete.delay.ms": "60000"}, journal_bytes_max=4096, checkpoint_bytes_max=4096)
+    for at_ms in scene.times(2500, 1300):
+        scene.fault(at_ms, "power", down_ms=10)
+    return scene.plan
+
+
+def _metadata_damaged_after_uploads(plan: Plan) -> Plan:
+    scene = _uploading(plan.seed)
+    scene.fault(7000, "flip_rest", files=f"{METADATA_LOG}/*.log")
+    scene.fault(7001, "stop")
+    return scene.plan
+
+
 def _moved_while_both_replicas_are_away(plan: Plan) -> Plan:
     """Return a plan in which one broker loses its disk, a second is fenced before it, and the first restarts first.
     Some partitions have only these two replicas, and get a third while both are down."""
@@ -668,6 +707,9 @@ SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
     "emptied-while-eligible": _damaged_behind_old_metadata,
     "emptied-while-it-joined": _damaged_while_it_joins,
     "epoch-that-never-began": _flipped_epoch,
+    "uploads-that-the-metadata-forgot": _metadata_damaged_after_uploads,
+    "manifest-before-its-segment": _restored_while_puts_are_damaged,
+    "deleted-segment-returns": _power_cuts_while_deleted_files_wait,
     "expired-beyond-the-high": _expired_while_one_broker_runs,
     "found-in-the-wrong-place": _misplaced_while_a_follower_is_away,
     "gone-before-committed": _hung_until_the_power_fails,
