@@ -604,6 +604,11 @@ def _grown_before_and_after_a_recovery(plan: Plan) -> Plan:
     return scene.plan
 
 
+def _grown_on_brokers_that_outlive_the_quorum(plan: Plan) -> Plan:
+    """Return the same incident on the nodes of `plan`, whose brokers are no voters, and so keep running."""
+    return attrs.evolve(_grown_before_and_after_a_recovery(plan), nodes=plan.nodes)
+
+
 def _lost_voter_meets_a_new_machine(plan: Plan) -> Plan:
     """Return a plan in which the operator recovers a static quorum, and may let a lost voter keep its disk. That voter
     and the new machine then reach each other, but not the survivor."""
@@ -689,6 +694,7 @@ SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
     "ineligible-after-a-misread-marker": _marker_damaged_while_stopped,
     "killed-before-reading-its-epoch": _eligible_replica_killed_twice,
     "last-leader-with-the-shortest-log": _only_a_follower_keeps_its_cache,
+    "partition-that-the-quorum-forgot": _grown_on_brokers_that_outlive_the_quorum,
     "added-again-after-a-recovery": _grown_before_and_after_a_recovery,
     "second-quorum-with-a-new-machine": _lost_voter_meets_a_new_machine,
     "ahead-of-a-deposed-leader": _leaders_cut_off,
