@@ -151,6 +151,8 @@ class Diagnosis:
             if event.kind == observed.RESET and start > offsets.start and not has_defect:
                 text = f"{event.who} began at the end of the partition, because its group had no offset there yet."
                 cause = f"{text} Set auto.offset.reset to earliest.", (position,)
+                if not event.detail:
+                    cause = f"{event.who} has no group, and began at the end of the partition. Set group.id.", cause[1]
                 break
             if event.kind == COMMIT and start > offsets.start:
                 cause = "", (position,)

@@ -15,7 +15,7 @@ from odradek.sim.testing.verdict.model import Recording
 from odradek.sim.world.randomness import between, chosen, stream
 
 WRITES: Final = (observed.SEND, observed.DATABASE_COMMIT, observed.HTTP_CALL)
-AIMED: Final = (observed.COMMIT_SENT, *WRITES, observed.DELIVERY, observed.COMMIT)
+AIMED: Final = (observed.COMMIT_SENT, *WRITES, observed.TRANSACTION, observed.DELIVERY, observed.COMMIT)
 """The kinds of events at which a service is killed before the random seeds, the most revealing first."""
 MOMENTS_OF_A_KIND_MAX: Final = 4
 EVERY_INSTANCE: Final = -1

@@ -69,7 +69,7 @@ class Conversation:
         """The partitions for which the service's OffsetFetch failed, each with the error."""
         self._stale_lookups = 0
         self._without_commit: set[Partition] = set()
-        """The partitions for which OffsetFetch found no offset, and which it has not fetched since."""
+        """The partitions for which it has found no committed offset, and which it has not fetched since."""
         self._latest: dict[Partition, int] = {}
         """The ends of partitions that it has looked up."""
         self._other_lookups: set[Partition] = set()
@@ -196,6 +196,8 @@ class Conversation:
             for result in topic.partitions:
                 if not result.error_code and timestamps.get((topic.name, result.partition_index)) == LATEST:
                     self._latest[topic.name, result.partition_index] = result.offset
+                    if not self._group:
+                        self._without_commit.add((topic.name, result.partition_index))
                 elif not result.error_code:
                     self._other_lookups.add((topic.name, result.partition_index))
                 self._stale_lookups += result.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
