@@ -8,8 +8,8 @@ nothing else until it is admitted, and introduces itself again when its era has 
    address is probed first. After a restart the new process itself responds there, and after a move nothing does. If a
    different process responds, the newcomer is refused.
 
-Introductions precede the login, so they guard against mistakes and grant no rights. Earlier releases send none, and are
-admitted.
+Introductions precede the login, so they guard against mistakes and grant no rights. Nodes of earlier releases send no
+introduction, and are admitted. A *clone* is a second process that has a copy of the first one's data directory.
 
 Invariant: no request stops a node. A node stops only before it has joined its cluster, and only because of responses
 from addresses that its own settings or metadata name.
@@ -76,8 +76,8 @@ class AdmissionHost(Protocol):
 
 
 class NodeAdmission:
-    """This machine introduces one process to other nodes, and judges their introductions. It is the `Greeter` of the
-    node's links."""
+    """This machine introduces one process to other nodes, and judges their introductions. The node's outgoing
+    connections call it for their handshake. `incarnation` is Kafka's random id of this process."""
 
     __slots__ = (
         "_admitted",
@@ -106,7 +106,8 @@ class NodeAdmission:
         """The number of connections that wait for a probe."""
         self.generation = 0
         """Counts the changes of this node's history."""
-        # After a restart, most of the metadata is not yet known to be committed.
+        # After a restart, most of the metadata is not yet known to be committed. `certain` leaves out the part of
+        # an era that would not hold if its record were truncated.
         stored = [era_in(record) for record in metadata.tail if type(record) is EraRecord]
         era = stored[-1].certain() if stored else metadata.image.era
         has_topics = bool(metadata.image.topics) or any(type(record) is r.TopicRecord for record in metadata.tail)
@@ -199,12 +200,12 @@ class NodeAdmission:
         detail = self._report_other_history(peer, out)
         if peer.node_id in voters.ids:
             self._foreign_voters.add(peer.node_id)
-        if len(self._foreign_voters) >= voters.majority:
+        if len(self._foreign_voters.intersection(voters.ids)) >= voters.majority:
             why = f"most voters have another history than this data directory: node {peer.node_id} {detail}."
             self._host.not_admitted(f"{why} {OTHER_HISTORY.advice}", out)
 
     def _refused_as_second_process(self, peer: Introduction, out: Out) -> None:
-        """Stop a clone, which would otherwise replace its original at the next restart of that. A process with a
+        """Stop a clone, which would otherwise take its original's place when the original restarts. A process with a
         directory of its own goes on trying, as in Kafka, because it may be meant as a replacement."""
         detail = f"already runs in another process, so node {peer.node_id} at {_where(peer)} refuses this one"
         out.emit(Observed(self._own.node_id, SECOND_PROCESS, detail, REPORTED_MS))

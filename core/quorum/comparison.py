@@ -3,16 +3,18 @@
 A broker cannot know whether its disk was put back from a snapshot: the snapshot may have a clean-shutdown marker, or
 the current boot id. But every restart removes a broker from the ISR, so it can lead without catching up only where the
 ISR is empty. Such an election waits until all replicas have reported their logs (`log_ends`). For absent ones it waits
-a third of `broker.session.timeout.ms`, and until the next heartbeat. Then these rules apply:
+a third of `broker.session.timeout.ms`; the first heartbeat after that time ends the wait. Then these rules apply:
 
 1. A replica that lacks records which another one knows as committed is no longer an eligible leader replica (ELR).
 2. The eligible replica with the latest log leads. That protects the newest records, which no stored high watermark
-   covers yet. If only one has reported, a replica outside of the ELR takes its place if it has the same log and more.
+   covers yet. If only one eligible replica has reported an intact log, a replica outside of the ELR takes its place
+   if it has the same log and more. A damaged log is elected only if no eligible one is intact.
 3. If the ELR is empty, the election is unclean, as `partitions` describes. But if every replica lacks what another one
    knows as committed, there are two histories. The partition stays without a leader until an operator elects one.
 
 A replica that was absent may return with committed records that the leader lacks. It keeps them, and reports its log.
-The leader then gives way, and the logs are compared again. `specs/RestoredReplica.tla` specifies these rules.
+That is the only reason to report a partition that has a leader. So the controller then removes the leader, and the logs
+are compared again. `specs/RestoredReplica.tla` specifies these rules.
 
 Invariant: no clean election is won by a replica that is known to lack committed records.
 """
@@ -44,7 +46,7 @@ class Findings(NamedTuple):
     """What a comparison has found out, for the operator."""
 
     went_back: list[tuple[NodeId, TopicPartition]]
-    """The leaders and eligible replicas that lack committed records."""
+    """The leaders and eligible replicas that lack committed records, as after the return of a disk from a snapshot."""
     in_conflict: list[tuple[NodeId, TopicPartition]]
     """The replicas of the partitions that have two histories."""
 
@@ -79,6 +81,7 @@ class Comparison:
         state = topic.partitions[index]
         self.findings.went_back.append((state.leader, TopicPartition(topic.topic_id, index)))
         self.changes.label(topic, index, "GiveWay")
+        # No replica is elected yet, and no member of the old ISR becomes eligible.
         self.changes.change(topic, index, state._replace(isr=()), live=(), lost=state.isr)
 
     def elect(self, topic: TopicImage, index: int, logs: Logs) -> None:
@@ -106,7 +109,7 @@ class Comparison:
 
     def _must_wait(self, state: PartitionImage, logs: Logs, allows_unclean: bool) -> bool:
         """Return whether an election must wait for further reports. The wait begins when a replica that could be
-        elected has reported. There is none if that replica has not restarted since it was in sync."""
+        elected has reported. The election does not wait if that replica has not restarted since it was in sync."""
         if len(logs) == len(state.replicas):
             return False
         preferred = [node for node in state.elr or state.last_known_elr if node in self.live]

@@ -42,7 +42,7 @@ CHECK_MS: Final = 60_000
 CHECK_MS_MIN: Final = 1_000
 
 ENTRIES_MAX: Final = 30_000
-"""The most entries that may expire."""
+"""The most entries that the trash holds, not counting those of `KEPT_UNTIL_EMPTIED`."""
 ERASED_AT_ONCE: Final = 100
 """The most entries, and the most topics, that one check erases. The next check then follows at once."""
 
@@ -51,6 +51,7 @@ FREE_SHARE_DIVISOR: Final = 20
 """The trash gives up space to keep `FREE_BYTES_MIN` free, or the disk's size divided by this number if that is less."""
 
 KEPT_UNTIL_EMPTIED: Final = (Reason.FORGOTTEN, Reason.REPAIR)
+"""Only an operator erases the logs that the metadata has forgotten, and the files that a repair has replaced."""
 _RANKS: Final = {reason: rank for rank, reason in enumerate(Reason)}
 
 ADDED: Final = "records put in the trash"
@@ -104,7 +105,7 @@ class Trash:
     def keep_open(self, log: Log, reason: Reason, at: WallMs, now: Now) -> None:
         """Keep a log that has no replica any more. It stays in the store until `erase` or `take_out` is called."""
         first, end = log.extent if log.quarantined else (log.earliest, log.end)
-        log.missed_markers_below = log.end
+        log.missed_markers_below = log.end  # A transaction that ends from now on writes no marker into this log.
         self.enter(Entry(log.name, EntryOrigin(at, reason, log.name, first, end), log.size))
         self.check_within(CHECK_MS_MIN, now)
 
@@ -206,7 +207,7 @@ class Trash:
         broker = self._broker
         self._check_at = None
         if broker.store.committer.refusal:
-            return
+            return  # The data directory takes no writes: it is not open yet, has failed, or is closing.
         count_before = len(self.entries)
         if now.may_expire:
             self._expire_entries(now, out)
@@ -271,7 +272,7 @@ class Trash:
         """A full disk gets all entries of one reason at a time, because it is not known how much it needs."""
         missing = max(0, self._missing_free_bytes())
         if self._broker.store.committer.fullness.full:
-            return next(filter(None, self.sizes.values()), 0)
+            return next(filter(None, self.sizes.values()), 0)  # The sizes are in the order of eviction.
         return min(missing, _evictable(self.sizes) - self.sizes[Reason.LOST])
 
     def _missing_free_bytes(self) -> int:

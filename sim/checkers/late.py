@@ -140,7 +140,7 @@ def _calm_at(host: Host, node: Node) -> Instant:
 
 
 def _grace(host: Host) -> Instant:
-    return SLACK_MS * MS + DISK_WAITS * (host.timed_disk.slowest + host.gather_ns)
+    return SLACK_MS * MS + DISK_WAITS * (host.timed_disk.slowest + host.timed_disk.overdue_ns + host.gather_ns)
 
 
 def _check_space_probes(host: Host, node: Node, pending: PendingWork, effects: list[ef.Effect]) -> None:

@@ -14,6 +14,7 @@ import attrs
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
+from odradek.core.types import NodeId
 from odradek.sim.clients.client import Client, Program, Sleep
 from odradek.sim.operating.acts import Operator, wait_until
 from odradek.sim.world import Violation
@@ -127,10 +128,10 @@ def is_cloned(episode: Episode) -> Program:
     clone.edits = {"listeners": plan.lives[0].config["listeners"].replace(f"//{host.name}:", f"//{clone.name}:")}
     clone.disk.restore(host.disk.snapshot())
     yield Sleep(between(client.rng, 1, 2000))
-    registered = operator.evidence.image.brokers[plan.node_id].epoch
+    registered = operator.evidence.image.brokers[NodeId(plan.node_id)].epoch
     clone.start()
     yield from endure()
-    if operator.evidence.image.brokers[plan.node_id].epoch != registered:
+    if operator.evidence.image.brokers[NodeId(plan.node_id)].epoch != registered:
         raise Violation("LiveNodeStays", f"a second process has ended the registration of {host.name}")
     clone.kill()
 

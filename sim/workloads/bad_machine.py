@@ -110,7 +110,7 @@ def _wait_until_in_sync(operator: Operator, after: str) -> Program:
 
 
 def _host_with(role: str, operator: Operator) -> Host:
-    leaders = [state.leader for _, _, state in operator.evidence.image.partitions()]
+    leaders: list[int] = [state.leader for _, _, state in operator.evidence.image.partitions()]
 
     def rank(host: Host) -> tuple[bool, int]:
         assert host.node is not None

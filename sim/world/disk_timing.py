@@ -168,6 +168,11 @@ class TimedDisk:
         self._suspended = []
         self._suspends_only_syncs = only_syncs
 
+    @property
+    def overdue_ns(self) -> int:
+        """For how long `suspend` has delayed the oldest effect so far."""
+        return self.world.now - self._suspended[0].due if self._suspended else 0
+
     def resume(self) -> None:
         """Complete the effects that `suspend` has delayed."""
         overdue = self._suspended or []

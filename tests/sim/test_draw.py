@@ -15,7 +15,7 @@ from odradek.sim.world.faults import AFTER_NOTE, AFTER_US, ON_NOTER
 
 
 def test_every_workload_is_drawn_by_some_seeds_and_left_out_by_others():
-    drawn = [draw_plan(str(seed), nodes=3, workloads=(DRAWN,)).workloads for seed in range(40)]
+    drawn = [draw_plan(str(seed), nodes=3, workloads=(DRAWN,)).workloads for seed in range(120)]
 
     assert all(0 < sum(name in names for names in drawn) < len(drawn) for name in WORKLOADS.keys() - {"walkthroughs"})
 
