@@ -39,7 +39,7 @@ PROVABLE_MARKERS: Final = {
 
 def repair_salvages_the_most(sandbox: Sandbox) -> None:
     """A repair keeps every intact batch, takes no record's value for a batch, brings no deleted record back, and uses
-    no offset again. It forgets the producers that may have lost their last batch. After an interruption at any point,
+    no offset again. It keeps the producers, also those that may have lost a batch. After an interruption at any point,
     running it again gives the same files."""
     cluster = StorageCluster(sandbox, limits={"metadata_snapshot_bytes": sandbox.rng.choice((500, 1 << 20))})
     _interrupt(new_log(cluster, "interrupted"))
@@ -109,7 +109,6 @@ def _lose_the_start(log: LogModel) -> list[int]:
 def _lose_producers(log: LogModel) -> list[int]:
     for producer_id in (0, 1, 0, 1, 2):
         log.append(log.new_batch(times=(log.cluster.wall_ms,), **log.next_of(producer_id)))
-    del log.producers[0]
     return list(inflict(log, log.batches[2], "a changed record"))
 
 
