@@ -34,10 +34,10 @@ GENERATIONS_MAX: Final = 16
 TIER_WORK: Final = 5
 
 
-class Inventory:
+class BucketInventory:
     """One listing of the bucket. It calls `then` when `folders` and `marks` are complete."""
 
-    def __init__(self, tiering: Tiering, then: Callable[[Inventory, Now, Out], None], now: Now) -> None:
+    def __init__(self, tiering: Tiering, then: Callable[[BucketInventory, Now, Out], None], now: Now) -> None:
         image = tiering.broker.metadata.image
         self._tiering = tiering
         self._then = then

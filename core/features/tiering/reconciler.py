@@ -3,7 +3,7 @@
 The metadata goes back in time when the quorum is recovered, and when disks are put back from a snapshot. The latter
 looks like any restart. So there is one procedure, which runs after each registration and in each new era:
 
-1. The broker takes an `Inventory` of the bucket. A partition whose folder is not ahead of the metadata is *settled*.
+1. The broker takes an inventory of the bucket. A partition whose folder is not ahead of the metadata is *settled*.
 2. For each other partition, the elected replica runs a `Reconciliation`, and the controller commits the result. Every
    broker then sees that the partition is settled. If the evidence conflicts, the partition is *held*: it serves its
    local log, and stays unsettled until an operator decides.
@@ -30,9 +30,9 @@ from odradek.core.errors import ErrorCode
 from odradek.core.events import ObjectDone
 from odradek.core.features.tiering import era_marks, names
 from odradek.core.features.tiering.folders import ListedFolder, folder_ahead
-from odradek.core.features.tiering.inventory import Inventory
+from odradek.core.features.tiering.inventory import BucketInventory
 from odradek.core.features.tiering.pages import folder_in
-from odradek.core.features.tiering.reconciliation import DIVERGED, Election, Reconciliation, Stage
+from odradek.core.features.tiering.reconciliation import DIVERGED, AttemptStage, Election, Reconciliation
 from odradek.core.features.tiering.store_requests import Completion
 from odradek.core.log.tier import continues
 from odradek.core.replica.leader import Leader
@@ -72,9 +72,9 @@ class Reconciler:
         self._tiering = tiering
         self._broker = tiering.broker
         self._inventory_timeline: Timeline | None = None
-        self._inventory: Inventory | None = None
+        self._inventory: BucketInventory | None = None
         """The last complete inventory of that timeline."""
-        self._next_inventory: Inventory | None = None
+        self._next_inventory: BucketInventory | None = None
         """The inventory in progress."""
         self._is_late = False
         """Whether elected replicas have waited long enough for the first inventory."""
@@ -130,12 +130,12 @@ class Reconciler:
         topic = self._broker.topics_by_id.get(partition.topic_id)
         return topic is not None and topic.config.remote_storage_enable
 
-    def _folders_of(self, partition: TopicPartition, inventory: Inventory) -> dict[int, ListedFolder]:
+    def _folders_of(self, partition: TopicPartition, inventory: BucketInventory) -> dict[int, ListedFolder]:
         ended = self._broker.metadata.image.ended_tiers
         folders = inventory.folders.get(partition, {})
         return {generation: folder for generation, folder in folders.items() if (partition, generation) not in ended}
 
-    def _folder_ahead(self, partition: TopicPartition, inventory: Inventory | None = None) -> ListedFolder | None:
+    def _folder_ahead(self, partition: TopicPartition, inventory: BucketInventory | None = None) -> ListedFolder | None:
         """Return the folder with which a partition must be reconciled, by default according to the last inventory."""
         image, inventory = self._broker.metadata.image, inventory or self._inventory
         if inventory is None or image.partition(partition) is None:
@@ -155,7 +155,7 @@ class Reconciler:
             return None  # Below `level.RECEIPTS`, snapshots of the metadata do not record that a tier has ended.
         return ahead
 
-    def _unknown_folders(self, partition: TopicPartition, inventory: Inventory) -> list[str]:
+    def _unknown_folders(self, partition: TopicPartition, inventory: BucketInventory) -> list[str]:
         image = self._broker.metadata.image
         tier, folders = image.tiers.get(partition), self._folders_of(partition, inventory)
         if partition.topic_id in image.trash:
@@ -190,7 +190,7 @@ class Reconciler:
         self._mark_era(now, out)
         is_due = self._checks % REPEAT_CHECKS == 0 and self._next_inventory is None
         if is_due and (self._unresolved or self.is_superseded):
-            self._next_inventory = Inventory(self._tiering, self._listed, now)
+            self._next_inventory = BucketInventory(self._tiering, self._listed, now)
             self._next_inventory.begin(False, now, out)
 
     def follow_timeline(self, now: Now, out: Out) -> None:
@@ -210,18 +210,18 @@ class Reconciler:
             return  # The brokers' logs may still change the metadata.
         self._inventory_timeline = timeline
         if timeline.incarnation:
-            self._next_inventory = Inventory(self._tiering, self._listed, now)
+            self._next_inventory = BucketInventory(self._tiering, self._listed, now)
             self._next_inventory.begin(before == timeline._replace(incarnation=b""), now, out)
             self._broker.timers.set(self, now.mono)
 
-    def _listed(self, inventory: Inventory, now: Now, out: Out) -> None:
+    def _listed(self, inventory: BucketInventory, now: Now, out: Out) -> None:
         scheduler, unresolved = self._broker.scheduler, dict[TopicPartition, None]()
         visit, then = partial(self._classify, inventory, unresolved), partial(self._completed, inventory, unresolved)
         scheduler.run(inventory, Sweep(scheduler, inventory.folders, visit, then), now, out)
 
     def _classify(
         self,
-        inventory: Inventory,
+        inventory: BucketInventory,
         unresolved: dict[TopicPartition, None],
         partition: TopicPartition,
         now: Now,
@@ -236,18 +236,20 @@ class Reconciler:
             unresolved[partition] = None
         return REVIEW_WORK
 
-    def _lacks_manifest(self, partition: TopicPartition, inventory: Inventory) -> bool:
+    def _lacks_manifest(self, partition: TopicPartition, inventory: BucketInventory) -> bool:
         """Whether the listing lacks the partition's manifest. Its folder may yet appear, as a late mount does."""
         tier = self._broker.metadata.image.tiers.get(partition)
         folders = inventory.folders.get(partition, {}).values()
         return tier is not None and any(folder.lacks_manifest_of(tier) for folder in folders)
 
-    def _is_unresolved(self, partition: TopicPartition, inventory: Inventory) -> bool:
+    def _is_unresolved(self, partition: TopicPartition, inventory: BucketInventory) -> bool:
         if self._folder_ahead(partition, inventory) is not None or self._lacks_manifest(partition, inventory):
             return True
         return bool(self._unknown_folders(partition, inventory))
 
-    def _completed(self, inventory: Inventory, unresolved: dict[TopicPartition, None], now: Now, out: Out) -> None:
+    def _completed(
+        self, inventory: BucketInventory, unresolved: dict[TopicPartition, None], now: Now, out: Out
+    ) -> None:
         if inventory is not self._next_inventory:
             return
         due = list(self._elections) if self._inventory is None else [*self._unresolved, *unresolved]
@@ -345,7 +347,7 @@ class Reconciler:
         attempt = self._attempts.get(partition)
         if attempt is not None and not attempt.is_current:
             self._close(attempt, out)
-        elif attempt is not None and attempt.stage is Stage.ENDED and partition in self._running:
+        elif attempt is not None and attempt.stage is AttemptStage.ENDED and partition in self._running:
             self._running.remove(partition)
             self._act_on(attempt, now, out)
         if self._inventory is not None and not self._is_unresolved(partition, self._inventory):

@@ -65,7 +65,7 @@ class Election:
     """Whether an operator has ended the hold in favour of the local log."""
 
 
-class Stage(Enum):
+class AttemptStage(Enum):
     LISTING = auto()
     EXAMINING = auto()
     STORING = auto()
@@ -101,7 +101,7 @@ class Reconciliation:
         self._probed_until: Offset = 0
         """The offset before which the records of that manifest's upload are known to be stored."""
         self._comparison: BatchComparison | None = None
-        self.stage = Stage.LISTING
+        self.stage = AttemptStage.LISTING
         self.result: Tier | None = None
         self.hold = ""
 
@@ -118,7 +118,7 @@ class Reconciliation:
 
     @property
     def _is_examining(self) -> bool:
-        return self.stage is Stage.EXAMINING and self.is_current
+        return self.stage is AttemptStage.EXAMINING and self.is_current
 
     @property
     def _number(self) -> int:
@@ -146,7 +146,7 @@ class Reconciliation:
         if (named := names.parse_name(self._known.manifest)) is not None:
             position = len(self._candidates) if self._cuts else 0
             self._candidates.insert(position, ListedManifest(named, self._known.manifest_size))
-        self.stage = Stage.EXAMINING
+        self.stage = AttemptStage.EXAMINING
         self.proceed(now, out)
 
     def proceed(self, now: Now, out: Out) -> None:
@@ -161,7 +161,7 @@ class Reconciliation:
                 if not awaited.download.broken:
                     awaited.wait(self)
                     return
-            if self.stage is Stage.STORING:
+            if self.stage is AttemptStage.STORING:
                 return
             self._candidates.pop()
             self._probed_until = 0
@@ -264,12 +264,12 @@ class Reconciliation:
         name = ObjectName(
             self._own_path, kept[-1].next, self._number, self._tiering.rng.getrandbits(64), names.MANIFEST
         )
-        self.stage = Stage.STORING
+        self.stage = AttemptStage.STORING
         stored = partial(self._cut_stored, ListedManifest(name, len(data)))
         self._tiering.calls.send_request(PutObject(name.text, (data,), None), stored, now, out)
 
     def _cut_stored(self, manifest: ListedManifest, event: Completion, now: Now, out: Out) -> None:
-        self.stage = Stage.EXAMINING
+        self.stage = AttemptStage.EXAMINING
         if isinstance(event, ObjectDone):
             self._candidates[-1] = manifest
             self.proceed(now, out)
@@ -303,8 +303,8 @@ class Reconciliation:
             self._end_with_hold(UNREADABLE)
         else:
             self.result = tier
-            self.stage = Stage.ENDED
+            self.stage = AttemptStage.ENDED
 
     def _end_with_hold(self, why: str) -> None:
         self.hold = why
-        self.stage = Stage.ENDED
+        self.stage = AttemptStage.ENDED
