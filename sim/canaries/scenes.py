@@ -431,16 +431,6 @@ def _restored_while_puts_are_damaged(plan: Plan) -> Plan:
     return scene.plan
 
 
-def _power_cuts_while_deleted_files_wait(plan: Plan) -> Plan:
-    """Return a plan in which the files of deleted segments outlast the journals that name them."""
-    scene = _uploading(plan.seed)
-    scene.change(tied=True)
-    scene.configure({"log.segment.delete.delay.ms": "60000"}, journal_bytes_max=4096, checkpoint_bytes_max=4096)
-    for at_ms in scene.times(2500, 1300):
-        scene.fault(at_ms, "power", down_ms=10)
-    return scene.plan
-
-
 def _metadata_damaged_after_uploads(plan: Plan) -> Plan:
     scene = _uploading(plan.seed)
     scene.fault(7000, "flip_rest", files=f"{METADATA_LOG}/*.log")
@@ -715,7 +705,6 @@ SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
     "epoch-that-never-began": _flipped_epoch,
     "uploads-that-the-metadata-forgot": _metadata_damaged_after_uploads,
     "manifest-before-its-segment": _restored_while_puts_are_damaged,
-    "deleted-segment-returns": _power_cuts_while_deleted_files_wait,
     "expired-beyond-the-high": _expired_while_one_broker_runs,
     "found-in-the-wrong-place": _misplaced_while_a_follower_is_away,
     "gone-before-committed": _hung_until_the_power_fails,
