@@ -147,12 +147,7 @@ class Run:
         self.leader_logs = LeaderLogs(evidence)
         offsets_evidence = self._follow_losses()
         self.operator = Operator(self.faults, evidence, self.created.evidence, offsets_evidence)
-        self.faults.on_power_cut += [self.model.power_cut, self.watch.power_cut]
-        self.faults.damaged.append(self._damaged)
-        self.faults.one_machine_damaged.append(self.watch.damaged)
-        self.watch.on_death += [self.owners.crashed]
-        self.watch.on_groups_loaded += [self.owners.crashed]
-        self.watch.on_group_removed += [self.owners.removed]
+        self._follow_faults()
         self.ties = Ties(self.faults)
         """The checkers that compare the steps of the nodes with the TLA+ specifications."""
         if plan.tied and alone:
@@ -195,6 +190,15 @@ class Run:
         """Each of these functions returns processes of the history whose operations cannot be judged in this run."""
         for name in plan.workloads:
             WORKLOADS[name].attach(self)
+
+    def _follow_faults(self) -> None:
+        """Notify the checks of nodes and clients of power cuts, damage, and the loss of a coordinator's state."""
+        self.faults.on_power_cut += [self.model.power_cut, self.watch.power_cut]
+        self.faults.damaged.append(self._damaged)
+        self.faults.one_machine_damaged.append(self.watch.damaged)
+        self.watch.on_death += [self.owners.crashed]
+        self.watch.on_groups_loaded += [self.owners.crashed]
+        self.watch.on_group_removed += [self.owners.removed]
 
     def _add_cluster_checks(self) -> None:
         """Add the checkers that compare the nodes with each other, and subscribe them to the faults."""
