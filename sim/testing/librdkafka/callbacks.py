@@ -47,6 +47,8 @@ class NativeThread:
         """The exception with which the thread's call of a client's method is going to end."""
         self.clock_reads = 0
         """How often it has read the clock since it last waited, or called a method of a client."""
+        self.short_waits = 0
+        """How many of its latest waits for a condition variable had a very short timeout."""
         self.productive_calls = 0
         """How many of this thread's calls of confluent-kafka client methods have produced or received records."""
 
