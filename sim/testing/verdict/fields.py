@@ -18,6 +18,7 @@ DEPTH_MAX: Final = 20
 WHOLE: Final = -2
 WORDS: Final = -1
 PARTS: Final = (WHOLE, WORDS, 0, 1, 2)
+"""The values of `Selector.part` that are tried: the whole field, its words, and its first three runs of digits."""
 
 
 class Selector(NamedTuple):

@@ -1,12 +1,17 @@
 """The judge learns from the runs without faults what a service does, and finds what differs in a run with faults.
 
-For each target it compares the effects of each input where it can attribute them (`per_input.py`), and otherwise the
-final state for each key (`per_key.py`). What neither covers is reported as not checked.
+An *input* is a record that the test writes for the service. An *effect* is a record, a row or an HTTP call that the
+service produces, and its *target* is the topic, table or route that gets it. The *references* are three runs without
+faults: a plain one, a retimed one with the same inputs at other times, and a thinned one that lacks a third of them.
+
+For each target the judge compares the effects of each input where it can attribute them (`per_input.py`), and otherwise
+the final state for each key (`per_key.py`). What neither covers is reported as not checked.
 
 Invariant: the judge reads only outcomes. It knows nothing of the service's language, or of how the service was run.
 """
 
 from collections.abc import Iterator, Sequence
+from itertools import product
 from typing import Final
 
 from odradek.sim.testing.observed import DUPLICATE
@@ -27,13 +32,15 @@ class Judge:
         self.per_key: dict[Target, PerKey] = {}
         """The checks of the effects that `per_input` leaves over."""
         self.running_totals: dict[Target, PerKey] = {}
-        """The checks of logs whose records name an input, and also carry a total of all inputs with their key."""
+        """The checks of running totals in topics and routes that `per_input` covers. An example is a record that has
+        the id of an order, and also the sum of all orders of its customer so far."""
         self.unchecked: list[Target] = []
         """The targets with effects that no check covers."""
         self._inputs = inputs
         self._plain = references.plain
         self._ignores_commits = references.plain.uncommitted != references.retimed.uncommitted
-        """Whether the references show that the final states do not depend on which inputs stay uncommitted."""
+        """True if two references ended with different inputs uncommitted. A final state on which they agree all the
+        same includes uncommitted inputs, so it can be compared even while the group has a lag."""
         self._unique = unique_fields(inputs)
         for target in references.plain.effects:
             self._learn(target, references)
@@ -62,11 +69,12 @@ class Judge:
             self.per_key[target] = state
         elif rest[0]:
             self.unchecked.append(target)
-        elif target.is_log:
+        elif target.is_log and target in self.per_input:
             self._learn_running_totals(target, effects)
 
     def _learn_running_totals(self, target: Target, effects: list[list[Fields]]) -> None:
         own = {path for check in self.per_input[target] for path in (check.selector.path, *check.paths)}
+        # A field that differs in most effects is an id. It is removed, or else it would be taken for the total's key.
         ids = {path for path in own if 2 * len({effect.get(path) for effect in effects[0]}) > len(effects[0])}
         without_ids = [[{path: row[path] for path in row if path not in ids} for row in run] for run in effects]
         if (state := learn_per_key(target, without_ids, self._inputs)) is not None and state.key_paths:
@@ -94,19 +102,24 @@ class Judge:
             usual = self._plain.effects.get(target, [])
             varies = target in self.unchecked or target in self.per_key
             holds_back = any(check.holds_back for check in self.per_input.get(target, ()))
+            # In a target whose inputs differ between runs anyway, a further input is no sign of a dead letter. And an
+            # input in a queue, such as an outbox, is unfinished work.
             if not (varies or holds_back or target in outcome.queues):
                 dead |= self._named(effects, outcome) - self._named(usual, self._plain)
         return dead
 
     def _named(self, effects: list[Fields], outcome: Outcome) -> set[int]:
-        """Return the inputs that these effects name: by an id, or by a partition and an offset."""
-        at = {(str(partition[1]), str(offset)): index for index, (partition, offset) in outcome.written.items()}
+        """Return the inputs that these effects name: by an id, or by a partition and an offset. If there are
+        several input topics, the latter also needs the topic's name."""
+        at = {(topic, str(number), str(offset)): index for index, ((topic, number), offset) in outcome.written.items()}
+        topics = {record.topic for record in self._inputs}
         named: set[int] = set()
         for effect in effects:
             by_text, by_number = self._ids_in(effect)
             partitions = [values[0] for path, values in effect.items() if path.lower().endswith("partition")]
             offsets = [values[0] for path, values in effect.items() if path.lower().endswith("offset")]
-            by_offset = {at[location] for location in zip(partitions, offsets, strict=False) if location in at}
+            mentioned = [topic for topic in topics if len(topics) == 1 or (topic,) in effect.values()]
+            by_offset = {at[location] for location in product(mentioned, partitions, offsets) if location in at}
             named |= by_text or by_offset or by_number
         return named
 

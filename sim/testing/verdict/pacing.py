@@ -48,7 +48,8 @@ class Pacer:
         """The due inputs of each partition that has a task which writes them."""
         self._tasks: list[asyncio.Task[None]] = []
         self._armed: list[tuple[Fault, Sequence[Service]]] = []
-        """The faults that wait for their moment, each with the instances that it may strike."""
+        """The faults that are due, and strike at the next event of the sort that their `trigger` names, such as a
+        delivery. Each comes with the instances of the service whose events count."""
         self._is_stalled = False
         self._loop = asyncio.get_running_loop()
         self._observed.after_event = self._strike_if_armed
@@ -61,7 +62,8 @@ class Pacer:
         pending = deque(indexes)
 
         def burst_of(index: int) -> int:
-            return bursts if index == total - 1 else index * bursts // total  # A kill can aim at the last input alone.
+            # The last input has a burst of its own, so that a kill can hit a write that no later input overwrites.
+            return bursts if index == total - 1 else index * bursts // total
 
         while pending:
             burst = burst_of(pending[0])
@@ -69,7 +71,7 @@ class Pacer:
             while pending and burst_of(pending[0]) == burst:
                 due.append(pending.popleft())
             following = burst_of(pending[0]) if pending else burst + 1
-            rushes = False
+            rushes = False  # If a timed commit is near, half of the remaining inputs are written around it.
             while self._faults and (not pending or self._faults[0].at_ms < following * BURST_S * 1000):
                 rushes |= await self._wait_for_commit_timer(self._faults[0])
                 self._begin(self._faults.popleft())
@@ -114,13 +116,16 @@ class Pacer:
         return {partition: offsets for partition, offsets in behind.items() if offsets}
 
     async def _wait_for_service(self) -> None:
+        """Wait until the service has fetched all due inputs. If that takes longer than its timeouts explain, the
+        schedule goes on without waiting until the service has caught up, so that a stalled run ends."""
         deadline = time.monotonic() + self._profile.patience_s
+        self._is_stalled = self._is_stalled and bool(self.unfetched())
         while self.unfetched() and not self._is_stalled:
             await asyncio.sleep(POLL_S)
             self._is_stalled = time.monotonic() >= deadline
 
     async def _finish(self) -> None:
-        if self._armed:
+        if self._armed:  # The event for which a fault waits may still come, such as the last commit.
             await asyncio.sleep(self._profile.quiet_s)
         self._armed.clear()
         while self._tasks:
@@ -180,6 +185,7 @@ class Pacer:
     def _strike(self, fault: Fault, service: Service | None) -> None:
         async def strike() -> None:
             if service is not None and fault.target == EVERY_INSTANCE:
+                # This kill aims at a request, such as a commit. That request must arrive, and nothing after it.
                 await service.kill_after_sending(fault.ms / 1000)
                 await asyncio.sleep(fault.ms / 1000)
             else:

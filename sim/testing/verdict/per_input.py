@@ -1,9 +1,10 @@
 """This module attributes the effects in one target to inputs, and compares the effects of each input between runs.
 
 An effect (a record, a row or a call) nearly always repeats the id of its input. So each field of the effects that
-shares values with a unique field of the inputs is a candidate. The references then test it: each input must have as
-many effects in all three, and an input that was left out must have none. A serial number or a count that equals an id
-by chance fails this test, and so does a service that samples its input.
+shares values with a unique field of the inputs is a candidate. Three runs without faults (the references) then test it.
+Two of them have all inputs, with different timing, and the third lacks some. An input must have the same number of
+effects in each run that has it, and none in the run that lacks it. A serial number or a count that equals an id by
+chance fails this test, and so does a service that samples its input.
 """
 
 import re
@@ -39,6 +40,8 @@ class PerInput(NamedTuple):
     expected: dict[int, Counter[Content]]
     holds_back: bool
     """Whether the service keeps its last inputs until more arrive, as one does that writes only full batches."""
+    offsets_show_waiting: bool
+    """Whether it leaves all those inputs uncommitted. A committed input without its effects is then lost."""
 
     def unattributed(self, effects: list[Fields]) -> list[Fields]:
         """Return the effects that this check does not cover."""
@@ -46,7 +49,9 @@ class PerInput(NamedTuple):
 
     def differences(self, effects: list[Fields], outcome: Outcome) -> Iterator[Difference]:
         by_input = _attributed(effects, self.selector, self.ids)
-        waiting = _after_last_effect(by_input, outcome) | outcome.uncommitted if self.holds_back else set()
+        waiting = set(outcome.uncommitted if self.holds_back else ())
+        if not self.offsets_show_waiting:
+            waiting |= _after_last_effect(by_input, outcome)
         for index, expected in self.expected.items():
             if index in outcome.written and index not in waiting:
                 seen = _contents(by_input.get(index, []), self.paths)
@@ -62,7 +67,7 @@ class PerInput(NamedTuple):
         if not missing:
             return DUPLICATE, f"reached {name} {seen.total()} times instead of {expected.total()}"
         unexpected = next((content for content in seen if content not in expected), None)
-        if unexpected is None:
+        if unexpected is None or seen.total() < expected.total():
             return LOSS, f"lacks {missing.total()} of its {expected.total()} effects in {name}"
         pairs = zip(self.paths, next(iter(missing)), unexpected, strict=True)
         changed = {path: (before, now) for path, before, now in pairs if before != now}
@@ -79,7 +84,8 @@ def shown(path: str, values: tuple[str, ...]) -> str:
 
 
 def unique_fields(inputs: Sequence[Input]) -> list[tuple[Selector, Ids]]:
-    """Return the fields that identify most of the inputs of a topic that have them."""
+    """Return the fields that can serve as ids: within one topic, most of their values belong to a single input. Each
+    field is tried as a whole, as words, and as runs of digits (`PARTS`)."""
     found: list[tuple[Selector, Ids]] = []
     for topic in dict.fromkeys(record.topic for record in inputs):
         records = {index: record.fields for index, record in enumerate(inputs) if record.topic == topic}
@@ -104,22 +110,27 @@ def learn_per_input(
         runs = [_attributed(of_run, selector, ids) for of_run in effects]
         plain, retimed, thinned = runs
         kept = references.thinned.written.keys()
+        # An input that was left out must have no effect. Numbers agree by chance, so for them it must also be seen that
+        # an effect disappears with its input.
         if not retimed or not thinned.keys() <= kept or (is_numeric and plain.keys() <= kept):
             continue
         known = thinned | retimed | plain
         holds_back = False
+        offsets_show_waiting = True
         for by_input, outcome in zip(runs, references, strict=True):
             differing = {at for at in outcome.written if len(by_input.get(at, ())) != len(known.get(at, ()))}
             if not differing <= _after_last_effect(by_input, outcome) or 2 * len(differing) > len(known):
                 break
             holds_back = holds_back or bool(differing)
+            offsets_show_waiting = offsets_show_waiting and differing <= outcome.uncommitted
         else:
             paths = [path for path in paths_of(effects[0])[:PATHS_MAX] if _is_compared(path, target, known, runs)]
             if 2 * len(known) <= len(ids):
-                # These may be dead letters. After a fault, the same input may become one with another explanation.
+                # A target that at most half of the inputs reach may hold dead letters. Their text depends on the error,
+                # which a fault can change, so it is not compared.
                 paths = [path for path in paths if not (target.is_log or _has_sentences(path, effects[0]))]
             expected = {index: _contents(known[index], paths) for index in sorted(known)}
-            return PerInput(target, selector, ids, paths, expected, holds_back)
+            return PerInput(target, selector, ids, paths, expected, holds_back, offsets_show_waiting)
     return None
 
 

@@ -119,6 +119,13 @@ def test_a_dead_letter_may_have_another_explanation_after_a_fault(target):
     assert [found.input for found in judge.differences(outcome(target, service("timed out"), ALL[1:]))] == [0]
 
 
+def test_a_missing_effect_is_a_loss_even_if_another_has_grown():
+    judge = judge_of(TABLE, lambda orders: [{"id": order["id"], "part": part} for order in orders for part in (10, 20)])
+    merged = outcome(TABLE, each(lambda order: {"id": order["id"], "part": 30}), ALL)
+
+    assert {found.rule for found in judge.differences(merged)} == {LOSS}
+
+
 def test_only_the_last_write_of_an_upsert_counts():
     judge = judge_of(TABLE, last_rows)
 
