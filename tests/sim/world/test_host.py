@@ -72,6 +72,7 @@ class Two:
             host.start()
         self.run(2000)
         assert all(host.ready for host in self.hosts)
+        self.hosts[0].node.broker.links.greeter = None  # Each node has founded a cluster, and would refuse the other.
 
     def run(self, ms: int) -> None:
         pass_time(self.world, ms)

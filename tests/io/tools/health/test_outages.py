@@ -228,8 +228,9 @@ def test_a_full_disk(odradek, witness):
 
 
 @pytest.mark.expects_errors("an object of the bucket is missing or damaged")
-def test_the_command_for_a_lost_object_gives_up_no_later_record(odradek, monkeypatch, tmp_path):
-    config = SMALL | {"remote.storage.url": tmp_path.as_uri(), "remote.storage.description.interval.ms": "0"}
+@pytest.mark.parametrize(("lost", "topic"), [(0, "t"), (1, "saved.t")])
+def test_the_command_for_a_lost_object_gives_up_no_intact_record(odradek, monkeypatch, tmp_path, lost, topic):
+    config = SMALL | {"remote.storage.url": tmp_path.as_uri(), "remote.storage.description.interval.ms": "200"}
     config |= {"remote.log.manager.task.interval.ms": "100", "log.retention.check.interval.ms": "100"}
     settings = ("remote.storage.enable=true", "segment.bytes=1048576", "local.retention.bytes=1", "retention.ms=-1")
     with Broker(config=config) as broker:
@@ -241,12 +242,15 @@ def test_the_command_for_a_lost_object_gives_up_no_later_record(odradek, monkeyp
             assert producer.flush(30) == 0
         wait_until(lambda: odradek.ok("topic", "size", "t", "--json").objects[0]["bytes"] < 1 << 20, "local retention")
 
-        (second,) = tmp_path.glob(f"*/logs/*/{1:020}-*.log")
-        second.unlink()
+        (segment,) = tmp_path.glob(f"*/logs/*/{lost:020}-*.log")
+        segment.unlink()
         wait_until(lambda: "bucket-lost" in advice_of(odradek), "the audit does not find the loss")
-        follow_advice(odradek, "bucket-lost")
+        (command,) = advice_of(odradek)["bucket-lost"]
+        ran = odradek(*command)
 
-        assert odradek.ok("consume", "t", "-e", "-f", "%o\\n").lines == ["2", "3"]
+        assert ran.code == (command[0] == "restore"), ran.err  # A restore reports the gap with its exit code.
+        uploaded = [str(offset) for offset in range(3) if offset != lost]
+        assert odradek.ok("consume", topic, "-e", "-f", "%o\\n").lines[:2] == uploaded
 
 
 def test_a_certificate_of_another_listener_and_its_renewal(witness, tmp_path):
