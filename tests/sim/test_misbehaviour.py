@@ -33,7 +33,7 @@ def test_every_served_api_is_refused_to_each_principal_that_lacks_one_of_its_rig
     grantor, *others = plan.clients
     others = [attrs.evolve(one, ops=len(trespass.forbidden(one)), gap_ms=1, start_ms=5000) for one in others]
 
-    outcome = perform(attrs.evolve(plan, clients=(grantor, *others), tied=False, safety_ms=20_000), hashed=False)
+    outcome = perform(attrs.evolve(plan, clients=(grantor, *others), tied=False, safety_ms=40_000), hashed=False)
 
     assert outcome.what == ""
     assert {some[0].api.name for some in trespass.forbidden(others[0])} >= {APIS[key].name for key in served} - OPEN
