@@ -7,11 +7,8 @@ import time
 from confluent_kafka import Producer, TopicPartition
 from shop import BUG, KAFKA, subscribed
 
-TIMEOUT_S = 60
-"""Without a timeout, `send_offsets_to_transaction` may never return after all connections were reset."""
-
 producer = Producer({**KAFKA, "transactional.id": socket.gethostname()})
-producer.init_transactions(TIMEOUT_S)
+producer.init_transactions()
 consumer = subscribed()
 while True:
     record = consumer.poll(1)
@@ -22,7 +19,7 @@ while True:
     producer.begin_transaction()
     producer.produce("invoices", json.dumps({"order": json.loads(record.value())["id"], "at": time.time()}))
     if not BUG:
-        producer.send_offsets_to_transaction(offsets, membership, TIMEOUT_S)
-    producer.commit_transaction(TIMEOUT_S)
+        producer.send_offsets_to_transaction(offsets, membership)
+    producer.commit_transaction()
     if BUG:
         consumer.commit(offsets=offsets, asynchronous=False)
