@@ -3,7 +3,8 @@
 A *dead letter* is a record that a consumer has failed on, stored in another topic with headers that name its source.
 It goes back with its key, its value and the application's own headers, and with a new timestamp.
 
-Invariant: a letter that has no copy of its record is never sent as it is, because it would be a tombstone.
+Connect and Spring always copy the record into its letter. The broker writes the letters of share groups, and may leave
+out the key and the value. Invariant: such a letter is never sent as it is, because it would be a tombstone.
 """
 
 from collections.abc import Iterable, Iterator
@@ -21,8 +22,10 @@ from odradek.io.client.producer import Delivery, Producer
 
 REMEMBERED_MAX = 100_000
 """A second letter for the same record is recognized among this many letters."""
-TOPICS_KEPT = 1000
-PARTITIONS_KEPT = 8
+CACHED_TOPICS_MAX = 1000
+"""The partition counts of this many topics are cached."""
+CACHED_FETCHES_MAX = 8
+"""The records of the last fetch are cached for this many partitions."""
 CLOCK_SKEW_MS = 60_000
 """A record that is this much younger than a letter is not its original: the topic was created again."""
 REPEATED = "an earlier letter is for the same record"
@@ -33,14 +36,15 @@ class Convention(NamedTuple):
 
     prefix: bytes
     """It is followed by `topic`, `partition` and `offset`."""
-    reason: bytes
+    reason_header: bytes
+    """The name of the header that has the error message."""
     added: tuple[bytes, ...] = ()
     """The prefixes of its other headers, which are removed too."""
     is_binary: bool = False
     """Whether numbers are big-endian, and not text."""
 
 
-BROKER = Convention(b"__dlq.errors.", b"__dlq.errors.message")
+SHARE_GROUP = Convention(b"__dlq.errors.", b"__dlq.errors.message")
 SPRING_HEADERS = (
     b"kafka_dlt-",
     b"kafka_original-",
@@ -50,7 +54,7 @@ SPRING_HEADERS = (
     b"springDeserializerException",
 )
 CONVENTIONS = (
-    BROKER,
+    SHARE_GROUP,
     Convention(b"__connect.errors.", b"__connect.errors.exception.message"),
     Convention(b"kafka_dlt-original-", b"kafka_dlt-exception-message", SPRING_HEADERS, is_binary=True),
     Convention(b"kafka_original-", b"kafka_exception-message", SPRING_HEADERS, is_binary=True),  # Retry topics.
@@ -64,6 +68,7 @@ class Source(NamedTuple):
     partition: int | None
     offset: int | None
     reason: str
+    """The beginning of the error message, or empty."""
     convention: Convention
 
     def __str__(self) -> str:
@@ -93,7 +98,7 @@ def source_of(headers: Iterable[RecordHeader]) -> Source | None:
         if topic := first.get(convention.prefix + b"topic"):
             partition = _number(first.get(convention.prefix + b"partition") or b"", convention)
             offset = _number(first.get(convention.prefix + b"offset") or b"", convention)
-            reason = (dict(pairs).get(convention.reason) or b"")[:300].decode(errors="replace")
+            reason = (dict(pairs).get(convention.reason_header) or b"")[:300].decode(errors="replace")
             return Source(topic[:250].decode(errors="replace"), partition, offset, reason, convention)
     return None
 
@@ -111,7 +116,7 @@ class Replay:
         self._seen: dict[bytes, None] = {}
         self._fetched: dict[TopicPartition, dict[int, Record]] = {}
         """The records of the last fetch from each of a few partitions, because letters mostly follow each other."""
-        self._partition_count = lru_cache(TOPICS_KEPT)(self._partition_count_of)
+        self._partition_count = lru_cache(CACHED_TOPICS_MAX)(self._partition_count_of)
 
     def in_ranges(self, ranges: dict[int, range]) -> Iterator[Letter]:
         """The committed letters at these offsets of each partition."""
@@ -160,14 +165,15 @@ class Replay:
         letter = letter._replace(record=record._replace(headers=own_headers))
         if letter.target == source.topic and source.partition is not None and source.partition < count:
             letter = letter._replace(target_partition=source.partition)
-        if source.convention is BROKER:
+        if source.convention is SHARE_GROUP:
             letter = self._with_original(letter, source)
         if source.offset is not None and not letter.obstacle and self._is_repeated(source, letter.record):
             return letter._replace(obstacle=REPEATED)
         return letter
 
     def _with_original(self, letter: Letter, source: Source) -> Letter:
-        """Complete a letter of the broker, which never has the record's headers, and may lack its key and value."""
+        """Complete a share group's letter from the original record in the source topic. The letter never has the
+        record's headers, and may lack its key and value."""
         copy = letter.record
         original = None
         if source.partition is not None and source.offset is not None:
@@ -177,10 +183,14 @@ class Replay:
                 if not is_denied(error):
                     raise
         if copy.key is None and copy.value is None:
-            if original is None or original.timestamp > copy.timestamp + CLOCK_SKEW_MS:
+            if original is None:
                 return letter._replace(obstacle="it has no copy of its record, and the original cannot be read")
-        elif original is None or (original.key, original.value) != (copy.key, copy.value):
+            if original.timestamp > copy.timestamp + CLOCK_SKEW_MS:
+                return letter._replace(obstacle="it has no copy of its record, and a newer record has that offset")
+        elif original is None:
             return letter._replace(note="without its headers, because the original cannot be read")
+        elif (original.key, original.value) != (copy.key, copy.value):
+            return letter._replace(note="without its headers, because another record has the original's offset")
         return letter._replace(record=original)
 
     def _is_repeated(self, source: Source, record: Record) -> bool:
@@ -196,7 +206,7 @@ class Replay:
         if partition.partition >= self._partition_count(partition.topic):
             return None
         if offset not in self._fetched.get(partition, ()):
-            if len(self._fetched) >= PARTITIONS_KEPT:
+            if len(self._fetched) >= CACHED_FETCHES_MAX:
                 self._fetched.clear()
             self._fetched[partition] = {record.offset: record for record in self._fetch(partition, offset, offset)}
         return self._fetched[partition].get(offset)

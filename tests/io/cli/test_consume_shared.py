@@ -12,8 +12,9 @@ from confluent_kafka import Producer
 from odradek.io.cli import consume
 from odradek.io.cli.shims import tools
 from odradek.io.client import Client, TopicPartition, share_member
-from odradek.io.client.admin.configs import GROUP
+from odradek.io.client.admin.configs import GROUP, change_configs
 from odradek.io.client.errors import ClientError
+from odradek.io.client.fetcher import Fetcher
 from odradek.io.client.share_consumer import ACCEPT, REJECT, RELEASE, ShareConsumer
 from odradek.io.client.share_session import runs
 from odradek.io.main import main
@@ -222,6 +223,28 @@ def test_the_command_and_the_console_show_what_waits(odradek, broker, client, na
     wait_until(lambda: "a delay: 3 records" in odradek("group describe NAME")[1], "the hint")
     with console(partial(Client, broker.bootstrap_servers), Site(bound("127.0.0.1:0")), Options()) as pages:
         wait_until(lambda: "4 to 5" in scene.ask(f"{pages.url}/group?group={name}").text, "the list")
+
+
+@pytest.mark.parametrize("copies", ["true", "false"])
+def test_a_rejected_record_is_replayed_from_its_dead_letter(odradek, client, name, copies):
+    def records(topic, offset):
+        chunks = Fetcher(client, {TopicPartition(topic, 0): offset}, wait_ms=0).poll()
+        return [(record.key, record.value, record.headers) for chunk in chunks for record in chunk.records]
+
+    partition = TopicPartition(name, 0)
+    scene.write(client, name, [scene.record(b"job", b"key", [(b"trace", b"\xff")])])
+    scene.topic(client, f"dlq.{name}", errors_deadletterqueue_group_enable="true")
+    settings = {"errors.deadletterqueue.topic.name": f"dlq.{name}", "errors.deadletterqueue.copy.record.enable": copies}
+    change_configs(client, GROUP, name, settings)
+    client.set_share_offsets(name, {partition: 6})
+    with ShareConsumer(client, name, [name]) as consumer:
+        consumer.acknowledge(partition, taken(consumer)[0].offset, REJECT)
+        consumer.commit()
+    wait_until(lambda: records(f"dlq.{name}", 0), "the dead letter")
+
+    assert "rejected by client" in odradek(f"topic replay dlq.{name} -o json")[0]
+    odradek(f"topic replay dlq.{name} --execute")
+    assert records(name, 7) == [(b"key", b"job", ((b"trace", b"\xff"),))]
 
 
 def test_the_shim_releases_and_rejects(odradek, broker, capfd, name):
