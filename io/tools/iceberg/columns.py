@@ -66,6 +66,11 @@ class Column:
     """The column as the table has it, with its comment. None if the next commit adds it."""
 
     @property
+    def is_committed(self) -> bool:
+        """Whether the table has the column already."""
+        return self.stored is not None
+
+    @property
     def second_key(self) -> str:
         """The name under which a document has the value for this column, if it is a second column."""
         return f"odradek#{self.id}"
@@ -129,7 +134,7 @@ class Columns:
         self._prepared = set(roles.get("prepared", ()))
         self.event_types: list[str] = roles.get("event-types", [])
         """The first two event types that the table has had."""
-        self.abandoned: set[int] = set(roles.get("abandoned", ()))
+        self.reported_unfilled: set[int] = set(roles.get("abandoned", ()))
         """The ids of the columns whose field has left the schema, and which were reported."""
         self.record_roles: dict[int, str] = {}
         """For the id of each column that does not come from a field: its name in SQL, one of `META`."""
@@ -177,7 +182,7 @@ class Columns:
             "second": {column.id: field for field, columns in ties for column in columns[1:]},
             "mixed": [column.id for column in every if column.kind == MIXED_SCALARS],
             "prepared": [column.id for column in every if column.is_prepared],
-            "abandoned": [column.id for column in every if column.id in self.abandoned],
+            "abandoned": [column.id for column in every if column.id in self.reported_unfilled],
             "event-types": self.event_types,
         }
         return {

@@ -5,6 +5,11 @@ Rows are never written again, so a NULL and a wrong type are permanent. Hence th
 * A schema decides the columns of its records. Without a schema, a field gets no column until a value shows its type.
 * A column changes only as Iceberg allows without touching old files: it is renamed, or its type is promoted.
 * A field whose new type fits none of its columns gets a second column, which is named after the type: `total_double`.
+
+A *field* belongs to a record, and a *column* to the table. A column is *tied* to the field whose values it gets. A
+*prepared* column is one that a user has created; it is tied when a field of its name appears. A *shape* is the type of
+a field: it is *declared* if it comes from a schema, and otherwise inferred from values. `BRANCH` is the field `_type`,
+which the decoder adds to name the event type, or the record type within an Avro union.
 """
 
 import re
@@ -24,6 +29,7 @@ from odradek.io.tools.values.shapes import (
     ListOf,
     MapOf,
     Shape,
+    field_paths,
     is_struct,
     sql_type,
 )
@@ -47,7 +53,8 @@ class Evolution:
         self.notes: dict[str, None] = {}
         """What the user should know about the columns, without duplicates."""
         self._former_fields: set[Path] = set()
-        """The fields that the newest schema has renamed. Old records have their values under both names."""
+        """The old paths of the fields that the newest schema has renamed. They need no column, because the decoder
+        also gives the value of an old record under the new name."""
 
     def add_record_columns(self, shapes: dict[str, Shape], partition_column: str | None) -> None:
         """Add the columns `_key`, `_offset` and the like. `partition_column` is the user's name for `_partition`."""
@@ -76,7 +83,7 @@ class Evolution:
 
     def follow_renames(self, renames: Iterable[Rename], newest: Shape) -> None:
         """Give the columns of renamed fields to their new names. `newest` is the shape of the topic's newest schema."""
-        present = set(_paths(newest))
+        present = set(field_paths(newest))
         for parent, old, new in sorted(dict.fromkeys(renames), key=lambda rename: len(rename.parent)):
             if (*parent, old) not in present:
                 self._former_fields.add((*parent, old))
@@ -102,7 +109,7 @@ class Evolution:
             return None
         if len(others) >= COLUMNS_PER_FIELD_MAX:
             return None
-        if not (others or is_top or _is_struct([*struct.by_field, field], is_declared)):
+        if not (others or is_top or _becomes_struct([*struct.by_field, field], is_declared)):
             return None
         column = self._new_column("", shape if len(others) + 1 < COLUMNS_PER_FIELD_MAX else JSON, path, is_declared)
         column.name = _free_name(f"{others[0].name}_{_type_name(column)}" if others else field, self._taken(struct))
@@ -113,7 +120,7 @@ class Evolution:
         struct.by_field[field] = [*others, column]
         if others:
             self.note_second(path, others[0], column)
-        elif field == BRANCH and any(columns[0].stored for columns in struct.by_field.values()):
+        elif field == BRANCH and any(columns[0].is_committed for columns in struct.by_field.values()):
             earlier = f", whose type is {self.columns.event_types[0]}" if is_top and self.columns.event_types else ""
             self._note(f"the new column {_dotted(path[:-1], column.name)} is NULL in the earlier rows{earlier}")
         return column
@@ -131,15 +138,15 @@ class Evolution:
     def note_unfilled(self, schemas: Sequence[ValueSchema]) -> None:
         """Report the columns that stay NULL: those that no field has ever matched, and those whose field is not in
         `schemas`, if there are any."""
-        present = {path for schema in schemas for path in _paths(schema.shape)}
+        present = {path for schema in schemas for path in field_paths(schema.shape)}
         for path, struct in _structs(self.columns.root):
             for column in struct.untied():
                 if column.id not in self.columns.record_roles:
                     self._note(f"the column {_dotted(path, column.name)} is NULL: no field has had that name")
             for field, (column, *_) in struct.by_field.items():
                 is_missing = path in present and (*path, field) not in present and field not in (BRANCH, PLACEHOLDER)
-                if is_missing and column.stored and column.id not in self.columns.abandoned:
-                    self.columns.abandoned.add(column.id)
+                if is_missing and column.is_committed and column.id not in self.columns.reported_unfilled:
+                    self.columns.reported_unfilled.add(column.id)
                     self._note(
                         f"the column {_dotted(path, column.name)} is NULL in new rows: their schema lacks its field"
                     )
@@ -204,7 +211,7 @@ class Evolution:
             column.kind = kind_for(shape)
             if shape == MIXED_SCALARS:
                 self.note_text(path)
-        elif not shape or _is_struct(list(shape), is_declared):
+        elif not shape or _becomes_struct(list(shape), is_declared):
             column.kind = STRUCT
             self._descend(column, shape, path, is_declared)
             if not column.children:
@@ -218,7 +225,8 @@ class Evolution:
 def holds(column: Column, shape: Shape) -> bool:
     """Whether the column has the right type for a declared shape. The members of a struct have their own columns."""
     if isinstance(shape, dict):
-        return column.kind == STRUCT or (column.kind == JSON and not _is_struct(list(shape), is_declared=True))
+        # A JSON column could store the value, but the declared members would then never get typed columns.
+        return column.kind == STRUCT or (column.kind == JSON and not _becomes_struct(list(shape), is_declared=True))
     if isinstance(shape, ListOf | MapOf):
         kind = LIST if isinstance(shape, ListOf) else MAP
         return column.kind == JSON or (column.kind == kind and holds(column.children[0], shape[0]))
@@ -232,7 +240,8 @@ def shows_type(shape: Shape) -> bool:
     return shows_type(shape[0]) if isinstance(shape, ListOf | MapOf) else shape != UNKNOWN
 
 
-def _is_struct(fields: list[str], is_declared: bool) -> bool:
+def _becomes_struct(fields: list[str], is_declared: bool) -> bool:
+    """Whether an object gets a struct column, and not JSON. `is_struct` checks only that SQL allows the names."""
     return is_struct(fields) and ID_KEY not in map(str.lower, fields) and (is_declared or not _has_data_as_keys(fields))
 
 
@@ -249,15 +258,6 @@ def _structs(column: Column, path: Path = ()) -> Iterator[tuple[Path, Column]]:
         for field, members in column.by_field.items():
             for member in members:
                 yield from _structs(member, (*path, field))
-
-
-def _paths(shape: Shape, path: Path = ()) -> Iterator[Path]:
-    yield path
-    if isinstance(shape, ListOf | MapOf):
-        yield from _paths(shape[0], path)
-    elif isinstance(shape, dict):
-        for field, member in shape.items():
-            yield from _paths(member, (*path, field))
 
 
 def _dotted(parent: Path, name: str) -> str:

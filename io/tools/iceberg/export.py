@@ -27,7 +27,7 @@ from odradek.io.tools.iceberg.data_files import write_parquet
 from odradek.io.tools.iceberg.destination import Destination, Progress, Source
 from odradek.io.tools.iceberg.evolution import NOTES_MAX, Evolution
 from odradek.io.tools.iceberg.fitting import Fitting
-from odradek.io.tools.iceberg.progress import Decision, progress_of
+from odradek.io.tools.iceberg.progress import RESUME, Decision, progress_of
 from odradek.io.tools.iceberg.reading import TopicReader
 from odradek.io.tools.sql.database import Outage, connect, interruptible
 from odradek.io.tools.sql.documents import RecordDecoder
@@ -126,6 +126,8 @@ class IcebergExport:
         """Commit until the Iceberg table has the records that the topic has now, and yield the commits that add
         records. Those of a concurrent export count too. Return the offsets behind open transactions."""
         spans, hidden, progress = self._survey()
+        if (self._decision.resume_at or {}).items() - progress.offsets.items():
+            self._warn(f"{RESUME} is ignored, because the export knows where the table {self._destination.name} ends")
         ends = {at.partition: span.stop for at, span in spans.items()}
         failures = 0
         while (

@@ -1,8 +1,10 @@
 """This module decides at which offsets an export continues its Iceberg table.
 
 Two things can make the stored offsets wrong. The table may have been rolled back, and the topic may have been replaced
-by another of the same name. The export continues only where the evidence shows that no record is skipped or repeated.
-Otherwise it stops, and the user decides.
+by another of the same name. So the export compares the table's last record of each partition with the topic.
+
+A record that differs stops the export, and the user decides. A record that retention or compaction has removed proves
+nothing. That is accepted if the topic still has its id, or if the last record of another partition is equal.
 """
 
 from typing import NamedTuple
@@ -46,10 +48,13 @@ def _without_ancestor(
     if found is not None and destination.is_rolled_back():
         return after_rows
     has_last_commit = any(after_rows.get(number, 0) > start for number, start in destination.last_starts().items())
-    if has_last_commit or decision.keep_offsets or not compare(client, spans, rows, stored.offsets).followed:
+    if has_last_commit or decision.keep_offsets:
+        return stored.offsets
+    incomplete = compare(client, spans, rows, stored.offsets).skipping
+    if not incomplete:
         return stored.offsets
     if decision.resume_at is not None:
-        return stored.offsets | decision.resume_at
+        return _resumed(stored, decision.resume_at, _ends(spans), incomplete).offsets
     example = "PARTITION:OFFSET" if found is None else _listed(after_rows)
     raise Failed(
         f"the table {destination.name} lacks the last records that were exported, and its history has expired. If they "
@@ -62,38 +67,41 @@ def _in_topic(
 ) -> Progress:
     """Check that the topic has the table's last records at their offsets."""
     former = destination.source() or source
-    is_decided = decision != Decision()
-    if former.topic != source.topic and not is_decided:
+    has_new_name = former.topic != source.topic
+    if has_new_name and decision == Decision():
         raise Failed(
             f"the table {destination.name} has the export of the topic {former.topic}: use a new table or, if "
             f"{source.topic} is a copy with the same offsets, run once with {KEEP}"
         )
     offsets = dict(progress.offsets)
-    ends = {at.partition: span.stop for at, span in spans.items()}
-    is_moved = former != source and any(offsets.values())
-    last = {
-        number: record for number, record in progress.last.items() if is_moved or offsets[number] != ends.get(number)
-    }
-    if is_moved and any(offset and number not in last for number, offset in offsets.items()):
-        last = (destination.last_rows() or {}) | last
-    found = compare(client, spans, last, {number: offsets.get(number, 0) for number in last})
+    ends = _ends(spans)
+    is_replaced = former != source and any(offsets.values())  # The topic has another id or name than the table's.
+    exported = {number for number, offset in offsets.items() if offset}
+    # `progress.last` has what the export itself recorded. The table's last rows are weaker evidence, because a user may
+    # have deleted later rows, so they only stand in for the partitions that it lacks.
+    expected = progress.last
+    if is_replaced and exported - expected.keys():
+        expected = (destination.last_rows() or {}) | expected
+    found = compare(client, spans, expected, {number: offsets.get(number, 0) for number in expected})
     # A copy of a topic may lack the transaction markers after the last record, and give their offsets to new records.
     for number in found.equal:
-        is_followed = number in found.followed
-        if (is_followed and number in progress.last) or (not is_followed and offsets[number] > ends[number]):
-            offsets[number] = last[number].offset + 1
-    diverged = sorted(found.different | {number for number, offset in offsets.items() if offset > ends.get(number, 0)})
-    is_unproven = is_moved and (not found.equal or bool(found.followed - progress.last.keys()))
-    if decision.resume_at is not None and (diverged or is_unproven):
-        return _resumed(Progress(offsets, progress.last), decision.resume_at, ends, diverged)
+        would_skip = number in found.skipping
+        if (would_skip and number in progress.last) or (not would_skip and offsets[number] > ends[number]):
+            offsets[number] = expected[number].offset + 1
+    diverged = found.different | {number for number, offset in offsets.items() if offset > ends.get(number, 0)}
+    unproven: set[int] = set()
+    if is_replaced:
+        unproven = found.skipping - progress.last.keys() if found.equal else exported
+    if decision.resume_at is not None and (diverged or unproven or has_new_name):
+        return _resumed(Progress(offsets, progress.last), decision.resume_at, ends, diverged | unproven)
     what = f"the table {destination.name} has the export of a topic {former.topic} that "
-    what += "was deleted and created again, or is in another cluster" if is_moved else "has lost records"
+    what += "was deleted and created again, or is in another cluster" if is_replaced else "has lost records"
     if differing := {number: offsets.get(number, 0) for number in diverged}:
         raise Failed(
             f"{what}. The table's records before PARTITION:OFFSET {_listed(differing)} are not "
             f"those of the present topic: use a new table, or name the first offsets that the table lacks with {RESUME}"
         )
-    if is_unproven and not decision.keep_offsets:
+    if unproven and not decision.keep_offsets:
         raise Failed(
             f"{what}, and its last rows do not show whether the present topic continues it. If the topic was restored "
             f"or moved with its offsets, run once with {KEEP}; otherwise use a new table"
@@ -101,12 +109,17 @@ def _in_topic(
     return Progress(offsets, progress.last)
 
 
-def _resumed(progress: Progress, chosen: dict[int, int], ends: dict[int, int], diverged: list[int]) -> Progress:
-    for number in (*diverged, *chosen):
+def _resumed(progress: Progress, chosen: dict[int, int], ends: dict[int, int], in_doubt: set[int]) -> Progress:
+    """Apply the offsets that the user has `chosen`. They must include each partition that is `in_doubt`."""
+    for number in sorted({*in_doubt, *chosen}):
         if number not in chosen or chosen[number] > ends.get(number, 0):
             raise Failed(f"{RESUME} needs an offset of at most {ends.get(number, 0)} for partition {number}")
     last = {number: record for number, record in progress.last.items() if number not in chosen}
     return Progress(progress.offsets | chosen, last)
+
+
+def _ends(spans: Spans) -> dict[int, int]:
+    return {at.partition: span.stop for at, span in spans.items()}
 
 
 def _listed(offsets: dict[int, int]) -> str:

@@ -159,7 +159,8 @@ def expiring(metadata: TableMetadata, now_ms: int) -> list[Snapshot]:
     """The snapshots that the next commit removes, by the specification's "Snapshot Retention Policy".
 
     Expiry ends before the first snapshot whose files another tool has replaced or deleted. That tool's own expiry
-    finds these files only through the snapshot, and they may hold rows that must be erased.
+    finds these files only through the snapshot, and they may hold rows that must be erased. For the same reason
+    only ancestors of the current snapshot expire, and no tag or branch is removed (`max-ref-age-ms`).
     """
     if not property_as_bool(metadata.properties, "gc.enabled", True):
         return []
@@ -208,11 +209,13 @@ def delete_expired(table: Table, before: TableMetadata, after: TableMetadata, ex
     expired = [snapshot for snapshot in expired if after.snapshot_by_id(snapshot.snapshot_id) is None]
     if not expired:
         return
-    # A manifest must stay if a remaining snapshot names it. A snapshot inherits older manifests only from its parent,
-    # so it is enough to read the remaining snapshots whose parent is gone.
+    # A manifest must stay if a remaining snapshot names it. A snapshot has either added a manifest or inherited it from
+    # its parent. So the manifest was added by a remaining snapshot, or is named by one whose parent is gone.
     remaining = {snapshot.snapshot_id for snapshot in after.snapshots}
     oldest = [snapshot for snapshot in after.snapshots if snapshot.parent_snapshot_id not in remaining]
-    delete(table, sorted(_manifest_paths(table, expired) - _manifest_paths(table, oldest)))
+    named = _manifests(table, expired)
+    unused = {manifest.manifest_path for manifest in named if manifest.added_snapshot_id not in remaining}
+    delete(table, sorted(unused - {manifest.manifest_path for manifest in _manifests(table, oldest)}))
     delete(table, [snapshot.manifest_list for snapshot in expired])
 
 
@@ -223,5 +226,5 @@ def delete(table: Table, locations: Iterable[str]) -> None:
             table.io.delete(location)
 
 
-def _manifest_paths(table: Table, snapshots: list[Snapshot]) -> set[str]:
-    return {manifest.manifest_path for snapshot in snapshots for manifest in snapshot.manifests(table.io)}
+def _manifests(table: Table, snapshots: list[Snapshot]) -> Iterator[ManifestFile]:
+    return (manifest for snapshot in snapshots for manifest in snapshot.manifests(table.io))

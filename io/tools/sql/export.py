@@ -43,6 +43,7 @@ from odradek.io.tools.values.shapes import (
     UNKNOWN,
     Shape,
     column_names,
+    field_paths,
     identifier,
     literal,
     merged,
@@ -222,16 +223,28 @@ class Export:
             for partition, path in files.items()
         }
         found = compare(self._client, spans_of(self._client, self._topic)[0], last, self._positions())
-        return bool(found.equal) and not found.different and not found.followed
+        return bool(found.equal) and not found.different and not found.skipping
 
     def _write(self, database: duckdb.DuckDBPyConnection, table: TopicTable, piece: Piece) -> Written:
         self._check_source()
         name = f"{piece.partition.partition}-{piece.offsets.start:020}-{piece.offsets.stop - 1:020}.parquet"
         layout = Layout(table.fields, self._decoders, _resolution(table) or "", event_types=tuple(table.event_types))
+        self._note_new_unions(table.fields)
         self._copy(database, piece.batches, table.select("pending", unknown=NO_TYPE), name, layout)
         warnings = [*self._notes, *piece.problems.sentences()]
         self._notes.clear()
         return Written(self._home / name, piece.records, warnings)
+
+    def _note_new_unions(self, fields: dict[str, Shape]) -> None:
+        """Warn when a nested union gains a second record type, and so the member `_type`. The earlier files do not
+        record which type their rows had."""
+        type_paths = [path for path in field_paths(fields) if len(path) > 1 and path[-1] == BRANCH]
+        if not type_paths:
+            return
+        earlier = {path for layout in self._layouts.values() for path in field_paths(layout.fields)}
+        for path in type_paths:
+            if path not in earlier and path[:-1] in earlier:
+                self._notes.append(f"the new column {'.'.join(path)} is NULL in the earlier files")
 
     def _copy(
         self, database: duckdb.DuckDBPyConnection, batches: list[RecordBatch], query: str, name: str, layout: Layout

@@ -32,8 +32,8 @@ class Comparison(NamedTuple):
     equal: set[int]
     different: set[int]
     """Another record has the offset of the last exported one, or the partition ends before it."""
-    followed: set[int]
-    """There are records after the last exported one, and before the offset at which the export would continue."""
+    skipping: set[int]
+    """The export would skip records: they lie after the last exported one, and before the offset where it continues."""
 
 
 def compare(client: Client, spans: Spans, last: dict[int, LastRecord], offsets: dict[int, int]) -> Comparison:
@@ -51,5 +51,5 @@ def compare(client: Client, spans: Spans, last: dict[int, LastRecord], offsets: 
             is_equal = expected in (first, first._replace(checksum=None))
             (found.equal if is_equal else found.different).add(at.partition)
         if expected is None or records.offsets[-1] > expected.offset:
-            found.followed.add(at.partition)
+            found.skipping.add(at.partition)
     return found

@@ -249,6 +249,16 @@ def parsed_as(document: str, types: str | dict[str, str]) -> str:
     return f"try(json_transform({document}, {literal(json.dumps(types))}))"
 
 
+def field_paths(shape: Shape, path: tuple[str, ...] = ()) -> Iterator[tuple[str, ...]]:
+    """Yield `path`, and the path of each field below it. Lists and maps add nothing to a path."""
+    yield path
+    if isinstance(shape, ListOf | MapOf):
+        yield from field_paths(shape[0], path)
+    elif isinstance(shape, dict):
+        for field, member in shape.items():
+            yield from field_paths(member, (*path, field))
+
+
 def is_struct(names: Iterable[str]) -> bool:
     """Whether SQL allows these names in one struct."""
     lower = [name.lower() for name in names]

@@ -10,7 +10,7 @@ from odradek.io.base.errors import Failed
 from odradek.io.client import Client
 from odradek.io.testing import Broker
 from odradek.io.tools.sql import following
-from tests.io.web.console.console_scene import topic
+from tests.io.web.console.console_scene import record, topic, write
 from tests.support.lake import configured
 from tests.support.releases import running
 
@@ -111,6 +111,56 @@ def test_the_user_decides_if_a_deletion_cannot_be_distinguished_from_a_rollback(
     assert option in command().err
     assert [command(*option.split()).code, command().code, command(*option.split()).code] == [0, 0, 0]
     assert lake.column("n") == rows
+
+
+def test_resuming_needs_an_offset_for_each_partition_that_lacks_rows(lake, command):
+    lake.topic += "-wide"
+    topic(lake.client, lake.topic, partitions=2)
+    for n in (1, 2):
+        lake.write({"n": n}, {"n": n}, partitions=2)
+        lake.export()
+    lake.table.delete("n = 2")
+    expire_history(lake, with_metadata_files=True)
+
+    assert "for partition 1" in command("--resume-at", "0:1").err
+    assert command("--resume-at", "0:1,1:1").err == ""
+    assert "--resume-at is ignored" in command("--resume-at", "0:1,1:1").err
+    assert lake.column("n") == [1, 2, 1, 2]
+
+
+def test_resuming_holds_in_a_copy_with_another_name(lake, command):
+    records = [record(b'{"n": %d}' % n) for n in range(3)]
+    write(lake.client, lake.topic, records[:1])
+    lake.export()
+    lake.topic += "-copy"
+    topic(lake.client, lake.topic, records)
+
+    assert command("--resume-at", "0:2").err == ""
+    assert lake.column("n") == [0, 2]
+
+
+def test_lost_records_are_noticed_when_as_many_others_have_their_offsets(lake, command, odradek, monkeypatch):
+    monkeypatch.setattr("odradek.io.tools.iceberg.export.IcebergExport._topic_id", lambda job: "unchanged")
+    export(lake, 1)
+    odradek.ok("topic", "delete", lake.topic)
+    lake.client.forget()
+    topic(lake.client, lake.topic, [record(b'{"n": 2}')])
+
+    assert "has lost records" in command().err
+
+
+def test_tags_keep_their_manifests_when_later_snapshots_expire(lake, monkeypatch):
+    monkeypatch.setattr("odradek.io.tools.iceberg.snapshots.MERGE_COUNT", 3)
+    for n in (1, 2):
+        export(lake, n)
+        lake.table.manage_snapshots().create_tag(lake.table.current_snapshot().snapshot_id, f"tag{n}").commit()
+    retention = {"history.expire.min-snapshots-to-keep": "1", "history.expire.max-snapshot-age-ms": "1"}
+    lake.table.transaction().set_properties(retention).commit_transaction()
+    for n in (3, 4):
+        export(lake, n)
+
+    assert len(lake.table.snapshots()) == 3
+    assert sorted(lake.table.scan().use_ref("tag2").to_arrow()["n"].to_pylist()) == [1, 2]
 
 
 def test_a_table_and_a_directory_continue_in_a_restored_topic(lake, odradek, transact, tmp_path):

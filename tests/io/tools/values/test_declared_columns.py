@@ -42,6 +42,18 @@ def test_old_records_have_their_type_when_a_union_gains_a_second_record(scene):
     assert scene.rows("select event._type from TOPIC") == [("Opened",), ("Closed",)]
 
 
+def test_an_export_warns_once_when_a_nested_union_gains_a_second_record(scene, odradek, tmp_path):
+    opened, closed = (record(field("account"), name=name) for name in ("Opened", "Closed"))
+    warnings = []
+    for branches in ([opened], [opened, closed], [opened, closed]):
+        scene.write(scene.register(record(field("event", ["null", *branches]))) + b"\2\2")
+        warnings.append(odradek.ok("export", scene.topic, tmp_path / "lake").err)
+
+    assert ["event._type is NULL in the earlier files" in text for text in warnings] == [False, True, False]
+    query = f"select event._type from {FILES.format(tmp_path / 'lake')} order by _offset"
+    assert scene.rows(query) == [(None,), ("Opened",), ("Opened",)]
+
+
 def test_a_field_of_protobuf_is_known_by_its_number_and_an_extension_has_a_column(scene):
     text = 'syntax = "proto2"; message M { optional int32 %s = 1; extensions 2; } extend M { optional int32 tip = 2; }'
     for name in ("old", "new"):
