@@ -1,14 +1,18 @@
 """The scrub in the simulator: it spares intact logs under all faults, and finds every flipped bit."""
 
+from unittest.mock import Mock
+
 import attrs
 import pytest
 
+from odradek.core.effects import Note
 from odradek.core.log import commit
-from odradek.core.maintenance.scrub import Scrub
+from odradek.core.maintenance.scrub import FINISHED, Scrub
 from odradek.sim.plans.draw import draw_plan
 from odradek.sim.run import OK, perform
-from odradek.sim.workloads.scrub import JUDGED
+from odradek.sim.workloads.scrub import JUDGED, ScrubbedLogs
 from odradek.sim.workloads.table import extended
+from odradek.sim.world import Violation
 
 SEEDS = ("s3", "s4", "s6", "s7")
 """Several, because the flips of a seed may hit no record of a topic."""
@@ -46,3 +50,20 @@ def test_a_scrub_that_skips_logs_is_caught(monkeypatch):
     monkeypatch.setattr(Scrub, "_is_served", lambda self, log: False)
 
     assert any(perform(rotting(seed, 1)).rule == "ScrubFindsDamage" for seed in SEEDS)
+
+
+def test_damage_in_a_file_that_compaction_adds_during_a_pass_must_be_found_by_the_next_pass():
+    log = Mock(quarantined="", start=0, segments=[])
+    host = Mock()
+    host.node.store.logs = {"t": log}
+    host.node.broker.replicas.by_log = {"t": Mock(log=log)}
+    host.disk.first_corrupt_byte.return_value = 7
+    checker = ScrubbedLogs(Mock(), beyond=True)
+    end_of_pass = [Note(FINISHED, {})]
+    checker.stepped(host, None, end_of_pass)
+    log.segments.append(Mock(base=0, file="compacted"))
+
+    checker.stepped(host, None, end_of_pass)
+
+    with pytest.raises(Violation, match="passed over byte 7 of compacted"):
+        checker.stepped(host, None, end_of_pass)

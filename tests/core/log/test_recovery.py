@@ -302,6 +302,25 @@ def test_a_damaged_batch_whose_certificate_is_damaged_too_is_not_cut() -> None:
     assert len(world.disk.read(segment.file, 0, 1 << 20)) == segment.size
 
 
+def test_a_quarantined_log_begins_with_a_compacted_segment_that_the_journal_does_not_name() -> None:
+    world = World(7).boot()
+    world.create("t", segment_bytes=100)
+    for _ in range(2):
+        world.append("t", batch(2))
+        world.run()
+    world = world.stop()
+    world.rest()
+    world.create("other")
+    damage_the_journal(world)
+    world.disk.kill()
+    world.disk.files[f"t/{0:020}.1700000000000.log"] = world.disk.files.pop(f"t/{0:020}.log")
+
+    log = world.reborn().log("t")
+
+    assert log.quarantined
+    assert log.start == 0
+
+
 def test_a_quarantined_log_keeps_its_start_and_end_over_restarts() -> None:
     world = after_an_empty_state(3)
     cut(world, 1)

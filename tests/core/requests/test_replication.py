@@ -238,6 +238,21 @@ def test_a_fetch_that_is_overtaken_while_it_reads_does_not_answer_for_the_next_o
     assert fetched(pair.replica.take()).high_watermark == 1
 
 
+def test_the_high_watermark_does_not_wait_for_a_follower_that_a_snapshot_has_fenced() -> None:
+    pair = Pair()
+    produce(pair.client, "t", batch(b"a"), acks=1)
+    pair.leader.followers.epoch_start_offset = 1  # The follower is close behind, but may not join the ISR yet.
+    pair.fetch(0)
+    pair.isr(ME)
+    assert pair.leader.high_watermark == 0
+    brokers = pair.lab.node.broker.metadata.image.brokers
+    brokers[OTHER] = brokers[OTHER]._replace(fenced=True)
+
+    pair.lab.node.life.replaced(pair.now, Out())
+
+    assert pair.leader.high_watermark == 1
+
+
 def test_a_throttled_replica_gets_no_more_than_its_share_until_it_is_in_sync() -> None:
     pair = Pair(ME)
     alter(pair.client, 2, "t", leader_replication_throttled_replicas="0:0")

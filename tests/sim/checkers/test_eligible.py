@@ -84,3 +84,16 @@ def test_a_registration_that_arrives_after_its_machine_lost_power_counts_before_
     comes_back(case, 2, End.DARK, elr=(2,))
 
     assert 2 not in case.judge.walk["sure"]
+
+
+def test_one_decision_may_unfence_a_broker_with_an_empty_disk_and_elect_its_successor(case):
+    comes_back(case, 2, End.DARK, elr=())
+    case.broker(2, fenced=False)
+    case.decided("Unfence", 2)
+    case.judge.ended(3, End.DARK)
+    case.broker(3, epoch=case.upto)
+    case.becomes(isr=(2,), leader=2, leader_epoch=case.partition.leader_epoch + 1)
+
+    case.decided("Replace", 3, case.upto, True)
+
+    assert "spec Elr.Replace" in case.counted
