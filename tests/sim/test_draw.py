@@ -46,7 +46,8 @@ def test_a_cluster_with_dedicated_controllers_and_uneven_settings_breaks_no_rule
     names = ("controllers", "uneven")
     plan = extended(draw_fixed("3", 12_000, within=True, nodes=3), names)
     wipe = FaultPlan(at_ms=3000, kind="wipe", on="n2", options={"down_ms": 500})
-    plan = attrs.evolve(plan, faults=(wipe, *[fault for fault in plan.faults if fault.at_ms > 6000]))
+    later = [fault for fault in plan.faults if fault.at_ms > 6000 and fault.kind != "wipe"]
+    plan = attrs.evolve(plan, faults=(wipe, *later))
 
     outcome = perform(plan, hashed=False)
 
