@@ -106,8 +106,8 @@ def _disks_lost(plan: Plan) -> Plan:
 VOTER_CANARIES: tuple[Canary, ...] = (
     Canary("Q4", "a future voter fetches again before it has flushed", ("HwMajority",), _observers_do_not_flush,
            _restless, 3),
-    Canary("Q8", "a voter that lost its disk is still one", ("HwMajority", "LeaderCompleteness"), _disks_not_compared,
-           _disks_lost, 3),
+    Canary("Q8", "a voter that lost its disk is still one",
+           ("HwMajority", "LeaderCompleteness", "OnlyVotersElectOrCount"), _disks_not_compared, _disks_lost, 3),
     Canary("Q10", "two changes of the voters at once", ("AtMostOneUncommittedSet",), _two_changes_at_once, _restless,
            3),
     Canary("Q13", "an observer is a candidate", ("OnlyVotersElectOrCount",), _observers_campaign, _restless, 3),
