@@ -22,9 +22,10 @@ class Edit(NamedTuple):
     old: str
     new: str
 
-    def source(self) -> str:
-        """The changed source.  Raises ValueError if the module no longer has the text, or has it twice."""
-        text = source_of(self.module)
+    def source(self, text: str = "") -> str:
+        """Return the changed source of the module, or change `text`, which is that source after other edits. Raises
+        ValueError unless `old` occurs exactly once."""
+        text = text or source_of(self.module)
         if text.count(self.old) != 1:
             raise ValueError(f"{self.module} has {self.old!r} {text.count(self.old)} times, not once")
         return text.replace(self.old, self.new)

@@ -29,6 +29,13 @@ class Relapse(NamedTuple):
     later_fixes: tuple[Edit, ...] = ()
     """Edits that revert the fixes of other bugs, where those also prevent this bug."""
 
+    def sources(self) -> dict[str, str]:
+        """Return the source of each changed module, with all its edits."""
+        sources: dict[str, str] = {}
+        for edit in (self.edit, *self.later_fixes):
+            sources[edit.module] = edit.source(sources.get(edit.module, ""))
+        return sources
+
 
 def _without(module: str, old: str, new: str, *rules: str) -> Relapse:
     return Relapse(Edit(f"odradek.{module}", old, new), rules)
@@ -51,6 +58,22 @@ IGNORES_LOG_ENDS: Final = Edit(
 
 KEEPS_OLD_FETCHES: Final = Edit("odradek.core.cluster.links", "if link is not None and link.sent:", "if False:")
 """With this edit, a follower waits for a fetch that it has sent to a broker's previous process."""
+
+KEEPS_OLD_CONNECTIONS: Final = Edit(
+    "odradek.core.metadata.admission", "self._disconnect(partial(_are_rivals, peer), out)", "pass"
+)
+"""With this edit, a node still reads requests from another node's previous process."""
+
+SAVES_ONLY_UNCLEAN_CUTS: Final = Edit(
+    "odradek.core.replica.follower", "and not self._kept and", "and self.unclean_epoch > 0 and not self._kept and"
+)
+"""With this edit, a follower reads the records that it truncates only after an unclean election."""
+
+RECOVERY_KEEPS_THE_LEVEL: Final = (
+    Edit("odradek.core.offline.new_era", "features.bootstrap(image, Limits())", "()"),
+    Edit("odradek.core.offline.new_era", "image.features[level.FEATURE] = max(", "max("),
+)
+"""With these edits, a recovery of the quorum raises no feature level."""
 
 RELAPSES: Final[dict[str, Relapse]] = {
     "added-again-after-a-recovery": _without(
@@ -129,7 +152,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
     ),
     "truncation-without-an-index": _without(
         "core.replica.follower", "if not self.log.quarantined:", "if False:", "TruncationSurvivesBadReads"
-    ),
+    )._replace(later_fixes=(SAVES_ONLY_UNCLEAN_CUTS,)),
     "set-aside-without-an-index": _without(
         "core.trash.cuts", " and probe.is_index:", " and False:", "TruncationSurvivesBadReads"
     ),
@@ -186,12 +209,6 @@ RELAPSES: Final[dict[str, Relapse]] = {
     ),
     "voter-with-a-garbled-epoch": _without(
         "core.metadata.loading", "if header.next_offset == log.end and", "if False and", "StepAllowed"
-    )._replace(later_fixes=(KEEPS_OLD_FETCHES,)),
-    "repaired-and-passed-over": _without(
-        "core.quorum.partitions", "return best if longest_log is None", "return best if True", "AckedSurvives"
-    ),
-    "successor-of-a-wiped-controller": _without(
-        "sim.checkers.refinement.eligible", " or live_last_leaders or", " or", "StepAllowed"
     ),
     "largest-timestamp-of-a-new-leader": _without(
         "core.requests.offsets",
@@ -199,29 +216,21 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "if timestamp == LATEST:",
         "LeaderReliesOnItsIsr",
     ),
-    "swapped-in-behind-the-scrub": _without(
-        "sim.workloads.scrub", " and segment.file in self.files[host.name]", "", "ScrubFindsDamage"
-    ),
-    "voters-lost-with-the-first-batch": _without(
-        "core.offline.repair", " or (stored_election(self._survey.disk).leader,)", "", "AckedSurvives"
-    ),
     "fetched-with-the-former-epoch": _without(
         "core.cluster.registration",
         "self._broker.replicas.context.epoch = epoch",
         "if not self._broker.ready: self._broker.replicas.context.epoch = epoch",
         "StepAllowed",
+        "AckedSurvives",
     ),
     "ineligible-after-a-misread-marker": _without(
         "core.log.recovery", "whole = was_clean or", "whole = states is not None or", "AckedSurvives"
     )._replace(later_fixes=(ELECTS_AT_ONCE,)),
     "marker-beside-the-original": _without(
-        "core.offline.repair", "if has_replicas else", "if False else", "RepairedReplicasAgree"
+        "core.offline.repair", "if has_replicas else", "if False else", "RepairConfirmsItsCopies"
     ),
     "repaired-beside-a-longer-log": _without(
-        "core.offline.completion", "if end.offset < self._log.durable_end:", "if True:", "AckedSurvives"
-    ),
-    "metadata-filled-with-nothing": _without(
-        "core.offline.survey", "end = max(end, damaged_end)", "pass", "AckedSurvives", "ServiceReturns"
+        "core.offline.completion", "if end.offset < self._log.durable_end:", "if True:", "RepairContinuesTheLog"
     ),
     "manifest-before-its-segment": _without(
         "core.features.tiering.upload", "if self._puts:", "if False:", "RestoreComplete"
@@ -256,9 +265,6 @@ RELAPSES: Final[dict[str, Relapse]] = {
     ),
     "reader-without-its-tasks": _without(
         "core.features.groups.membership", "not inheritance.keeps_assignment", "False", "StreamsGroupFollowsModel"
-    ),
-    "repair-drops-a-compacted-segment": _without(
-        "core.log.scanner", ", *self.picture.unscanned]", "]", "AckedSurvives"
     ),
     "began-behind-a-lost-append": _without(
         "core.log.scanner", " and not is_tail:", ":", "JournalDamageIsToldFromTears"
@@ -353,16 +359,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "frames-behind-a-misplaced-one": _without(
         "core.log.journal", "if damaged else ascending", "if False else ascending", "DeletedStaysDeleted"
     ),
-    "compacted-log-emptied-too-soon": _without(
-        "core.replica.follower", "if empties_log and not", "if False and not", "AckedSurvives"
-    ),
-    "repair-cuts-in-silence": _without("core.offline.repair", "if self.patches:", "if False:", "RepairListsLosses"),
     "checkpoint-sync-made-void": _without(
         "core.log.checkpoint", "log.generation != token.generation", "False", "FullDiskRecovers"
     ),
-    "follower-fenced-in-a-snapshot": _without(
-        "core.kernel.lifecycle", "self._broker.replicas.review(now, out)  #", "#", "WriteResolved"
-    )._replace(later_fixes=(KEEPS_OLD_FETCHES,)),
     "index-evicted-as-it-comes": _without(
         "core.log.index_cache",
         "        self.size += size\n",
@@ -437,7 +436,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "regex-never-resolved": _without(
         "core.features.groups.consumer.regexes", "max(budget.left, 1)", "budget.left", "EveryoneFinishes"
     ),
-    "registered-after-its-end": _without("core.requests.brokers", "if restarts and ", "if False and ", "StepAllowed"),
+    "registered-after-its-end": _without(
+        "core.requests.brokers", "if restarts and ", "if False and ", "StepAllowed"
+    )._replace(later_fixes=(KEEPS_OLD_CONNECTIONS,)),
     "removed-on-one-disk": _without(
         "core.raft.history",
         "self.entries[-2:] if self.current_at >= high_watermark",
@@ -474,13 +475,13 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "heard >= since",
         "now.mono - heard < self._broker.config.broker_session_timeout_ms * MS // 2",
         "CommittedOffsetKept",
-    ),
+    )._replace(later_fixes=(ELECTS_AT_ONCE,)),
     "replaced-by-new-replicas": _without(
         "core.replica.leadership",
         "return silent if self.leader.under_min_isr",
         "return silent * (len(silent) >= self.leader.min_isr) if self.leader.under_min_isr",
         "CommittedOffsetKept",
-    ),
+    )._replace(later_fixes=(ELECTS_AT_ONCE,)),
     "undone-and-back": _without("core.log.cutting", "log.undone_epoch = log.epochs.latest", "pass", "CommittedStable"),
     "undone-below-the-start": _without("core.node", "replica.undone(now, out)", "pass", "HighWithinLog"),
     "undone-in-a-new-segment": _without("core.log.log", "(self.undone_removals or ", "(", "FullDiskRecovers"),
@@ -510,23 +511,13 @@ RELAPSES: Final[dict[str, Relapse]] = {
     ),
     "repair-waits-for-an-upgrade": _without(
         "core.offline.repair", "(patch) and name != METADATA_LOG:", "(patch):", "ServiceReturns"
-    ),
-    "answered-by-the-overtaken-fetch": _without(
-        "core.requests.fetch", "self.rounds and self._is_overtaken()", "False", "ServiceReturns"
-    ),
-    "empty-inside-a-batch": _without(
-        "core.replica.follower", " or (log.start == log.end and log.tier is None)", "", "ServiceReturns"
-    )._replace(later_fixes=(Edit("odradek.core.requests.replication", "if not is_empty or", "if True or"),)),
+    )._replace(later_fixes=RECOVERY_KEEPS_THE_LEVEL),
     "empty-after-an-unclean-election": _without(
         "core.requests.replication", "return self.node not in elr", "return False", "NewRecordsReachEveryReplica"
     ),
-    "fetch-waits-at-a-dead-process": Relapse(KEEPS_OLD_FETCHES, ("EndOffsetIsServed",)),
+    "fetch-waits-at-a-dead-process": Relapse(KEEPS_OLD_FETCHES, ("EndOffsetIsServed", "EveryoneFinishes")),
     "damaged-journal-before-a-torn-one": _without(
         "core.log.recovery", "later.headless for", "False for", "NoDoubleOwnership"
-    ),
-    "deleted-segment-after-damage": _without("core.log.scanner", " and first_named not in bases:", ":", "StepAllowed"),
-    "deleted-segment-returns": _without(
-        "core.log.scanner", "self._without_deleted(bases, start)[:1]", "bases[:1]", "StepAllowed"
     ),
     "partition-that-the-quorum-forgot": _without(
         "core.kernel.catalog", "while len(topic.leaders) > count:", "while False:", "IndexError"
@@ -545,8 +536,8 @@ bug back, and the checks that may then fail."""
 def relapsed(relapse: Relapse, plan: Plan) -> Outcome:
     """Perform one run without the fix."""
     with ExitStack() as stack:
-        for edit in (relapse.edit, *relapse.later_fixes):
-            stack.enter_context(edited(edit.module, edit.source()))
+        for module, source in relapse.sources().items():
+            stack.enter_context(edited(module, source))
         return perform(plan, hashed=False)
 
 

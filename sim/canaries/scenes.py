@@ -22,7 +22,6 @@ from odradek.sim.canaries.scene_builder import CLIENT_OPTIONS, CRASH, TOPIC, Sce
 from odradek.sim.clients.tables import TABLE
 from odradek.sim.plans.draw import with_changing_voters
 from odradek.sim.plans.plan import FaultPlan, Options, Plan, TopicPlan
-from odradek.sim.plans.schedules import stopped_while_cut_off
 from odradek.sim.workloads import operator, tiering
 from odradek.sim.workloads.controllers import dedicated
 from odradek.sim.workloads.rot import JOURNALS
@@ -679,7 +678,89 @@ def _tail_garbled_after_a_kill(plan: Plan) -> Plan:
     return scene.plan
 
 
+def _journal_damaged_before_any_log(plan: Plan) -> Plan:
+    """Return a plan in which the journal of a broker is damaged before that broker has fetched any metadata."""
+    scene = _controlled_by_n4(plan.seed, 4000)
+    scene.change(short_ending=True)
+    scene.fault(0, "alone", "n3", ms=1500, way="both")
+    scene.fault(300, "kill", "n3")  # Damage to the very first journal would count as a torn write.
+    for _ in range(3):
+        scene.fault(1000, "flip_rest", "n3", files=JOURNALS)
+    scene.fault(1001, "power", "n3")
+    return scene.plan
+
+
+def _leads_again_after_a_power_cut(plan: Plan) -> Plan:
+    """Return a plan in which n1 loses power while it holds two fetches of n3, and leads again when n2 is killed. A
+    new topic causes the second fetch."""
+    scene = _controlled_by_n4(plan.seed, 7000, 3)
+    scene.change(liveness_ms=4000, short_ending=True)
+    scene.configure({"replica.lag.time.max.ms": "30000", "broker.session.timeout.ms": "9000"})
+    for _ in range(6):
+        scene.client("admin", 1, ops=1, start_ms=2810, acts=["create"])
+    for partition in range(3):
+        scene.client("steady", 1, ops=1, start_ms=6900, at=partition, **CLIENT_OPTIONS["plain"])
+    scene.fault(2800, "pause", ms=200)
+    scene.fault(2800, "refuse", ms=300)
+    scene.fault(2990, "power", down_ms=100)
+    scene.fault(5500, "kill", "n2")
+    return scene.plan
+
+
+def _registered_with_the_lost_quorum(plan: Plan) -> Plan:
+    """Return a plan in which a broker restarts while the controller that will survive the quorum is down."""
+    scene = Scene(plan.seed, 3, 12_000, 3)
+    scene.plan = dedicated(scene.plan, 3, scene.rng)
+    scene.client("plain", 300)
+    scene.client(operator.KIND, 100, ops=1, start_ms=3000, incidents=[["quorum", True]])
+    scene.fault(3010, "kill", down_ms=10)
+    scene.change(beyond=True, tied=True, short_ending=True, workloads=("operator",))
+    return scene.plan
+
+
+def _flipped_epoch_of_a_voter(plan: Plan) -> Plan:
+    """Return a plan in which a voter restarts with a damaged epoch in the last batch of its metadata log."""
+    scene = Scene(plan.seed, 3, 6000)
+    scene.change(tied=True, short_ending=True)
+    scene.configure(direct_sync_files=8, journal_range_bytes_max=1)  # The journal must not restore the batch.
+    scene.fault(3000, "flip_rest", files=f"{METADATA_LOG}/*.log", header_byte=EPOCH_BYTE)
+    scene.fault(3001, "kill")
+    return scene.plan
+
+
+def _reconnected_while_its_marker_hangs(plan: Plan) -> Plan:
+    """Return a plan in which the leader of the quorum is cut off and stopped. The write of its clean-shutdown marker
+    hangs until it has met the next leader."""
+    scene = Scene(plan.seed, 3, 11_000)
+    scene.change(short_ending=True)
+    scene.configure({"controller.quorum.fetch.timeout.ms": "2000"})
+    scene.aimed(2000, "receives BrokerHeartbeat", 0, "alone", ms=4500, way="both")
+    scene.aimed(2000, "receives BrokerHeartbeat", 2_000_000, "stop")
+    closing = "stopped without the controller's permission"
+    scene.aimed(2000, closing, 0, "hang", ms=3000)
+    scene.aimed(2000, closing, 100_000, "hang", ms=0)
+    return scene.plan
+
+
+def _repaired_before_a_retry(plan: Plan) -> Plan:
+    """Return a plan in which an idempotent producer gets no responses, until its log has been damaged and repaired."""
+    scene = Scene(plan.seed, 1, 8000)
+    scene.configure(direct_sync_files=8, journal_range_bytes_max=1)  # The journal must not restore the batch.
+    scene.client("idempotent", 50, ops=60, in_flight=3, first_sequence=0, gives_up=0.0, **CLIENT_OPTIONS["plain"])
+    scene.client(operator.KIND, 100, ops=1, start_ms=2500, incidents=[["damage", True]])
+    scene.fault(1500, "clog", ms=4500, way="out")
+    scene.fault(2400, "refuse", ms=3600)
+    scene.fault(2400, "reset", share=100, cut=0)
+    scene.change(beyond=True, short_ending=True, workloads=("operator",))
+    return scene.plan
+
+
 SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
+    "damaged-journal-without-any-log": _journal_damaged_before_any_log,
+    "fetch-waits-at-a-dead-process": _leads_again_after_a_power_cut,
+    "fetched-with-the-former-epoch": _registered_with_the_lost_quorum,
+    "retry-after-a-repair": _repaired_before_a_retry,
+    "voter-with-a-garbled-epoch": _flipped_epoch_of_a_voter,
     "eligible-after-a-garbled-tail": _tail_garbled_after_a_kill,
     "ineligible-after-a-misread-marker": _marker_damaged_while_stopped,
     "killed-before-reading-its-epoch": _eligible_replica_killed_twice,
@@ -696,7 +777,7 @@ SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
     "created-while-stopping": _stopped_while_creating,
     "cut-after-a-damaged-journal": _damaged_journal_and_log,
     "deleted-into-a-batch": _start_beyond_the_files,
-    "disowned-while-stopping": lambda plan: stopped_while_cut_off(attrs.evolve(plan, faults=())),
+    "disowned-while-stopping": _reconnected_while_its_marker_hangs,
     "elected-while-writing": _elected_again_while_writing,
     "empty-heir": _moved_while_both_replicas_are_away,
     "emptied-for-a-lost-disk": _damaged_beside_a_lost_disk,

@@ -62,7 +62,7 @@ def test_every_trace_has_an_edit_and_every_scene_a_trace():
 
 @pytest.mark.parametrize("name", RELAPSES)
 def test_a_fix_can_still_be_taken_back(name):
-    assert compile(RELAPSES[name].edit.source(), name, "exec")
+    assert all(compile(source, module, "exec") for module, source in RELAPSES[name].sources().items())
 
 
 @pytest.mark.extended
