@@ -109,5 +109,5 @@ def _weakened(image: Image, config: BrokerConfig) -> Iterator[Finding]:
         if not own or name in of_node or name not in BROKER or not _is_read(BROKER[name], config):
             continue
         if safest(BROKER[name], [in_force, own]) != in_force:
-            command = f"odradek broker alter --defaults -c {quote(f'{name}={own}')}"
+            command = f"odradek broker alter --defaults -c {name}={quote(str(own))}"
             yield _finding(WEAKENED, name=name, in_force=in_force.strip(), run=command)

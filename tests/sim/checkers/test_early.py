@@ -31,13 +31,15 @@ HASTY = {
 
 
 def hurried(nodes):
-    plan = draw_plan("early", 12_000, within=True, nodes=nodes, workloads=("transactions",) if nodes == 1 else ())
+    plan = draw_plan("early", 14_000, within=True, nodes=nodes, workloads=("transactions",) if nodes == 1 else ())
     settings = {"transactional.id.expiration.ms": "2500", "log.retention.check.interval.ms": "500"}
     if nodes > 1:
         settings |= {"broker.session.timeout.ms": "3000", "broker.heartbeat.interval.ms": "500"}
     small = {"retention.bytes": "2048"}
     topics = [attrs.evolve(one, config=one.config | small) if one.name == "brief" else one for one in plan.topics]
-    pauses = [FaultPlan(at_ms=3000 * n, kind="pause", on=f"n{n}", options={"ms": 2000}) for n in range(1, nodes + 1)]
+    pauses = [
+        FaultPlan(at_ms=3000 * n + 2500, kind="pause", on=f"n{n}", options={"ms": 2000}) for n in range(1, nodes + 1)
+    ]
     return attrs.evolve(configured(plan, settings, {}), topics=tuple(topics), faults=tuple(pauses), tied=False)
 
 
@@ -66,7 +68,7 @@ def test_a_segment_that_is_compacted_and_deleted_in_one_step_has_the_age_of_its_
     old.restore(Summary(0, 700, 6, 0, 4900, 5, 0))
     copy = old.summary._replace(size=100, max_time=5000 - age_ms)
     replica = Fake(name="t", partition=Fake(partition=0), log=Fake(name="t-0", segments=[active]))
-    node = Fake(broker=Fake(replicas=Fake(by_log={"t-0": replica}), coordinators={}))
+    node = Fake(broker=Fake(replicas=Fake(by_log={"t-0": replica}), coordinators={}, watchdog=Fake(impairment=None)))
     host = Fake(name="n1", node=node, now=Fake(wall=5000))
     plan = Fake(topics=[TopicPlan(name="t", partitions=1, config={"retention.ms": "1000"})])
     early = Early(World("1"), plan, {"n1": Fake(last_note_step=1, steps=1, changes=Fake(replicas=[]))}, {})
