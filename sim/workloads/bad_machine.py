@@ -49,8 +49,8 @@ COMPATIBLE: Final = frozenset(
 
 
 def fits(plan: Plan) -> bool:
-    """Return whether the plan has three nodes, and no damage of its own."""
-    return len(plan.nodes) == 3 and not plan.beyond
+    """Return whether the plan has three nodes."""
+    return len(plan.nodes) == 3
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
@@ -60,6 +60,7 @@ def extend(plan: Plan, rng: Random) -> Plan:
     clients = [client for client in plan.clients if client.kind not in ("mover", "registrar")]
     return attrs.evolve(
         plan,
+        beyond=False,
         faults=(),
         dead=(),
         short_ending=True,
