@@ -237,6 +237,7 @@ class Cleaner:
         log, first = running.log, running.segments[0]
         return (
             self._broker.store.logs.get(log.name) is log
+            and log.name in self._broker.replicas.by_log  # The log of a deleted topic stays open in the trash.
             and _is_usable(log)
             and log.generation == running.generation
             and log.config.compaction == running.config

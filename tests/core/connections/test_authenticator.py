@@ -11,6 +11,7 @@ from odradek.core.configs import parse_broker
 from odradek.core.limits import Limits
 from odradek.core.node import Node
 from odradek.core.quorum.identity import Identity
+from odradek.core.watchdog import peers
 from odradek.core.wire.sasl import SaslAuthenticateRequest, SaslHandshakeRequest
 from tests.support import lab_cluster as towns
 from tests.support.exchanges import creation
@@ -60,12 +61,17 @@ def test_nodes_log_in_to_one_another_and_renew_their_sessions_in_time(mechanism)
     client.send(request)
     assert town.run(2000, client.responses_waiting)
     town.run(1000)
-    before = set(town.pairs)
+    before = {
+        (node, conn)
+        for node, lab in town.labs.items()
+        for conn, link in lab.node.broker.links._by_conn.items()
+        if link.address.lane != peers.LANE  # The checks of peers open new connections on purpose.
+    }
 
     town.run(12_000)
 
     assert client.take().topics[0].error_code == 0
-    assert before <= set(town.pairs)
+    assert before and before <= set(town.pairs)
     assert all(lab.noted("logged in again") for lab in town.labs.values())
 
 
