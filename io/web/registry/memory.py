@@ -1,7 +1,7 @@
 """This module is a schema registry without a server and without a topic, for scenarios of the simulator.
 
-It has the routes and the rules of `odradek registry`. The simulator never imports `odradek.io`, so the scenario itself
-joins the two: `world.serve_http("http://localhost:8081", InMemoryRegistry())`.
+It has the routes and the rules of `odradek registry`. A scenario serves it with
+`world.serve_http("http://localhost:8081", InMemoryRegistry())`.
 """
 
 import time

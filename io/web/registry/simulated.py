@@ -1,4 +1,4 @@
-"""This module is the registry of `sim service`, which loads it by name: it also encodes samples and decodes output."""
+"""This module is the registry of `sim service`. It also encodes samples and decodes output."""
 
 from contextlib import suppress
 from typing import NamedTuple
