@@ -9,6 +9,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final, NamedTuple
 
+from odradek.sim.testing.faults import OF_DATABASES, Fault
 from odradek.sim.testing.observed import COMMIT
 from odradek.sim.testing.runs import Run
 from odradek.sim.testing.search import Findings, Forks, Search, searched
@@ -56,7 +57,7 @@ class Campaign:
         kills = aimed_kills(profile, test.seconds, bool(judge.per_key)) if "kill" in search.setup.kinds else {}
         coverage = _coverage(judge, {seed: kill.trigger for seed, kill in kills.items()})
         seeds = [*(kills if self._aims else ()), *(run.seed for run in search.runs)]
-        draw = partial(fitted_faults, profile, kinds=search.setup.kinds, seconds=test.seconds)
+        draw = partial(self._faults_of, profile, search.setup.kinds)
         runs = [Run(seed, (kills[seed],) if seed in kills else draw(seed)) for seed in seeds]
         show(f"groups: {', '.join(profile.groups) or 'none'}; checks: {'; '.join(coverage.checked) or 'stalls, skips'}")
 
@@ -66,6 +67,13 @@ class Campaign:
 
         forks.scenario = partial(scenario, test, profile, judge)
         return searched(forks, search._replace(runs=runs), show, show_result)._replace(summary=coverage)
+
+    def _faults_of(self, profile: Profile, kinds: tuple[str, ...], seed: int) -> tuple[Fault, ...]:
+        """Draw the faults of a seed. Without a database, those of databases are left out: the result of a run lacks
+        them too, and a repetition must have the same schedule."""
+        has_database = self._test.postgres_url or self._test.redis_url
+        faults = fitted_faults(profile, seed, kinds, self._test.seconds)
+        return tuple(fault for fault in faults if has_database or fault.kind not in OF_DATABASES)
 
     def _learn(self, forks: Forks, show: Callable[[str], object]) -> tuple[Profile, Judge] | Run:
         """Perform the runs without faults. Returns what they show, or the first that has failed."""

@@ -152,6 +152,16 @@ def test_a_window_of_processing_time_is_not_taken_for_a_total(tmp_path, capsys):
     assert (code, capsys.readouterr().out[:19]) == (3, "not checked: counts")
 
 
+@pytest.mark.extended
+def test_a_failed_seed_repeats_although_it_has_drawn_faults_for_a_missing_database(capsys):
+    options = "--env MODE=correct --exactly-once --faults kill,databases --seconds 15 --seed 4 --seed 5 --seed 6"
+
+    code = main([*COMMAND, *SMALL, *options.split()])
+
+    report = capsys.readouterr().out
+    assert (code, "took other steps" in report) == (2, False), report
+
+
 @pytest.mark.parametrize("session_ms", [45_000, 120_000])
 def test_some_pauses_outlast_the_session_of_the_service(session_ms):
     pauses = [fault for seed in range(8) for fault in fitted_faults(Profile({}, session_ms), seed, ("pause",), 15)]
