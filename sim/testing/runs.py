@@ -20,6 +20,7 @@ from odradek.sim.testing.virtual import patches
 from odradek.sim.testing.virtual.cluster import VirtualStage
 from odradek.sim.testing.virtual.escapes import Escaped, Escapes
 from odradek.sim.testing.virtual.lives import SCENARIO, Lives
+from odradek.sim.testing.virtual.threads import scheduler
 from odradek.sim.testing.world import PromiseBroken, World
 
 Scenario = Callable[[World], Coroutine[Any, Any, object]]
@@ -48,6 +49,8 @@ class Setup(NamedTuple):
     nodes: int
     config: dict[str, str]
     limit_s: float = LIMIT_S
+    stretches_short_waits: bool = False
+    """See `Scheduler.stretches_short_waits`. It is off for scenarios, so that their kept runs take the same steps."""
 
 
 class Run(NamedTuple):
@@ -111,6 +114,7 @@ def simulated(scenario: Scenario, setup: Setup, run: Run, home: str) -> Run:
     began, escapes = time.process_time(), Escapes()
     lives, output_path = Lives(scenario, home, escapes), os.path.join(home, OUTPUT_FILE)
     stage = VirtualStage(run.seed, setup.nodes, CONFIG | setup.config, escapes, lives, output_path, run.start_s)
+    scheduler().stretches_short_waits = setup.stretches_short_waits
     patches.before_run(str(run.seed), home)
     world = World(stage, run.seed, run.faults, setup.seconds, home, run.records_max)
     process = stage.start(SCENARIO, SCENARIO, partial(world.play, scenario), Launch({}))

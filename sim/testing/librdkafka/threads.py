@@ -23,8 +23,9 @@ THRD_TIMEDOUT: Final = 4
 SHORT_WAIT_NS: Final = 1_000_000
 SHORT_WAITS_MAX: Final = 500
 STRETCHED_WAIT_NS: Final = 50_000_000
-"""After it has lost its connections, a thread of the library may wake every millisecond, which would take nearly all of
-a run's time. After `SHORT_WAITS_MAX` such waits in a row, each lasts this long. A signal still ends it at once."""
+"""The thread of a broker that the library has decommissioned wakes every millisecond until nothing refers to that
+broker, which may be never. That would take nearly all of a long run's time. With `Scheduler.stretches_short_waits`,
+each wait after `SHORT_WAITS_MAX` such waits in a row lasts this long. A signal still ends it at once."""
 ThreadFunction: Final = ctypes.CFUNCTYPE(c_void_p, c_void_p)
 
 _threads: Final[dict[int, SimulatedThread]] = {}
@@ -120,7 +121,7 @@ def cnd_timedwait(condition: int, mutex: int, deadline: int) -> int:
     timeout_ns = max(nanoseconds_until(deadline), 1)
     state = native(current())
     state.short_waits = state.short_waits + 1 if timeout_ns <= SHORT_WAIT_NS else 0
-    if state.short_waits > SHORT_WAITS_MAX and current().origin:
+    if state.short_waits > SHORT_WAITS_MAX and current().origin and scheduler().stretches_short_waits:
         timeout_ns = STRETCHED_WAIT_NS
     return 0 if _wait(condition, mutex, timeout_ns / SECOND) else THRD_TIMEDOUT
 
