@@ -1,6 +1,7 @@
 """Writes exactly one invoice for each order. The bug: its offsets are not part of the transaction."""
 
 import json
+import signal
 import socket
 import time
 
@@ -11,6 +12,8 @@ producer = Producer({**KAFKA, "transactional.id": socket.gethostname()})
 producer.init_transactions()
 consumer = subscribed()
 while True:
+    # A watchdog: librdkafka's `send_offsets_to_transaction` can wait for ever for a broker that it has decommissioned.
+    signal.alarm(90)
     record = consumer.poll(1)
     if record is None or record.error():
         continue
