@@ -162,6 +162,9 @@ class RealStage:
     def cut(self, service: str, node: str, seconds: float) -> None:
         raise ValueError("a real network cannot be cut here")
 
+    def delay_writes(self, life: str, seconds: float) -> None:
+        raise ValueError("a real network cannot be delayed here")
+
     def strike(self, fault: str, node: str, seconds: float) -> None:
         target = self._nodes[node]
         if fault == "node-pause":

@@ -78,5 +78,9 @@ class Stage(Protocol):
     def cut(self, service: str, node: str, seconds: float) -> None:
         """Let no bytes pass between a service and a node."""
 
+    def delay_writes(self, life: str, seconds: float) -> None:
+        """Hold back what a process sends on the connections on which it has produced records. What is still held when
+        the process ends is lost. Its other connections, such as that to its group's coordinator, keep working."""
+
     def strike(self, fault: str, node: str, seconds: float) -> None:
         """Apply a fault to a node; it ends by itself."""

@@ -13,10 +13,10 @@ from typing import Final
 
 from odradek.sim.testing.faults import OF_SERVICES, Fault
 from odradek.sim.testing.following import Location
-from odradek.sim.testing.observed import ACK, COMMIT_SENT, SOURCE, Event, Partition, spans
+from odradek.sim.testing.observed import ACK, COMMIT_SENT, FAULT, SOURCE, Event, Partition, spans
 from odradek.sim.testing.services import Service
 from odradek.sim.testing.verdict.model import ServiceTest
-from odradek.sim.testing.verdict.profile import EVERY_INSTANCE, QUIET_S_MAX, Profile, moment_of
+from odradek.sim.testing.verdict.profile import DELAYED_SENDS, EVERY_INSTANCE, QUIET_S_MAX, Profile, moment_of
 from odradek.sim.testing.world import Controls, World, batches_of
 
 BURST_S: Final = 0.75
@@ -26,6 +26,8 @@ COMMIT_TIMER_MS_MIN: Final = 900
 """A service whose commits are at least this far apart is taken to commit on a timer."""
 RUSH_S: Final = 0.08
 """The time before such a commit in which inputs arrive without a break."""
+DELAY_S_MAX: Final = 20.0
+"""Sends are delayed for less than the clients' request timeout, after which they would open a new connection."""
 
 
 class Pacer:
@@ -38,6 +40,7 @@ class Pacer:
         self._profile = profile
         self._world = world
         self._client = controls.client
+        self._stage = controls.stage
         self._observed = controls.stage.observed
         self._faults = deque(sorted(controls.faults))
         self._producer_id = -1
@@ -168,10 +171,22 @@ class Pacer:
     def _begin(self, fault: Fault) -> None:
         if fault.kind not in OF_SERVICES:
             self._strike(fault, None)
+        elif fault.trigger == DELAYED_SENDS:
+            self._tasks += [asyncio.create_task(self._delay_and_kill(fault, each)) for each in self._world.services]
         elif fault.target == EVERY_INSTANCE:
             self._armed += [(fault, [service]) for service in self._world.services]
         else:
             self._armed.append((fault, self._world.services))
+
+    async def _delay_and_kill(self, fault: Fault, service: Service) -> None:
+        """Hold back the records of an instance until it has had time to commit twice, and then kill it."""
+        seconds = min(DELAY_S_MAX, 2 * (BURST_S + self._profile.commit_interval_ms / 1000))
+        text = f"had its sends delayed for {seconds:.1f} s"
+        self._observed.add(service.life, FAULT, text, detail="delay", seconds=seconds)
+        self._stage.delay_writes(service.life, seconds + POLL_S)
+        await asyncio.sleep(seconds)
+        service.kill(fault.ms / 1000)
+        await asyncio.sleep(fault.ms / 1000)
 
     def _strike_if_armed(self, event: Event) -> None:
         """This runs in the thread that has caused the event, so it leaves the fault itself to the scenario's loop."""

@@ -17,6 +17,9 @@ from odradek.sim.world.randomness import between, chosen, stream
 WRITES: Final = (observed.SEND, observed.DATABASE_COMMIT, observed.HTTP_CALL)
 AIMED: Final = (observed.COMMIT_SENT, *WRITES, observed.TRANSACTION, observed.DELIVERY, observed.COMMIT)
 """The kinds of events at which a service is killed before the random seeds, the most revealing first."""
+DELAYED_SENDS: Final = "delayed sends"
+"""The `trigger` of the kill before which the service's records stop reaching the brokers, while its commits still do.
+A service that commits without waiting for its acknowledgements then loses records, however fast it usually sends."""
 MOMENTS_OF_A_KIND_MAX: Final = 4
 EVERY_INSTANCE: Final = -1
 """The `target` of a fault that strikes each instance at that instance's next such moment."""
@@ -122,6 +125,9 @@ def aimed_kills(profile: Profile, seconds: float, overwrites: bool) -> dict[int,
             kills.append(Fault(at_ms, "kill", EVERY_INSTANCE, 0, 1000, moment))
     if overwrites and kills:
         kills.append(kills[0]._replace(at_ms=int(seconds * 1000)))
+    sends = [kill for kill in kills if kill.trigger.startswith(observed.SEND)]
+    if sends and observed.COMMIT_SENT in profile.moments:
+        kills.append(sends[0]._replace(trigger=DELAYED_SENDS))
     return dict(enumerate(kills, AIMED_SEEDS))
 
 

@@ -191,6 +191,11 @@ class VirtualStage:
         for way in ((service, node), (node, service)):
             self.net.block(way, int(seconds * 1000))
 
+    def delay_writes(self, life: str, seconds: float) -> None:
+        for connection in self.network.sockets.values():
+            if connection.process.name == life and connection.has_produced:
+                connection.delay_sending(self.world.now + int(seconds * SECOND))
+
     def strike(self, fault: str, node: str, seconds: float) -> None:
         if fault == OUTAGE:
             self.world.soon(partial(self._begin_outage, self._hosts[node], int(seconds * SECOND)))

@@ -52,6 +52,9 @@ def parse_endpoint(address: str) -> Endpoint:
 class Tap(Protocol):
     """A tap observes the bytes of one connection at the application's end."""
 
+    has_produced: bool
+    """Whether a Produce request was among the bytes that were sent."""
+
     def sent(self, data: bytes) -> None: ...
 
     def received(self, data: bytes) -> None: ...

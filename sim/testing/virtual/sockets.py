@@ -232,6 +232,17 @@ class SimulatedSocket:
             self._conn.send(not self._is_server, data)
         return len(data)
 
+    @property
+    def has_produced(self) -> bool:
+        """Whether a Produce request was sent on this socket."""
+        return self._tap is not None and self._tap.has_produced
+
+    def delay_sending(self, until_ns: int) -> None:
+        """Let nothing reach the peer before this simulated time. If the process ends first, those bytes are lost."""
+        if (conn := self._conn) is not None:
+            conn.pipes[not self._is_server].not_before = until_ns
+            self.process.at_exit(lambda: conn.reset(0))
+
     def sendall(self, data: Any, flags: int = 0) -> None:
         self.send(data)
 

@@ -303,6 +303,7 @@ class ConnectionTap:
     """Pairs the frames of one connection.  `digest` gets all bytes that are sent."""
 
     def __init__(self, conversation: Conversation | None, peer: str, digest: Any) -> None:
+        self.has_produced = False
         self._peer = peer
         self._conversation = conversation
         self._digest = digest
@@ -317,6 +318,7 @@ class ConnectionTap:
             for frame in _frames(self._out):
                 with suppress(WireError, Refused):  # The broker answers or closes; neither is an event.
                     request = decode_request(frame)
+                    self.has_produced |= request.api_key == PRODUCE
                     self._conversation.request_sent(request, self._peer)
                     if request.api_key in HANDLERS and (request.api_key != PRODUCE or request.body.acks):
                         self._waiting.append(request)

@@ -30,6 +30,13 @@ async def main():
 
 asyncio.run(main())
 """
+NEVER_FLUSHES = """
+from kafka import KafkaConsumer, KafkaProducer
+
+producer = KafkaProducer()
+for record in KafkaConsumer("orders", group_id="billing"):
+    producer.send("invoices", record.value)
+"""
 WINDOWS = """
 import asyncio
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer
@@ -91,6 +98,17 @@ def test_a_commit_before_the_flush_is_found_shrunk_and_explained(capsys):
     assert re.search(r"repeat:   sim service billing.py .* --seed \d+\n", report)
     assert "shrinking the records of seed" in progress
     assert ElementTree.parse("ci.xml").find("testsuite/testcase/failure").text == report.rstrip()
+
+
+@pytest.mark.extended
+def test_an_automatic_commit_without_a_flush_is_found(tmp_path, capsys):
+    (tmp_path / "billing.py").write_text(NEVER_FLUSHES)
+
+    code = main([*COMMAND, *SMALL])
+
+    report, progress = capsys.readouterr()
+    assert (code, report[:13]) == (2, "Data was lost"), report
+    assert "a kill at delayed sends: FAILED" in progress
 
 
 def test_a_correct_service_passes_with_a_warning_of_its_offset_reset(capsys):
