@@ -1,11 +1,13 @@
 """`sim service` tests a service without a scenario."""
 
 import re
+from types import SimpleNamespace
 from xml.etree import ElementTree
 
 import pytest
 
 from odradek.sim.main import BAD_COMMAND, main
+from odradek.sim.testing.verdict.campaign import Campaign
 from odradek.sim.testing.verdict.profile import Profile, fitted_faults
 
 SERVICE = """
@@ -56,17 +58,18 @@ async def main():
 asyncio.run(main())
 """
 WITH_SCHEMAS = """
-import asyncio, json, os
+import asyncio, errno, json, os, socket
 from urllib.request import urlopen
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer
 
 async def main():
     assert os.path.exists(os.environ["MARK"])
+    assert socket.socket().connect_ex(("localhost", 4317)) == errno.ECONNREFUSED
     async with AIOKafkaConsumer("orders", "refunds", group_id="billing") as consumer, AIOKafkaProducer() as producer:
         async for record in consumer:
             schema = json.load(urlopen(f"http://localhost:8081/schemas/ids/{record.value[4]}"))
             assert (schema.get("schemaType") == "PROTOBUF") == (record.topic == "refunds")
-            assert record.key in (b"tea", b"milk")
+            assert record.key == b"tea" if record.topic == "refunds" else record.key[5:] in (b"\\6tea", b"\\10milk")
             assert json.load(urlopen("http://pay/charges", dict(record.headers)["trace"])) == {"paid": True}
             await producer.send_and_wait(f"seen-{record.topic}", record.value)
 
@@ -143,11 +146,13 @@ def test_a_service_gets_topics_keys_headers_schemas_a_migration_and_http_replies
     fields = '[{"name": "id", "type": "int"}, {"name": "item", "type": "string"}]'
     (tmp_path / "order.avsc").write_text(f'{{"type": "record", "name": "Order", "fields": {fields}}}')
     (tmp_path / "refund.proto").write_text('syntax = "proto3"; message Refund { string refund = 1; string item = 2; }')
+    (tmp_path / "key.avsc").write_text('"string"')
     (tmp_path / "refunds").write_text('[{"refund": "refund-{n}", "item": "tea"}]')
     (tmp_path / "migrate.py").write_text("import os; os.mkdir(os.environ['MARK'])")
     (tmp_path / "billing.py").write_text(WITH_SCHEMAS)
     options = """--topic refunds --records refunds --key-field item --header trace=t-{n} --faults none
         --value-schema orders=order.avsc --value-schema refunds=refund.proto --migrate migrate.py
+        --key-schema orders=key.avsc --refuse localhost:4317
         --env MARK={home}/migrated --http http://pay/charges=201:{"paid":true}"""
 
     code = main([*COMMAND, *SMALL, *options.split()])
@@ -170,14 +175,11 @@ def test_a_window_of_processing_time_is_not_taken_for_a_total(tmp_path, capsys):
     assert (code, capsys.readouterr().out[:19]) == (3, "not checked: counts")
 
 
-@pytest.mark.extended
-def test_a_failed_seed_repeats_although_it_has_drawn_faults_for_a_missing_database(capsys):
-    options = "--env MODE=correct --exactly-once --faults kill,databases --seconds 15 --seed 4 --seed 5 --seed 6"
+@pytest.mark.parametrize("redis_url", [None, "redis://cache"])
+def test_the_schedule_has_faults_of_databases_only_with_a_database(redis_url):
+    campaign = Campaign(SimpleNamespace(postgres_url=None, redis_url=redis_url, seconds=15), aims=False)
 
-    code = main([*COMMAND, *SMALL, *options.split()])
-
-    report = capsys.readouterr().out
-    assert (code, "took other steps" in report) == (2, False), report
+    assert bool(campaign._faults_of(Profile(), ("db-cut",), 0)) == bool(redis_url)
 
 
 @pytest.mark.parametrize("session_ms", [45_000, 120_000])
