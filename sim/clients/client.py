@@ -14,9 +14,12 @@ from functools import partial
 from typing import Any, Final, NamedTuple
 
 from odradek.core.errors import ErrorCode
+from odradek.core.records.batch import check_crc, scan
 from odradek.core.types import MS, Instant, made
+from odradek.core.wire.fetch import FetchResponse
 from odradek.core.wire.membership import FindCoordinatorRequest
 from odradek.core.wire.registry import APIS
+from odradek.core.wire.share import ShareFetchResponse
 from odradek.sim.checkers.account.ledger import Ledger
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients.channel import Channel
@@ -117,6 +120,9 @@ class Client:
         """Whether the faults are over and the cluster has settled (every partition has a leader, and all live replicas
         are in sync). A request that times out then fails the run. Otherwise a successful retry could hide that a node
         has lost the request."""
+        self.retries_damaged_fetches = False
+        """Whether a response with a batch whose CRC is wrong counts as lost. A node may send bytes that were damaged
+        just after it checked them; `Host` fails the run if it sends older damage."""
         self.backs_off = False
         self.retries = 0
         self.furthest: dict[object, int] = {}
@@ -230,9 +236,12 @@ class Client:
         self._resume(self.responses)
 
     def on_response(self, place: int, body: Any) -> None:
-        for ledger in self.ledgers:
-            ledger.received(*self._requests[place], body, self._sent_at)
-        self.responses[place] = body
+        if self.retries_damaged_fetches and _has_wrong_crc(body):
+            self.world.count("damage seen by a client")
+        else:
+            for ledger in self.ledgers:
+                ledger.received(*self._requests[place], body, self._sent_at)
+            self.responses[place] = body
         self.missing -= 1
         if self.missing == 0:
             self._resume(self.responses)
@@ -345,6 +354,15 @@ class Client:
         node = at or (yield from self.connected())
         (response,) = yield made(SendRequests, (((node, body),), timeout_ms, version, True))
         return response
+
+
+def _has_wrong_crc(response: Any) -> bool:
+    """Return whether a response to Fetch or ShareFetch has a batch whose CRC is wrong."""
+    if not isinstance(response, FetchResponse | ShareFetchResponse):
+        return False
+    topics: Any = response.responses
+    fetched = [bytes(partition.records or b"") for topic in topics for partition in topic.partitions]
+    return not all(check_crc(records, at) for records in fetched for at, _ in scan(records))
 
 
 RETRIABLE: frozenset[int] = frozenset(

@@ -81,6 +81,12 @@ def attach(run: "Run") -> None:
     run.injectors += [client for client in run.clients if client.plan.kind == NAME]
     for ledger in run.ledgers:
         ledger.evidence.risks.are_accepted = False
+    run.faults.one_machine_damaged.append(partial(_expect_damage, run.clients))
+
+
+def _expect_damage(clients: list[Client]) -> None:
+    for client in clients:
+        client.retries_damaged_fetches = True
 
 
 def _play_episodes(client: Client, operator: Operator) -> Program:
