@@ -145,7 +145,9 @@ def test_the_earlier_release_refuses_data_of_a_newer_level(folder: Path, tmp_pat
         upgrade(broker)
         broker.stop()
         broker.command = earlier(str(folder / f"{RELEASE}.tar.xz"), tmp_path)
-        with pytest.raises(BrokerFailed, match=f"UNSUPPORTED_VERSION|the cluster has level {level.NEWEST}"):
+        # The first release knows no levels, and stops at the record of the era.
+        refusal = "is unknown to this release" if folder == FORMATS[0] else f"the cluster has level {level.NEWEST}"
+        with pytest.raises(BrokerFailed, match=f"UNSUPPORTED_VERSION|{refusal}"):
             broker.start()
     finally:
         broker.close()
