@@ -319,9 +319,9 @@ class Catalog:
 
     def _assign_again(self, partition: TopicPartition, now: Now, out: Out) -> None:
         """Apply a partition's metadata to its replica again, because a feature that has kept this elected replica from
-        leading may allow it now (see `RoleChange.retry`)."""
+        leading may allow it now (see `RoleChange.retry`). No replica begins to lead while the logs are closing."""
         topic_image = self._image.topics_by_id.get(partition.topic_id)
-        if topic_image is not None:
+        if topic_image is not None and not self._broker.store.committer.closing:
             self._apply_topic(topic_image, (partition.partition,), now, out)
             self._broker.replicas.following.settle(now, out)
 
