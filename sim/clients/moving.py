@@ -104,6 +104,7 @@ class Move:
         every topic of which neither cluster has lost a record. If one topic has a legitimate obstacle, the others are
         promoted without it."""
         left_out = {name for name, index in self.partitions if (name, index) not in self.tie.partitions}
+        deadline = client.world.now + PROMOTION_MS * MS
         while not self.forced and (whole := [name for name in self.topics if name not in left_out]):
             plan = PromotionPlan(NameChoice(whole), NameChoice([GROUP]), quiet_ms=300, timeout_ms=PROMOTION_MS)
             promotion = yield from self._promoted(client, plan)
@@ -111,6 +112,9 @@ class Move:
                 self.planned = [partition for partition in self.partitions if partition[0] in whole]
                 client.world.count("planned promotions")
                 return
+            if not promotion.topics and client.world.now < deadline:
+                yield Sleep(1000)  # The faults have kept the mirror from creating its topics so far.
+                continue
             topic = "" if promotion.obstacle is None else promotion.obstacle.subject.rpartition("-")[0]
             if topic not in whole or not (obstacle := self._legitimate_obstacle(promotion, topic)):
                 raise Violation("MirrorCatchesUp", promotion.failure)
