@@ -109,6 +109,7 @@ def _lose_the_start(log: LogModel) -> list[int]:
 def _lose_producers(log: LogModel) -> list[int]:
     for producer_id in (0, 1, 0, 1, 2):
         log.append(log.new_batch(times=(log.cluster.wall_ms,), **log.next_of(producer_id)))
+    log.producers[0] = log.producers[0]._replace(last_sequence=0)  # Only its first batch survives.
     return list(inflict(log, log.batches[2], "a changed record"))
 
 

@@ -48,7 +48,8 @@ def promoted_beside_a_slow_topic(policy):
 
     def promoted(client, plan):
         yield
-        return SimpleNamespace(obstacle=obstacle, failure=obstacle.text if plan.topics.has("slow") else "")
+        failure = obstacle.text if plan.topics.has("slow") else ""
+        return SimpleNamespace(obstacle=obstacle, failure=failure, topics=move.topics)
 
     move._promoted = promoted
     list(move.promoter(SimpleNamespace(world=world, advances=0)))
