@@ -52,7 +52,7 @@ from odradek.core.requests.serving import (
     for_own_requests,
     serve_own_request,
 )
-from odradek.core.types import Instant, Now
+from odradek.core.types import MS, Instant, Now
 
 SCANNED_BYTES_PER_WORK = 100
 """Scanning this many bytes of a log for producer state counts as one unit of work (see `work`)."""
@@ -166,7 +166,9 @@ class Node:
         out = Out()
         if self.life.halted:
             return out.effects
-        now = self.broker.watchdog.clock.read(now, out)
+        clock = self.broker.watchdog.clock
+        if now.wall - now.mono // MS not in clock.usual_offsets_ms:
+            now = clock.read(now, out)
         self._events[type(event)](event, now, out)
         facts = out.facts
         if facts:

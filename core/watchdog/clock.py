@@ -49,6 +49,7 @@ class WallClock:
         "_resumes_at",
         "_skew_ms_max",
         "state",
+        "usual_offsets_ms",
     )
 
     def __init__(self, config: BrokerConfig, on_jump: Callable[[Now, Out], None]) -> None:
@@ -64,6 +65,9 @@ class WallClock:
         """The offset on which a majority last agreed."""
         self._resumes_at: Instant = 0
         """Before this time, a node that is alone deletes nothing by age."""
+        self.usual_offsets_ms = range(0)
+        """While the clock is trusted: its last offset, within the rounding to milliseconds. A reading with such an
+        offset can be used without `read`, which saves each step a call."""
 
     def read(self, now: Now, out: Out) -> Now:
         """Return the time with which the node handles a step for which the driver has read `now`."""
@@ -71,7 +75,10 @@ class WallClock:
         offset_ms = self._own_offset_ms = now.wall - now.mono // MS
         if before_ms is not None and abs(offset_ms - before_ms) > self._skew_ms_max:
             self._jumped(offset_ms - before_ms, now, out)
-        return now if self._is_trusted else self.in_use(now)
+        if not self._is_trusted:
+            return self.in_use(now)
+        self.usual_offsets_ms = range(offset_ms - 1, offset_ms + 2)
+        return now
 
     def in_use(self, now: Now) -> Now:
         """Return the time that the node uses for the driver's reading `now`, without looking for a jump."""
@@ -96,6 +103,7 @@ class WallClock:
 
     def _become(self, state: ClockState) -> None:
         self.state = state
+        self.usual_offsets_ms = range(0)
         self._is_trusted = state is ClockState.CONFIRMED or (state is ClockState.ALONE and not self._resumes_at)
 
     def await_peers(self) -> None:
