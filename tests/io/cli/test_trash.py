@@ -21,7 +21,7 @@ def odradek(cluster, line, code=0):
 def test_a_transactional_topic_comes_back_after_a_kill_and_its_group_goes_on():
     from confluent_kafka import Consumer, Producer, TopicPartition  # noqa: PLC0415
 
-    with Cluster() as cluster:
+    with Cluster(config={"auto.create.topics.enable": "false"}) as cluster:
         servers = {"bootstrap.servers": cluster.bootstrap_servers}
         odradek(cluster, "topic create orders --partitions 1 --replicas 3 -c cleanup.policy=compact")
         producer = Producer(servers | {"transactional.id": "shop"})
