@@ -52,7 +52,8 @@ TraceAllows(k) ==
         \/ name = "Compare"  /\ Compare(w(1), w(2))
         \/ name = "GiveWay"  /\ GiveWay
         \/ name = "ElectUnclean" /\ ElectUnclean(w(1))
-        \/ name = "RecoverQuorum" /\ RecoverQuorum(w(1), w(2), w(3))
+        \/ name = "RecoverQuorum" /\ RecoverQuorum(w(1), w(2))
+        \/ name = "Reconcile" /\ Reconcile(w(1))
         \/ name = "Cancel"   /\ Cancel
         \/ name = "Reassign" /\ Reassign(w(1))
         \/ name = "Commit"   /\ Commit
