@@ -155,7 +155,11 @@ def measured(clients: int, in_flight: int = 1, partitions: int = 0, **settings: 
         warm_up_rounds = ROUNDS if partitions else max(ROUNDS, WARM_UP_REQUESTS // (clients * in_flight))
         rounds = [list(islice(frames, in_flight)) for _ in range(warm_up_rounds + ROUNDS)]
         # Each reading advances the clock by a microsecond, so that a busy machine makes no more timers expire.
-        with patch("time.monotonic_ns", count(time.monotonic_ns(), 1000).__next__):
+        # The wall clock keeps step, or the node would spend calls on a clock that jumps.
+        ticks = count(time.monotonic_ns(), 1000)
+        wall_offset_ns = time.time_ns() - time.monotonic_ns()
+        wall_ticks = map(wall_offset_ns.__add__, ticks)
+        with patch("time.monotonic_ns", ticks.__next__), patch("time.time_ns", wall_ticks.__next__):
             for requests in rounds[:-ROUNDS]:
                 bench.requests(requests)
             sys.settrace(counting.trace)
