@@ -14,7 +14,7 @@ RECOMMENDED_COMMAND = re.compile(r"(?<=`)odradek [^`]+(?=`)|(?<=\(see )odradek c
 
 CLUSTER_COMMAND = re.compile(
     r"odradek (?:acl|backup|broker|cluster(?! dev| serve)|consume|export|fault|group|mirror|partition|produce|quota"
-    r"|restore|sql|token|topic|txn|user)(?: |$)"
+    r"|restore|sql|token|topic|trash|txn|user)(?: |$)"
 )
 """The beginnings of the commands that connect to brokers.  The others, such as `odradek log`, have no option `-b`."""
 

@@ -11,6 +11,7 @@ import re
 import shlex
 from contextlib import redirect_stderr, redirect_stdout, suppress
 from functools import cache
+from pathlib import Path
 from unittest.mock import patch
 
 import pytest
@@ -86,7 +87,7 @@ def messages():
 def recommended():
     """The commands in all messages."""
     texts = list(messages())
-    quoted = {found[2] for text in texts for found in QUOTED.finditer(text)}
+    quoted = {" ".join(found[2].split()) for text in texts for found in QUOTED.finditer(text)}
     quoted |= {text for text in texts if re.fullmatch(rf"odradek (?:{NAMES}) [a-z][^\n]* --?[a-z][^\n]*", text)}
     return quoted
 
@@ -113,10 +114,13 @@ FILLED_IN = {
     "odradek log recover-quorum": "odradek log recover-quorum DIR --config FILE",
     "odradek log recover-quorum {} --config FILE": "odradek log recover-quorum DIR --config FILE",
     "odradek log fork": "odradek log fork DIR --id ID",
+    "odradek log dump": "odradek log dump SEGMENT",
     "odradek log repair": "odradek log repair DIR",
     "odradek log repair {}": "odradek log repair DIR",
     "odradek log verify {} -v": "odradek log verify DIR -v",
+    "odradek partition elect TOPIC:PARTITION --unclean": "odradek partition elect t:0 --unclean",
     "odradek produce": "odradek produce t",
+    "odradek produce --json": "odradek produce t --json",
     "odradek quota": "odradek quota list",
     "odradek quota set --default-client": "odradek quota set --default-client producer_byte_rate=100000000",
     "odradek schema check --against": "odradek schema check SCHEMA --against SCHEMA",
@@ -126,6 +130,7 @@ FILLED_IN = {
     "odradek topic alter {} -c cleanup.policy=compact": "odradek topic alter _schemas -c cleanup.policy=compact",
     "odradek topic alter TOPIC -c max.message.bytes=N": "odradek topic alter t -c max.message.bytes=2000000",
     "odradek topic delete-records {} --before {} --execute": "odradek topic delete-records t:0 --before 1 --execute",
+    "odradek topic replay": "odradek topic replay t --to retries",
     "odradek txn abort ID": "odradek txn abort billing",
     "odradek txn describe-producers --topic={} --partition {}": "odradek txn describe-producers -t t --partition 0",
     "odradek user": "odradek user list",
@@ -136,6 +141,8 @@ RUN_ELSEWHERE = (
     "odradek cluster add-controller",  # The scenarios add_remove_nodes and replace_disk.
     "odradek cluster remove-controller",  # The scenario replace_disk.
     "odradek mirror promote",  # The scenario moving_from_kafka.
+    "odradek topic keep-local",  # tests/core/features/tiering/test_after_snapshot.py sends its request.
+    "odradek trash restore",  # tests/io/cli/test_trash.py
     "odradek txn abort --topic",  # tests/io/tools/health/test_outages.py
 )
 """The beginnings of the commands that need a state which one healthy node does not have."""
@@ -169,11 +176,11 @@ def node(odradek, tmp_path):
         yield broker
 
 
-@pytest.mark.extended
 def test_the_commands_that_messages_recommend_succeed(odradek, node, tmp_path):
     schema = tmp_path / "schema.avsc"
     schema.write_text('"string"')
     paths = {"DIR": node.data_dir, "FILE": f"{node.home}/server.properties", "SCHEMA": schema}
+    paths["ID"] = odradek.ok("random-uuid").out.strip()
     commands = {FILLED_IN.get(command, command) for command in recommended() if not command.startswith(RUN_ELSEWHERE)}
     offline = {command for command in commands if command.startswith("odradek log ")}
     failures = {}
@@ -183,6 +190,7 @@ def test_the_commands_that_messages_recommend_succeed(odradek, node, tmp_path):
         if outcome.code:
             failures[command] = outcome.err or outcome.out
 
+    odradek.ok("topic", "create", "retries", *node.options)
     producer = Producer({"bootstrap.servers": node.bootstrap_servers, "transactional.id": "billing"} | LOGIN)
     producer.init_transactions(60)
     producer.begin_transaction()
@@ -191,12 +199,14 @@ def test_the_commands_that_messages_recommend_succeed(odradek, node, tmp_path):
     with SchemaRegistry(lambda: Client(node.bootstrap_servers, security=LOGIN)) as registry:
         odradek.ok("schema", "register", "t-value", schema, "--registry", registry.url)
         for command in sorted(commands - offline):
-            run(command, *(node.options if CLUSTER_COMMAND.match(command) else ("--registry", registry.url)))
+            other_options = ("--registry", registry.url) if command.startswith("odradek schema") else ()
+            run(command, *(node.options if CLUSTER_COMMAND.match(command) else other_options))
     node.stop()
+    paths["SEGMENT"] = min(Path(node.data_dir).rglob("*.log"))
     for command in sorted(offline):
         run(command)
 
-    assert failures == {}
+    assert not failures, "\n".join(f"{command}: {error[-300:]}" for command, error in failures.items())
 
 
 @pytest.mark.extended
