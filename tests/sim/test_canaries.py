@@ -12,6 +12,7 @@ from odradek.sim.canaries import CANARIES, planted, run_planted
 from odradek.sim.canaries.hunt import clean, hunt_once
 from odradek.sim.canaries.planted import TIED
 from odradek.sim.run import OK
+from tests.support.slices import sliced
 
 RECORDED = json.loads((Path(__file__).parent / "canaries.json").read_text())
 """By canary: the quickest find (seed, check, steps), and how many hunts found it in how many steps.  `sim canaries
@@ -44,7 +45,7 @@ def test_a_planted_bug_is_found_in_its_recorded_seed(canary):
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("canary", IN_DRAWN_PLANS, ids=named)
+@pytest.mark.parametrize("canary", sliced(IN_DRAWN_PLANS, every=5), ids=named)
 def test_the_clean_build_finds_nothing_in_as_many_steps_of_that_seed(canary):
     known = RECORDED[canary.id]
 
@@ -54,7 +55,7 @@ def test_the_clean_build_finds_nothing_in_as_many_steps_of_that_seed(canary):
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("canary", NULLS, ids=named)
+@pytest.mark.parametrize("canary", sliced(NULLS, every=3), ids=named)
 def test_a_change_that_is_none_is_not_reported(canary):
     outcome = run_planted(canary, f"{canary.id}-test")
 

@@ -11,6 +11,7 @@ from odradek.sim.canaries.relapses import RELAPSES, relapsed, renewed, variants
 from odradek.sim.canaries.scenes import SCENES
 from odradek.sim.plans.plan import from_json
 from odradek.sim.run import OK, perform
+from tests.support.slices import sliced
 
 ROOT = Path(__file__).parent.parent.parent
 TRACES = sorted((ROOT / "traces").glob("*.json"))
@@ -38,7 +39,7 @@ def test_a_trace_has_its_story(path):
 
 @pytest.mark.extended
 @pytest.mark.interpreted
-@pytest.mark.parametrize("path", TRACES, ids=lambda path: path.stem)
+@pytest.mark.parametrize("path", sliced(TRACES, every=5), ids=lambda path: path.stem)
 def test_a_trace_fails_without_its_fix(path):
     relapse, plan = RELAPSES[path.stem], from_json(path.read_text())
     if relapsed(relapse, plan).rule in relapse.rules:

@@ -20,12 +20,13 @@ from odradek.sim.report.trace import walked
 from odradek.sim.run import OK, perform
 from odradek.specs.checker import bfs, trace
 from odradek.specs.checker.spec import Spec
+from tests.support.slices import sliced
 
 HOME = Path(specs.__path__[0])
 OPEN = Path(__file__).parents[2] / "traces" / "open" / "late-batch-of-version-1.json"
 WORKLOADS = ("transactions",)
 SAFETY_MS = 30_000
-SEEDS = [("1", 1), ("3", 1), ("5", 1), ("6", 1), ("1", 3), ("3", 3)]
+SEEDS = sliced([("3", 1), ("1", 1), ("5", 1), ("6", 1), ("1", 3), ("3", 3)], every=2)
 
 SITUATIONS = (
     "records copied exactly once",

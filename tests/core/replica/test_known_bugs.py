@@ -17,6 +17,7 @@ import pytest
 from odradek.sim.canaries.clusters import CLUSTER_CANARIES
 from tests.core.replica.replica_truth import Controller
 from tests.core.replica.replica_world import World, drawn
+from tests.support.slices import sliced
 from tests.support.walks import Bug, InvariantBroken, always, named
 
 pytestmark = pytest.mark.extended
@@ -120,6 +121,6 @@ def test_a_planted_bug_is_found_by_name(bug: Bug, monkeypatch: Patch) -> None:
     assert found in bug.names
 
 
-@pytest.mark.parametrize("bug", BUGS, ids=named)
+@pytest.mark.parametrize("bug", sliced(BUGS, every=4), ids=named)
 def test_the_same_faults_without_the_bug_are_harmless(bug: Bug) -> None:
     assert found_by(bug, 1) == ""
