@@ -6,17 +6,19 @@ every `REMIND_MS` while it lasts, and when it ends.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from odradek.core.base.machine import Out
 from odradek.core.base.work import Sweep
 from odradek.core.effects import DeleteObject, GetObject, ListObjects, PutObject
 from odradek.core.events import ARCHIVED, DAMAGED, DENIED, LOCAL, MISSING, ObjectDone, ObjectFailed
+from odradek.core.features.tiering.ports import TieringServices
 from odradek.core.log.tier import untiered_bytes
 from odradek.core.types import MS, Instant, Now, Offset, TopicPartition
 
 if TYPE_CHECKING:
-    from odradek.core.features.tiering.service import Tiering
+    from odradek.core.features.tiering.leader import LedTier
 
 OPERATIONS: Final[dict[type, str]] = {PutObject: "put", GetObject: "get", DeleteObject: "delete", ListObjects: "list"}
 
@@ -123,19 +125,21 @@ class UploadBacklog:
     """A periodic measurement of the records that the leaders on this broker have not uploaded yet."""
 
     __slots__ = (
+        "_broker",
         "_goals",
+        "_led",
         "_logged_at",
         "_measured_at",
         "_seen",
-        "_tiering",
         "_usable",
         "bytes",
         "due_bytes",
         "waited_ms",
     )
 
-    def __init__(self, tiering: Tiering) -> None:
-        self._tiering = tiering
+    def __init__(self, broker: TieringServices, led: Mapping[TopicPartition, LedTier]) -> None:
+        self._broker = broker
+        self._led = led
         self.bytes = 0
         """The bytes that were not uploaded at the last measurement."""
         self.due_bytes = 0
@@ -156,12 +160,12 @@ class UploadBacklog:
     @property
     def is_behind(self) -> bool:
         """Whether an upload has been due for BEHIND_MS, or the bytes that are due exceed the free disk space."""
-        return self.waited_ms >= BEHIND_MS or 0 <= self._tiering.broker.space.usable < self.due_bytes
+        return self.waited_ms >= BEHIND_MS or 0 <= self._broker.space.usable < self.due_bytes
 
     def may_yield(self, now: Now) -> bool:
         """Return whether uploads may be slowed down for the sake of clients: they are not late, and the disk has ample
         space. The space that was used up since the last measurement counts as waiting for upload too."""
-        broker = self._tiering.broker
+        broker = self._broker
         usable, waited_ms = broker.space.usable, self.waited_ms + (now.mono - self._measured_at) // MS
         has_space = self._usable >= 0 and YIELD_SPACE_FACTOR * (self.bytes + max(0, self._usable - usable)) < usable
         return has_space and waited_ms < broker.config.remote_storage_upload_yield_ms
@@ -169,12 +173,12 @@ class UploadBacklog:
     def measure(self, now: Now, out: Out) -> None:
         """Begin to measure how much each tiered partition that this broker leads has not uploaded yet. The scheduler
         spreads this work, so the result may come later."""
-        turns = self._tiering.broker.scheduler
+        turns = self._broker.scheduler
         if self not in turns.lanes:
-            turns.run(self, Sweep(turns, self._tiering.led, self._visit, self._measured), now, out)
+            turns.run(self, Sweep(turns, self._led, self._visit, self._measured), now, out)
 
     def _visit(self, partition: TopicPartition, now: Now, out: Out) -> int:
-        led, goal = self._tiering.led.get(partition), self._goals.get(partition)
+        led, goal = self._led.get(partition), self._goals.get(partition)
         if led is None or not led.is_current or led.config.remote_log_copy_disable:
             return 1
         log = led.log
@@ -192,14 +196,14 @@ class UploadBacklog:
 
     def _measured(self, now: Now, out: Out) -> None:
         seen, self._seen = self._seen, []
-        self._measured_at, self._usable = now.mono, self._tiering.broker.space.usable
+        self._measured_at, self._usable = now.mono, self._broker.space.usable
         self.bytes = sum(size for _, size, _ in seen)
         self.due_bytes = sum(size for partition, size, goal in seen if goal and goal == self._goals.get(partition))
         self._goals = {partition: goal for partition, _, goal in seen if goal is not None}
         self.waited_ms = (now.mono - min((since for since, _ in self._goals.values()), default=now.mono)) // MS
         if self.is_behind and (self._logged_at is None or now.mono - self._logged_at >= REMIND_MS * MS):
             self._logged_at = now.mono
-            free = self._tiering.broker.space.usable
+            free = self._broker.space.usable
             out.note(BEHIND, level="warning", bytes=self.bytes, for_s=self.waited_ms // 1000, free_bytes=free)
         elif not self.is_behind and self._logged_at is not None:
             self._logged_at = None

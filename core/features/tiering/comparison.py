@@ -7,7 +7,6 @@ checksums of the two batches are compared. They cover the records, their timesta
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING
 
 from odradek.core.base.machine import Out
 from odradek.core.effects import Read
@@ -15,6 +14,8 @@ from odradek.core.errors import Refused
 from odradek.core.features.tiering.downloads import RETRY_MS, ChunkDownload, Downloads
 from odradek.core.features.tiering.formats import ChunkEntry, check_chunk
 from odradek.core.features.tiering.pages import TierPages
+from odradek.core.features.tiering.ports import TieringServices
+from odradek.core.features.tiering.store_requests import StoreCalls
 from odradek.core.log import checked
 from odradek.core.log.checked import Unchecked
 from odradek.core.log.log import Log
@@ -22,9 +23,6 @@ from odradek.core.log.reader import Probe
 from odradek.core.log.tier import Awaited, ObjectWaiter, Tier
 from odradek.core.records.batch import Header, parse, scan
 from odradek.core.types import MS, Buffer, Now, Offset
-
-if TYPE_CHECKING:
-    from odradek.core.features.tiering.service import Tiering
 
 
 class BatchComparison:
@@ -36,9 +34,9 @@ class BatchComparison:
     failure = ""
     broken = ""
 
-    def __init__(self, tiering: Tiering, log: Log, tier: Tier, offset: Offset) -> None:
-        self._broker = tiering.broker
-        self._downloads = Downloads(tiering.broker, tiering.calls, 1, for_inspection=True)
+    def __init__(self, broker: TieringServices, calls: StoreCalls, log: Log, tier: Tier, offset: Offset) -> None:
+        self._broker = broker
+        self._downloads = Downloads(broker, calls, 1, for_inspection=True)
         self._log = log
         self.tier = tier
         self.offset = offset

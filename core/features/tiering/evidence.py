@@ -334,6 +334,13 @@ class BucketChecks:
             evidence.suspect = (name, key[1])
             self.enqueue(Investigation, evidence)
 
+    def forget(self, partition: TopicPartition) -> None:
+        """Drop what is known about the uploaded records of a partition."""
+        self.replicas.pop(partition, None)
+
+    def count_repair(self) -> None:
+        self.repairs += 1
+
     def enqueue(self, kind: type[Inspection], evidence: ReplicaEvidence) -> None:
         """Let a replica wait for an inspection.  It keeps its position if it waits already."""
         if kind not in evidence.running:

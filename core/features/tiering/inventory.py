@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 from itertools import pairwise
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from odradek.core.base.machine import Out
 from odradek.core.base.work import Sweep
@@ -18,11 +18,10 @@ from odradek.core.features.tiering.era_marks import EraMarks
 from odradek.core.features.tiering.folders import ListedFolder
 from odradek.core.features.tiering.listing import Listing, NameRange, Page
 from odradek.core.features.tiering.names import ObjectName
-from odradek.core.features.tiering.receipts import Receipt, parse_receipt
+from odradek.core.features.tiering.ports import TieringServices
+from odradek.core.features.tiering.receipts import Receipt, Receipts, parse_receipt
+from odradek.core.features.tiering.store_requests import StoreCalls
 from odradek.core.types import Now, TopicPartition
-
-if TYPE_CHECKING:
-    from odradek.core.features.tiering.service import Tiering
 
 LISTINGS_MAX: Final = 16
 """The most ranges of names that are listed at a time."""
@@ -37,9 +36,18 @@ TIER_WORK: Final = 5
 class BucketInventory:
     """One listing of the bucket. It calls `then` when `folders` and `marks` are complete."""
 
-    def __init__(self, tiering: Tiering, then: Callable[[BucketInventory, Now, Out], None], now: Now) -> None:
-        image = tiering.broker.metadata.image
-        self._tiering = tiering
+    def __init__(
+        self,
+        broker: TieringServices,
+        calls: StoreCalls,
+        receipts: Receipts,
+        then: Callable[[BucketInventory, Now, Out], None],
+        now: Now,
+    ) -> None:
+        image = broker.metadata.image
+        self._broker = broker
+        self._calls = calls
+        self._receipts = receipts
         self._then = then
         self._incarnation = image.incarnation
         self._tiers = dict(image.tiers)
@@ -57,14 +65,14 @@ class BucketInventory:
 
     def begin(self, is_folder_new: bool, now: Now, out: Out) -> None:
         """Begin the listing. A folder whose name the controller has only just drawn needs none."""
-        scheduler = self._tiering.broker.scheduler
+        scheduler = self._broker.scheduler
         then = partial(self._then, self) if is_folder_new else self._list
         scheduler.run(self, Sweep(scheduler, self._tiers, self._expect_folder, then), now, out)
 
     def cancel(self) -> None:
         self._is_cancelled = True
         for listing in self._listings.values():
-            listing.is_cancelled = True
+            listing.cancel()
 
     def _expect_folder(self, partition: TopicPartition, now: Now, out: Out) -> int:
         tier = self._tiers[partition]
@@ -82,7 +90,7 @@ class BucketInventory:
         self._list_range(NameRange(self.marks.folder), self._take_marks, now, out)
 
     def _list_range(self, listed: NameRange, take: Callable[[Page, Now], str | None], now: Now, out: Out) -> None:
-        self._listings[listed] = Listing(self._tiering, listed, take, partial(self._range_ended, listed))
+        self._listings[listed] = Listing(self._broker, self._calls, listed, take, partial(self._range_ended, listed))
         self._listings[listed].request_page(now, out)
 
     def _range_ended(self, listed: NameRange, now: Now, out: Out) -> None:
@@ -103,10 +111,10 @@ class BucketInventory:
             if listed is None:
                 continue
             if isinstance(listed, Receipt):
-                self._tiering.receipts.remember(listed)
+                self._receipts.remember(listed)
             name = listed.stem if isinstance(listed, Receipt) else listed
             folder, tier = self._folder_of(name), self._tiers.get(name.partition)
-            if folder is None or self._tiering.broker.metadata.image.partition(name.partition) is None:
+            if folder is None or self._broker.metadata.image.partition(name.partition) is None:
                 skip_to = f"{name.folder}~"
                 continue
             folder.add(listed, size)
@@ -116,7 +124,7 @@ class BucketInventory:
 
     def _folder_of(self, name: ObjectName) -> ListedFolder | None:
         """Return the entry of `folders` for an object, which is created if necessary; None if it gets no entry."""
-        image, partition = self._tiering.broker.metadata.image, name.partition
+        image, partition = self._broker.metadata.image, name.partition
         folders = self.folders.get(partition, {})
         if name.generation in folders:
             return folders[name.generation]

@@ -16,8 +16,8 @@ safe, and needs no knowledge of leaders or of uploads in progress.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Mapping
-from typing import TYPE_CHECKING, Final, NamedTuple
+from collections.abc import Callable, Mapping
+from typing import Final, NamedTuple
 
 from odradek.core.base.machine import Out
 from odradek.core.effects import DeleteObject, ListObjects
@@ -25,15 +25,14 @@ from odradek.core.events import ObjectFailed
 from odradek.core.features.tiering import names
 from odradek.core.features.tiering.listing import LISTED_MAX, NameRange
 from odradek.core.features.tiering.names import ObjectName
-from odradek.core.features.tiering.receipts import parse_receipt
-from odradek.core.features.tiering.store_requests import Completion
+from odradek.core.features.tiering.pages import TierPages
+from odradek.core.features.tiering.ports import TieringServices
+from odradek.core.features.tiering.receipts import Receipts, parse_receipt
+from odradek.core.features.tiering.reconciler import Reconciler, Timeline
+from odradek.core.features.tiering.store_requests import Completion, StoreCalls
 from odradek.core.log.tier import Awaited, Tier
 from odradek.core.quorum.image import Image
 from odradek.core.types import MS, Instant, Now, Offset, TopicPartition
-
-if TYPE_CHECKING:
-    from odradek.core.features.tiering.reconciler import Timeline
-    from odradek.core.features.tiering.service import Tiering
 
 DELETES_MAX: Final = 8
 
@@ -66,12 +65,39 @@ class Janitor:
     """
 
     __slots__ = (
-        "_busy", "_horizon", "_listed", "_next", "_ranges", "_removed", "_scan_at", "_tiering", "_tiers", "deleted",
+        "_broker",
+        "_busy",
+        "_calls",
+        "_horizon",
+        "_is_disputed",
+        "_listed",
+        "_next",
+        "_pages",
+        "_ranges",
+        "_receipts",
+        "_reconciler",
+        "_removed",
+        "_scan_at",
+        "_tiers",
+        "deleted",
         "errors",
-    )  # fmt: skip
+    )
 
-    def __init__(self, tiering: Tiering) -> None:
-        self._tiering = tiering
+    def __init__(
+        self,
+        broker: TieringServices,
+        calls: StoreCalls,
+        pages: TierPages,
+        receipts: Receipts,
+        reconciler: Reconciler,
+        is_disputed: Callable[[], bool],
+    ) -> None:
+        self._broker = broker
+        self._calls = calls
+        self._pages = pages
+        self._receipts = receipts
+        self._reconciler = reconciler
+        self._is_disputed = is_disputed
         self._horizon: Horizon | None = None
         self._tiers: dict[str, Tier] = {}
         """The metadata of each partition's uploaded records as of the oldest snapshot that is still needed (the
@@ -96,14 +122,10 @@ class Janitor:
         self.proceed(now, out)
 
     def _plan(self, horizon: Horizon, now: Now) -> None:
-        broker = self._tiering.broker
+        broker = self._broker
         incarnation, before = broker.metadata.image.incarnation, self._tiers
         previous = self._horizon or horizon
-        if (
-            not incarnation
-            or horizon.timeline != self._tiering.reconciler.timeline
-            or horizon.applied < previous.applied
-        ):
+        if not incarnation or horizon.timeline != self._reconciler.timeline or horizon.applied < previous.applied:
             return
         is_first = self._horizon is None
         self._horizon = horizon
@@ -126,14 +148,14 @@ class Janitor:
 
     def proceed(self, now: Now, out: Out) -> None:
         """Delete the listed objects that are garbage, then list more objects."""
-        calls = self._tiering.calls
-        if self._horizon is not None and self._horizon.timeline != self._tiering.reconciler.timeline:
+        calls = self._calls
+        if self._horizon is not None and self._horizon.timeline != self._reconciler.timeline:
             self._listed.clear()
             if self._busy:
                 return
             self._ranges.clear()
             self._horizon, self._tiers = None, {}
-        if self._tiering.is_disputed:
+        if self._is_disputed():
             self._scan_at, self._next = now.mono, None
             self._listed.clear()
             return
@@ -182,12 +204,12 @@ class Janitor:
         if name.number > tier.number:
             return False
         if name.kind == names.MANIFEST:
-            self._tiering.pages.root(tier)  # If this bucket lacks the newest manifest, an older one is the only map.
+            self._pages.root(tier)  # If this bucket lacks the newest manifest, an older one is the only map.
             return name.text != tier.manifest
         is_page = name.kind == names.PAGE
         if is_page and name.offset <= tier.start:
             return True
-        for entries, at in self._tiering.pages.path(tier, name.offset - 1 if is_page else max(name.offset, tier.start)):
+        for entries, at in self._pages.path(tier, name.offset - 1 if is_page else max(name.offset, tier.start)):
             entry = entries[at]
             if bool(entry.level) == is_page and entry.name(name.folder, name.kind) == name.text:
                 return False
@@ -195,10 +217,10 @@ class Janitor:
 
     def _has_receipt(self, name: ObjectName) -> bool:
         """Whether the bucket has the receipt that must precede the deletion of this object. If not, it is requested."""
-        tier, current = self._tiers.get(name.folder), self._tiering.broker.metadata.image.tiers.get(name.partition)
+        tier, current = self._tiers.get(name.folder), self._broker.metadata.image.tiers.get(name.partition)
         if tier is None or current is None or current.generation != tier.generation:
             return True
-        return self._tiering.receipts.require(name.partition, tier)
+        return self._receipts.require(name.partition, tier)
 
     def _got_list(self, event: Completion, now: Now, out: Out) -> None:
         self._busy -= 1
@@ -210,12 +232,12 @@ class Janitor:
         if len(self._listed) >= LISTED_MAX:
             self._ranges.appendleft(scanned._replace(after=self._listed[-1]))
         for receipt in filter(None, map(parse_receipt, self._listed)):
-            self._tiering.receipts.remember(receipt)
+            self._receipts.remember(receipt)
         self._warn_of_unknown_folders(scanned, out)
         self.proceed(now, out)
 
     def _warn_of_unknown_folders(self, scanned: NameRange, out: Out) -> None:
-        image = self._tiering.broker.metadata.image
+        image = self._broker.metadata.image
         for folder, name in {name.folder: name for name in filter(None, map(names.parse_name, self._listed))}.items():
             tier = image.tiers.get(name.partition)
             is_known = (tier is not None and tier.generation == name.generation) or scanned.after.startswith(folder)

@@ -120,6 +120,11 @@ class LedTier:
 
     arrived = expire = visit
 
+    def propose_start(self, offset: Offset, now: Now) -> None:
+        """Propose to the controller that the partition begins at `offset` or later."""
+        self.start = max(self.start, offset)
+        self.tiering.proposals.want(self, now)
+
     def begin_upload(self, now: Now, out: Out) -> bool:
         """Begin an upload in a free slot, if that is still possible. Returns whether the slot was taken."""
         if not self.is_current or self.upload is not None or self.log.tier is None or self.proposal is not None:

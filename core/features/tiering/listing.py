@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from odradek.core.base.machine import Out
 from odradek.core.effects import ListObjects
 from odradek.core.events import ObjectFailed
-from odradek.core.features.tiering.store_requests import Completion
+from odradek.core.features.tiering.ports import TieringServices
+from odradek.core.features.tiering.store_requests import Completion, StoreCalls
 from odradek.core.types import MS, Now
-
-if TYPE_CHECKING:
-    from odradek.core.features.tiering.service import Tiering
 
 LISTED_MAX: Final = 250
 RETRY_MS_FIRST: Final = 200
@@ -36,12 +34,14 @@ class Listing:
 
     def __init__(
         self,
-        tiering: Tiering,
+        broker: TieringServices,
+        calls: StoreCalls,
         names: NameRange,
         take: Callable[[Page, Now], str | None],
         then: Callable[[Now, Out], None],
     ) -> None:
-        self._tiering = tiering
+        self._broker = broker
+        self._calls = calls
         self._remaining = names
         self._take = take
         self._then = then
@@ -52,15 +52,19 @@ class Listing:
         """Begin or continue the listing."""
         if not self.is_cancelled:
             request = ListObjects(self._remaining.folder.rstrip("/"), self._remaining.after, LISTED_MAX, None)
-            self._tiering.calls.send_request(request, self._listed, now, out)
+            self._calls.send_request(request, self._listed, now, out)
 
     expire = request_page
+
+    def cancel(self) -> None:
+        """Send no further request, and ignore the response to the last one."""
+        self.is_cancelled = True
 
     def _listed(self, event: Completion, now: Now, out: Out) -> None:
         if self.is_cancelled:
             return
         if isinstance(event, ObjectFailed):
-            self._tiering.broker.timers.set(self, now.mono + self._retry_ms * MS)
+            self._broker.timers.set(self, now.mono + self._retry_ms * MS)
             self._retry_ms = min(2 * self._retry_ms, RETRY_MS_MAX)
             return
         self._retry_ms = RETRY_MS_FIRST

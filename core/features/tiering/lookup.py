@@ -9,18 +9,16 @@ The invariant of `log.lookup` holds here too. The store is searched only for rec
 from __future__ import annotations
 
 from bisect import bisect_right
-from typing import TYPE_CHECKING
 
 from odradek.core.base.machine import Out
+from odradek.core.features.tiering.pages import TierPages
+from odradek.core.features.tiering.reading import RemoteReader
 from odradek.core.log.log import Log
 from odradek.core.log.lookup import CandidateBatch, FoundRecord, TimeLookup
 from odradek.core.log.reader import Probe
 from odradek.core.log.tier import CACHE, Tier
 from odradek.core.records.batch import parse
 from odradek.core.types import NO_TIMESTAMP, Now, Offset, WallMs
-
-if TYPE_CHECKING:
-    from odradek.core.features.tiering.service import Tiering
 
 
 class TieredLookup:
@@ -35,13 +33,15 @@ class TieredLookup:
         "_local",
         "_local_start",
         "_log",
+        "_pages",
+        "_reader",
         "_target",
-        "_tiering",
         "_upto",
     )
 
-    def __init__(self, tiering: Tiering, log: Log, target: WallMs | None, upto: Offset) -> None:
-        self._tiering = tiering
+    def __init__(self, pages: TierPages, reader: RemoteReader, log: Log, target: WallMs | None, upto: Offset) -> None:
+        self._pages = pages
+        self._reader = reader
         self._log = log
         self._target = target
         self._upto = upto
@@ -84,7 +84,7 @@ class TieredLookup:
     def _next_batch(self, tier: Tier) -> Probe | None:
         """Return the read for the next batch below the local log start offset that may hold a better match, or None if
         there is no such batch."""
-        log, pages = self._log, self._tiering.pages
+        log, pages = self._log, self._pages
         self._at = max(self._at, log.earliest)
         while self._at < log.start and (time := self._sought(tier)) is not None:
             segment = pages.first(tier, self._at, lambda entry: entry.max_time >= time and entry.base < log.start)
@@ -95,7 +95,7 @@ class TieredLookup:
             if entry is None or entry.base >= log.start:
                 self._at = min(segment.next, log.start)
                 continue
-            chunk = self._tiering.reader.chunk_at(log, entry.base)
+            chunk = self._reader.chunk_at(log, entry.base)
             positions, ends, times, _ = chunk.table
             at = next((at for at in range(bisect_right(ends, self._at), len(ends)) if times[at] >= time), None)
             if at is not None:
@@ -114,14 +114,14 @@ class TieredLookup:
         if best >= tier.max_time:
             return None
         # What lies wholly in the rest has an exact largest time.  Only the entries on the way to its start do not.
-        pages, time = self._tiering.pages, NO_TIMESTAMP
+        pages, time = self._pages, NO_TIMESTAMP
         for entries, at in pages.path(tier, self._at):
             time = max([time, *(entry.max_time for entry in entries[at:] if entry.base >= self._at)])
             if entries[at].base >= self._at or entries[at].max_time <= time:
                 break
         else:
             chunks = pages.chunk_at(tier, self._at).segment.chunks
-            _, ends, times, _ = self._tiering.reader.chunk_at(self._log, self._at).table
+            _, ends, times, _ = self._reader.chunk_at(self._log, self._at).table
             rest = times[bisect_right(ends, self._at) :]
             time = max(time, *rest, *(chunk.max_time for chunk in chunks if chunk.base > self._at))
         return time if time > best else None
@@ -132,8 +132,8 @@ class TieredLookup:
             assert self._local is not None
             self._local.learn(probe, data, now, out)
             return
-        self._tiering.reader.learn(probe, data, now, out)
-        if self._tiering.reader.holds(probe.file):
+        self._reader.learn(probe, data, now, out)
+        if self._reader.holds(probe.file):
             assert probe.time is not None
             batch = data[self._batch_range]
             self._candidate = CandidateBatch(memoryview(batch), parse(batch), probe.time, range(self._at, self._upto))

@@ -54,7 +54,7 @@ class TierProposals:
     """The queue of this node's partition leaders that want the controller to commit a finished upload or a new log
     start offset. It sends their proposals in AlterTiers requests."""
 
-    __slots__ = ("_broker", "_in_flight", "_sent", "_waiting", "wants_incarnation")
+    __slots__ = ("_broker", "_in_flight", "_sent", "_waiting", "_wants_incarnation")
 
     def __init__(self, broker: TieringServices) -> None:
         self._broker = broker
@@ -62,7 +62,7 @@ class TierProposals:
         self._sent: dict[Proposer, None] = {}
         self._in_flight = False
         """Whether a request is in flight."""
-        self.wants_incarnation = False
+        self._wants_incarnation = False
         """Whether to send even an empty AlterTiers request while the metadata has no incarnation, the random id with
         which the cluster's object names begin. Any such request makes the controller choose that id."""
 
@@ -75,6 +75,11 @@ class TierProposals:
         """Queue again the leaders whose proposals were sent."""
         self._waiting |= self._sent
         self._sent = {}
+        self.schedule(now)
+
+    def want_incarnation(self, now: Now) -> None:
+        """Request that the controller names the cluster's folder in the bucket."""
+        self._wants_incarnation = True
         self.schedule(now)
 
     def schedule(self, now: Now) -> None:
@@ -102,7 +107,9 @@ class TierProposals:
                     )
                 else:
                     tiers.append(proposal)
-        if broker.ready and (tiers or reconciled or (self.wants_incarnation and not broker.metadata.image.incarnation)):
+        if broker.ready and (
+            tiers or reconciled or (self._wants_incarnation and not broker.metadata.image.incarnation)
+        ):
             self._in_flight = True
             request = AlterTiersRequest(
                 broker_id=broker.config.node_id,

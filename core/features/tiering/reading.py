@@ -10,14 +10,20 @@ Invariant: records and their aborted transactions come from the same segment (re
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from typing import TYPE_CHECKING, Final, NamedTuple
+from collections.abc import Callable
+from typing import Final, NamedTuple
 
 from crc32c import crc32c
 
 from odradek.core.base.machine import Out
+from odradek.core.base.traffic import TierTraffic
 from odradek.core.effects import FileSlice
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.tiering.cache import CachedChunk
+from odradek.core.features.tiering.cache import CachedChunk, ChunkCache
+from odradek.core.features.tiering.evidence import BucketChecks
+from odradek.core.features.tiering.pages import TierPages
+from odradek.core.features.tiering.ports import TieringServices
+from odradek.core.features.tiering.seeding import Seeder
 from odradek.core.log.checked import Unchecked
 from odradek.core.log.log import Log
 from odradek.core.log.producer_txns import Aborted
@@ -25,9 +31,6 @@ from odradek.core.log.reader import Probe, Slice
 from odradek.core.log.tier import Awaited
 from odradek.core.records.batch import Damage, check_all
 from odradek.core.types import FileName, Instant, Now, Offset
-
-if TYPE_CHECKING:
-    from odradek.core.features.tiering.service import Tiering
 
 HOLLOW_CHUNKS_MAX: Final = 8
 """The most chunks (units of download) that one read searches for a batch that has records. If it finds none, the
@@ -37,12 +40,12 @@ consumer gets an empty batch, which only advances its position."""
 class WaitingReaders(NamedTuple):
     """An `ObjectWaiter` that stands for all readers of one log that wait for a download."""
 
-    tiering: Tiering
+    broker: TieringServices
     log: str
 
     def arrived(self, now: Now, out: Out) -> None:
         """Wake the fetches that wait for this log, because a download has ended."""
-        replica = self.tiering.broker.replicas.by_log.get(self.log)
+        replica = self.broker.replicas.by_log.get(self.log)
         if replica is not None:
             replica.poke(out)
 
@@ -50,16 +53,35 @@ class WaitingReaders(NamedTuple):
 class RemoteReader:
     """The reader of uploaded records, which all tiered logs of a node share."""
 
-    __slots__ = ("_tiering",)
+    __slots__ = (
+        "_broker",
+        "_cache",
+        "_checks",
+        "_pages",
+        "_seeder",
+        "_traffic_of",
+    )
 
-    def __init__(self, tiering: Tiering) -> None:
-        self._tiering = tiering
+    def __init__(
+        self,
+        broker: TieringServices,
+        pages: TierPages,
+        cache: ChunkCache,
+        checks: BucketChecks,
+        seeder: Seeder,
+        traffic_of: Callable[[Log], TierTraffic],
+    ) -> None:
+        self._broker = broker
+        self._pages = pages
+        self._cache = cache
+        self._checks = checks
+        self._seeder = seeder
+        self._traffic_of = traffic_of
 
     def chunk_at(self, log: Log, offset: Offset, ahead: int = 1) -> CachedChunk:
         """Return the cached chunk that holds `offset`. Raises `Awaited` if it must be downloaded first."""
         assert log.tier is not None
-        tiering = self._tiering
-        return tiering.cache.get(tiering.pages.chunk_at(log.tier, offset), tiering.traffic_of(log), ahead)
+        return self._cache.get(self._pages.chunk_at(log.tier, offset), self._traffic_of(log), ahead)
 
     def _first_batch(self, log: Log, offset: Offset) -> tuple[CachedChunk, int] | None:
         """Return the downloaded chunk that holds the first batch for a reader at `offset`, and the index of that batch
@@ -77,10 +99,10 @@ class RemoteReader:
                     break
         except Awaited as awaited:
             if awaited.download.failure:
-                self._tiering.traffic_of(log).fetch_errors += 1
+                self._traffic_of(log).fetch_errors += 1
             if awaited.download.broken:
                 raise Refused(ErrorCode.KAFKA_STORAGE_ERROR, awaited.download.failure) from None
-            awaited.wait(WaitingReaders(self._tiering, log.name))
+            awaited.wait(WaitingReaders(self._broker, log.name))
             return None
         return chunk, at
 
@@ -113,21 +135,21 @@ class RemoteReader:
         if chunk.ahead:
             self._read_ahead(log, chunk)
         if stop == len(chunk.table.ends):
-            self._tiering.cache.passed(chunk)
+            self._cache.passed(chunk)
         size = positions[stop] - positions[at]
         return Slice((FileSlice(chunk.file, positions[at], size),), size, offset, chunk.table.ends[stop - 1])
 
     def _read_ahead(self, log: Log, chunk: CachedChunk) -> None:
         """Request the next chunks. Their number doubles with each chunk that a reader goes on to."""
-        tiering, tier = self._tiering, log.tier
+        tier = log.tier
         assert tier is not None
-        cache, offset, size = tiering.cache, chunk.entry.next, chunk.entry.size
-        further = min(2 * chunk.ahead, tiering.broker.limits.tier_downloads)
+        cache, offset, size = self._cache, chunk.entry.next, chunk.entry.size
+        further = min(2 * chunk.ahead, self._broker.limits.tier_downloads)
         for _ in range(chunk.ahead):
             if offset >= log.start:
                 break
             try:
-                location = tiering.pages.chunk_at(tier, offset)
+                location = self._pages.chunk_at(tier, offset)
             except Awaited:
                 return
             offset, size = location.chunk.next, size + location.chunk.size
@@ -136,7 +158,7 @@ class RemoteReader:
             if not cache.downloads.has_free_slot:
                 return
             try:
-                cache.get(location, tiering.traffic_of(log), further)
+                cache.get(location, self._traffic_of(log), further)
             except Awaited:
                 continue
         chunk.ahead = 0
@@ -159,32 +181,32 @@ class RemoteReader:
 
     def holds(self, file: FileName) -> bool:
         """Whether a file is still in the chunk cache."""
-        return file in self._tiering.cache.by_file
+        return file in self._cache.by_file
 
     def learn(self, read: Probe | Unchecked, data: bytes, now: Now, out: Out) -> None:
         """Check bytes that were read from a cached chunk, and drop the chunk if they are damaged."""
-        chunk = self._tiering.cache.by_file.get(read.file)
+        chunk = self._cache.by_file.get(read.file)
         if chunk is None:
             return
         if read.size == chunk.entry.size and crc32c(data) == chunk.entry.crc:
             chunk.checked = now.mono
         elif read.size == chunk.entry.size or len(data) != read.size or not _is_intact(data):
             out.note("a cached copy of uploaded records is damaged, it is downloaded again", file=read.file)
-            self._tiering.cache.drop(chunk, out)
+            self._cache.drop(chunk, out)
 
     def aborted(self, file: FileName, first: Offset, upto: Offset) -> list[Aborted]:
         """The aborted transactions of a cached chunk that overlap the offsets from `first` to `upto`."""
-        return [txn for txn in self._tiering.cache.by_file[file].aborted if txn.first < upto and txn.marker >= first]
+        return [txn for txn in self._cache.by_file[file].aborted if txn.first < upto and txn.marker >= first]
 
     def confirmed_until(self, log: Log, wanted: Offset, now: Now) -> Offset:
         """Return the offset, at most `wanted`, before which the local records were read back from the bucket and may be
         deleted (see `RemoteRecords`)."""
-        return self._tiering.checks.of(log).deletable_until(wanted, now)
+        return self._checks.of(log).deletable_until(wanted, now)
 
     def want_producers(self, log: Log) -> None:
         """If the log lacks the state of producers whose records are only in the object store, schedule the download of
         that state."""
-        self._tiering.seeder.want(log)
+        self._seeder.want(log)
 
 
 def _is_intact(batches: bytes) -> bool:

@@ -13,8 +13,9 @@ has its receipt.
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from odradek.core.base.machine import Out
 from odradek.core.effects import PutObject
@@ -22,13 +23,11 @@ from odradek.core.events import ObjectDone
 from odradek.core.features.tiering import names
 from odradek.core.features.tiering.downloads import RETRY_MS
 from odradek.core.features.tiering.names import ObjectName
-from odradek.core.features.tiering.store_requests import Completion
+from odradek.core.features.tiering.ports import TieringServices
+from odradek.core.features.tiering.store_requests import Completion, StoreCalls
 from odradek.core.log.tier import Tier
 from odradek.core.quorum import level
 from odradek.core.types import MS, Instant, Now, Offset, TopicPartition
-
-if TYPE_CHECKING:
-    from odradek.core.features.tiering.service import Tiering
 
 PUTS_MAX: Final = 8
 CONTENT: Final = b"The quorum has committed the state in the name of this object.\n"
@@ -83,8 +82,17 @@ def parse_receipt(text: str) -> Receipt | None:
 class Receipts:
     """Stores the receipts that the leaders on one broker, and its janitor, have requested."""
 
-    def __init__(self, tiering: Tiering) -> None:
-        self._tiering = tiering
+    def __init__(
+        self,
+        broker: TieringServices,
+        calls: StoreCalls,
+        is_settled: Callable[[TopicPartition], bool],
+        on_put_ended: Callable[[Now, Out], None],
+    ) -> None:
+        self._broker = broker
+        self._calls = calls
+        self._is_settled = is_settled
+        self._on_put_ended = on_put_ended
         self._stored: dict[TopicPartition, Receipt] = {}
         """The newest receipt of each partition that this broker has stored, or has seen in a listing."""
         self._queue: dict[TopicPartition, None] = {}
@@ -97,11 +105,11 @@ class Receipts:
         if not self._is_needed(partition, tier):
             return True
         self._queue[partition] = None
-        self._tiering.broker.timers.set(self, self._paused_until)
+        self._broker.timers.set(self, self._paused_until)
         return False
 
     def _is_needed(self, partition: TopicPartition, tier: Tier) -> bool:
-        broker, stored = self._tiering.broker, self._stored.get(partition)
+        broker, stored = self._broker, self._stored.get(partition)
         if not broker.config.remote_storage_url or not level.reached(broker.metadata.image, level.RECEIPTS):
             return False
         return tier.number > 0 and (stored is None or not stored.covers(tier))
@@ -109,30 +117,30 @@ class Receipts:
     def remember(self, receipt: Receipt) -> None:
         """Record that the bucket has this receipt."""
         partition = receipt.stem.partition
-        tier, stored = self._tiering.broker.metadata.image.tiers.get(partition), self._stored.get(partition)
+        tier, stored = self._broker.metadata.image.tiers.get(partition), self._stored.get(partition)
         is_newer = stored is None or stored.folder != receipt.folder or stored < receipt
         if is_newer and tier is not None and tier.generation == receipt.stem.generation:
             self._stored[partition] = receipt
 
     def forget_ended_tiers(self) -> None:
         """Free the memory for partitions that have no tier any more."""
-        for partition in self._stored.keys() - self._tiering.broker.metadata.image.tiers.keys():
+        for partition in self._stored.keys() - self._broker.metadata.image.tiers.keys():
             del self._stored[partition]
 
     def expire(self, now: Now, out: Out) -> None:
         """Handle the timer: begin the next puts."""
-        tiering, image = self._tiering, self._tiering.broker.metadata.image
+        image = self._broker.metadata.image
         while self._queue and len(self._in_flight) < PUTS_MAX:
             partition = next(iter(self._queue))
             del self._queue[partition]
             tier = image.tiers.get(partition)
             if tier is None or partition in self._in_flight or not self._is_needed(partition, tier):
                 continue
-            if tiering.reconciler.is_settled(partition):
+            if self._is_settled(partition):
                 self._in_flight.add(partition)
                 receipt = receipt_of(names.folder_of(image.incarnation, partition, tier.generation), tier)
                 put = PutObject(receipt.text, (CONTENT,), None)
-                tiering.calls.send_request(put, partial(self._put_ended, receipt), now, out)
+                self._calls.send_request(put, partial(self._put_ended, receipt), now, out)
 
     def _put_ended(self, receipt: Receipt, event: Completion, now: Now, out: Out) -> None:
         partition = receipt.stem.partition
@@ -142,5 +150,5 @@ class Receipts:
         else:
             self._paused_until = now.mono + RETRY_MS * MS
         self._queue[partition] = None  # The put may have failed, or the tier may have changed meanwhile.
-        self._tiering.broker.timers.set(self, self._paused_until)
-        self._tiering.janitor.proceed(now, out)
+        self._broker.timers.set(self, self._paused_until)
+        self._on_put_ended(now, out)

@@ -19,8 +19,9 @@ the cluster, before all tiered partitions are settled.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from functools import partial
+from random import Random
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from odradek.core.base.machine import Out
@@ -29,18 +30,22 @@ from odradek.core.effects import PutObject
 from odradek.core.errors import ErrorCode
 from odradek.core.events import ObjectDone
 from odradek.core.features.tiering import era_marks, names
+from odradek.core.features.tiering.evidence import BucketChecks
 from odradek.core.features.tiering.folders import ListedFolder, folder_ahead
 from odradek.core.features.tiering.inventory import BucketInventory
 from odradek.core.features.tiering.pages import folder_in
+from odradek.core.features.tiering.ports import TieringServices
+from odradek.core.features.tiering.proposals import TierProposals
+from odradek.core.features.tiering.receipts import Receipts
 from odradek.core.features.tiering.reconciliation import DIVERGED, AttemptStage, Election, Reconciliation
-from odradek.core.features.tiering.store_requests import Completion
+from odradek.core.features.tiering.store_requests import Completion, StoreCalls
 from odradek.core.log.tier import continues
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, Now, Offset, TopicPartition
 from odradek.core.wire.tiers import KEEP_LOCAL
 
 if TYPE_CHECKING:
-    from odradek.core.features.tiering.service import Tiering
+    from odradek.core.features.tiering.leader import LedTier
 
 SILENCE_MS_MAX: Final = 3000
 WAIT_MS_MAX: Final = 30_000
@@ -68,9 +73,23 @@ class Timeline(NamedTuple):
 class Reconciler:
     """The inventory of one broker, and the reconciliations of the replicas that are elected on it."""
 
-    def __init__(self, tiering: Tiering) -> None:
-        self._tiering = tiering
-        self._broker = tiering.broker
+    def __init__(
+        self,
+        broker: TieringServices,
+        calls: StoreCalls,
+        receipts: Receipts,
+        proposals: TierProposals,
+        checks: BucketChecks,
+        led: Mapping[TopicPartition, LedTier],
+        rng: Random,
+    ) -> None:
+        self._broker = broker
+        self._calls = calls
+        self._receipts = receipts
+        self._proposals = proposals
+        self._bucket_checks = checks
+        self._led = led
+        self._rng = rng
         self._inventory_timeline: Timeline | None = None
         self._inventory: BucketInventory | None = None
         """The last complete inventory of that timeline."""
@@ -190,7 +209,7 @@ class Reconciler:
         self._mark_era(now, out)
         is_due = self._checks % REPEAT_CHECKS == 0 and self._next_inventory is None
         if is_due and (self._unresolved or self.is_superseded):
-            self._next_inventory = BucketInventory(self._tiering, self._listed, now)
+            self._next_inventory = BucketInventory(self._broker, self._calls, self._receipts, self._listed, now)
             self._next_inventory.begin(False, now, out)
 
     def follow_timeline(self, now: Now, out: Out) -> None:
@@ -210,7 +229,7 @@ class Reconciler:
             return  # The brokers' logs may still change the metadata.
         self._inventory_timeline = timeline
         if timeline.incarnation:
-            self._next_inventory = BucketInventory(self._tiering, self._listed, now)
+            self._next_inventory = BucketInventory(self._broker, self._calls, self._receipts, self._listed, now)
             self._next_inventory.begin(before == timeline._replace(incarnation=b""), now, out)
             self._broker.timers.set(self, now.mono)
 
@@ -266,7 +285,7 @@ class Reconciler:
         if marks.name_to_store is not None and not self._is_marking and self.is_all_settled:
             self._is_marking = True
             put = PutObject(marks.name_to_store, (era_marks.CONTENT,), None)
-            self._tiering.calls.send_request(put, partial(self._marked, marks, put.name), now, out)
+            self._calls.send_request(put, partial(self._marked, marks, put.name), now, out)
 
     def _marked(self, marks: era_marks.EraMarks, name: str, event: Completion, now: Now, out: Out) -> None:
         self._is_marking = False
@@ -362,7 +381,7 @@ class Reconciler:
                 election.assign_role(now, out)
                 # That counts as a change. A replica that waits for another reason would be reviewed without end.
                 self._to_review.pop(partition, None)
-            elif (led := self._tiering.led.get(partition)) is not None:
+            elif (led := self._led.get(partition)) is not None:
                 led.visit(now, out)
         self._begin_attempts(now, out)
         return REVIEW_WORK
@@ -376,7 +395,15 @@ class Reconciler:
             del self._queue[partition]
             election, folder = self._elections.get(partition), self._folder_ahead(partition)
             if election is not None and folder is not None and not (election.log.quarantined or election.log.closed):
-                attempt = Reconciliation(self._tiering, election, folder, self._inventory.marks.is_unreconciled)
+                attempt = Reconciliation(
+                    self._broker,
+                    self._calls,
+                    self._rng,
+                    self.review,
+                    election,
+                    folder,
+                    self._inventory.marks.is_unreconciled,
+                )
                 self._attempts[partition] = attempt
                 self._running.add(partition)
                 attempt.begin(now, out)
@@ -388,7 +415,7 @@ class Reconciler:
         election.hold = attempt.hold
         if attempt.result is None:
             return
-        self._tiering.proposals.want(attempt, now)
+        self._proposals.want(attempt, now)
         if self._leads(partition) and not continues(election.log, attempt.result):
             # The replica leads without having waited, and its next records would take uploaded offsets.
             self._broker.replicas.drop(partition, ErrorCode.NOT_LEADER_OR_FOLLOWER, out)
@@ -403,7 +430,7 @@ class Reconciler:
             return
         for inventory in filter(None, (self._inventory, self._next_inventory)):
             inventory.folders.get(partition, {}).pop(tier.generation, None)
-        self._tiering.checks.replicas.pop(partition, None)  # Its losses concern a manifest that is replaced.
+        self._bucket_checks.forget(partition)  # Its losses concern a manifest that is replaced.
         known_end = 0 if attempt.replaced is None else attempt.replaced.end
         out.note(ADOPTED, level="warning", **self._fields(partition), known_end=known_end, end=tier.end)
 

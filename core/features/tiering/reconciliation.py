@@ -17,7 +17,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from enum import Enum, auto
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from random import Random
+from typing import Final
 
 import attrs
 
@@ -31,14 +32,12 @@ from odradek.core.features.tiering.folders import ListedFolder, ListedManifest
 from odradek.core.features.tiering.listing import Listing, NameRange, Page
 from odradek.core.features.tiering.names import ObjectName
 from odradek.core.features.tiering.pages import TierPages, folder_in
+from odradek.core.features.tiering.ports import TieringServices
 from odradek.core.features.tiering.receipts import parse_receipt
-from odradek.core.features.tiering.store_requests import Completion
+from odradek.core.features.tiering.store_requests import Completion, StoreCalls
 from odradek.core.log.log import Log
 from odradek.core.log.tier import Awaited, Tier
 from odradek.core.types import MS, NO_PRODUCER, Buffer, Now, Offset, TopicPartition
-
-if TYPE_CHECKING:
-    from odradek.core.features.tiering.service import Tiering
 
 ABANDONED: Final = "an upload in the bucket is ignored: an unclean election has replaced its records"
 
@@ -76,9 +75,21 @@ class AttemptStage(Enum):
 class Reconciliation:
     """One attempt to reconcile a partition with `folder`. It ends with a `result`, or with the reason for a `hold`."""
 
-    def __init__(self, tiering: Tiering, election: Election, folder: ListedFolder, is_after_recovery: bool) -> None:
-        image = tiering.broker.metadata.image
-        self._tiering = tiering
+    def __init__(
+        self,
+        broker: TieringServices,
+        calls: StoreCalls,
+        rng: Random,
+        review: Callable[[TopicPartition, Now, Out], object],
+        election: Election,
+        folder: ListedFolder,
+        is_after_recovery: bool,
+    ) -> None:
+        image = broker.metadata.image
+        self._broker = broker
+        self._calls = calls
+        self._rng = rng
+        self._review = review
         self.election = election
         self.partition = election.partition
         self.leader_epoch = election.leader_epoch
@@ -93,9 +104,9 @@ class Reconciliation:
         self._folder = ListedFolder(folder.path, folder.generation, self._known.manifest)
         self._own_path = names.folder_of(image.incarnation, self.partition, folder.generation)
         self._cuts = election.keeps_log or folder.path != self._own_path
-        self._listing = Listing(tiering, NameRange(folder.path), self._take_page, self._listed)
-        self._pages = TierPages(tiering.broker, tiering.calls, for_inspection=True)
-        self._probes = Downloads(tiering.broker, tiering.calls, 1, for_inspection=True)
+        self._listing = Listing(broker, calls, NameRange(folder.path), self._take_page, self._listed)
+        self._pages = TierPages(broker, calls, for_inspection=True)
+        self._probes = Downloads(broker, calls, 1, for_inspection=True)
         self._candidates: list[ListedManifest] = []
         """The manifests that remain to be examined. The last one is being examined."""
         self._probed_until: Offset = 0
@@ -113,7 +124,7 @@ class Reconciliation:
     @property
     def is_current(self) -> bool:
         """Whether the attempt still runs, with the metadata and the log with which it began."""
-        is_same = self._tiering.broker.metadata.image.tiers.get(self.partition) == self.replaced
+        is_same = self._broker.metadata.image.tiers.get(self.partition) == self.replaced
         return is_same and not (self._listing.is_cancelled or self._log.closed or self._log.quarantined)
 
     @property
@@ -134,7 +145,7 @@ class Reconciliation:
         self._listing.request_page(now, out)
 
     def cancel(self) -> None:
-        self._listing.is_cancelled = True
+        self._listing.cancel()
 
     def _take_page(self, page: Page, now: Now) -> None:
         for text, size in page:
@@ -165,7 +176,7 @@ class Reconciliation:
                 return
             self._candidates.pop()
             self._probed_until = 0
-        self._tiering.reconciler.review(self.partition, now, out)
+        self._review(self.partition, now, out)
 
     arrived = expire = proceed
 
@@ -229,7 +240,7 @@ class Reconciliation:
             # leader that were never committed.
             return False
         if self._comparison is None or (self._comparison.tier, self._comparison.offset) != (tier, last):
-            self._comparison = BatchComparison(self._tiering, log, tier, last)
+            self._comparison = BatchComparison(self._broker, self._calls, log, tier, last)
         return self._comparison.differs(self._pages, now, out)
 
     def _producer_max(self, tier: Tier) -> int:
@@ -261,12 +272,10 @@ class Reconciliation:
         if folder_in(tier) != self._own_path:
             kept = list(formats.inherited(kept, names.incarnation_in(tier.manifest)))
         data = formats.encode_manifest(kept)
-        name = ObjectName(
-            self._own_path, kept[-1].next, self._number, self._tiering.rng.getrandbits(64), names.MANIFEST
-        )
+        name = ObjectName(self._own_path, kept[-1].next, self._number, self._rng.getrandbits(64), names.MANIFEST)
         self.stage = AttemptStage.STORING
         stored = partial(self._cut_stored, ListedManifest(name, len(data)))
-        self._tiering.calls.send_request(PutObject(name.text, (data,), None), stored, now, out)
+        self._calls.send_request(PutObject(name.text, (data,), None), stored, now, out)
 
     def _cut_stored(self, manifest: ListedManifest, event: Completion, now: Now, out: Out) -> None:
         self.stage = AttemptStage.EXAMINING
@@ -274,7 +283,7 @@ class Reconciliation:
             self._candidates[-1] = manifest
             self.proceed(now, out)
         else:
-            self._tiering.broker.timers.set(self, now.mono + RETRY_MS * MS)
+            self._broker.timers.set(self, now.mono + RETRY_MS * MS)
 
     # The end -----------------------------------------------------------------------------------------------------
 

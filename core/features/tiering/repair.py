@@ -105,7 +105,7 @@ class PartRepair:
 
     def _put_ended(self, event: Completion, now: Now, out: Out) -> None:
         if isinstance(event, ObjectDone):
-            self._evidence.checks.repairs += 1
+            self._evidence.checks.count_repair()
             offsets = {"first_offset": self._chunks[0].base, "last_offset": self._chunks[-1].next - 1}
             out.note(REPAIRED, level="warning", name=self._name, **self._evidence.log_fields, **offsets)
         self._ended(now, out)

@@ -9,18 +9,17 @@ Invariant: a log that is not `partial` recognises every retry that it would if i
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from odradek.core.base.machine import Out
 from odradek.core.base.work import Sweep
+from odradek.core.features.tiering.pages import TierPages
+from odradek.core.features.tiering.ports import TieringServices
 from odradek.core.log.log import Log
 from odradek.core.log.producer_table import ProducerTable
 from odradek.core.log.tier import Awaited, continues
 from odradek.core.replica.leader import Leader
 from odradek.core.types import Now
-
-if TYPE_CHECKING:
-    from odradek.core.features.tiering.service import Tiering
 
 PRODUCER_WORK = 8
 
@@ -45,20 +44,24 @@ class Seeder:
     """Adds the state of producers whose records are only in the object store to the logs that lack it, so that their
     retries are recognised."""
 
-    __slots__ = ("_tiering",)
+    __slots__ = (
+        "_broker",
+        "_pages",
+    )
 
-    def __init__(self, tiering: Tiering) -> None:
-        self._tiering = tiering
+    def __init__(self, broker: TieringServices, pages: TierPages) -> None:
+        self._broker = broker
+        self._pages = pages
 
     def want(self, log: Log) -> None:
         """Schedule `seed` for the node's next wake-up, if the log's producer state is incomplete."""
         if log.producers.partial:
-            self._tiering.broker.timers.set(Unseeded(self, log), 0)
+            self._broker.timers.set(Unseeded(self, log), 0)
 
     def seed(self, log: Log, now: Now, out: Out) -> None:
         """Merge the producer snapshot that was uploaded with the log's last remote segment into the log's producer
         state. After a failure, the caller must call this again."""
-        broker, tier = self._tiering.broker, log.tier
+        broker, tier = self._broker, log.tier
         replica = broker.replicas.by_log.get(log.name)
         if replica is None or replica.log is not log or log in broker.scheduler.lanes or not self._is_open(log):
             return
@@ -67,7 +70,7 @@ class Seeder:
             if not continues(log, tier):
                 return
             try:
-                table = self._tiering.pages.producers(tier)
+                table = self._pages.producers(tier)
             except Awaited as awaited:
                 if not awaited.download.failure:
                     awaited.wait(Unseeded(self, log))
@@ -88,7 +91,7 @@ class Seeder:
         return PRODUCER_WORK
 
     def _seeded(self, log: Log, generation: int, now: Now, out: Out) -> None:
-        if log.generation == generation and self._is_open(log) and self._tiering.broker.store.logs.get(log.name) is log:
+        if log.generation == generation and self._is_open(log) and self._broker.store.logs.get(log.name) is log:
             log.producers.partial = False
             log.directory.recorder.describe_again(log, now)
             out.note("producers completed from the bucket", level="debug", log=log.name)

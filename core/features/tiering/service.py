@@ -68,21 +68,23 @@ class Tiering:
         self.pages = TierPages(broker, self.calls)
         self.cache = ChunkCache(broker, self.calls)
         self._cache_cleaner = CacheCleaner(broker, self.cache, self.pages)
-        self.reader = RemoteReader(self)
+        self.led: dict[TopicPartition, LedTier] = {}
+        """The state of uploads and retention for each tiered partition that this broker leads."""
         self.checks = BucketChecks(broker, self.calls)
-        self.seeder = Seeder(self)
-        self.reconciler: Reconciler = Reconciler(self)
-        self.receipts = Receipts(self)
-        self.janitor = Janitor(self)
-        self.backlog = UploadBacklog(self)
-        self.describer: Describer | None = None
+        self.seeder = Seeder(broker, self.pages)
+        self.reader = RemoteReader(broker, self.pages, self.cache, self.checks, self.seeder, self.traffic_of)
         self.proposals = TierProposals(broker)
+        self.receipts = Receipts(broker, self.calls, self._is_settled, self._resume_janitor)
+        self.reconciler: Reconciler = Reconciler(
+            broker, self.calls, self.receipts, self.proposals, self.checks, self.led, self.rng
+        )
+        self.janitor = Janitor(broker, self.calls, self.pages, self.receipts, self.reconciler, lambda: self.is_disputed)
+        self.backlog = UploadBacklog(broker, self.led)
+        self.describer: Describer | None = None
         self.throttle = Throttle()
         """Limits the bytes per second of uploads."""
         self.tiered: dict[TopicPartition, None] = {}
         """The tiered partitions with a replica here. Those that no longer qualify stay until the next check."""
-        self.led: dict[TopicPartition, LedTier] = {}
-        """The state of uploads and retention for each tiered partition that this broker leads."""
         self.waiting_to_lead: dict[TopicPartition, Retry] = {}
         """The partitions for which this broker is elected, but must first read records back from the bucket
         (see `prepare`). Each has the callback that tries again to make it the leader."""
@@ -107,6 +109,12 @@ class Tiering:
         partition = partition_of(log.name)
         assert partition is not None
         return self.traffic.get(partition.topic_id) or self.traffic.setdefault(partition.topic_id, TierTraffic())
+
+    def _is_settled(self, partition: TopicPartition) -> bool:
+        return self.reconciler.is_settled(partition)
+
+    def _resume_janitor(self, now: Now, out: Out) -> None:
+        self.janitor.proceed(now, out)
 
     # The metadata ------------------------------------------------------------------------------------------------
 
@@ -215,9 +223,7 @@ class Tiering:
         if not 0 <= offset <= stable:
             raise Refused(ErrorCode.OFFSET_OUT_OF_RANGE, f"offset {offset} is not in 0..{stable}")
         self.reconciler.end_hold(leader.partition, offset)
-        led = self._led(leader)
-        led.start = max(led.start, offset)
-        self.proposals.want(led, now)
+        self._led(leader).propose_start(offset, now)
 
     def request_completed(self, event: Completion, now: Now, out: Out) -> None:
         """A request to the object store has ended."""
@@ -227,7 +233,7 @@ class Tiering:
         """Create a search, over remote and local records below `upto`, for the first record with a timestamp of at
         least `target` (like `Log.by_time`). If `target` is None, it finds the record with the largest timestamp (like
         `Log.by_max_time`)."""
-        return TieredLookup(self, log, target, upto)
+        return TieredLookup(self.pages, self.reader, log, target, upto)
 
     def end_of_epoch(self, log: Log, epoch: int) -> tuple[int, Offset]:
         """As `Log.end_of_epoch`, but also for an epoch that ends before the local start. Raises `Refused` with
@@ -289,8 +295,7 @@ class Tiering:
             self._quiet_until = now.mono + WARN_MS * MS
             out.note("tiered topics need remote.storage.url: this node neither uploads nor reads them", level="error")
         if config.remote_storage_url and not image.incarnation and level.reached(image, level.TIERED_STORAGE):
-            self.proposals.wants_incarnation = True
-            self.proposals.schedule(now)
+            self.proposals.want_incarnation(now)
         if self.describer is None:
             self._release(now, out)
         self.backlog.measure(now, out)
@@ -302,7 +307,7 @@ class Tiering:
         self.lead_if_waiting(partition, now, out)
         replica, led = self.broker.replicas.by_partition.get(partition), self.led.get(partition)
         if replica is None or replica.log.tier is None:
-            self.checks.replicas.pop(partition, None)
+            self.checks.forget(partition)
         else:
             self.checks.of(replica.log).visit(now, out)
         if replica is None or not replica.log.config.tiered:
