@@ -3,7 +3,18 @@
 A record passes three offsets. Below `end` it is accepted in memory, with its producer and epoch; below `written` it is
 in the page cache; below `durable` it is synced, in a segment or in the journal (`commit` decides when).
 
-Invariant: start <= end, durable <= written <= end; segments ascend, and each ends at or before the base of the next.
+Once recovery has opened a log, only its own methods change its segments. The state in memory changes at once. The order
+of the changes on the disk matters, because recovery treats missing durable bytes as corruption.
+
+Invariants:
+
+* start <= end, durable <= written <= end; segments ascend, and each ends at or before the base of the next.
+* Bytes that were ever proven durable are removed only after the journal durably records the truncation, and nothing is
+  appended until then.
+* Nothing is appended to a new file while a power cut could restore what was removed from the previous file.
+* After a truncation the producer state is that of the remaining log, either at once or when the files have been read
+  again (`rebuild`).
+* Retention removes a file only when the journal records the removal, and after a delay for its readers.
 """
 
 from __future__ import annotations
@@ -14,17 +25,18 @@ from random import Random
 from typing import TYPE_CHECKING, Final, Protocol
 
 from odradek.core.base.machine import Out
-from odradek.core.base.notes import LOG_QUARANTINED
+from odradek.core.base.notes import LOG_QUARANTINED, SEGMENTS_DELETED
 from odradek.core.base.traffic import Traffic
-from odradek.core.effects import Append, Replace, Sync
+from odradek.core.effects import Append, Effect, Remove, Replace, Sync, Truncate
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.limits import Limits
-from odradek.core.log import checked, cutting, following, reader, retention
+from odradek.core.log import checked, following, reader, retention
 from odradek.core.log import producers as producer_rules
 from odradek.core.log.checked import Checked, Unchecked
 from odradek.core.log.config import SYNC, LogConfig
 from odradek.core.log.epochs import EPOCH_MAX, Epochs
-from odradek.core.log.facts import LogMoved, LogQuarantined
+from odradek.core.log.facts import AppendsUndone, LogMoved, LogQuarantined
+from odradek.core.log.index import Summary
 from odradek.core.log.index import encode as encode_index
 from odradek.core.log.lookup import TimeLookup
 from odradek.core.log.producer_table import Producer
@@ -33,11 +45,12 @@ from odradek.core.log.producers import Duplicate, Producers
 from odradek.core.log.reader import Probe, Slice
 from odradek.core.log.rebuild import Rebuild
 from odradek.core.log.segment import Mark, Segment
-from odradek.core.log.state import UNCLEANED
+from odradek.core.log.state import UNCLEANED, Cleaned, LogState
 from odradek.core.log.tier import CACHE, RemoteRecords, Tier, hold_back
-from odradek.core.log.tokens import Appended, AppendInfo, ProducersRead, Removed, Rolled, Stored
+from odradek.core.log.tokens import Appended, AppendInfo, Dropped, ProducersRead, Removed, Rolled, Stored
 from odradek.core.log.window import Window
 from odradek.core.records.batch import CONTROL_BIT, Header, parse, place, stamp
+from odradek.core.records.thin import is_thinned
 from odradek.core.types import MS, NO_EPOCH, NO_TIMESTAMP, Instant, Now, Offset, WallMs, made
 
 if TYPE_CHECKING:
@@ -356,11 +369,56 @@ class Log:
         All or nothing.  Refuses with KAFKA_STORAGE_ERROR as `append` does, and while the log is not `steady`; with
         CORRUPT_MESSAGE for bytes that are not a batch, a wrong CRC, or a leader epoch below that of the last record
         (epochs never fall in a log, KIP-101); with OFFSET_OUT_OF_RANGE for a batch that does not begin at the log's
-        end.  A gap is refused too: after a crash it could not be told from a missing append.  If DeleteRecords moved
+        end.  A gap is refused too: after a crash it would look like a missing append.  If DeleteRecords moved
         the leader's log start into its first batch, call `reset` with the base offset of that batch, then
         `raise_start`.  `epoch_max` is the leader's epoch: a batch with a later one gets CORRUPT_MESSAGE.
         """
-        return following.append(self, buffer, now, out, epoch_max)
+        if not self.takes_batches:
+            raise self.refusal()
+        headers = following.checked_headers(buffer, self.end, self.epochs.at(self.end - 1), epoch_max)
+        first = self.end
+        at = 0
+        for header in headers:
+            stop = at + header.size
+            self.stage_unchanged(header, buffer[at:stop], now, out)
+            self.write_staged(out)
+            at = stop
+        return made(AppendInfo, (first, self.end - 1, NO_TIMESTAMP))
+
+    @property
+    def takes_batches(self) -> bool:
+        """Whether the log can take whole batches now."""
+        directory = self.directory
+        return self.steady and not (
+            self.quarantined or directory.refusal or (directory.fullness.full and not self.config.system)
+        )
+
+    def stage_unchanged(self, header: Header, batch: memoryview, now: Now, out: Out) -> None:
+        """Stage a validated batch that already has its offsets and its leader epoch. `takes_batches` must be true, and
+        the caller must then call `write_staged`. A batch that exceeds the segment size gets a segment of its own."""
+        segment, size, end = self.active, len(batch), header.next_offset
+        if segment is None or self.must_roll(segment, header, size, now):
+            self.write_staged(out)
+            segment = self.begin_segment(now, out)
+        first = self.end
+        if header.leader_epoch > self.epochs.latest or self.epochs.at(first) != header.leader_epoch:
+            # An epoch that began here without a record is replaced by the epoch of this batch.
+            self.epochs.cut_end(first)
+            self.epochs.assign(header.leader_epoch, first)
+        position = segment.size
+        segment.add(end, size, header.max_timestamp, first, self.config.index_interval_bytes, self.recent_batches)
+        self.end = end
+        if is_thinned(header):
+            self.cleaned = self.cleaned._replace(thinned_end=self.end)
+        self.size += size
+        if now.mono >= self.checked.due:
+            self.checked.wrote(first, now.mono, self.directory.limits.fetch_trust_ms)
+        if header.producer_id >= 0:
+            self.producers.replay(header, self.written, self.committed, batch)
+        if self.config.durability is SYNC:
+            segment.held.append((position, segment.size, batch))
+        self.staged.append(batch)
+        self.staged_crc = header.crc
 
     def begin_epoch(self, epoch: int) -> None:
         """Let a new leader epoch begin at the log's end."""
@@ -507,7 +565,7 @@ class Log:
     def refused(self, token: Appended, now: Now, out: Out) -> None:
         """Undo an append that failed with ENOSPC, and all later ones."""
         if token.generation == self.generation:
-            cutting.undo(self, token.base, now, out)
+            self._undo_appends(token.base, now, out)
 
     def uncovered(self) -> list[Segment]:
         """The segments with written bytes that neither a sync nor the journal covers, in order."""
@@ -615,6 +673,11 @@ class Log:
         else:
             reader.unreadable(self, probe, why, out)
 
+    def remember_window(self, base: Offset, window: Window) -> None:
+        """Keep the batch boundaries that a reader has found in the segment at `base`, in place of the oldest ones."""
+        self.windows.append((base, window))
+        del self.windows[: -reader.WINDOWS_KEPT]
+
     def by_time(self, timestamp: WallMs, upto: Offset) -> TimeLookup:
         """Look for the first record below `upto` whose timestamp is `timestamp` or later."""
         return TimeLookup(self, timestamp, upto)
@@ -652,12 +715,153 @@ class Log:
         appends are refused until the log is `steady` again, at which point `LogMoved` is emitted.  If `to` is at or
         after the log end offset, only epochs without records are removed.
         """
-        cutting.truncate(self, to, now, out)
+        if to >= self.end:
+            self.epochs.cut_end(self.end if to > self.end else to)
+            return
+        kept = bisect_right(self.bases, to) - 1
+        while kept > 0 and self.bases[kept] == to:
+            kept -= 1
+        cut = reader.boundary_of(self, self.segments[kept], to) if kept >= 0 else None
+        assert kept < 0 or cut is not None, ("locate the offset first", to)
+
+        self.generation = next(self.directory.generations)
+        effects: list[Effect] = []
+        removed = self.segments[kept + 1 :]
+        was_durable = any(segment.covered > 0 for segment in removed)
+        self._drop_segments(removed, effects)
+        del self.segments[kept + 1 :], self.bases[kept + 1 :]
+        self.active = self.segments[-1] if self.segments else None
+        if removed and self.active is not None:
+            self._reopen(self.active, effects)
+        if self.active is not None and cut is not None:
+            was_durable = was_durable or cut[0] < self.active.covered
+            self._cut_segment(self.active, cut[0], cut[1], effects)
+            to = cut[1]
+        self.windows.clear()
+        if to < self.start:
+            # The journal must record the new start with the truncation.  Otherwise, after a crash, the records appended
+            # next would lie before the log start.
+            was_durable = True
+            self.start = to
+            self.kept_start = min(self.kept_start, to)
+            self.directory.recorder.started(self)
+        self._end_at(to)
+        self.directory.recorder.expedite_removals(self, now)
+        self._emit_truncation(effects, was_durable, now, out)
+        self._roll_back_producers(to, now, out)
 
     def reset(self, start: Offset, now: Now, out: Out) -> None:
         """Remove everything.  The log is then empty and begins at `start`, which may be any offset.  Ends a
         quarantine."""
-        cutting.reset(self, start, now, out)
+        self.directory.before_reset(self, now, out)
+        self.generation = next(self.directory.generations)
+        self.lagging = False
+        self.quarantined = ""
+        self.rebuild = None
+        self.directory.recorder.log_reset(self)
+        effects: list[Effect] = []
+        skips = start > self.end
+        self._drop_segments(self.segments, effects)
+        self.segments.clear()
+        self.bases.clear()
+        self.windows.clear()
+        self.active = None
+        self.size = 0
+        self.cleaned = UNCLEANED
+        self.epochs.cut_all()
+        self.producers.clear(start)
+        self.producers.partial = self.config.tiered
+        self.start = self.end = self.written = self.durable = self.committed = self.flush_requested = start
+        self.kept_start = min(self.kept_start, start)
+        self.covered_base = self.certified_base = start
+        self.pending_end = Mark(0, start, 0, 0)
+        self.directory.recorder.started(self)
+        self.directory.recorder.expedite_removals(self, now)
+        # Only the journal records where an empty log ends: nothing may rely on it before that is durable.
+        if effects or skips:
+            self._emit_truncation(effects, True, now, out)
+        self.directory.steady(self, now, out)
+
+    def _undo_appends(self, base: Offset, now: Now, out: Out) -> None:
+        """Undo all incomplete appends, because one to the segment at `base` has failed with ENOSPC.
+
+        A power cut can restore these batches until the truncation and the removal of their new segments are durable, so
+        their epoch appends nothing before that. If followers held other batches with the same offsets and epoch, no
+        fetch would detect the difference.
+        """
+        to = self.written
+        before = self.segments[:]
+        self.undone_epoch = self.epochs.latest
+        self.truncate(to, now, out)
+        self.undone_removals += tuple([Removed(gone.file, self.generation) for gone in before[len(self.segments) :]])
+        segment = self.segment_at(base)
+        if segment is not None:
+            # The driver refuses further appends to this file until it is truncated, so truncate it even if no byte has
+            # to go.
+            out.do(Truncate(segment.file, segment.size, Dropped(self.name, segment.file)))
+        out.emit(AppendsUndone(self.name, to))
+        out.note("appends undone, the disk is full", log=self.name, to=to)
+
+    def _emit_truncation(self, effects: list[Effect], was_durable: bool, now: Now, out: Out) -> None:
+        """Emit the effects that truncate the files. If any of the removed bytes was proven durable, they are deferred
+        until the journal has recorded the truncation."""
+        if was_durable:
+            self.cutting += 1
+            self.directory.recorder.defer(self, effects, now)
+        else:
+            self.directory.removing += sum(type(effect) is Remove for effect in effects)
+            out.effects.extend(effects)
+
+    def _end_at(self, to: Offset) -> None:
+        assert self.start <= to <= self.end, (self.name, self.start, to, self.end)
+        assert not self.staged, self.name
+        self.end = to
+        self.cleaned = self.cleaned.cut(to)
+        self.lagging = any(segment.written.position < segment.size for segment in self.segments[:-1])
+        self.covered_base = min(self.covered_base, self.bases[-1] if self.bases else to)
+        self.certified_base = min(self.certified_base, self.covered_base)
+        self.pending_end = self.active.written if self.active is not None else Mark(0, to, 0, 0)
+        self.written = min(self.written, to)
+        self.durable = min(self.durable, to)
+        self.committed = min(self.committed, to)
+        self.flush_requested = min(self.flush_requested, to)
+        self.epochs.cut_end(to)
+
+    def _cut_segment(self, segment: Segment, position: int, to: Offset, effects: list[Effect]) -> None:
+        if position >= segment.size:
+            return
+        self.size -= segment.size - position
+        segment.cut(position, to)
+        # Always: the journal's description of the log may include appends that were never written.
+        self.directory.recorder.cut(self, segment.base, position)
+        effects.append(Truncate(segment.file, position, Dropped(self.name, segment.file)))
+        token = Rolled(self.name, self.generation, segment.base, segment.written)
+        effects.append(Sync(segment.file, token, behind=True))
+        self._reopen(segment, effects)
+
+    def _reopen(self, segment: Segment, effects: list[Effect]) -> None:
+        """Prepare a closed segment for further appends: remove its index file, which would become outdated, and keep
+        its index in memory."""
+        self.directory.indexes.forget(self.name, [segment])
+        if segment.index_stored:
+            effects.append(Remove(segment.index_file, Removed(segment.index_file)))
+            segment.index_stored = False
+
+    def _drop_segments(self, segments: list[Segment], effects: list[Effect]) -> None:
+        self.directory.indexes.forget(self.name, segments)
+        for segment in segments:
+            self.size -= segment.size
+            self.directory.recorder.gone(self, segment.base)
+            effects.append(Remove(segment.file, Removed(segment.file, self.generation)))
+            if segment.index_stored:
+                effects.append(Remove(segment.index_file, Removed(segment.index_file)))
+
+    def _roll_back_producers(self, to: Offset, now: Now, out: Out) -> None:
+        if self.rebuild is None and self.producers.undo(to):
+            return
+        self.producers.clear(to)
+        self.rebuild = Rebuild(self)
+        self.rebuild.read_next(now, out)
 
     def producers_read(self, token: ProducersRead, data: bytes, now: Now, out: Out) -> None:
         """Pass the bytes of a completed read to the rebuild of the producer state. A read for an earlier rebuild is
@@ -670,7 +874,24 @@ class Log:
         if self.rebuild is not None and token.generation == self.rebuild.generation:
             self.rebuild.unreadable(token, why, now, out)
 
-    # Retention ---------------------------------------------------------------------------------------------------
+    def rebuild_completed(self, producers: Producers, now: Now, out: Out) -> None:
+        """Adopt the producer state that `rebuild` has read from the files."""
+        producers.clear_undo(self.end)
+        producers.cut_start(self.start)
+        producers.partial = self.config.tiered
+        self.producers = producers
+        self.rebuild = None
+        self.directory.steady(self, now, out)
+        out.emit(LogMoved(self.name))
+        out.note("producer state read again after a truncation", log=self.name, producers=len(producers))
+
+    def rebuild_failed(self, why: str, now: Now, out: Out) -> None:
+        """Quarantine the log, because `rebuild` has met bytes that are unreadable or damaged."""
+        self.rebuild = None
+        self.quarantine(why, out)
+        self.directory.steady(self, now, out)
+
+    # Retention and compaction ------------------------------------------------------------------------------------
 
     def advance_start(self, offset: Offset, high_watermark: Offset, now: Now, out: Out) -> None:
         """Move the log start to `offset` for DeleteRecords, so that earlier records are no longer served.
@@ -679,7 +900,19 @@ class Log:
         closed or has failed.  Segments wholly before `offset` are removed.  An offset at or below the current start
         changes nothing.
         """
-        retention.advance_start(self, offset, high_watermark, now, out)
+        if offset > high_watermark or offset < 0:
+            raise Refused(ErrorCode.OFFSET_OUT_OF_RANGE, f"offset {offset} is not in 0..{high_watermark}")
+        if offset <= self.start:
+            return
+        if self.closed:
+            raise self.refusal()
+
+        # Deleting all records should free their space.  Only a closed segment can be removed, so roll the active one.
+        active = self.active
+        is_ordinary = not (self.config.system or self.config.tiered or self.cleaning or self.quarantined)
+        if is_ordinary and offset >= self.end and active is not None and active.size == active.written.position:
+            self.roll(now, out)
+        self._start_at(offset, now, out)
 
     def raise_start(self, offset: Offset, now: Now, out: Out) -> None:
         """Follow the leader's log start: begin at `offset`, or at this log's own end if that is smaller.
@@ -687,7 +920,7 @@ class Log:
         The start never moves back.  A follower whose end lies before the leader's start must `reset` to that start,
         because the records that it gets next do not follow those it has.
         """
-        retention.advance_start(self, min(offset, self.end), self.end, now, out)
+        self.advance_start(min(offset, self.end), self.end, now, out)
 
     def retain(self, now: Now, high_watermark: Offset, out: Out) -> None:
         """Remove segments that are too old, or too many, oldest first.  A segment that reaches beyond the high
@@ -696,7 +929,79 @@ class Log:
         The age of a segment is that of its largest timestamp, or of its creation if it has none.  If the active segment
         is expired, it is rolled first (KAFKA-5634: never above the high watermark).
         """
-        retention.retain(self, now, high_watermark, out)
+        if self.cleaning:
+            self.next_retention = now.mono  # The pass would lose its inputs.  Its end calls this again.
+            return
+        config = self.config
+        self.next_retention = now.mono + config.retention_check_ms * MS
+        if self.quarantined or self.closed:
+            return
+        if now.may_expire:
+            self.producers.expire(now.wall - config.producer_expiration_ms)
+        if not self.segments:
+            return
+        if retention.must_close_active_segment(self, now):
+            self.roll(now, out)
+        start = retention.retained_start(self, now, high_watermark)
+        if start == self.start and not retention.is_purged(self, self.segments[0]):
+            return
+
+        if start >= self.end:
+            self.roll(now, out)  # The active segment is removed too.
+        self._start_at(start, now, out)
+
+    def _start_at(self, offset: Offset, now: Now, out: Out) -> None:
+        self.start = offset
+        self.epochs.cut_start(offset)
+        self.producers.cut_start(offset)
+        count = 0
+        while count < len(self.segments) - 1 and self.segments[count].next <= offset:
+            count += 1
+        gone = self.segments[:count]
+        del self.segments[:count], self.bases[:count]
+        self.size -= sum(segment.size for segment in gone)
+        self.windows = [pair for pair in self.windows if not self.bases or pair[0] >= self.bases[0]]
+
+        self.directory.recorder.started(self)
+        if gone:
+            self.directory.indexes.forget(self.name, gone)
+            self.directory.recorder.schedule_removal(self, gone, now)
+            size = sum(segment.size for segment in gone)
+            out.note(
+                SEGMENTS_DELETED, log=self.name, count=len(gone), first_offset=gone[0].base, start=offset, bytes=size
+            )
+
+    def swap(
+        self, revision: int, copies: tuple[tuple[Summary, Mark], ...], clean_end: Offset, horizon: WallMs, now: Now
+    ) -> None:
+        """Replace consecutive closed segments by their compacted `copies`, which must be durable and cover the same
+        offsets. `clean_end` and `horizon` become the `end` and `horizon` of `cleaned`.
+
+        One entry of the journal names all new segments, and the old files are removed only when that entry is durable.
+        So a crash leaves either the old segments or the new ones.
+        """
+        first, end = copies[0][0].base, copies[-1][0].next
+        span = slice(bisect_left(self.bases, first), bisect_left(self.bases, end))
+        old = self.segments[span]
+        assert (old[0].base, old[-1].next) == (first, end)
+        assert old[-1] is not self.active
+
+        new = [Segment(self.name, summary.base, summary.created, revision) for summary, _ in copies]
+        for segment, (summary, mark) in zip(new, copies, strict=True):
+            segment.restore(summary)
+            segment.settle(mark)
+            segment.index_stored = True
+        self.segments[span] = new
+        self.bases[span] = [segment.base for segment in new]
+        self.size += sum(segment.size for segment in new) - sum(segment.size for segment in old)
+        self.windows = [pair for pair in self.windows if pair[0] >= end]
+        self.cleaned = Cleaned(clean_end, max(self.cleaned.thinned_end, clean_end), horizon)
+        self.directory.indexes.forget(self.name, old)
+        # Not up to `end`: after `clean_end` the aborted records are still there (KAFKA-13727).
+        self.producers.txns.forget_aborted(clean_end)
+
+        revisions = tuple((segment.base, revision) for segment in new)
+        self.directory.recorder.swapped(self, LogState(first, end, copies, (), b"", revisions, self.cleaned), old, now)
 
     def configure(self, config: LogConfig, now: Now) -> None:
         """Apply new settings from now on."""

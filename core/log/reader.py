@@ -272,8 +272,7 @@ def learn(log: Log, probe: Probe, data: bytes, out: Out) -> None:
         segment.index.learn(offset, window.close, time, 1)
     if beyond == 0 and window.close < segment.written.position:
         _remember(log, segment, probe.goal, Landmark(offset, window.close, segment.written.position))
-    log.windows.append((segment.base, window))
-    del log.windows[:-WINDOWS_KEPT]
+    log.remember_window(segment.base, window)
 
 
 def _remember(log: Log, segment: Segment, offset: Offset, landmark: Landmark) -> None:

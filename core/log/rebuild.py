@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING
 
 from odradek.core.base.machine import Out
 from odradek.core.effects import Read
-from odradek.core.log.facts import LogMoved
 from odradek.core.log.producer_txns import MARKER_BYTES_MAX
 from odradek.core.log.producers import Producers
 from odradek.core.log.segment import Segment
@@ -42,7 +41,7 @@ class Rebuild:
         log = self.log
         segment = self._segment()
         if segment is None:
-            self._end(now, out)
+            log.rebuild_completed(self.producers, now, out)
             return
         size = min(max(log.directory.limits.recovery_read_bytes, MARKER_BYTES_MAX), segment.size - self._at)
         out.do(Read(segment.file, self._at, size, ProducersRead(log.name, self.generation, segment.base, self._at)))
@@ -66,9 +65,7 @@ class Rebuild:
         log = self.log
         segment = log.segment_at(token.base)
         if segment is not None and not self._replay(segment, data):
-            log.rebuild = None
-            log.quarantine(f"no batch at byte {self._at} of {segment.file}", out)
-            log.directory.steady(log, now, out)
+            log.rebuild_failed(f"no batch at byte {self._at} of {segment.file}", now, out)
             return
         self.read_next(now, out)
 
@@ -97,18 +94,4 @@ class Rebuild:
         if log.segment_at(token.base) is None:
             self.read_next(now, out)
             return
-        log.rebuild = None
-        log.quarantine(f"reading segment {token.base} at byte {token.at} failed: {why}", out)
-        log.directory.steady(log, now, out)
-
-    def _end(self, now: Now, out: Out) -> None:
-        log = self.log
-        producers = self.producers
-        producers.clear_undo(log.end)
-        producers.cut_start(log.start)
-        producers.partial = log.config.tiered
-        log.producers = producers
-        log.rebuild = None
-        log.directory.steady(log, now, out)
-        out.emit(LogMoved(log.name))
-        out.note("producer state read again after a truncation", log=log.name, producers=len(producers))
+        log.rebuild_failed(f"reading segment {token.base} at byte {token.at} failed: {why}", now, out)

@@ -162,3 +162,23 @@ class Segment:
         self.recent.add(end, size, recent_batches)
         self.size = at + size
         self.next = end
+
+    def cut(self, position: int, to: Offset) -> None:
+        """Forget the batches from the file position `position` on, the first of which begins at offset `to`."""
+        self.size = position
+        self.next = to
+        self.recent.cut(position)
+        if self.recent.close != position:
+            self.recent = Window(to, position)
+        self.index.cut(position)
+        self.since_entry = 0
+        # `max_time` stays as an upper bound: lookups can deal with a value that is too large.
+        while self.held and self.held[-1][1] > position:
+            self.held.pop()
+        self.covered = min(self.covered, position)
+        bare = Mark(position, to, position, 0)
+        if self.written.position > position:
+            self.written = bare
+        # Until the file is synced again, the disk may still hold the removed bytes.
+        self.durable = Mark(0, self.base, 0, 0)
+        self.stale = True

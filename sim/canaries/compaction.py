@@ -5,7 +5,6 @@ from typing import Any, Final
 
 import attrs
 
-from odradek.core.log import swap
 from odradek.core.log.log import Log
 from odradek.core.log.replay import LogPicture
 from odradek.core.maintenance.compaction import choice
@@ -38,13 +37,13 @@ def _markers_have_keys() -> list[Patch]:
 def _index_dropped_to_the_end() -> list[Patch]:
     """Plant a bug: when compaction swaps in its new segments, the log forgets all aborted transactions up to the end of
     those segments (KAFKA-13727)."""
-    original = swap.replace
+    original = Log.swap
 
-    def replace(log: Log, revision: int, copies: Any, *more: Any) -> None:
+    def swap(log: Log, revision: int, copies: Any, *more: Any) -> None:
         original(log, revision, copies, *more)
         log.producers.txns.forget_aborted(copies[-1][0].next)
 
-    return [Patch(swap, "replace", replace)]
+    return [Patch(Log, "swap", swap)]
 
 
 def _unbounded() -> list[Patch]:

@@ -271,13 +271,13 @@ def _longer_memory() -> list[Patch]:
 
 def _sweeps_twice() -> list[Patch]:
     """Patch in a harmless change: retention processes every log twice in a row."""
-    original = retention.retain
+    original = Log.retain
 
     def retain(log: Any, now: Any, high_watermark: int, out: Any) -> None:
         original(log, now, high_watermark, out)
         original(log, now, high_watermark, out)
 
-    return [Patch(retention, "retain", retain)]
+    return [Patch(Log, "retain", retain)]
 
 
 # Conditions --------------------------------------------------------------------------------------------------------

@@ -482,7 +482,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "return silent * (len(silent) >= self.leader.min_isr) if self.leader.under_min_isr",
         "CommittedOffsetKept",
     )._replace(later_fixes=(ELECTS_AT_ONCE,)),
-    "undone-and-back": _without("core.log.cutting", "log.undone_epoch = log.epochs.latest", "pass", "CommittedStable"),
+    "undone-and-back": _without("core.log.log", "self.undone_epoch = self.epochs.latest", "pass", "CommittedStable"),
     "undone-below-the-start": _without("core.node", "replica.undone(now, out)", "pass", "HighWithinLog"),
     "undone-in-a-new-segment": _without("core.log.log", "(self.undone_removals or ", "(", "FullDiskRecovers"),
     "unfenced-before-it-knew": _without(

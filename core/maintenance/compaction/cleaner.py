@@ -16,7 +16,6 @@ from odradek.core.base.machine import Out
 from odradek.core.base.notes import LOG_COMPACTED
 from odradek.core.base.work import Sweep
 from odradek.core.effects import Clean, Remove, StopCleaning
-from odradek.core.log import swap
 from odradek.core.log.config import CompactionConfig
 from odradek.core.log.log import Log
 from odradek.core.log.segment import Segment, index_file, log_file
@@ -248,7 +247,7 @@ class Cleaner:
         log = running.log
         before = sum(segment.size for segment in running.segments if segment.base < result.clean_end)
         after = sum(summary.size for summary, _ in result.outputs)
-        swap.replace(log, running.job.revision, result.outputs, result.clean_end, result.horizon, now)
+        log.swap(running.job.revision, result.outputs, result.clean_end, result.horizon, now)
         self.backoffs.pop(log.name, None)
         self.last, self.last_ms = result._replace(outputs=()), (now.mono - running.began) // MS
         self.passes += 1

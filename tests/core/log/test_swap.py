@@ -9,7 +9,6 @@ import pytest
 
 from odradek.core.base.machine import Out
 from odradek.core.errors import Refused
-from odradek.core.log import swap
 from odradek.core.log.config import Durability
 from odradek.core.maintenance.compaction.copying import clean
 from odradek.core.records.batch import check_all, scan
@@ -36,7 +35,7 @@ def compact(world: World, revision: int, rng: Random) -> bool:
     for name in list(files)[len(inputs) :]:
         file = world.disk.files[name] = File()
         file.cache, file.platter = files[name], bytearray(files[name])
-    swap.replace(log, revision, result.outputs, result.clean_end, result.horizon, world.now)
+    log.swap(revision, result.outputs, result.clean_end, result.horizon, world.now)
     return True
 
 

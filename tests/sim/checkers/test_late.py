@@ -75,7 +75,7 @@ def damaged_and_tiered():
 
 COMMIT, FOLLOWERS, REPLICAS = "log.commit", "replica.followers", "replica.replicas"
 NEGLECTS = {
-    "RetentionKept": (alone, "log.log", "retention.retain(self, now, high_watermark, out)", "pass"),
+    "RetentionKept": (alone, "log.log", "retention.retained_start(self, now, high_watermark)", "self.start"),
     "FilesRemoved": (alone, "log.recorder", "file_delete_delay_ms * MS", "file_delete_delay_ms * MS * 100"),
     "WaitsForTheDisk": (alone, COMMIT, "if self.recorder.urgent and", "if False and"),
     "RoomNoticed": (alone, COMMIT, "(other := self.fullness.retry_due)", "(other := None)"),

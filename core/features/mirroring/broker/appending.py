@@ -16,7 +16,6 @@ from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.mirroring.broker import batches, source_epochs
 from odradek.core.features.mirroring.feature import MIRRORING
-from odradek.core.log import following
 from odradek.core.log.producer_txns import ALL_PRODUCERS
 from odradek.core.records.batch import Header
 from odradek.core.records.thin import FILLER_OFFSETS_MAX
@@ -102,7 +101,7 @@ class PartitionAppend:
     def _append(self, leader: Leader, now: Now, out: Out) -> AppendStep:
         request, log = self.request, leader.log
         self._check_position(leader)
-        if log.closed or (log.steady and not following.is_ready(log)):
+        if log.closed or (log.steady and not log.takes_batches):
             raise log.refusal()
         if not log.steady:
             return AppendStep.BLOCKED

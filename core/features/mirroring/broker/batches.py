@@ -11,7 +11,6 @@ from typing import Final
 
 from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.log import following
 from odradek.core.log.producer_txns import ALL_PRODUCERS, MARKER_BYTES_MAX
 from odradek.core.records import batch as b
 from odradek.core.records import thin
@@ -89,7 +88,7 @@ def stage(leader: Leader, header: Header, batch: memoryview, now: Now, out: Out)
         batch[: b.HEADER_BYTES] = b.pack(header._replace(attributes=header.attributes & ~b.DELETE_HORIZON_BIT))
         b.seal(batch)
     b.place(batch, header.base_offset, leader.epoch)
-    following.stage(log, b.parse(batch), batch, now, out)
+    log.stage_unchanged(b.parse(batch), batch, now, out)
 
 
 def fill(leader: Leader, end: Offset, now: Now, out: Out) -> None:
@@ -98,4 +97,4 @@ def fill(leader: Leader, end: Offset, now: Now, out: Out) -> None:
     log = leader.log
     while log.end < end:
         filler = thin.filler(log.end, min(end, log.end + thin.FILLER_OFFSETS_MAX), leader.epoch, purged=False)
-        following.stage(log, b.parse(filler), memoryview(filler), now, out)
+        log.stage_unchanged(b.parse(filler), memoryview(filler), now, out)

@@ -12,7 +12,6 @@ from itertools import islice
 from typing import Final
 
 from odradek.core.base.machine import Out
-from odradek.core.log import following
 from odradek.core.log.commit import Committer
 from odradek.core.log.producer_txns import ALL_PRODUCERS, TxnMarker, marker_batch
 from odradek.core.records.batch import parse, place
@@ -42,7 +41,7 @@ class LogSeal:
         """Take the next steps of sealing: abort open transactions, forget copied producers, and request a sync. Returns
         whether the log is sealed."""
         leader, log = self.leader, self.leader.log
-        if leader.failure is not None or leader.under_min_isr or not following.is_ready(log):
+        if leader.failure is not None or leader.under_min_isr or not log.takes_batches:
             return False
         still_open = log.producers.txns.open
         for producer_id in list(islice(still_open, ABORTS_PER_STEP)):
@@ -66,5 +65,5 @@ class LogSeal:
     def _write(self, marker: TxnMarker, now: Now, out: Out) -> None:
         log, batch = self.leader.log, marker_batch(marker, now.wall)
         place(batch, log.end, self.leader.epoch)
-        following.stage(log, parse(batch), memoryview(batch), now, out)
+        log.stage_unchanged(parse(batch), memoryview(batch), now, out)
         log.write_staged(out)
