@@ -5,6 +5,8 @@ from urllib.parse import unquote
 
 import pytest
 
+from odradek.core.config import topic
+from odradek.core.config.broker import BROKER
 from tests.docs import reference
 from tests.docs.markdown import COLUMNS, PARSER, ROOT, all_pages, anchors, links, long_lines, plain, table, wrapped
 
@@ -44,6 +46,12 @@ def test_a_reference_says_what_the_code_does(name):
     written = (reference.FOLDER / f"{name}.md").read_text("utf-8")
 
     assert written == reference.page(name), "run `python -m tests.docs`"
+
+
+def test_the_reference_names_every_setting_although_some_share_a_row():
+    written = (reference.FOLDER / "settings.md").read_text("utf-8")
+
+    assert [name for name in (*BROKER, *topic.ACCEPTED) if f"`{name}`" not in written] == []
 
 
 def test_anchors_are_named_as_on_github():

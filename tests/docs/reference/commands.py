@@ -19,6 +19,7 @@ from tests.docs.markdown import COLUMNS, code, plain, table
 
 COMMON_MIN = 12
 """An option that so many commands share is described once."""
+CONNECTION = ("--bootstrap-server", "--timeout", "--profile", "--command-config", "-X")
 
 
 class Option(NamedTuple):
@@ -40,40 +41,97 @@ class Command(NamedTuple):
 
 
 def parts() -> Iterator[str]:
-    commands = [command for name in COMMANDS for command in _commands((name,))]
-    counts = Counter(option for command in commands for option in command.options if option.name.startswith("-"))
-    common = [option for option, count in counts.items() if count >= COMMON_MIN]
+    families = {name: list(_commands((name,))) for name in COMMANDS}
+    counts = Counter(option for verbs in families.values() for verb in verbs for option in verb.options)
+    common = [option for option, count in counts.items() if count >= COMMON_MIN and option.name.startswith("-")]
 
     yield "# Commands"
     yield "`--help` of a command also has examples. [The command line](../using/command-line.md) is an introduction."
-    rows = []
-    for name, (_, summary) in COMMANDS.items():
-        own = [one.words for one in commands if one.words[0] == name]
-        links = [f"[{' '.join(words)}](#odradek-{'-'.join(words)})" for words in own]
-        rows.append((", ".join(links), plain(summary)))
-    yield table(("command", "what it does"), rows)
+    yield ", ".join(f"[{name}](#odradek-{name})" for name in families)
     yield "## Common options"
     yield "In all tables, a default is in round brackets, and a variable that sets the option is in square brackets."
-    yield table(("option", "meaning"), [option[1:] for option in common])
+    yield table(("option", "meaning"), [(option.usage, option.meaning) for option in common])
+    yield f"The *connection options* are {code(CONNECTION)}."
     yield "## Commands that need Linux or macOS"
     yield code(" ".join(words) for words in NEED_UNIX) + "."
-    for command in commands:
-        yield from _section(command, common)
+    first_uses: dict[str, str] = {}
+    for name, verbs in families.items():
+        yield f"## odradek {name}"
+        yield from _section(verbs, common)
+        for verb in verbs:
+            yield from _notes(verb, first_uses)
 
 
-def _section(command: Command, common: list[Option]) -> Iterator[str]:
+def _section(verbs: list[Command], common: list[Option]) -> Iterator[str]:
+    """One table for a command: each verb with its own options, and then the options that several verbs share."""
+    by_verbs = _options_by_verbs(verbs)
+    rows = []
+    for verb in verbs:
+        usage = f"`{' '.join(verb.words)}{verb.arguments}`"
+        if len(verbs) == 1:
+            yield f"{usage}: " * bool(verb.arguments) + " ".join(plain(verb.summary).split())
+        else:
+            rows.append((f"**{usage}**", plain(verb.summary)))
+        own = by_verbs.get((verb.words[-1],), [])
+        rows += [(option.usage, option.meaning) for option in own if option not in common]
+
+    for names, options in by_verbs.items():
+        shared = [(option.usage, option.meaning) for option in options if option not in common]
+        if shared and len(names) > 1:
+            rows += [(f"**For {_subject(names, verbs)}:**", ""), *shared]
+    if rows:
+        yield table(("option" if len(verbs) == 1 else "verb, option", "meaning"), rows)
+    if sentences := " ".join(_common_options(verbs, common)):
+        yield sentences
+
+
+def _common_options(verbs: list[Command], common: list[Option]) -> Iterator[str]:
+    """Sentences that say which verbs take which common options."""
+    by_verbs: dict[tuple[str, ...], list[str]] = {}
+    for name in dict.fromkeys(option.name for verb in verbs for option in verb.options if option in common):
+        takers = tuple(verb.words[-1] for verb in verbs if any(option.name == name for option in verb.options))
+        by_verbs.setdefault(takers, []).append(name)
+    for takers, names in by_verbs.items():
+        beginning = f"For {_subject(takers, verbs)}:" if len(verbs) > 1 else "It also takes"
+        yield f"{beginning} {_listed(names)}."
+
+
+def _options_by_verbs(verbs: list[Command]) -> dict[tuple[str, ...], list[Option]]:
+    """Each option of a command once, under the names of the verbs that take it."""
+    by_verbs: dict[tuple[str, ...], list[Option]] = {}
+    for option in dict.fromkeys(option for verb in verbs for option in verb.options):
+        names = tuple(verb.words[-1] for verb in verbs if option in verb.options)
+        by_verbs.setdefault(names, []).append(option)
+    return by_verbs
+
+
+def _subject(names: tuple[str, ...], verbs: list[Command]) -> str:
+    others = [verb.words[-1] for verb in verbs if verb.words[-1] not in names]
+    if not others:
+        return "all verbs"
+    return f"all but {code(others)}" if 2 * len(others) < len(names) else code(names)
+
+
+def _listed(names: list[str]) -> str:
+    """Names of common options, with one link in place of the connection options."""
+    if not set(CONNECTION) <= set(names):
+        return code(names)
+    others = [f"`{name}`" for name in names if name not in CONNECTION]
+    return ", ".join(["[connection options](#common-options)", *others])
+
+
+def _notes(command: Command, first_uses: dict[str, str]) -> Iterator[str]:
+    """The notes of a command.  `first_uses` has the command that first explained a list, such as that of decoders."""
+    if not command.notes:
+        return
     name = " ".join(("odradek", *command.words))
-    yield f"## {name}"
-    yield f"`{name} [OPTIONS]{command.arguments}`"
-    yield plain(command.summary)
-    if own := [option[1:] for option in command.options if option not in common]:
-        yield table(("option", "meaning"), own)
-    if shared := [option.name for option in command.options if option in common]:
-        yield f"[Common options](#common-options): {code(shared)}."
-    if command.notes:
-        lines = "\n\n".join(command.notes).split("\n")
-        filled = [textwrap.fill(line, COLUMNS, subsequent_indent="  ") for line in lines]
-        yield "\n".join(["```text", *filled, "```"])
+    lines = [f"{name}:"] if len(command.words) > 1 else []
+    for note in re.split(r"\n(?=\S)", "\n".join(command.notes)):
+        title, _, body = note.partition(":")
+        first_use = first_uses.setdefault(body, name) if "\n" in body else name
+        lines += note.split("\n") if first_use == name else [f"{title}: as for {first_use}"]
+    filled = [textwrap.fill(line, COLUMNS, subsequent_indent="  ") for line in lines]
+    yield "\n".join(["```text", *filled, "```"])
 
 
 def _commands(words: tuple[str, ...]) -> Iterator[Command]:

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from odradek.core.metrics.metric import Kind, Metric
 from odradek.io.broker.metrics.pages import TABLES
-from tests.docs.markdown import code, plain, table
+from tests.docs.markdown import plain, table
 
 KINDS = {Kind.TIMES: "percentiles, ms", Kind.RATE: "rate per second"}
 SECTIONS = {"kafka": "With Kafka's names", "odradek": "Odradek's own", "process": "Of the process"}
@@ -16,6 +16,10 @@ def parts() -> Iterator[str]:
         "A node serves these on [`/metrics`](../operating/monitoring.md). A name in brackets is the spelling with "
         "`http.metrics.names=flat`. The [lag monitor](../operating/lag.md#the-monitor) has metrics of its own."
     )
+    yield (
+        "Labels are in braces. Each metric with percentiles also has the gauges `NAME_max` and `NAME_mean`: the "
+        "longest and the mean time of about the last minute."
+    )
     figures: dict[str, Metric] = {}
     labels: dict[str, dict[str, None]] = {}
     for one in TABLES:
@@ -24,11 +28,15 @@ def parts() -> Iterator[str]:
             figures.setdefault(figure.name, figure)
             labels.setdefault(figure.name, {}).update(dict.fromkeys((*own, *dict(figure.aggregate_labels))))
 
+    for name in [name for name, figure in figures.items() if figure.kind is Kind.TIMES]:
+        del figures[f"{name}_max"], figures[f"{name}_mean"]
+
     sections: dict[str, list[tuple[str, ...]]] = {title: [] for title in SECTIONS.values()}
     for name, figure in sorted(figures.items()):
-        names = f"`{name}`" + (f" (`{figure.flat_name}`)" if figure.flat_name else "")
-        row = (names, KINDS.get(figure.kind, figure.kind.value), code(labels[name]), plain(figure.help))
+        series = f"{name}{{{','.join(labels[name])}}}" if labels[name] else name
+        names = f"`{series}`" + (f" (`{figure.flat_name}`)" if figure.flat_name else "")
+        row = (names, KINDS.get(figure.kind, figure.kind.value), plain(figure.help))
         sections[SECTIONS[name.partition("_")[0]]].append(row)
     for title, rows in sections.items():
         yield f"## {title}"
-        yield table(("metric", "type", "labels", "meaning"), rows)
+        yield table(("metric", "type", "meaning"), rows)

@@ -11,6 +11,8 @@ from tests.docs.markdown import table
 
 RIGHTS = {key: api.needs for key, api in (CONTROLLER_APIS | CLIENT_APIS).items()}
 AT_CONTROLLERS = {key: api.needs for key, api in CONTROLLER_APIS.items()}
+MARKS = {Without.ENTRY: "¹", Without.BY_HANDLER: "²"}
+"""The frequent outcomes, which the page explains once."""
 
 
 def parts() -> Iterator[str]:
@@ -19,6 +21,7 @@ def parts() -> Iterator[str]:
         "With [ACLs](../operating/acls.md), each API needs these rights. Without one of them the whole request is "
         "refused, unless the table says otherwise."
     )
+    yield " ".join(f"Without a right marked {mark}, {outcome.value}." for outcome, mark in MARKS.items())
     named = [(APIS[key].name, RIGHTS[key]) for key in sorted(RIGHTS)]
     named += [(f"{APIS[key].name} at a controller", own) for key, own in AT_CONTROLLERS.items() if own != RIGHTS[key]]
     rows: dict[str, list[str]] = {}
@@ -33,5 +36,5 @@ def _sentence(need: Need) -> str:
     when = ", ".join(filter(None, (versions, need.when and need.when.text)))
     text = right(*need[:2]).replace(" on ", " on any " if need.field is None else " on ")
     text += f" or {right(need.instead, ResourceType.CLUSTER)}" if need.instead else ""
-    text += "" if need.without is Without.REQUEST else f" ({need.without.value})"
+    text += "" if need.without is Without.REQUEST else MARKS.get(need.without, f" ({need.without.value})")
     return f"{when}: {text}" if when else text
