@@ -110,8 +110,8 @@ class HttpStandIn:
         try:
             async with asyncio.TaskGroup() as connections:
                 while True:
-                    connection, (client, _) = await loop.sock_accept(self._listener)
-                    connections.create_task(self._serve_connection(connection, client))
+                    connection, address = await loop.sock_accept(self._listener)
+                    connections.create_task(self._serve_connection(connection, self._stage.client_at(*address)))
         except ExceptionGroup as errors:
             raise errors.exceptions[0] from None
         finally:

@@ -30,6 +30,8 @@ SEND: Final = "send"
 """A producer has sent records. They may be in the log even if it never reads the response."""
 ACK: Final = "ack"
 WRITE_REFUSED: Final = "write refused"
+LOGIN_REFUSED: Final = "login refused"
+"""A connection has failed in its TLS handshake or its SASL login."""
 STORED: Final = "stored"
 """The kind of event in which a service has added a value to a `Ledger`, or to a list, set or dict that it shares with
 the scenario."""

@@ -24,6 +24,8 @@ from typing import Final, Protocol
 from odradek.sim.testing.kept import stem_of
 from odradek.sim.testing.observed import Observed
 from odradek.sim.testing.runs import CONFIG, Run, Scenario, Setup, failed
+from odradek.sim.testing.security.authority import Authority
+from odradek.sim.testing.security.gateway import Credentials
 from odradek.sim.testing.shipping import packed
 from odradek.sim.testing.stage import Launch, Program, cluster_variables
 from odradek.sim.testing.warden import Warden
@@ -115,6 +117,7 @@ class RealStage:
         began = time.monotonic()
         self.observed = Observed(lambda: int((time.monotonic() - began) * 1000))
         self.bootstrap_servers = cluster.bootstrap_servers
+        self.credentials = Credentials(Authority(str(home), is_simulated=False), {})
         self._nodes = {f"n{number}": node for number, node in enumerate(cluster.nodes, 1)}
         self.nodes = list(self._nodes)
         self._home = home
@@ -148,6 +151,9 @@ class RealStage:
 
     def forward(self, address: str, port: int) -> bool:
         return False
+
+    def client_at(self, host: str, port: int) -> str:
+        return host
 
     def add_host(self, host: str, service: str) -> None:
         """Do nothing: real services have no host names, because they all listen on this computer."""

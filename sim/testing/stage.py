@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterable
 from typing import NamedTuple, Protocol
 
 from odradek.sim.testing.observed import Observed
+from odradek.sim.testing.security.gateway import Credentials
 
 Program = Callable[[], object] | list[str]
 """A function or coroutine function with its arguments bound, or a command."""
@@ -51,6 +52,7 @@ class Stage(Protocol):
     nodes: list[str]
     """The names of the nodes."""
     observed: Observed
+    credentials: Credentials
     sees_wire: bool
     """Whether `observed` includes the requests of the services."""
 
@@ -65,6 +67,9 @@ class Stage(Protocol):
 
     def forward(self, address: str, port: int) -> bool:
         """Lead connections to `host:port` to a port of the scenario; False if this stage cannot."""
+
+    def client_at(self, host: str, port: int) -> str:
+        """Return the name of the service whose connection to the scenario comes from this address, or else the host."""
 
     def add_host(self, host: str, service: str) -> None:
         """Lead connections to a host name to a service."""

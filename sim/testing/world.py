@@ -232,6 +232,22 @@ class World:
         for address in addresses:
             self._stage.expose_cluster(address)
 
+    def add_user(self, name: str, password: str) -> None:
+        """Let services log in to the cluster with SCRAM as this user.  PLAIN accepts any user and password."""
+        if not self._stage.sees_wire:
+            raise ValueError("in real time the cluster of a scenario has no logins")
+        self._stage.credentials.passwords[name] = password
+
+    @property
+    def ca_file(self) -> str:
+        """The PEM file of the test authority, which vouches for the simulated cluster and the stand-ins."""
+        return self._stage.credentials.authority.pem_file
+
+    @property
+    def trust_store(self) -> str:
+        """A trust store for Java with the test authority.  It opens with any password."""
+        return self._stage.credentials.authority.trust_store
+
     def refuse_connections(self, *addresses: str) -> None:
         """Let nothing listen at these addresses (`host:port`), such as that of a collector of traces.  A connection to
         an address that the scenario does not know fails the run."""
@@ -371,13 +387,16 @@ class World:
 
     async def nothing_lost(self, *topics: str) -> None:
         """Raises `PromiseBroken` if the events prove that a record never reached one of these topics, or a table, a
-        stand-in or a ledger that the other records reached.  Call it after `settled`."""
+        stand-in or a ledger that the other records reached.  Call it after `settled`.  It needs simulated time."""
+        if not self._stage.sees_wire:
+            advice = "compare the result of world.read with the input, or use `sim service --real`"
+            raise ValueError(f"nothing_lost cannot see the requests of the services in real time: {advice}")
         for topic in topics:
             if not await self.read(topic):
                 self.warnings.append(f"nothing_lost checked nothing in the topic {topic}: it has no committed record")
         observed = self._stage.observed
-        if not (self._stage.sees_wire and observed.is_complete):
-            return self.warnings.append("nothing_lost checked nothing: the run is in real time, or has too much data")
+        if not observed.is_complete:
+            return self.warnings.append("nothing_lost checked nothing: the run has too much data")
         history = History(observed.events, observed.logs)
         if not history.links:
             self.warnings.append("no loss could be seen: no write, row or call repeats an id of an input record")

@@ -20,7 +20,7 @@ _COMPUTATION: Final = """
     bsearch ceil feclearexcept fetestexcept floor isinf isnan log2 longjmp pow qsort round setjmp sqrt srand
 """
 _FILES: Final = """
-    access closedir fchmod fclose fdopen feof ferror fflush fgets fileno fopen fopen64 fprintf fputc fputs fread fseek
+    access closedir fchmod fclose fdopen feof ferror fflush fgets fileno fprintf fputc fputs fread fseek
     fseeko fstat fsync ftell ftruncate fwrite fxstat lseek lstat lxstat mkstemp opendir perror printf readdir realpath
     remove rename setvbuf stat unlink vfprintf xstat
 """

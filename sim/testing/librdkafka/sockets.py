@@ -14,6 +14,7 @@ from ctypes import c_char_p, c_int, c_long, c_short, c_size_t, c_ssize_t, c_uint
 from typing import Final
 
 from odradek.sim.testing.librdkafka.callbacks import native, replaces
+from odradek.sim.testing.virtual.escapes import trusted
 from odradek.sim.testing.virtual.network import Network
 from odradek.sim.testing.virtual.polling import wait_for_events
 from odradek.sim.testing.virtual.sockets import READ, WRITE, SimulatedSocket
@@ -60,6 +61,7 @@ class PollEntry(ctypes.Structure):
     _fields_ = (("descriptor", c_int), ("wanted", c_short), ("ready", c_short))
 
 
+_fopen: Final = ctypes.PYFUNCTYPE(c_void_p, c_char_p, c_char_p)(("fopen", ctypes.PyDLL(None)))
 _lookups: Final[dict[int, AddressInfo]] = {}
 """The results of `getaddrinfo` that the library has not freed yet, by their address in memory."""
 
@@ -155,6 +157,14 @@ def getsockopt(descriptor: int, level: int, option: int, result: int) -> int:
 def close(descriptor: int) -> int:
     _socket(descriptor).close()
     return 0
+
+
+@replaces("fopen fopen64", c_void_p, c_char_p, c_char_p)
+def fopen(path: bytes, mode: bytes) -> object:
+    """Replace `fopen`, so that the files of authorities that librdkafka reads include the test authority."""
+    with trusted():
+        substitute = Network.active.authority.substitute(os.fsdecode(path)) if mode in (b"r", b"rb") else None
+    return _fopen(os.fsencode(substitute or path), mode)
 
 
 # Sending and receiving -------------------------------------------------------------------------------------------

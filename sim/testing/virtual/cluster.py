@@ -4,6 +4,7 @@ Invariant: `digest` covers every byte that the application sent, and its time. T
 run.
 """
 
+import os
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
@@ -18,7 +19,9 @@ from odradek.core.types import MS
 from odradek.sim.plans.draw import draw_deaths
 from odradek.sim.plans.plan import PORT, Plan, configured
 from odradek.sim.testing.faults import OUTAGE
-from odradek.sim.testing.observed import Observed
+from odradek.sim.testing.observed import LOGIN_REFUSED, Observed
+from odradek.sim.testing.security.authority import Authority
+from odradek.sim.testing.security.gateway import Credentials, Gateway
 from odradek.sim.testing.stage import Launch, Program, cluster_variables
 from odradek.sim.testing.virtual.escapes import Escapes
 from odradek.sim.testing.virtual.lives import SCENARIO, Lives, VirtualProcess
@@ -34,8 +37,6 @@ from odradek.sim.world.randomness import chosen
 from odradek.sim.world.settled import unsettled
 
 HAPPENINGS_MAX: Final = 20_000_000
-SASL_HANDSHAKE: Final = (17).to_bytes(2)
-"""The API key of that request, as it follows the size of a frame."""
 GATHER_NS: Final = 50_000
 """A node takes the appends that complete within this time in one step, as under the real driver."""
 BOOT_MS: Final = 20
@@ -115,7 +116,8 @@ class VirtualStage:
         Scheduler.active = Scheduler(self.world, escapes.watch)
         Scheduler.active.before_turn = self._before_turn
         Scheduler.active.after_turn = self._after_turn
-        self.network = Network.active = Network(self.net, self._tap, escapes)
+        self.credentials = Credentials(Authority(os.path.dirname(output_path), is_simulated=True), {})
+        self.network = Network.active = Network(self.net, self._tap, self._gateway, self.credentials.authority, escapes)
         for node in self.nodes:
             self.network.add_host(node, node)
         self.expose_cluster(f"{LOCALHOST}:{PORT}")
@@ -178,6 +180,9 @@ class VirtualStage:
         self.network.add_alias(parse_endpoint(address), [Endpoint(SCENARIO, port)])
         return True
 
+    def client_at(self, host: str, port: int) -> str:
+        return host
+
     def add_host(self, host: str, service: str) -> None:
         self.network.add_host(host, service)
 
@@ -218,12 +223,15 @@ class VirtualStage:
             del self._faults.gone[host.name]
             self._faults.up(host)
 
+    def _gateway(self, process: SimulatedProcess, host: str, peer: str) -> Gateway | None:
+        """Only the nodes and the scenario's stand-ins have a gateway. A service serves TLS with its own certificate."""
+        if peer not in self._hosts and peer != SCENARIO:
+            return None
+        report = partial(self.observed.add, process.name, LOGIN_REFUSED)
+        return Gateway(self.credentials, host, peer in self._hosts, report)
+
     def _tap(self, process: SimulatedProcess, peer: str) -> ConnectionTap:
         def digest(data: bytes) -> None:
-            if data[4:6] == SASL_HANDSHAKE and peer in self._hosts and int.from_bytes(data[:4]) == len(data) - 4:
-                raise self._escapes.escaped(
-                    "uses SASL, which the simulated cluster does not have: set PLAINTEXT or SSL"
-                )
             if peer not in self.network.undigested:
                 self._hash.update(f"{self.world.now} {process.name} {peer}".encode() + data)
 

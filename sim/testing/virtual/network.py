@@ -17,6 +17,8 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import TYPE_CHECKING, Any, ClassVar, Final, NamedTuple, Protocol
 
+from odradek.sim.testing.security.authority import Authority
+from odradek.sim.testing.security.gateway import Gateway
 from odradek.sim.testing.virtual.escapes import Escapes
 from odradek.sim.testing.virtual.threads import SECOND, SimulatedProcess
 from odradek.sim.world.net import Listener, Net
@@ -66,10 +68,20 @@ class Network:
     active: ClassVar["Network"]
     """The one network of this process."""
 
-    def __init__(self, net: Net, tap: Callable[[SimulatedProcess, str], Tap], escapes: Escapes) -> None:
+    def __init__(
+        self,
+        net: Net,
+        tap: Callable[[SimulatedProcess, str], Tap],
+        gateway: Callable[[SimulatedProcess, str, str], Gateway | None],
+        authority: Authority,
+        escapes: Escapes,
+    ) -> None:
         self.net = net
         self.tap = tap
         """Makes the tap for a connection between a process and the machine of this name."""
+        self.gateway = gateway
+        """Makes the gateway, if any, for a connection of a process to a host name that leads to a machine."""
+        self.authority = authority
         self.escapes = escapes
         self.sockets: dict[int, SimulatedSocket] = {}
         """The open sockets, by file descriptor."""

@@ -5,6 +5,7 @@ Invariant: it is used only in a process that exists for simulations. The origina
 
 import asyncio
 import datetime
+import errno
 import logging
 import os
 import queue
@@ -105,10 +106,27 @@ def _replace(owner: object, **names: object) -> None:
 
 
 class _ForeignEventLoop:
-    """This class replaces `select.epoll` and `select.kqueue`. Creating one ends the run, because only asyncio's event
-    loop is simulated."""
+    """This class replaces `select.epoll` and `select.kqueue`. Using one ends the run, because only asyncio's event loop
+    is simulated. Libraries also create them in advance and never wait on them, which is harmless."""
 
     def __init__(self, *arguments: object, **options: object) -> None:
+        self.closed = False
+
+    def close(self) -> None:
+        self.closed = True
+
+    def __enter__(self) -> "_ForeignEventLoop":
+        return self
+
+    def __exit__(self, *details: object) -> None:
+        self.close()
+
+    def unregister(self, file: object) -> None:
+        raise FileNotFoundError(errno.ENOENT, f"{file} is not registered")
+
+    def __getattr__(self, name: str) -> object:
+        if name.startswith("_"):
+            raise AttributeError(name)
         raise Network.active.escapes.escaped("started an event loop that is not asyncio's, such as trio's")
 
 

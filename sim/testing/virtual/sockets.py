@@ -15,6 +15,7 @@ from enum import Enum, auto
 from functools import partial
 from typing import Any, Final
 
+from odradek.sim.testing.security.gateway import Gateway
 from odradek.sim.testing.virtual.network import Endpoint, Network, Tap
 from odradek.sim.testing.virtual.threads import SimulatedProcess, SimulatedThread, current, scheduler
 from odradek.sim.world.net import Conn
@@ -77,6 +78,8 @@ class SimulatedSocket:
         self._is_server = False
         """Whether it is the server's end of `_conn`."""
         self._tap: Tap | None = None
+        self._gateway: Gateway | None = None
+        """It stands between the application and the rest of this socket, which carries only plain text."""
         self._twin: SimulatedSocket | None = None
         """The other socket of a `socketpair`."""
         self._backlog: deque[SimulatedSocket] = deque()
@@ -141,7 +144,8 @@ class SimulatedSocket:
         """Recompute `events`, the socket's readiness for reading and writing. It is stored because selectors read it
         twenty times as often as it changes."""
         ended = self._broken or self._bytes_received == self._end_of_stream or self.state is State.REFUSED
-        readable = self._buffer or self._backlog or ended
+        gateway = self._gateway
+        readable = self._buffer or self._backlog or ended or (gateway and (gateway.to_client or gateway.is_closed))
         self.events = (READ if readable else 0) | (0 if self.state is State.CONNECTING else WRITE)
 
     # Connecting and listening ------------------------------------------------------------------------------------
@@ -159,6 +163,8 @@ class SimulatedSocket:
                 self._network.net.world.soon(partial(self._connected, None))
             else:
                 self._tap = self._network.tap(self.process, target.host)
+                host = self._network.host_name(self._remote.host)
+                self._gateway = self._network.gateway(self.process, host, target.host)
                 self._network.net.dial(self.process.machine, target.host, target.port, self, self._connected)
         if self._timeout_s != 0:
             self._wait_for(WRITE)
@@ -192,6 +198,18 @@ class SimulatedSocket:
 
     def recv(self, size: int, flags: int = 0) -> bytes:
         self._wait_for(READ, blocking=not flags & socket.MSG_DONTWAIT)
+        gateway = self._gateway
+        if gateway is None or not (gateway.uses_tls or gateway.to_client):
+            return self._receive_plain(size, flags)
+        if not gateway.to_client:
+            gateway.from_server(self._receive_plain(BUFFER_BYTES, 0))
+        data = bytes(gateway.to_client[:size])
+        if not flags & socket.MSG_PEEK:
+            del gateway.to_client[:size]
+        self._update_events()
+        return data
+
+    def _receive_plain(self, size: int, flags: int) -> bytes:
         data = bytes(self._buffer[:size])
         if not flags & socket.MSG_PEEK:
             del self._buffer[:size]
@@ -224,12 +242,17 @@ class SimulatedSocket:
             return self.sendto(data, self._remote)
         if self.state is not State.OPEN or self._broken:
             raise _os_error(errno.EPIPE)
-        self._bytes_sent += len(data)
+        plain = data
+        if (gateway := self._gateway) is not None:
+            plain = gateway.from_client(data)
+            if gateway.to_client or gateway.is_closed:
+                self._notify()
+        self._bytes_sent += len(plain)
         if self._twin is not None:
-            self._twin.arrived(None, data)
+            self._twin.arrived(None, plain)
         elif self._conn is not None and self._tap is not None:
-            self._tap.sent(data)
-            self._conn.send(not self._is_server, data)
+            self._tap.sent(plain)
+            self._conn.send(not self._is_server, plain)
         return len(data)
 
     @property

@@ -1,7 +1,8 @@
-"""This module leaves TLS out on the simulated network, so that a service keeps its `https://` URLs and SSL settings.
+"""This module leaves TLS out for Python code that runs inside the simulator's process, so that such a service keeps its
+`https://` URLs and SSL settings.
 
-A handshake succeeds at once, and the bytes travel in plain text. Real TLS would need certificates for the application's
-host names, and OpenSSL's randomness would make each run differ.
+A handshake succeeds at once, and the bytes travel in plain text. `ssl.SSLSocket` would need a socket of the operating
+system. Traced processes and librdkafka use real TLS, which `security/gateway.py` ends.
 """
 
 import ssl

@@ -38,13 +38,6 @@ def runs_trio():
     trio.run(trio.sleep, 1)
 
 
-async def logs_in():
-    from aiokafka import AIOKafkaProducer  # noqa: PLC0415 - the other cases need not load it
-
-    login = {"sasl_plain_username": "me", "sasl_plain_password": "secret"}
-    await AIOKafkaProducer(security_protocol="SASL_PLAINTEXT", **login).start()
-
-
 def binds_a_real_socket():
     real_socket().bind(("127.0.0.1", 0))
 
@@ -66,7 +59,6 @@ def starts_threads_in_c():
         (connects, "connected to localhost:1, which is no node"),
         (opens_a_socket_in_c, "opened a real socket through a library in C"),
         (runs_trio, "started an event loop that is not asyncio's"),
-        (logs_in, "uses SASL"),
         (binds_a_real_socket, "bound a real socket"),
         (starts_a_process, "started a process"),
         (starts_threads_in_c, "uses a library with threads in C"),
