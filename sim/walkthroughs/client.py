@@ -7,14 +7,20 @@ from typing import Any, Final
 
 from odradek.core.quorum.image import TOPIC_RESOURCE
 from odradek.core.records.build import Record, build
-from odradek.core.wire import commits, configs, placement, share_offsets, topics
+from odradek.core.wire import commits, configs, placement, share_offsets
 from odradek.core.wire.groups import ListGroupsRequest
 from odradek.core.wire.producers import InitProducerIdRequest
-from odradek.core.wire.transactions import EndTxnRequest
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients import messages, txn_messages
 from odradek.sim.clients.contents import filled
 from odradek.sim.clients.operators import alteration
+from odradek.sim.clients.scripted.requests import (
+    end_request,
+    init_request,
+    offset_commit,
+    topic_creation,
+    topic_deletion,
+)
 from odradek.sim.walkthroughs.cluster import Settings
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR, TRANSACTION_COORDINATOR, Connections
 from odradek.sim.walkthroughs.sandbox import WAIT_MS
@@ -22,20 +28,6 @@ from odradek.sim.walkthroughs.sandbox import WAIT_MS
 OFFSETS_BY_NAME: Final = 9
 """The highest version of OffsetCommit and OffsetFetch that names topics by their names."""
 DIALECT: Final = txn_messages.DIALECTS["v2"]
-
-
-def topic_creation(name: str, partitions: int, settings: Settings, replicas: int = -1) -> topics.CreateTopicsRequest:
-    entries = tuple(topics.CreatableTopicConfig(name=key, value=str(value)) for key, value in settings.items())
-    topic = topics.CreatableTopic(name=name, num_partitions=partitions, replication_factor=replicas, configs=entries)
-    return topics.CreateTopicsRequest(topics=(topic,))
-
-
-def topic_growth(name: str, count: int) -> Any:
-    return filled(topics.CreatePartitionsRequest, 0, name=name, count=count, assignments=None, timeout_ms=5000)
-
-
-def offset_commit(group: str, partition: NamedPartition, offset: int, member: str = "", epoch: int = -1) -> Any:
-    return messages.commit(messages.Membership(group, member, epoch), {partition: offset})
 
 
 def share_reset(group: str, partition: NamedPartition, offset: int) -> Any:
@@ -58,7 +50,7 @@ class SandboxClient(Connections):
         self.change(topic_creation(name, partitions, settings or {}))
 
     def delete_topic(self, name: str) -> None:
-        self.change(topics.DeleteTopicsRequest(topics=(topics.DeleteTopicState(name=name),), timeout_ms=5000))
+        self.change(topic_deletion(name))
 
     def move(self, partition: NamedPartition, *replicas: int) -> None:
         """Reassign a partition to the brokers with these ids, and wait until that is complete."""
@@ -148,8 +140,7 @@ class SandboxClient(Connections):
 
     def commit(self, group: str, partition: NamedPartition, offset: int, metadata: str = "") -> None:
         """Commit an offset for a group that has no members."""
-        request = offset_commit(group, partition, offset)
-        request.topics[0].partitions[0].committed_metadata = metadata
+        request = offset_commit(group, partition, offset, metadata=metadata)
         self.succeed(request, GROUP_COORDINATOR, OFFSETS_BY_NAME)
 
     def last_commit(self, group: str, partition: NamedPartition) -> commits.OffsetFetchResponsePartitions:
@@ -181,7 +172,7 @@ class OpenTransaction:
         self.client = client
         self.partition = partition
         name = client.sandbox.rng.randbytes(4).hex()
-        request = InitProducerIdRequest(transactional_id=name, transaction_timeout_ms=900_000)
+        request = init_request(txn_messages.ProducerIdentity(name))
         issued = client.succeed(request, TRANSACTION_COORDINATOR, DIALECT.init)
         self.producer = txn_messages.ProducerIdentity(name, issued.producer_id, issued.producer_epoch)
         self.records = client.append(partition, client.new_records(count), base_sequence=0, **self.producer._asdict())
@@ -194,5 +185,5 @@ class OpenTransaction:
         """Commit or abort, and wait until the partition has the marker."""
         client = self.client
         end = client.offset(self.partition)
-        client.succeed(EndTxnRequest(committed=commit, **self.producer._asdict()), TRANSACTION_COORDINATOR, DIALECT.end)
+        client.succeed(end_request(self.producer, commit=commit), TRANSACTION_COORDINATOR, DIALECT.end)
         client.sandbox.eventually("the log has grown by a marker", lambda: client.offset(self.partition) > end)

@@ -1,4 +1,4 @@
-"""This module has the members of consumer groups, classic groups and share groups for walkthroughs.
+"""The members of groups in walkthroughs: those of the scripted client, with connections to a sandbox cluster.
 
 A member acts only when the walkthrough calls it: it sends no heartbeat by itself.
 """
@@ -9,56 +9,53 @@ from typing import Any, Final
 from odradek.core.errors import ErrorCode
 from odradek.core.records.build import Record
 from odradek.core.wire import membership, share
-from odradek.core.wire.consumer_groups import ConsumerGroupHeartbeatRequestTopicPartitions
 from odradek.sim.checkers import consumer_protocol
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients import messages
-from odradek.sim.clients.malformed import CONSUMER, first_heartbeat
+from odradek.sim.clients.malformed import REBALANCE_MS
+from odradek.sim.clients.scripted.members import (
+    LEAVES,
+    ScriptedClassicMember,
+    ScriptedConsumer,
+    named_partitions,
+)
+from odradek.sim.clients.scripted.share_session import CLOSING, OPENING, Acknowledgement, ScriptedShareSession
 from odradek.sim.clients.sharers import acknowledgement_batches
 from odradek.sim.walkthroughs.cluster import SandboxCluster
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR, Connections, errors_in
 
-LEAVES, PAUSES = -1, -2
-"""The member epochs with which a member leaves, and with which a static member closes."""
 ROUNDS_MAX: Final = 10
 
 
-def named_partitions(cluster: SandboxCluster, assignment: Any) -> set[NamedPartition]:
-    by_id = cluster.image.topics_by_id
-    known = [topic for topic in assignment.topic_partitions if bytes(topic.topic_id) in by_id]
-    return {(by_id[bytes(topic.topic_id)].name, index) for topic in known for index in topic.partitions}
+def topic_names(cluster: SandboxCluster) -> dict[bytes, str]:
+    return {topic.topic_id: name for name, topic in cluster.image.topics.items()}
 
 
-class ConsumerMember(Connections):
-    """A member with the consumer protocol (KIP-848). It joins with its first heartbeat, which has these `fields`."""
+class ConsumerMember(Connections, ScriptedConsumer):
+    """A member with the consumer protocol (KIP-848). Its heartbeats have these `fields`, and must succeed."""
 
     def __init__(self, cluster: SandboxCluster, group: str, name: str, topics: Sequence[str], **fields: Any) -> None:
-        super().__init__(cluster, name)
-        fields |= {"member_id": name, "subscribed_topic_names": tuple(topics)}
-        self.next_heartbeat = first_heartbeat(CONSUMER, group, fields)
+        Connections.__init__(self, cluster, name)
+        usual = {"rebalance_timeout_ms": REBALANCE_MS, "subscribed_topic_names": tuple(topics)}
+        ScriptedConsumer.__init__(self, group, name, usual | fields)
         self.assigned: set[NamedPartition] = set()
         """The partitions of the last response."""
 
-    @property
-    def epoch(self) -> int:
-        return int(self.next_heartbeat.member_epoch)
+    def exchange(self, request: Any, version: int) -> Any:
+        return self.succeed(request, GROUP_COORDINATOR, version)
+
+    def topic_names(self) -> Mapping[bytes, str]:
+        return topic_names(self.cluster)
 
     def heartbeat(self, *, revokes: bool = True) -> Any:
         """Send a heartbeat, and return the response. With `revokes`, the next one confirms the new assignment."""
-        response = self.succeed(self.next_heartbeat, GROUP_COORDINATOR)
-        self.sandbox.require(response.assignment is not None, f"a full heartbeat of {self.name} gets no assignment")
-        self.next_heartbeat.member_epoch = response.member_epoch
-        self.assigned = named_partitions(self.cluster, response.assignment)
-        if revokes:
-            self.next_heartbeat.topic_partitions = tuple(
-                ConsumerGroupHeartbeatRequestTopicPartitions(topic_id=topic.topic_id, partitions=topic.partitions)
-                for topic in response.assignment.topic_partitions
-            )
-        return response
-
-    def leave(self, epoch: int = LEAVES) -> None:
-        self.next_heartbeat.member_epoch = epoch
-        self.succeed(self.next_heartbeat, GROUP_COORDINATOR)
+        owned_before = self.owned
+        self.beat()
+        self.sandbox.require(self.response.assignment is not None, f"a heartbeat of {self.name} gets no assignment")
+        self.assigned = self.owned
+        if not revokes:
+            self.owned = owned_before
+        return self.response
 
 
 def reconcile(*members: ConsumerMember) -> None:
@@ -75,7 +72,7 @@ def reconcile(*members: ConsumerMember) -> None:
     sandbox.fail(f"the assignment still changes after {ROUNDS_MAX} heartbeats of each member")
 
 
-class ClassicMember(Connections):
+class ClassicMember(Connections, ScriptedClassicMember):
     """An eager member with the classic protocol."""
 
     SESSION_MS: Final = 10_000
@@ -84,32 +81,21 @@ class ClassicMember(Connections):
     """The highest version of JoinGroup in which a new member joins with its first request."""
 
     def __init__(self, cluster: SandboxCluster, group: str, name: str, topics: Sequence[str]) -> None:
-        super().__init__(cluster, name)
-        self.next_join = membership.JoinGroupRequest(
-            group_id=group,
-            session_timeout_ms=self.SESSION_MS,
-            rebalance_timeout_ms=self.REBALANCE_MS,
-            protocol_type="consumer",
-            protocols=(
-                membership.JoinGroupRequestProtocol(name="range", metadata=consumer_protocol.subscription(topics)),
-            ),
+        Connections.__init__(self, cluster, name)
+        ScriptedClassicMember.__init__(
+            self, group, session_timeout_ms=self.SESSION_MS, rebalance_timeout_ms=self.REBALANCE_MS
         )
-        self.identity: dict[str, Any] = {"group_id": group}
-        """The fields by which a request names the group, the member and its generation."""
+        self._protocols = {"range": consumer_protocol.subscription(topics)}
 
     def join(self) -> str:
         """Send JoinGroup, and return the name of its error."""
-        response = self.request(self.next_join, GROUP_COORDINATOR, self.JOIN_VERSION)
-        self.next_join.member_id = response.member_id
-        self.identity |= {"member_id": response.member_id, "generation_id": response.generation_id}
+        response = self.request(self.join_request(self._protocols), GROUP_COORDINATOR, self.JOIN_VERSION)
+        self.on_joined(response)
         return errors_in(response)
 
     def sync(self, assignment: bytes) -> set[NamedPartition]:
         """Send SyncGroup with the member's own assignment, which counts if it is the leader. Returns its partitions."""
-        entry = membership.SyncGroupRequestAssignment(member_id=self.next_join.member_id, assignment=assignment)
-        response = self.succeed(
-            membership.SyncGroupRequest(assignments=(entry,), **self.identity), GROUP_COORDINATOR, 3
-        )
+        response = self.succeed(self.sync_request({self.id: assignment}), GROUP_COORDINATOR, 3)
         return set(consumer_protocol.assigned(response.assignment))
 
     def rebalance(self, partitions: Sequence[NamedPartition] = ()) -> set[NamedPartition]:
@@ -119,24 +105,38 @@ class ClassicMember(Connections):
 
     def heartbeat(self) -> str:
         """Send a heartbeat, and return the name of its error."""
-        return errors_in(self.request(membership.HeartbeatRequest(**self.identity), GROUP_COORDINATOR))
+        return errors_in(self.request(self.heartbeat_request(), GROUP_COORDINATOR))
 
     def leave(self) -> None:
-        request = membership.LeaveGroupRequest(group_id=self.next_join.group_id, member_id=self.next_join.member_id)
+        request = membership.LeaveGroupRequest(group_id=self.group, member_id=self.id)
         self.succeed(request, GROUP_COORDINATOR, 2)
 
 
-class ShareMember(Connections):
+class ShareConnections(Connections, ScriptedShareSession):
+    """A share session with connections of its own. Its fetches have a strict limit of records."""
+
+    def __init__(self, cluster: SandboxCluster, group: str, name: str, topic_id: bytes) -> None:
+        Connections.__init__(self, cluster, name)
+        ScriptedShareSession.__init__(self, group, name, topic_id, share_acquire_mode=1)
+
+    def close(self) -> None:
+        """Close the connections, and with them the share session."""
+        super().close()
+        self.session_epoch = OPENING
+        self.sandbox.sleep(20)
+
+
+class ShareMember(ShareConnections):
     """A member of a share group that subscribes to one topic, and fetches one of its partitions."""
 
     FETCH_WAIT_MS: Final = 100
 
     def __init__(self, cluster: SandboxCluster, group: str, name: str, partition: NamedPartition) -> None:
-        super().__init__(cluster, name)
+        super().__init__(cluster, group, name, messages.NO_ID)
         self.partition = partition
-        self.identity: dict[str, Any] = {"group_id": group, "member_id": name}
-        self.next_heartbeat = share.ShareGroupHeartbeatRequest(subscribed_topic_names=partition[:1], **self.identity)
-        self.session_epoch = 0
+        self.next_heartbeat = share.ShareGroupHeartbeatRequest(
+            subscribed_topic_names=partition[:1], group_id=group, member_id=name
+        )
         self.received: dict[int, Record] = {}
         """The records of all responses, by offset."""
 
@@ -144,7 +144,7 @@ class ShareMember(Connections):
         """Send a heartbeat, and return the assigned partitions."""
         response = self.succeed(self.next_heartbeat, GROUP_COORDINATOR)
         self.next_heartbeat.member_epoch = response.member_epoch
-        return named_partitions(self.cluster, response.assignment)
+        return named_partitions(topic_names(self.cluster), response.assignment)
 
     def join(self) -> "ShareMember":
         """Send heartbeats until the member has its partition."""
@@ -156,27 +156,15 @@ class ShareMember(Connections):
         self.next_heartbeat.member_epoch = LEAVES
         self.succeed(self.next_heartbeat, GROUP_COORDINATOR)
 
-    def close(self) -> None:
-        """Close the connections, and with them the share session."""
-        super().close()
-        self.session_epoch = 0
-        self.sandbox.sleep(20)
-
-    def fetch_request(self, max_records: int = 500, wait_ms: int = FETCH_WAIT_MS) -> share.ShareFetchRequest:
-        """Build the next request of the share session, with a strict limit of records."""
-        entry = share.FetchPartition(partition_index=self.partition[1])
-        return share.ShareFetchRequest(
-            max_wait_ms=wait_ms,
-            min_bytes=1,
-            max_records=max_records,
-            share_acquire_mode=1,
-            topics=(share.FetchTopic(topic_id=self._topic_id, partitions=(entry,)),),
-            **self._next_in_session(),
-        )
+    def next_fetch(self, max_records: int = 500, wait_ms: int = FETCH_WAIT_MS) -> share.ShareFetchRequest:
+        """Build the next ShareFetch for the member's partition, whose topic may have been created again."""
+        name, index = self.partition
+        self.topic_id = self.cluster.image.topics[name].topic_id
+        return self.fetch_request({index: ()}, max_records=max_records, max_wait_ms=wait_ms)
 
     def fetch(self, max_records: int = 500) -> dict[int, int]:
         """Fetch once, and return the delivery count of each acquired offset."""
-        self.send(self.fetch_request(max_records), self.partition)
+        self.send(self.next_fetch(max_records), self.partition)
         return self.receive_records()
 
     def receive_records(self) -> dict[int, int]:
@@ -193,17 +181,10 @@ class ShareMember(Connections):
     def acknowledge(self, kinds: Mapping[int, str], error: ErrorCode = ErrorCode.NONE, *, closes: bool = False) -> None:
         """Send "accept", "release", "reject" or "renew" for each offset. The response must have this error. With
         `closes`, the request ends the share session."""
-        batches = acknowledgement_batches(
-            share.ShareAcknowledgeRequestAcknowledgementBatch, dict(sorted(kinds.items()))
-        )
-        entry = share.AcknowledgePartition(partition_index=self.partition[1], acknowledgement_batches=batches)
+        batches = acknowledgement_batches(Acknowledgement, dict(sorted(kinds.items())))
         if closes:
-            self.session_epoch = -1
-        request = share.ShareAcknowledgeRequest(
-            is_renew_ack="renew" in kinds.values(),
-            topics=(share.AcknowledgeTopic(topic_id=self._topic_id, partitions=(entry,)),),
-            **self._next_in_session(),
-        )
+            self.session_epoch = CLOSING
+        request = self.acknowledge_request({self.partition[1]: batches}, is_renew_ack="renew" in kinds.values())
         self.send(request, self.partition)
         self.sandbox.expect(f"the error for {kinds} of {self.name}", errors_in(self.receive()) or "NONE", error.name)
 
@@ -216,11 +197,3 @@ class ShareMember(Connections):
             delivered += acquired
             self.acknowledge(dict.fromkeys(acquired, kind))
         self.sandbox.fail(f"the deliveries to {self.name} do not end: {delivered[-10:]}")
-
-    @property
-    def _topic_id(self) -> bytes:
-        return self.cluster.image.topics[self.partition[0]].topic_id
-
-    def _next_in_session(self) -> dict[str, Any]:
-        self.session_epoch += 1
-        return self.identity | {"share_session_epoch": self.session_epoch - 1}

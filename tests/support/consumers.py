@@ -7,8 +7,6 @@ from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.feature import GROUPS
 from odradek.core.wire.consumer_groups import (
     ConsumerGroupDescribeRequest,
-    ConsumerGroupHeartbeatRequest,
-    ConsumerGroupHeartbeatRequestTopicPartitions,
 )
 from odradek.core.wire.embedded import (
     ConsumerProtocolAssignment,
@@ -17,15 +15,11 @@ from odradek.core.wire.embedded import (
 )
 from odradek.core.wire.groups import ListGroupsRequest
 from odradek.core.wire.membership import (
-    HeartbeatRequest,
     JoinGroupRequest,
-    JoinGroupRequestProtocol,
-    LeaveGroupRequest,
-    MemberIdentity,
-    SyncGroupRequest,
-    SyncGroupRequestAssignment,
 )
 from odradek.core.wire.structs import decode_versioned, encode_versioned
+from odradek.sim.clients.scripted import requests
+from odradek.sim.clients.scripted.members import ScriptedClassicMember, ScriptedConsumer
 from tests.support.exchanges import booted, create, find
 
 SETTINGS = {
@@ -92,66 +86,37 @@ class Scene:
                 member.poll()
 
 
-class Consumer:
+class Consumer(ScriptedConsumer):
     """This is a member that uses the protocol of KIP-848, and gives up revoked partitions at once. `owned` holds its
     partitions as (topic name, index)."""
 
     def __init__(self, scene: Scene, name: str, **fields: Any) -> None:
-        self.scene, self.id, self.epoch = scene, name, 0
-        self.fields = {"rebalance_timeout_ms": 10_000, "subscribed_topic_names": ("t",)} | fields
-        self.owned: set[tuple[str, int]] = set()
-        self.response: Any = None
+        super().__init__("g", name, {"rebalance_timeout_ms": 10_000, "subscribed_topic_names": ("t",)} | fields)
+        self.scene = scene
 
     @property
     def numbers(self) -> list[int]:
         return sorted([partition for _, partition in self.owned])
 
-    def request(self, **fields: Any) -> ConsumerGroupHeartbeatRequest:
-        """Build a full heartbeat."""
-        owned = [
-            ConsumerGroupHeartbeatRequestTopicPartitions(topic_id=topic_id, partitions=numbers)
-            for topic_id, name in self.scene.names.items()
-            if (numbers := tuple(sorted([number for topic, number in self.owned if topic == name])))
-        ]
-        own = {"group_id": "g", "member_id": self.id, "member_epoch": self.epoch, "topic_partitions": tuple(owned)}
-        return ConsumerGroupHeartbeatRequest(**own | self.fields | fields)
+    def exchange(self, request: Any, version: int) -> Any:
+        return self.scene.client.request(request, version)
 
-    def send_heartbeat(self, version: int = 1, **fields: Any) -> ErrorCode:
-        """Send a heartbeat, and do not act on its response."""
-        self.response = self.scene.client.request(self.request(**fields), version)
-        return ErrorCode(self.response.error_code)
-
-    def beat(self, **fields: Any) -> ErrorCode:
-        code = self.send_heartbeat(**fields)
-        if not code:
-            self.epoch = self.response.member_epoch
-        if not code and self.response.assignment is not None:
-            topics = self.response.assignment.topic_partitions
-            self.owned = {
-                (self.scene.names[bytes(item.topic_id)], index) for item in topics for index in item.partitions
-            }
-        return code
-
-    def poll(self) -> None:
-        if self.beat() in (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.GROUP_ID_NOT_FOUND):
-            self.epoch, self.owned = 0, set()
-
-    def leave(self, epoch: int = -1) -> ErrorCode:
-        self.owned = set()
-        return self.send_heartbeat(member_epoch=epoch)
+    def topic_names(self) -> dict[bytes, str]:
+        return self.scene.names
 
 
 def _listed(partitions: Any) -> tuple[ConsumerProtocolTopicPartition, ...]:
     return (ConsumerProtocolTopicPartition(topic="t", partitions=tuple(sorted([at for _, at in partitions]))),)
 
 
-class ClassicConsumer:
+class ClassicConsumer(ScriptedClassicMember):
     """This is a cooperative member of the classic protocol that consumes `t`, with its own connection. As the group's
     leader it assigns the partitions round robin, and withholds those that another member still owns."""
 
     def __init__(self, scene: Scene, instance: str | None = None, user_data: bytes | None = None) -> None:
-        self.scene, self.instance, self.user_data = scene, instance, user_data
-        self.id, self.epoch = "", -1
+        super().__init__("g", instance, session_timeout_ms=45_000, rebalance_timeout_ms=10_000)
+        self.scene = scene
+        self.user_data = user_data
         self.owned: set[tuple[str, int]] = set()
         self.must_join, self.waits, self.lab = True, False, None
 
@@ -160,13 +125,10 @@ class ClassicConsumer:
         if self.lab is not self.scene.lab:
             self.lab, self.client, self.waits = self.scene.lab, self.scene.lab.connect(), False
         if not self.waits:
-            self._send(self.joining() if self.must_join else self._from(HeartbeatRequest))
+            self._send(self.joining() if self.must_join else self.heartbeat_request())
         while self.waits and self.client.responses_waiting():
             self.waits = False
             self._on_response(self.client.take())
-
-    def _from(self, kind: Any, **more: Any) -> Any:
-        return kind(group_id="g", generation_id=self.epoch, member_id=self.id, group_instance_id=self.instance, **more)
 
     def _send(self, request: Any) -> None:
         self.client.send(request)
@@ -174,9 +136,7 @@ class ClassicConsumer:
 
     def joining(self, **fields: Any) -> JoinGroupRequest:
         data = encode_versioned(ConsumerProtocolSubscription(topics=("t",), owned_partitions=_listed(self.owned)), 1)
-        own = {"protocol_type": "consumer", "protocols": (JoinGroupRequestProtocol(name="sticky", metadata=data),)}
-        own |= {"session_timeout_ms": 45_000, "rebalance_timeout_ms": 10_000, "group_instance_id": self.instance}
-        return JoinGroupRequest(group_id="g", **{"member_id": self.id} | own | fields)
+        return self.join_request({"sticky": data}, **fields)
 
     def _on_response(self, response: Any) -> None:
         code = self.code = response.error_code
@@ -188,14 +148,14 @@ class ClassicConsumer:
             if code in (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.ILLEGAL_GENERATION):
                 self.id, self.owned = self.id if code == ErrorCode.ILLEGAL_GENERATION else "", set()
         elif hasattr(response, "leader"):
-            self.id, self.epoch = response.member_id, response.generation_id
-            self._send(self._from(SyncGroupRequest, assignments=self._assignments(response.members)))
+            self.on_joined(response)
+            self._send(self.sync_request(self._assignments(response.members)))
         elif hasattr(response, "assignment"):
             topics = decode_versioned(ConsumerProtocolAssignment, response.assignment)[0].assigned_partitions
             given = {(item.topic, index) for item in topics for index in item.partitions}
             self.must_join, self.owned = not self.owned <= given, given
 
-    def _assignments(self, members: Any) -> tuple[SyncGroupRequestAssignment, ...]:
+    def _assignments(self, members: Any) -> dict[str, bytes]:
         subscriptions = {
             member.member_id: decode_versioned(ConsumerProtocolSubscription, member.metadata)[0] for member in members
         }
@@ -204,18 +164,20 @@ class ClassicConsumer:
             for member_id, item in subscriptions.items()
             for index in item.owned_partitions[0].partitions
         }
-        count, shares = len(self.scene.lab.node.broker.topics["t"].leaders), []
-        for at, who in enumerate(sorted(subscriptions)):
+        count, shares = len(self.scene.lab.node.broker.topics["t"].leaders), {}
+        for at, member_id in enumerate(sorted(subscriptions)):
             partitions = [
-                ("t", index) for index in range(at, count, len(subscriptions)) if owners.get(index, who) == who
+                ("t", index)
+                for index in range(at, count, len(subscriptions))
+                if owners.get(index, member_id) == member_id
             ]
             share = ConsumerProtocolAssignment(assigned_partitions=_listed(partitions), user_data=self.user_data)
-            shares.append(SyncGroupRequestAssignment(member_id=who, assignment=encode_versioned(share, 1)))
-        return tuple(shares)
+            shares[member_id] = encode_versioned(share, 1)
+        return shares
 
     def leave(self) -> None:
         self.owned = set()
-        self.scene.client.request(LeaveGroupRequest(group_id="g", members=(MemberIdentity(member_id=self.id),)))
+        self.scene.client.request(requests.classic_leave("g", self.id))
 
 
 def owned_by(*members: Any) -> list[int]:

@@ -1,11 +1,10 @@
-"""These helpers build the common requests of tests, send them to a node, and extract the parts of the responses that
+"""The common requests of the scripted client, sent to the node of a `Lab`, and the parts of their responses that
 matter."""
 
 from collections.abc import Iterable
 from typing import Any
 
-from odradek.core.records.batch import scan
-from odradek.core.records.build import Record, build, records
+from odradek.core.records.build import Record, build
 from odradek.core.requests.committing import COMMIT_WAIT_MS
 from odradek.core.requests.decisions import SPREAD_MS
 from odradek.core.types import NO_TOPIC_ID
@@ -17,22 +16,14 @@ from odradek.core.wire.commits import (
 )
 from odradek.core.wire.configs import (
     IncrementalAlterConfigsRequest,
-    IncrementalAlterConfigsRequestAlterableConfig,
-    IncrementalAlterConfigsRequestAlterConfigsResource,
 )
 from odradek.core.wire.fetch import FetchPartition, FetchRequest, FetchTopic, ForgottenTopic
 from odradek.core.wire.membership import (
     FindCoordinatorRequest,
     JoinGroupRequest,
-    JoinGroupRequestProtocol,
-    SyncGroupRequest,
-    SyncGroupRequestAssignment,
 )
 from odradek.core.wire.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.core.wire.offsets import (
-    DeleteRecordsPartition,
-    DeleteRecordsRequest,
-    DeleteRecordsTopic,
     ListOffsetsPartition,
     ListOffsetsRequest,
     ListOffsetsTopic,
@@ -40,14 +31,13 @@ from odradek.core.wire.offsets import (
 from odradek.core.wire.produce import ProduceRequest
 from odradek.core.wire.producers import InitProducerIdRequest
 from odradek.core.wire.topics import (
-    CreatableTopic,
-    CreatableTopicConfig,
     CreateTopicsRequest,
     DeleteTopicsRequest,
-    DeleteTopicState,
 )
 from odradek.sim.clients import messages
 from odradek.sim.clients.messages import produced
+from odradek.sim.clients.operators import alteration
+from odradek.sim.clients.scripted import requests
 from tests.support.lab import Client, Lab
 
 TS = 1_700_000_000_000
@@ -68,11 +58,14 @@ def booted(**more: Any) -> tuple[Lab, Client]:
     return lab, lab.connect()
 
 
+def dotted(settings: dict[str, Any]) -> dict[str, Any]:
+    """Convert keyword arguments to settings, whose names have dots in place of the underscores."""
+    return {name.replace("_", "."): value for name, value in settings.items()}
+
+
 def creation(name: str, partitions: int = 1, **settings: str) -> CreateTopicsRequest:
     """The request that creates one topic; settings with underscores in place of dots."""
-    configs = tuple(CreatableTopicConfig(name=k.replace("_", "."), value=v) for k, v in settings.items())
-    topic = CreatableTopic(name=name, num_partitions=partitions, replication_factor=1, configs=configs)
-    return CreateTopicsRequest(topics=(topic,))
+    return requests.topic_creation(name, partitions, dotted(settings), replicas=1)
 
 
 def create(client: Client, name: str, partitions: int = 1, **settings: str) -> bytes:
@@ -83,7 +76,7 @@ def create(client: Client, name: str, partitions: int = 1, **settings: str) -> b
 
 
 def deletion(name: str) -> DeleteTopicsRequest:
-    return DeleteTopicsRequest(topics=(DeleteTopicState(name=name),))
+    return requests.topic_deletion(name, timeout_ms=0)
 
 
 def production(
@@ -142,11 +135,7 @@ def fetch(client: Client, name: str, offset: int, index: int = 0, version: int =
 
 def fetched_records(data: Any) -> list[Record]:
     """Return the records in one partition of a Fetch response."""
-    found = []
-    view = memoryview(bytes(data.records))
-    for at, header in scan(view):
-        found += list(records(view[at : at + header.size]))
-    return found
+    return [record for record, _ in messages.fetched(data.records, 0)]
 
 
 def values(data: Any) -> list[bytes | None]:
@@ -182,9 +171,7 @@ def listed(client: Client, name: str, timestamp: int, index: int = 0, version: i
 
 
 def delete_records(client: Client, name: str, offset: int, index: int = 0) -> Any:
-    part = DeleteRecordsPartition(partition_index=index, offset=offset)
-    request = DeleteRecordsRequest(topics=(DeleteRecordsTopic(name=name, partitions=(part,)),))
-    return client.request(request).topics[0].partitions[0]
+    return client.request(messages.delete_records((name, index), offset)).topics[0].partitions[0]
 
 
 def request_metadata(client: Client, *names: str, version: int = 13, create_missing: bool = False) -> Any:
@@ -197,16 +184,7 @@ def request_metadata(client: Client, *names: str, version: int = 13, create_miss
 
 def altering(kind: int, name: str, **settings: str | None) -> IncrementalAlterConfigsRequest:
     """Build the request that changes these settings of a resource. The value None deletes a setting."""
-    configs = tuple(
-        IncrementalAlterConfigsRequestAlterableConfig(
-            name=k.replace("_", "."), config_operation=DELETE if v is None else SET, value=v
-        )
-        for k, v in settings.items()
-    )
-    resource = IncrementalAlterConfigsRequestAlterConfigsResource(
-        resource_type=kind, resource_name=name, configs=configs
-    )
-    return IncrementalAlterConfigsRequest(resources=(resource,))
+    return alteration(kind, name, dotted(settings))
 
 
 def alter(client: Client, kind: int, name: str, **settings: str | None) -> Any:
@@ -239,9 +217,7 @@ def find(client: Client, group: str) -> None:
 def committing(
     group: str, name: str, offset: int, index: int = 0, generation: int = -1, member: str = "", metadata: str = ""
 ) -> OffsetCommitRequest:
-    request = messages.commit(messages.Membership(group, member, generation), {(name, index): offset})
-    request.topics[0].partitions[0].committed_metadata = metadata
-    return request
+    return requests.offset_commit(group, (name, index), offset, member, generation, metadata)
 
 
 def commit(client: Client, group: str, name: str, offset: int, index: int = 0, **more: Any) -> int:
@@ -263,15 +239,8 @@ def committed(client: Client, group: str, name: str, index: int = 0) -> Any:
 
 
 def joining(group: str, member: str = "", instance: str | None = None) -> JoinGroupRequest:
-    return JoinGroupRequest(
-        group_id=group,
-        session_timeout_ms=10_000,
-        rebalance_timeout_ms=20_000,
-        member_id=member,
-        group_instance_id=instance,
-        protocol_type="consumer",
-        protocols=(JoinGroupRequestProtocol(name="range", metadata=b"\0\0\0\0\0\0\0\0\0\0"),),
-    )
+    timeouts = {"session_timeout_ms": 10_000, "rebalance_timeout_ms": 20_000}
+    return requests.group_join(group, {"range": bytes(10)}, member_id=member, group_instance_id=instance, **timeouts)
 
 
 def join_alone(client: Client, group: str) -> tuple[str, int]:
@@ -279,15 +248,6 @@ def join_alone(client: Client, group: str) -> tuple[str, int]:
     first_response = client.request(joining(group), 5)
     joined = client.request(joining(group, first_response.member_id), 5)
     assert joined.error_code == 0, joined
-    assignment = SyncGroupRequestAssignment(member_id=joined.member_id, assignment=b"mine")
-    synced = client.request(
-        SyncGroupRequest(
-            group_id=group,
-            generation_id=joined.generation_id,
-            member_id=joined.member_id,
-            assignments=(assignment,),
-        ),
-        3,
-    )
+    synced = client.request(requests.classic_sync(group, joined, b"mine"), 3)
     assert synced.error_code == 0, synced
     return joined.member_id, joined.generation_id

@@ -5,6 +5,7 @@ from typing import Any
 from odradek.core.quorum.image import GROUP_RESOURCE
 from odradek.core.wire import share as wire
 from odradek.core.wire import share_offsets
+from odradek.sim.clients.scripted.share_session import Acknowledgement, ScriptedShareSession
 from tests.support.exchanges import alter, batch, booted, create, fetched_records, find, produce
 from tests.support.lab import Client, Lab
 
@@ -16,14 +17,16 @@ Ack = tuple[int, ...]
 """An acknowledgement batch: the first offset, the last offset, and either one type or one type for each offset."""
 
 
-class Sharer:
+class Sharer(ScriptedShareSession):
     """This is one member of a share group, with its own connection. It fetches the partitions `indexes` of one
     topic."""
 
     def __init__(self, lab: Lab, topic_id: bytes, name: str = "a", group: str = "g", indexes: tuple[int, ...] = (0,)):
-        self.lab, self.client = lab, lab.connect()
-        self.topic_id, self.name, self.group, self.indexes = topic_id, name, group, indexes
-        self.epoch = self.session = 0
+        super().__init__(group, name, topic_id)
+        self.lab = lab
+        self.client = lab.connect()
+        self.indexes = indexes
+        self.epoch = 0
         self.assigned: dict[bytes, tuple[int, ...]] = {}
 
     def beat(self, *topics: str, epoch: int | None = None) -> Any:
@@ -52,24 +55,15 @@ class Sharer:
         raise AssertionError(self.lab.notes[-5:])
 
     def leave(self) -> None:
-        if self.session:
+        if self.session_epoch:
             assert self.ack(epoch=-1) == 0
         assert self.beat(epoch=-1).error_code == 0
 
-    def _ids(self, epoch: int | None) -> dict[str, Any]:
-        epoch = self.session if epoch is None else epoch
-        self.session = epoch + 1
-        return {"group_id": self.group, "member_id": self.name, "share_session_epoch": epoch}
-
     def fetching(self, *acks: Ack, epoch: int | None = None, **fields: Any) -> wire.ShareFetchRequest:
         """Build a ShareFetch request. Its acknowledgements are for the first partition."""
-        batches = _batches(wire.ShareFetchRequestAcknowledgementBatch, acks)
-        partitions = [wire.FetchPartition(partition_index=index) for index in self.indexes]
-        partitions[0].acknowledgement_batches = batches
-        topics = (wire.FetchTopic(topic_id=self.topic_id, partitions=tuple(partitions)),)
-        return wire.ShareFetchRequest(
-            **{"max_records": 500, "min_bytes": 1, "topics": topics, **self._ids(epoch), **fields}
-        )
+        if epoch is not None:
+            self.session_epoch = epoch
+        return self.fetch_request(dict.fromkeys(self.indexes, ()) | {self.indexes[0]: _batches(acks)}, **fields)
 
     def fetch(self, *acks: Ack, **fields: Any) -> Any:
         """Send a ShareFetch request, and return the first partition of the response."""
@@ -84,11 +78,10 @@ class Sharer:
         return acquired(data)
 
     def acking(self, *acks: Ack, epoch: int | None = None) -> wire.ShareAcknowledgeRequest:
-        batches = _batches(wire.ShareAcknowledgeRequestAcknowledgementBatch, acks)
-        partition = wire.AcknowledgePartition(partition_index=self.indexes[0], acknowledgement_batches=batches)
-        topics = (wire.AcknowledgeTopic(topic_id=self.topic_id, partitions=(partition,)),)
+        if epoch is not None:
+            self.session_epoch = epoch
         renews = any(RENEW in ack[2:] for ack in acks)
-        return wire.ShareAcknowledgeRequest(topics=topics, is_renew_ack=renews, **self._ids(epoch))
+        return self.acknowledge_request({self.indexes[0]: _batches(acks)}, is_renew_ack=renews)
 
     def ack(self, *acks: Ack, epoch: int | None = None) -> int:
         """Send a ShareAcknowledge request. Returns the error code of the response, or else that of its partition."""
@@ -96,8 +89,8 @@ class Sharer:
         return response.error_code or response.responses[0].partitions[0].error_code
 
 
-def _batches(kind: Any, acks: tuple[Ack, ...]) -> tuple[Any, ...]:
-    return tuple(kind(first_offset=first, last_offset=last, acknowledge_types=types) for first, last, *types in acks)
+def _batches(acks: tuple[Ack, ...]) -> list[Acknowledgement]:
+    return [Acknowledgement(first, last, tuple(types)) for first, last, *types in acks]
 
 
 def acquired(data: Any) -> list[tuple[int, int, int]]:

@@ -4,8 +4,8 @@ topologies."""
 from typing import Any
 
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups.streams.schema import ACTIVE, STANDBY, lists_of, role_tasks_in, task_lists
 from odradek.core.wire import streams as wire
+from odradek.sim.clients.scripted.members import ACTIVE, STANDBY, ScriptedStreamThread
 from tests.support.consumers import Scene
 
 QUICK = {"group_streams_assignment_interval_ms": 0, "group_streams_initial_rebalance_delay_ms": 0}
@@ -61,17 +61,14 @@ class StreamsScene(Scene):
         return 0 if found is None else len(found.partitions)
 
 
-class StreamThread:
+class StreamThread(ScriptedStreamThread):
     """This is a member of a streams group that gives up revoked tasks at once. Its process id is the first letter of
     its name."""
 
     def __init__(self, scene: Scene, name: str, **fields: Any) -> None:
-        self.scene, self.id, self.epoch = scene, name, 0
-        self.join_fields = {"rebalance_timeout_ms": 10_000, "topology": COUNTING, "process_id": name[0]} | fields
-        self.owned: set[Any] = set()
-        self.endpoints_epoch = -1
-        self.version = 1
-        self.response: Any = None
+        join_fields = {"rebalance_timeout_ms": 10_000, "topology": COUNTING, "process_id": name[0]} | fields
+        super().__init__("g", name, join_fields, {"instance_id": fields.get("instance_id")})
+        self.scene = scene
 
     @property
     def active(self) -> list[int]:
@@ -81,31 +78,5 @@ class StreamThread:
     def standby(self) -> list[int]:
         return sorted([task[1] for role, task in self.owned if role == STANDBY])
 
-    @property
-    def statuses(self) -> dict[int, str]:
-        return {item.status_code: item.status_detail for item in self.response.status}
-
-    def send_heartbeat(self, owned: Any = None, **fields: Any) -> ErrorCode:
-        """Send a heartbeat, and do not act on its response."""
-        own = {"group_id": "g", "member_id": self.id, "member_epoch": self.epoch}
-        own |= {"instance_id": self.join_fields.get("instance_id"), "endpoint_information_epoch": self.endpoints_epoch}
-        own |= task_lists(self.owned if owned is None else owned, wire.StreamsGroupHeartbeatRequestTaskIds)
-        request = wire.StreamsGroupHeartbeatRequest(**own | ({} if self.epoch else self.join_fields) | fields)
-        self.response = self.scene.client.request(request, self.version)
-        return ErrorCode(self.response.error_code)
-
-    def beat(self, **fields: Any) -> ErrorCode:
-        code = self.send_heartbeat(**fields)
-        if not code:
-            self.epoch, self.endpoints_epoch = self.response.member_epoch, self.response.endpoint_information_epoch
-        if not code and self.response.active_tasks is not None:
-            self.owned = set(role_tasks_in(lists_of(self.response)))
-        return code
-
-    def poll(self) -> None:
-        if self.beat() in (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_MEMBER_EPOCH):
-            self.epoch, self.owned = 0, set()
-
-    def leave(self, epoch: int = -1, **fields: Any) -> ErrorCode:
-        self.owned = set()
-        return self.send_heartbeat(member_epoch=epoch, **fields)
+    def exchange(self, request: Any, version: int) -> Any:
+        return self.scene.client.request(request, version)

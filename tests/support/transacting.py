@@ -7,11 +7,12 @@ from typing import Any
 from odradek.core import effects as ef
 from odradek.core.features.transactions.feature import TRANSACTIONS
 from odradek.core.features.transactions.shard import TxnShard
+from odradek.core.records.build import Record
 from odradek.core.wire import transactions as wire
-from odradek.core.wire.producers import InitProducerIdRequest
 from odradek.core.wire.topics import CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest
 from odradek.sim.clients import txn_messages
-from tests.support.exchanges import batch, booted, coordinating, create, fetch, produced, production
+from odradek.sim.clients.scripted import requests
+from tests.support.exchanges import TS, booted, coordinating, create, fetch, produced
 from tests.support.lab import Client, Lab
 from tests.support.lab_cluster import LabCluster
 
@@ -37,8 +38,12 @@ class Transactor:
         return client.take()
 
     @property
+    def producer(self) -> txn_messages.ProducerIdentity:
+        return txn_messages.ProducerIdentity(self.name, *self.pair)
+
+    @property
     def identity(self) -> dict[str, Any]:
-        return {"transactional_id": self.name, "producer_id": self.pair[0], "producer_epoch": self.pair[1]}
+        return self.producer._asdict()
 
     def _learn(self, response: Any) -> int:
         if response.producer_id >= 0:
@@ -46,9 +51,7 @@ class Transactor:
         return response.error_code
 
     def init(self, version: int = 5, timeout_ms: int = TIMEOUT_MS) -> int:
-        return self._learn(
-            self.request(InitProducerIdRequest(transaction_timeout_ms=timeout_ms, **self.identity), version)
-        )
+        return self._learn(self.request(requests.init_request(self.producer, timeout_ms), version))
 
     def adding(self, *indexes: int, topic: str = "t", version: int = 3) -> tuple[Any, int]:
         fields = self.identity | {"topics": (wire.AddPartitionsToTxnTopic(name=topic, partitions=indexes),)}
@@ -58,11 +61,10 @@ class Transactor:
         return added(self.request(*self.adding(*indexes, **more)))
 
     def producing(self, value: bytes, index: int = 0) -> tuple[Any, int]:
-        (producer, epoch), sequence = self.pair, self.sequences[self.pair, index]
+        sequence = self.sequences[self.pair, index]
         self.sequences[self.pair, index] += 1
-        data = batch(value, producer_id=producer, producer_epoch=epoch, base_sequence=sequence, transactional=True)
-        request = production("t", data, index)
-        request.transactional_id = self.name
+        records = [Record(0, TS, b"k", value)]
+        request = requests.batch_request(self.producer, sequence, ("t", index), records, timeout_ms=1000)
         return request, 12 if self.v2 else 9
 
     def produce(self, value: bytes, index: int = 0, at: Client | None = None) -> int:
@@ -73,7 +75,7 @@ class Transactor:
         assert self.produce(value, index, at) == 0
 
     def ending(self, commit: bool = True) -> tuple[Any, int]:
-        return wire.EndTxnRequest(committed=commit, **self.identity), 5 if self.v2 else 3
+        return requests.end_request(self.producer, commit=commit), 5 if self.v2 else 3
 
     def end(self, commit: bool = True) -> int:
         return self._learn(self.request(*self.ending(commit)))
@@ -96,9 +98,7 @@ class Transactor:
         return self.request(wire.DescribeTransactionsRequest(transactional_ids=(self.name,)), 0).transaction_states[0]
 
     def marking(self, topic: str = "t", **more: Any) -> wire.WriteTxnMarkersRequest:
-        topics = (wire.WritableTxnMarkerTopic(name=topic, partition_indexes=(0,)),)
-        marker = wire.WritableTxnMarker(producer_id=self.pair[0], producer_epoch=self.pair[1], topics=topics, **more)
-        return wire.WriteTxnMarkersRequest(markers=(marker,))
+        return requests.marker_request(self.producer, (topic, 0), **more)
 
 
 def added(response: Any) -> list[int]:

@@ -11,7 +11,7 @@ from typing import Any, Final
 from odradek.core.quorum.image import GROUP_RESOURCE
 from odradek.core.wire.groups import DeleteGroupsRequest
 from odradek.core.wire.streams import StreamsGroupDescribeRequest, StreamsGroupHeartbeatRequestTaskOffset
-from odradek.sim.walkthroughs.client import topic_growth
+from odradek.sim.clients.scripted.requests import classic_sync, topic_growth
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR, errors_in
 from odradek.sim.walkthroughs.groups.client import (
     GROUP,
@@ -21,7 +21,6 @@ from odradek.sim.walkthroughs.groups.client import (
     TOPIC,
     GroupClient,
     classic_join,
-    classic_sync,
     consumer_heartbeat,
     offsets_commit,
     streams_heartbeat,

@@ -12,14 +12,7 @@ from odradek.core.wire.embedded import ConsumerProtocolSubscription, ConsumerPro
 from odradek.core.wire.group_history import DescribeGroupHistoryRequest
 from odradek.core.wire.groups import DeleteGroupsRequest, DescribeGroupsRequest, ListGroupsRequest
 from odradek.core.wire.membership import (
-    HeartbeatRequest,
     JoinGroupRequest,
-    JoinGroupRequestProtocol,
-    JoinGroupResponse,
-    LeaveGroupRequest,
-    MemberIdentity,
-    SyncGroupRequest,
-    SyncGroupRequestAssignment,
 )
 from odradek.core.wire.streams import StreamsGroupDescribeRequest
 from odradek.core.wire.structs import encode_versioned
@@ -27,6 +20,7 @@ from odradek.core.wire.transactions import TxnOffsetCommitRequest
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients import messages
 from odradek.sim.clients.malformed import CONSUMER, STREAMS, first_heartbeat, topology
+from odradek.sim.clients.scripted.requests import classic_sync, group_join
 from odradek.sim.walkthroughs.client import DIALECT, OFFSETS_BY_NAME, SandboxClient
 from odradek.sim.walkthroughs.cluster import SandboxCluster, Settings
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR, errors_in
@@ -49,31 +43,7 @@ def classic_join(group: str, protocols: Mapping[str, bytes] | None = None, **fie
     """Build a JoinGroup request, by default that of a new consumer of `TOPIC`."""
     if protocols is None:
         protocols = {"range": subscription([TOPIC])}
-    entries = tuple(JoinGroupRequestProtocol(name=name, metadata=metadata) for name, metadata in protocols.items())
-    usual: dict[str, Any] = {
-        "session_timeout_ms": LONG_MS,
-        "rebalance_timeout_ms": LONG_MS,
-        "protocol_type": "consumer",
-    }
-    return JoinGroupRequest(group_id=group, protocols=entries, **(usual | fields))
-
-
-def classic_sync(group: str, joined: JoinGroupResponse, assignment: bytes = b"") -> SyncGroupRequest:
-    """Build the SyncGroup request that follows a join. If the member is the leader, it gives itself `assignment`."""
-    entry = SyncGroupRequestAssignment(member_id=joined.member_id, assignment=assignment)
-    return SyncGroupRequest(
-        group_id=group, generation_id=joined.generation_id, member_id=joined.member_id, assignments=(entry,)
-    )
-
-
-def classic_heartbeat(group: str, joined: JoinGroupResponse) -> HeartbeatRequest:
-    return HeartbeatRequest(group_id=group, generation_id=joined.generation_id, member_id=joined.member_id)
-
-
-def classic_leave(group: str, member_id: str, instance_id: str | None = None) -> LeaveGroupRequest:
-    return LeaveGroupRequest(
-        group_id=group, members=(MemberIdentity(member_id=member_id, group_instance_id=instance_id),)
-    )
+    return group_join(group, protocols, **{"session_timeout_ms": LONG_MS, "rebalance_timeout_ms": LONG_MS} | fields)
 
 
 def subscription(topics: Iterable[str], owned: Iterable[NamedPartition] = (), version: int = 3, **fields: Any) -> bytes:

@@ -10,20 +10,20 @@ from odradek.core.wire.narrowing import narrowed
 from odradek.sim.checkers import consumer_protocol
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients.malformed import CONSUMER
-from odradek.sim.walkthroughs.client import topic_creation, topic_growth
+from odradek.sim.clients.scripted.members import named_partitions
+from odradek.sim.clients.scripted.requests import classic_leave, topic_creation, topic_growth
 from odradek.sim.walkthroughs.groups.client import (
     GROUP,
     LONG_MS,
     PARTITIONS,
     TOPIC,
     classic_join,
-    classic_leave,
     partitions_in,
     subscription,
 )
 from odradek.sim.walkthroughs.groups.epoch_model import EpochModelMember, MemberFields, Task, Tasks
 from odradek.sim.walkthroughs.groups.epoch_run import INSTANCE_IDS, EpochRun, Heartbeat
-from odradek.sim.walkthroughs.members import named_partitions
+from odradek.sim.walkthroughs.members import topic_names
 from odradek.sim.walkthroughs.sandbox import Sandbox
 
 TOPICS: Final = (TOPIC, "payments", "refunds")
@@ -121,7 +121,7 @@ class ConsumerRun(EpochRun):
 
     def check_response(self, sent: Heartbeat, response: Any, *, has_news: bool) -> None:
         is_full = sent.owned is not None and {NAMES, "rebalance_timeout_ms"} <= sent.fields.keys()
-        actual = response.assignment and sorted(named_partitions(self.client.cluster, response.assignment))
+        actual = response.assignment and sorted(named_partitions(topic_names(self.client.cluster), response.assignment))
         promised = _partitions(self.model.members[sent.member_id].assigned) if has_news or is_full else None
         self.sandbox.expect(f"the assignment for {sent.member_id}", actual, promised)
 

@@ -14,17 +14,12 @@ from odradek.sim.checkers import consumer_protocol
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients.contents import filled
 from odradek.sim.clients.operators import alteration
-from odradek.sim.walkthroughs.client import (
-    OFFSETS_BY_NAME,
-    OpenTransaction,
-    SandboxClient,
-    offset_commit,
-    topic_creation,
-    topic_growth,
-)
+from odradek.sim.clients.scripted.members import PAUSES
+from odradek.sim.clients.scripted.requests import offset_commit, topic_creation, topic_growth
+from odradek.sim.walkthroughs.client import OFFSETS_BY_NAME, OpenTransaction, SandboxClient
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR, errors_in
 from odradek.sim.walkthroughs.groups.client import GROUP, GROUP_DELETION, PARTITIONS, TOPIC, GroupClient
-from odradek.sim.walkthroughs.members import PAUSES, ClassicMember, ConsumerMember, reconcile
+from odradek.sim.walkthroughs.members import ClassicMember, ConsumerMember, reconcile
 from odradek.sim.walkthroughs.sandbox import MARGIN_MS, Sandbox
 
 SESSION: Final = "consumer.session.timeout.ms"
@@ -70,8 +65,8 @@ def group_passes_its_states(sandbox: Sandbox) -> None:
     check_commit("second", old_epoch, moved, "STALE_MEMBER_EPOCH")
     check_commit("first", first.epoch + 1, kept, "STALE_MEMBER_EPOCH")
     check_commit("", -1, kept, "UNKNOWN_MEMBER_ID")
-    first.next_heartbeat.member_epoch += 1
-    first.refused(ErrorCode.FENCED_MEMBER_EPOCH, first.next_heartbeat, GROUP_COORDINATOR)
+    first.epoch += 1
+    first.refused(ErrorCode.FENCED_MEMBER_EPOCH, first.heartbeat_request(), GROUP_COORDINATOR)
     client.require_event("member epoch fenced")
     first.leave()
     second.leave()
@@ -123,7 +118,7 @@ def static_member_takes_over(sandbox: Sandbox) -> None:
     reconcile(static, other)
     epoch, partitions = static.epoch, sorted(static.assigned)
     successor = client.member("successor", instance_id="instance")
-    successor.refused(ErrorCode.UNRELEASED_INSTANCE_ID, successor.next_heartbeat, GROUP_COORDINATOR)
+    successor.refused(ErrorCode.UNRELEASED_INSTANCE_ID, successor.heartbeat_request(), GROUP_COORDINATOR)
     static.leave(PAUSES)
     client.cluster.maybe_crash()
     reconcile(other)
@@ -133,8 +128,8 @@ def static_member_takes_over(sandbox: Sandbox) -> None:
     client.cluster.maybe_crash()
     sandbox.expect("the group epoch", client.described().group_epoch, epoch)
     sandbox.expect("the members", client.member_ids(), ["other", "successor"])
-    static.next_heartbeat.member_epoch = epoch
-    static.refused(ErrorCode.FENCED_INSTANCE_ID, static.next_heartbeat, GROUP_COORDINATOR)
+    static.epoch = epoch
+    static.refused(ErrorCode.FENCED_INSTANCE_ID, static.heartbeat_request(), GROUP_COORDINATOR)
 
     successor.leave(PAUSES)
     reconcile(client.member("ranged", instance_id="instance", server_assignor="range"), other)
@@ -214,7 +209,7 @@ def subscriptions_follow_topics(sandbox: Sandbox) -> None:
     client.delete_topic(TOPIC)
     client.create_topic(TOPIC, 5)
     check("deletions", [("log-b", 0)], 5)
-    matcher.next_heartbeat.subscribed_topic_regex = "back.*"
+    matcher.fields["subscribed_topic_regex"] = "back.*"
     check("a new expression", [("backlog-a", 0)], 5)
 
 
@@ -242,7 +237,7 @@ def protocol_changes_by_policy(sandbox: Sandbox) -> None:
         reconcile(modern)
         sandbox.expect("the partitions of both members", sorted([*kept, *modern.assigned]), PARTITIONS)
     else:
-        modern.refused(ErrorCode.GROUP_ID_NOT_FOUND, modern.next_heartbeat, GROUP_COORDINATOR)
+        modern.refused(ErrorCode.GROUP_ID_NOT_FOUND, modern.heartbeat_request(), GROUP_COORDINATOR)
         check_type("after a refused member", "classic")
     classic.leave()
     reconcile(modern)
@@ -268,7 +263,7 @@ def history_measures_standstills(sandbox: Sandbox) -> None:
     owner.rebalance(PARTITIONS)
     for cause in sandbox.rng.sample(("member left", "session expired", "member did not rejoin in time"), 3):
         pause_s = sandbox.rng.randint(1, 3)
-        previous = owner.identity["member_id"]
+        previous = owner.id
         if cause == "member left":
             owner.leave()
         elif cause == "session expired":
@@ -309,7 +304,7 @@ def offsets_expire_on_time(sandbox: Sandbox) -> None:
     def joined(group: str, topic: str) -> ConsumerMember | ClassicMember:
         if sandbox.happens():
             classic = ClassicMember(client.cluster, group, "member", [topic])
-            classic.next_join.session_timeout_ms = 300_000
+            classic.join_fields["session_timeout_ms"] = 300_000
             classic.rebalance()
             return classic
         member = ConsumerMember(client.cluster, group, "member", [topic])
@@ -373,7 +368,7 @@ def group_keeps_its_bounds(sandbox: Sandbox) -> None:
     client = GroupClient(sandbox, {"group.consumer.max.size": 2}, nodes=1, limits={limit: 40_000})
     first, second, third = (client.member(name) for name in ("first", "second", "third"))
     reconcile(first, second)
-    third.refused(ErrorCode.GROUP_MAX_SIZE_REACHED, third.next_heartbeat, GROUP_COORDINATOR)
+    third.refused(ErrorCode.GROUP_MAX_SIZE_REACHED, third.heartbeat_request(), GROUP_COORDINATOR)
     client.create_topic("wide", 12)
 
     def commit_everywhere() -> list[str]:

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 from odradek.core.errors import ErrorCode, Refused
 from odradek.sim.clients import messages
-from odradek.sim.walkthroughs.members import PAUSES
+from odradek.sim.clients.scripted.members import PAUSES
 
 
 class Task(NamedTuple):

@@ -11,6 +11,7 @@ from typing import Any, Final, NamedTuple
 
 from odradek.core.errors import Refused
 from odradek.sim.clients import messages, txn_messages
+from odradek.sim.clients.scripted.members import LEAVES, PAUSES
 from odradek.sim.walkthroughs.client import OpenTransaction
 from odradek.sim.walkthroughs.connections import errors_in
 from odradek.sim.walkthroughs.groups.client import (
@@ -23,7 +24,6 @@ from odradek.sim.walkthroughs.groups.client import (
     offsets_fetch,
 )
 from odradek.sim.walkthroughs.groups.epoch_model import EpochModel, EpochModelMember, MemberFields, Task, Tasks
-from odradek.sim.walkthroughs.members import LEAVES, PAUSES
 from odradek.sim.walkthroughs.sandbox import Sandbox
 
 MAX_SIZE: Final = 4

@@ -11,7 +11,9 @@ from odradek.core.wire.transactions import TxnOffsetCommitRequest
 from odradek.sim.checkers import consumer_protocol
 from odradek.sim.clients import messages, txn_messages
 from odradek.sim.clients.contents import filled
-from odradek.sim.walkthroughs.client import OFFSETS_BY_NAME, OpenTransaction, offset_commit
+from odradek.sim.clients.scripted.members import LEAVES, PAUSES
+from odradek.sim.clients.scripted.requests import classic_heartbeat, classic_leave, classic_sync, offset_commit
+from odradek.sim.walkthroughs.client import OFFSETS_BY_NAME, OpenTransaction
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR, errors_in
 from odradek.sim.walkthroughs.groups.client import (
     GROUP,
@@ -20,17 +22,13 @@ from odradek.sim.walkthroughs.groups.client import (
     PARTITIONS,
     TOPIC,
     GroupClient,
-    classic_heartbeat,
     classic_join,
-    classic_leave,
-    classic_sync,
     consumer_heartbeat,
     descriptions,
     offsets_commit,
     streams_heartbeat,
     subscription,
 )
-from odradek.sim.walkthroughs.members import LEAVES, PAUSES
 from odradek.sim.walkthroughs.sandbox import MARGIN_MS, Sandbox
 
 SESSION_MS: Final = 8000

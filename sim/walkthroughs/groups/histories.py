@@ -12,19 +12,18 @@ from odradek.core.wire.groups import DescribeGroupsRequest
 from odradek.core.wire.membership import LeaveGroupRequest, MemberIdentity
 from odradek.core.wire.structs import encode_versioned
 from odradek.sim.checkers import consumer_protocol
+from odradek.sim.clients.scripted.members import PAUSES
+from odradek.sim.clients.scripted.requests import classic_leave, classic_sync
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR, Connections
 from odradek.sim.walkthroughs.groups.client import (
     PARTITIONS,
     TOPIC,
     GroupClient,
     classic_join,
-    classic_leave,
-    classic_sync,
     consumer_heartbeat,
     streams_heartbeat,
     subscription,
 )
-from odradek.sim.walkthroughs.members import PAUSES
 from odradek.sim.walkthroughs.sandbox import MARGIN_MS, Sandbox
 
 TRACKED_PARTITIONS_MAX: Final = 5000

@@ -3,16 +3,10 @@
 from typing import Final
 
 from odradek.core.wire.groups import DescribeGroupsRequest
+from odradek.sim.clients.scripted.requests import classic_sync
 from odradek.sim.walkthroughs.client import OFFSETS_BY_NAME
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR, Connections, errors_in
-from odradek.sim.walkthroughs.groups.client import (
-    GROUP,
-    PARTITIONS,
-    GroupClient,
-    classic_join,
-    classic_sync,
-    offsets_commit,
-)
+from odradek.sim.walkthroughs.groups.client import GROUP, PARTITIONS, GroupClient, classic_join, offsets_commit
 from odradek.sim.walkthroughs.replication.disk_faults import delay_syncs
 from odradek.sim.walkthroughs.replication.peers import SOON_MS, WITHOUT_TIMERS
 from odradek.sim.walkthroughs.sandbox import MARGIN_MS, Sandbox

@@ -9,6 +9,8 @@ from odradek.core.wire.groups import DescribeGroupsRequest
 from odradek.core.wire.structs import encode_versioned
 from odradek.sim.checkers import consumer_protocol
 from odradek.sim.checkers.model import NamedPartition
+from odradek.sim.clients.scripted.members import LEAVES
+from odradek.sim.clients.scripted.requests import classic_heartbeat, classic_leave, classic_sync
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR, Connections, errors_in
 from odradek.sim.walkthroughs.groups.client import (
     GROUP,
@@ -16,16 +18,12 @@ from odradek.sim.walkthroughs.groups.client import (
     PARTITIONS,
     TOPIC,
     GroupClient,
-    classic_heartbeat,
     classic_join,
-    classic_leave,
-    classic_sync,
     consumer_heartbeat,
     offsets_fetch,
     partitions_in,
     subscription,
 )
-from odradek.sim.walkthroughs.members import LEAVES
 from odradek.sim.walkthroughs.sandbox import MARGIN_MS, Sandbox
 
 SESSION_MS, REBALANCE_MS = 6000, 2000

@@ -17,7 +17,8 @@ from odradek.core.wire.streams import (
 )
 from odradek.sim.clients.contents import filled
 from odradek.sim.clients.malformed import MALFORMED, STREAMS, first_heartbeat, topology
-from odradek.sim.walkthroughs.client import offset_commit
+from odradek.sim.clients.scripted.members import LEAVES
+from odradek.sim.clients.scripted.requests import classic_leave, classic_sync, offset_commit
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR, Connections
 from odradek.sim.walkthroughs.groups.classic_model import SUBSCRIPTIONS
 from odradek.sim.walkthroughs.groups.client import (
@@ -29,13 +30,10 @@ from odradek.sim.walkthroughs.groups.client import (
     TOPIC,
     GroupClient,
     classic_join,
-    classic_leave,
-    classic_sync,
     consumer_heartbeat,
     descriptions,
     streams_heartbeat,
 )
-from odradek.sim.walkthroughs.members import LEAVES
 from odradek.sim.walkthroughs.sandbox import Sandbox
 
 METADATA_BYTES_MAX: Final = 120_000

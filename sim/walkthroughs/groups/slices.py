@@ -12,6 +12,7 @@ from odradek.core.wire.groups import DeleteGroupsRequest, DescribeGroupsRequest,
 from odradek.core.wire.membership import HeartbeatRequest, SyncGroupRequest
 from odradek.core.wire.topics import DeleteTopicsRequest, DeleteTopicState
 from odradek.sim.clients.contents import filled
+from odradek.sim.clients.scripted.requests import classic_leave
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR, Connections, errors_in
 from odradek.sim.walkthroughs.groups.client import (
     CLASSIC_METRICS,
@@ -21,7 +22,6 @@ from odradek.sim.walkthroughs.groups.client import (
     TOPIC,
     GroupClient,
     classic_join,
-    classic_leave,
     consumer_heartbeat,
     descriptions,
     offsets_commit,

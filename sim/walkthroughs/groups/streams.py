@@ -6,19 +6,19 @@ from typing import Any, Final
 from odradek.core.errors import ErrorCode
 from odradek.core.quorum.image import GROUP_RESOURCE
 from odradek.core.wire import streams as wire
-from odradek.sim.clients.malformed import STREAMS, first_heartbeat, topology
-from odradek.sim.walkthroughs.client import SandboxClient, topic_growth
+from odradek.sim.clients.malformed import REBALANCE_MS, topology
+from odradek.sim.clients.scripted.members import ACTIVE, STANDBY, ScriptedStreamThread, Task, tasks_in
+from odradek.sim.clients.scripted.requests import topic_growth
+from odradek.sim.walkthroughs.client import SandboxClient
 from odradek.sim.walkthroughs.cluster import SandboxCluster, Settings
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR, Connections
-from odradek.sim.walkthroughs.members import LEAVES, ROUNDS_MAX
+from odradek.sim.walkthroughs.members import ROUNDS_MAX
 from odradek.sim.walkthroughs.sandbox import MARGIN_MS, Sandbox
 
 GROUP: Final = "application"
 STATELESS, STATEFUL = "0", "1"
 MISSING_SOURCE_TOPICS, INCORRECTLY_PARTITIONED_TOPICS, SHUTDOWN_APPLICATION, MISSING_CLIENT_TAGS = 1, 2, 4, 6
 
-Task = tuple[str, int]
-"""The id of a subtopology, and a partition number."""
 
 _COMPACTED: Final = (wire.StreamsGroupHeartbeatRequestKeyValue(key="cleanup.policy", value="compact"),)
 TOPOLOGY: Final = wire.StreamsGroupHeartbeatRequestTopology(
@@ -41,37 +41,30 @@ TOPOLOGY: Final = wire.StreamsGroupHeartbeatRequestTopology(
 """A topology that joins two topics, repartitions the result, and aggregates it."""
 
 
-class StreamsMember(Connections):
+class StreamsMember(Connections, ScriptedStreamThread):
     """A stream thread of the process `process`. It confirms each assignment with its next heartbeat."""
 
     def __init__(self, cluster: SandboxCluster, name: str, process: str, **fields: Any) -> None:
-        super().__init__(cluster, name)
+        Connections.__init__(self, cluster, name)
         self.process = process
-        fields = {"member_id": name, "process_id": process, "topology": TOPOLOGY} | fields
-        self.next_heartbeat = first_heartbeat(STREAMS, GROUP, fields)
-        self.statuses: list[int] = []
+        join_fields = {"topology": fields.pop("topology", TOPOLOGY)}
+        fields = {"rebalance_timeout_ms": REBALANCE_MS, "process_id": process} | fields
+        ScriptedStreamThread.__init__(self, GROUP, name, join_fields, fields)
         self.endpoints: list[tuple[str, str, int]] = []
         """The host, topic and number of each active partition of the application, as this thread knows them."""
 
     @property
     def active(self) -> list[Task]:
-        return _tasks(self.next_heartbeat.active_tasks)
+        return self.tasks(ACTIVE)
 
     @property
     def standby(self) -> list[Task]:
-        return _tasks(self.next_heartbeat.standby_tasks)
+        return self.tasks(STANDBY)
 
     def heartbeat(self) -> Any:
-        request = self.next_heartbeat
-        response = self.succeed(request, GROUP_COORDINATOR)
-        request.member_epoch = response.member_epoch
-        request.topology = None
-        if response.active_tasks is not None:
-            request.active_tasks = _confirmed(response.active_tasks)
-            request.standby_tasks = _confirmed(response.standby_tasks)
+        self.beat()
+        response = self.response
         self.sandbox.require(not response.warmup_tasks, f"{self.name} gets warm-up tasks")
-        self.statuses = [status.status_code for status in response.status or ()]
-        request.endpoint_information_epoch = response.endpoint_information_epoch
         if response.partitions_by_user_endpoint is not None:
             self.endpoints = [
                 (entry.user_endpoint.host, topic.topic, index)
@@ -81,18 +74,8 @@ class StreamsMember(Connections):
             ]
         return response
 
-    def leave(self) -> None:
-        self.next_heartbeat.member_epoch = LEAVES
-        self.succeed(self.next_heartbeat, GROUP_COORDINATOR)
-
-
-def _tasks(entries: Any) -> list[Task]:
-    return sorted((entry.subtopology_id, index) for entry in entries for index in entry.partitions)
-
-
-def _confirmed(entries: Any) -> tuple[wire.StreamsGroupHeartbeatRequestTaskIds, ...]:
-    kind = wire.StreamsGroupHeartbeatRequestTaskIds
-    return tuple(kind(subtopology_id=entry.subtopology_id, partitions=entry.partitions) for entry in entries)
+    def exchange(self, request: Any, version: int) -> Any:
+        return self.succeed(request, GROUP_COORDINATOR, version)
 
 
 def _reconcile(client: SandboxClient, threads: list[StreamsMember]) -> None:
@@ -124,7 +107,7 @@ def streams_group_prepares_topics(sandbox: Sandbox) -> None:
         client.cluster.maybe_crash()
         for _ in range(2):
             thread.heartbeat()
-        actual = (client.groups()[GROUP], thread.statuses, thread.active)
+        actual = (client.groups()[GROUP], list(thread.statuses), thread.active)
         sandbox.expect("the state, the statuses and the tasks", actual, ("streams NotReady", [status], []))
 
     check_not_ready(MISSING_SOURCE_TOPICS)
@@ -141,7 +124,7 @@ def streams_group_prepares_topics(sandbox: Sandbox) -> None:
     check_not_ready(INCORRECTLY_PARTITIONED_TOPICS)
 
     changed = StreamsMember(client.cluster, "changed", "process", topology=topology("left"))
-    changed.refused(ErrorCode.INVALID_REQUEST, changed.next_heartbeat, GROUP_COORDINATOR)
+    changed.refused(ErrorCode.INVALID_REQUEST, changed.heartbeat_request(), GROUP_COORDINATOR)
     thread.leave()
     _reconcile(client, [changed])
     sandbox.expect("the number of tasks of a new topology", len(changed.active), size + 1)
@@ -203,7 +186,7 @@ def streams_tasks_follow_state(sandbox: Sandbox) -> None:
 
     client.cluster.maybe_crash()
     for thread in threads:
-        thread.next_heartbeat.task_offsets = ()
+        thread.fields["task_offsets"] = ()
     before = [thread.active for thread in threads]
     threads.append(StreamsMember(client.cluster, "another", "another"))
     _reconcile(client, threads)
@@ -243,18 +226,20 @@ def streams_group_informs_members(sandbox: Sandbox) -> None:
         ]
         sandbox.expect("the partitions of the endpoints", sorted(tagged.endpoints), sorted(promised))
         group = client.succeed(wire.StreamsGroupDescribeRequest(group_ids=(GROUP,)), GROUP_COORDINATOR).groups[0]
-        described = {member.member_id: _tasks(member.assignment.active_tasks) for member in group.members}
+        described = {member.member_id: tasks_in(member.assignment.active_tasks) for member in group.members}
         sandbox.expect("the described tasks", described, {thread.name: thread.active for thread in threads})
 
     check_endpoints(tagged, untagged)
-    sandbox.expect("the statuses", (tagged.statuses, untagged.statuses), ([], [MISSING_CLIENT_TAGS]))
-    untagged.next_heartbeat.shutdown_application = True
+    sandbox.expect("the statuses", (list(tagged.statuses), list(untagged.statuses)), ([], [MISSING_CLIENT_TAGS]))
+    untagged.fields["shutdown_application"] = True
     untagged.leave()
     tagged.heartbeat()
-    sandbox.expect("the statuses after a member has requested a shutdown", tagged.statuses, [SHUTDOWN_APPLICATION])
+    sandbox.expect(
+        "the statuses after a member has requested a shutdown", list(tagged.statuses), [SHUTDOWN_APPLICATION]
+    )
     sandbox.expect("the logged shutdowns", len(client.cluster.logged("member asked to shut down")), 1)
     check_endpoints(tagged)
     tagged.leave()
     restarted = StreamsMember(client.cluster, "restarted", "restarted", client_tags=zone)
     _reconcile(client, [restarted])
-    sandbox.expect("the statuses after the group was empty", restarted.statuses, [])
+    sandbox.expect("the statuses after the group was empty", list(restarted.statuses), [])

@@ -17,7 +17,7 @@ from odradek.core.wire.streams import (
     StreamsGroupHeartbeatRequestTopology,
 )
 from odradek.sim.clients.malformed import STREAMS
-from odradek.sim.walkthroughs.client import topic_growth
+from odradek.sim.clients.scripted.requests import topic_growth
 from odradek.sim.walkthroughs.groups.client import GROUP, LONG_MS, PARTITIONS, TOPIC
 from odradek.sim.walkthroughs.groups.epoch_model import EpochModelMember, MemberFields, Task, Tasks
 from odradek.sim.walkthroughs.groups.epoch_run import EpochRun, Heartbeat

@@ -13,6 +13,7 @@ from odradek.core.wire.streams import StreamsGroupDescribeRequest, StreamsGroupH
 from odradek.sim.checkers import consumer_protocol
 from odradek.sim.clients.contents import filled
 from odradek.sim.clients.malformed import topology
+from odradek.sim.clients.scripted.members import PAUSES
 from odradek.sim.walkthroughs.cluster import Settings
 from odradek.sim.walkthroughs.groups.client import (
     GROUP,
@@ -23,7 +24,7 @@ from odradek.sim.walkthroughs.groups.client import (
     consumer_heartbeat,
     streams_heartbeat,
 )
-from odradek.sim.walkthroughs.members import PAUSES, ConsumerMember, reconcile
+from odradek.sim.walkthroughs.members import ConsumerMember, reconcile
 from odradek.sim.walkthroughs.sandbox import Sandbox
 
 TOPICS: Final = ("log-a", "log-b", "log-ab", "audit-a")
@@ -57,7 +58,7 @@ def expressions_follow_topics_and_rights(sandbox: Sandbox) -> None:
     rng, cluster = sandbox.rng, client.cluster
     members = [ConsumerMember(cluster, GROUP, name, [], subscribed_topic_regex="log-.") for name in "abc"]
     for member in members:
-        member.next_heartbeat.subscribed_topic_names = None
+        member.fields["subscribed_topic_names"] = None
     for topic in TOPICS:
         client.create_topic(topic)
     sandbox.expect("the interval while an expression is matched", members[0].heartbeat().heartbeat_interval_ms, 500)
@@ -68,7 +69,7 @@ def expressions_follow_topics_and_rights(sandbox: Sandbox) -> None:
         if change == "expression":
             member = rng.choice(members)
             for expression in rng.sample(EXPRESSIONS, rng.randint(1, 2)):
-                member.next_heartbeat.subscribed_topic_regex = expression
+                member.fields["subscribed_topic_regex"] = expression
                 member.heartbeat()
         elif change == "ACL":
             hidden.append(topic)
@@ -113,7 +114,7 @@ def _check_owners(client: GroupClient, members: list[ConsumerMember], visible: l
         subscribers = [
             member
             for member in members
-            if topic in visible and re.fullmatch(member.next_heartbeat.subscribed_topic_regex, topic)
+            if topic in visible and re.fullmatch(member.fields["subscribed_topic_regex"], topic)
         ]
         owners = [member in subscribers for member in members if (topic, 0) in member.assigned]
         sandbox.expect(f"whether each owner of {topic} subscribes to it", owners, [True] if subscribers else [])

@@ -9,9 +9,9 @@ from odradek.core.wire.streams import StreamsGroupHeartbeatRequestSubtopology as
 from odradek.core.wire.streams import StreamsGroupHeartbeatRequestTopicInfo as TopicInfo
 from odradek.core.wire.streams import StreamsGroupHeartbeatRequestTopology as Topology
 from odradek.sim.clients.malformed import topology
+from odradek.sim.clients.scripted.members import LEAVES, PAUSES
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR
 from odradek.sim.walkthroughs.groups.client import GROUP, TOPIC, GroupClient, streams_heartbeat
-from odradek.sim.walkthroughs.members import LEAVES, PAUSES
 from odradek.sim.walkthroughs.sandbox import MARGIN_MS, Sandbox
 
 SOURCE_SIZES: Final = {"one": 1, "two": 2, "pair": 2, "three": 3}

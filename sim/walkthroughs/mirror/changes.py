@@ -8,7 +8,8 @@ import attrs
 
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.wire import mirrors as wire
-from odradek.sim.walkthroughs.client import SandboxClient, topic_growth
+from odradek.sim.clients.scripted.requests import topic_growth
+from odradek.sim.walkthroughs.client import SandboxClient
 from odradek.sim.walkthroughs.cluster import SandboxCluster
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR, errors_in
 from odradek.sim.walkthroughs.metrics import label_text

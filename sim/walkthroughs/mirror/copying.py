@@ -7,7 +7,8 @@ from odradek.core.features.mirroring.client.state import NameChoice
 from odradek.core.records.build import Record
 from odradek.core.wire.groups import DeleteGroupsRequest
 from odradek.core.wire.mirrors import DescribeMirrorsRequest
-from odradek.sim.walkthroughs.client import OpenTransaction, SandboxClient, share_reset, topic_growth
+from odradek.sim.clients.scripted.requests import topic_growth
+from odradek.sim.walkthroughs.client import OpenTransaction, SandboxClient, share_reset
 from odradek.sim.walkthroughs.cluster import SandboxCluster
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR
 from odradek.sim.walkthroughs.members import ConsumerMember, ShareMember

@@ -12,7 +12,8 @@ from odradek.core.quorum.image import TOPIC_RESOURCE
 from odradek.core.records.build import Record, build
 from odradek.core.wire.commits import OffsetFetchRequest
 from odradek.core.wire.offsets import OffsetForLeaderEpochRequest
-from odradek.sim.walkthroughs.client import OFFSETS_BY_NAME, SandboxClient, offset_commit
+from odradek.sim.clients.scripted.requests import offset_commit
+from odradek.sim.walkthroughs.client import OFFSETS_BY_NAME, SandboxClient
 from odradek.sim.walkthroughs.cluster import Settings
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR
 from odradek.sim.walkthroughs.members import ConsumerMember

@@ -11,7 +11,8 @@ from odradek.core.features.mirroring.client.promotion import Promotion, Promotio
 from odradek.core.features.mirroring.client.state import NameChoice
 from odradek.core.records.build import build
 from odradek.core.wire import mirrors as wire
-from odradek.sim.walkthroughs.client import SandboxClient, share_reset, topic_growth
+from odradek.sim.clients.scripted.requests import topic_growth
+from odradek.sim.walkthroughs.client import SandboxClient, share_reset
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR
 from odradek.sim.walkthroughs.mirror.batches import PlacedTopic, with_header
 from odradek.sim.walkthroughs.mirror.migration import (

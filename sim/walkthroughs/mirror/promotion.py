@@ -12,7 +12,8 @@ from odradek.core.wire.configs import AlterConfigsRequest
 from odradek.sim.clients import messages
 from odradek.sim.clients.contents import filled
 from odradek.sim.clients.operators import alteration
-from odradek.sim.walkthroughs.client import OpenTransaction, SandboxClient, topic_growth
+from odradek.sim.clients.scripted.requests import topic_growth
+from odradek.sim.walkthroughs.client import OpenTransaction, SandboxClient
 from odradek.sim.walkthroughs.cluster import SandboxCluster
 from odradek.sim.walkthroughs.connections import errors_in
 from odradek.sim.walkthroughs.members import ConsumerMember

@@ -7,8 +7,9 @@ from odradek.core.requests.declaration import Level, Listeners
 from odradek.core.wire.configs import ListConfigResourcesRequest
 from odradek.core.wire.registry import APIS
 from odradek.sim.clients.contents import filled
+from odradek.sim.clients.scripted.requests import topic_creation
 from odradek.sim.plans.plan import QUORUM_PORT
-from odradek.sim.walkthroughs.client import SandboxClient, topic_creation
+from odradek.sim.walkthroughs.client import SandboxClient
 from odradek.sim.walkthroughs.cluster import SandboxCluster
 from odradek.sim.walkthroughs.connections import errors_in
 from odradek.sim.walkthroughs.operating import change_cases

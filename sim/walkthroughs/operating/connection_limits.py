@@ -3,8 +3,8 @@
 from typing import Final
 
 from odradek.core.wire.metadata import MetadataRequest
+from odradek.sim.clients.scripted.requests import topic_creation
 from odradek.sim.plans.plan import PORT, QUORUM_PORT
-from odradek.sim.walkthroughs.client import topic_creation
 from odradek.sim.walkthroughs.cluster import SandboxCluster
 from odradek.sim.walkthroughs.operating.config_requests import CLUSTER, NODE, replacement
 from odradek.sim.walkthroughs.peer import ADDRESS, Peer, nearby_node

@@ -6,8 +6,9 @@ from odradek.core.metrics.readiness import why_not_ready
 from odradek.core.security.acl import Operation
 from odradek.core.wire.cluster import DescribeClusterRequest
 from odradek.core.wire.metadata import MetadataRequest
+from odradek.sim.clients.scripted.requests import topic_creation
 from odradek.sim.plans.plan import PORT, QUORUM_PORT
-from odradek.sim.walkthroughs.client import SandboxClient, topic_creation
+from odradek.sim.walkthroughs.client import SandboxClient
 from odradek.sim.walkthroughs.cluster import SandboxCluster, Settings
 from odradek.sim.walkthroughs.operating.config_requests import (
     BROKER,

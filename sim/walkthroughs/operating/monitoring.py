@@ -10,7 +10,8 @@ from odradek.core.metrics.readiness import why_not_ready
 from odradek.core.records.build import build
 from odradek.core.wire.metadata import MetadataRequest
 from odradek.sim.clients import messages
-from odradek.sim.walkthroughs.client import SandboxClient, topic_creation
+from odradek.sim.clients.scripted.requests import topic_creation
+from odradek.sim.walkthroughs.client import SandboxClient
 from odradek.sim.walkthroughs.cluster import SandboxCluster
 from odradek.sim.walkthroughs.metrics import Metrics, label_text
 from odradek.sim.walkthroughs.peer import Peer, nearby_node

@@ -6,7 +6,8 @@ from odradek.core.errors import ErrorCode
 from odradek.core.records.build import Record, build
 from odradek.core.wire.topics import CreateTopicsRequest, DeleteTopicsRequest, DeleteTopicState
 from odradek.sim.clients import messages
-from odradek.sim.walkthroughs.client import SandboxClient, topic_creation
+from odradek.sim.clients.scripted.requests import topic_creation
+from odradek.sim.walkthroughs.client import SandboxClient
 from odradek.sim.walkthroughs.cluster import SandboxCluster
 from odradek.sim.walkthroughs.operating.config_requests import (
     APPEND,

@@ -75,7 +75,7 @@ def _check_assignors(cluster: SandboxCluster) -> None:
             what = f"a member that requests the assignor {requested} of {value!r}"
             group = f"{requested}-{number}"
             member = ConsumerMember(cluster, group, "member", ["orders"], server_assignor=requested)
-            errors = errors_in(member.request(member.next_heartbeat, GROUP_COORDINATOR))
+            errors = errors_in(member.request(member.heartbeat_request(), GROUP_COORDINATOR))
             sandbox.expect(
                 f"the error for {what}", errors, "" if requested in (None, *offered) else "UNSUPPORTED_ASSIGNOR"
             )

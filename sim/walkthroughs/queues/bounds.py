@@ -8,19 +8,14 @@ from odradek.core.security.acl import Operation, Permission, ResourceType
 from odradek.core.wire.acls import AclCreation, CreateAclsRequest
 from odradek.core.wire.share_offsets import DescribeShareGroupOffsetsRequest
 from odradek.sim.clients.contents import filled
+from odradek.sim.clients.scripted.share_session import ACCEPT, CLOSING, OPENING, RELEASE, RENEW, Acknowledgement
 from odradek.sim.walkthroughs.queues.client import (
-    ACCEPT,
-    CLOSING,
     GROUP,
     JOBS,
     LIMIT,
     NO_RECORDS,
     NOT_HELD,
-    OPENING,
-    RELEASE,
-    RENEW,
     TOPIC,
-    Acknowledgement,
     PartitionResult,
     QueueClient,
     SessionClient,
@@ -84,7 +79,7 @@ def invalid_share_requests_change_nothing(sandbox: Sandbox) -> None:
         with sandbox.takes("a refusal", 0):
             response = session.once(request, JOBS)
         sandbox.expect(f"the error for {str(request)[:300]}", ErrorCode(response.error_code), error)
-        session.epoch -= 1
+        session.session_epoch -= 1
 
     valid = {0: [Acknowledgement(0, 2)]}
     for fields, error in INVALID_HEADERS:
@@ -130,11 +125,11 @@ def _check_session_bounds(client: QueueClient, session: SessionClient) -> None:
     second.fetch()
     second.send(second.acknowledge_request({9: [Acknowledgement(0, 0)]}), JOBS)
     second.expect("an acknowledgement that needs a ninth entry", {9: NOT_HELD})
-    second.epoch = OPENING
+    second.session_epoch = OPENING
     second.fetch()
     check_limit_reached(SessionClient(client, "third"), 0)
     check_limit_reached(second, 1)
-    second.epoch = OPENING
+    second.session_epoch = OPENING
     for _ in range(2):
         second.send_fetch(0, 1)
         second.expect("the errors of the session that has added the eighth entry", {})

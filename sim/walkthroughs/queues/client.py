@@ -3,7 +3,7 @@
 Invariant: when a walkthrough is over and its sessions are closed, the nodes keep nothing of them in memory.
 """
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final, NamedTuple
 
 from odradek.core.errors import ErrorCode
@@ -12,10 +12,14 @@ from odradek.core.quorum.image import GROUP_RESOURCE
 from odradek.core.wire import share, share_offsets
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients import messages
+from odradek.sim.clients.scripted.share_session import (
+    ACCEPT,
+    Acknowledgement,
+)
 from odradek.sim.walkthroughs.client import SandboxClient
 from odradek.sim.walkthroughs.cluster import SandboxCluster, Settings
-from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR, Connections
-from odradek.sim.walkthroughs.members import ShareMember
+from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR
+from odradek.sim.walkthroughs.members import ShareConnections, ShareMember
 from odradek.sim.walkthroughs.sandbox import Sandbox
 
 GROUP, TOPIC = "workers", "jobs"
@@ -24,24 +28,8 @@ SHARE_COORDINATOR: Final = ("__share_group_state", 0)
 RESET, LIMIT = "share.auto.offset.reset", "share.delivery.count.limit"
 LOCK: Final = "share.record.lock.duration.ms"
 NOT_HELD: Final = ErrorCode.INVALID_RECORD_STATE
-GAP, ACCEPT, RELEASE, REJECT, RENEW = range(5)
-"""The acknowledge types of KIP-932 and KIP-1222."""
-OPENING, CLOSING = 0, -1
-"""The epochs with which a request opens and closes a share session."""
 NO_RECORDS: Final[dict[str, Any]] = {"max_wait_ms": 0, "min_bytes": 0, "max_bytes": 0, "max_records": 0}
 """The fields of a ShareFetch that only acknowledges."""
-
-
-class Acknowledgement(NamedTuple):
-    """An acknowledgement batch. It has one type for all its offsets, or one for each."""
-
-    first_offset: int
-    last_offset: int
-    acknowledge_types: tuple[int, ...] = (ACCEPT,)
-
-
-Acknowledgements = Mapping[int, Sequence[Acknowledgement]]
-"""The indexes of the partitions that a request names, each with its acknowledgement batches."""
 
 
 class PartitionResult(NamedTuple):
@@ -138,43 +126,17 @@ class QueueClient(SandboxClient):
         self.sandbox.eventually("what the nodes keep without share sessions", leftovers, [])
 
 
-class SessionClient(Connections):
+class SessionClient(ShareConnections):
     """The client of one share session for partitions of `TOPIC`, at the leader of `JOBS`.
 
     It sends no heartbeats, because the leader of a partition does not know the members of a group.
     """
 
     def __init__(self, client: QueueClient, member: str, group: str = GROUP) -> None:
-        super().__init__(client.cluster, member)
-        self.group = group
-        self.topic_id = client.topic_id
-        self.epoch = OPENING
-        """The session epoch of the next request."""
+        super().__init__(client.cluster, group, member, client.topic_id)
         self.received: dict[int, list[int]] = {}
         """By partition index, the offsets of all records in the last response, acquired or not."""
         self.sandbox.at_end.append(self.close)
-
-    def close(self) -> None:
-        """Close the connection, and with it the share session."""
-        super().close()
-        self.epoch = OPENING
-        self.sandbox.sleep(20)
-
-    def fetch_request(
-        self, named: Acknowledgements, forgotten: Iterable[int] = (), **fields: Any
-    ) -> share.ShareFetchRequest:
-        """Build the next ShareFetch. By default it does not wait, and has a strict limit of 500 records."""
-        entries = _entries(share.FetchPartition, share.ShareFetchRequestAcknowledgementBatch, named)
-        return share.ShareFetchRequest(
-            topics=(share.FetchTopic(topic_id=self.topic_id, partitions=entries),),
-            forgotten_topics_data=(share.ForgottenTopic(topic_id=self.topic_id, partitions=tuple(forgotten)),),
-            **self._next_in_session({"min_bytes": 1, "max_records": 500, "share_acquire_mode": 1, **fields}),
-        )
-
-    def acknowledge_request(self, named: Acknowledgements, **fields: Any) -> share.ShareAcknowledgeRequest:
-        entries = _entries(share.AcknowledgePartition, share.ShareAcknowledgeRequestAcknowledgementBatch, named)
-        topic = share.AcknowledgeTopic(topic_id=self.topic_id, partitions=entries)
-        return share.ShareAcknowledgeRequest(topics=(topic,), **self._next_in_session(fields))
 
     def send_fetch(self, *indexes: int, **fields: Any) -> None:
         """Send a ShareFetch that adds these partitions to the session."""
@@ -228,15 +190,3 @@ class SessionClient(Connections):
             self.sandbox.require(is_whole, f"{acquired} is empty, or continues the range before it")
             counts |= dict.fromkeys(offsets, acquired.delivery_count)
         return counts
-
-    def _next_in_session(self, fields: dict[str, Any]) -> dict[str, Any]:
-        self.epoch += 1
-        return {"group_id": self.group, "member_id": self.name, "share_session_epoch": self.epoch - 1, **fields}
-
-
-def _entries(entry_class: type[Any], batch_class: type[Any], named: Acknowledgements) -> tuple[Any, ...]:
-    entries = []
-    for index, batches in named.items():
-        converted = tuple(batch_class(**batch._asdict()) for batch in batches)
-        entries.append(entry_class(partition_index=index, acknowledgement_batches=converted))
-    return tuple(entries)

@@ -8,7 +8,8 @@ from odradek.core.wire.share_offsets import DeleteShareGroupOffsetsRequest
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients.contents import filled
 from odradek.sim.clients.operators import alteration
-from odradek.sim.walkthroughs.client import OpenTransaction, share_reset, topic_creation, topic_growth
+from odradek.sim.clients.scripted.requests import topic_creation, topic_growth
+from odradek.sim.walkthroughs.client import OpenTransaction, share_reset
 from odradek.sim.walkthroughs.cluster import Settings
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR
 from odradek.sim.walkthroughs.members import ShareMember
@@ -103,13 +104,13 @@ def locks_last_as_configured(sandbox: Sandbox) -> None:
     holder, other = client.worker("holder"), client.worker("other")
 
     def check_waiting_fetch(due_ms: int, promised: dict[int, int]) -> None:
-        other.send(other.fetch_request(wait_ms=10_000), JOBS)
+        other.send(other.next_fetch(wait_ms=10_000), JOBS)
         sandbox.expect("the records whose locks have expired, with their counts", other.receive_records(), promised)
         sandbox.require(abs(sandbox.now_ms - due_ms) < 100, f"a lock expires {sandbox.now_ms - due_ms} ms late")
         holder.acknowledge(dict.fromkeys(promised, "accept"), NOT_HELD)
         other.acknowledge(dict.fromkeys(promised, "accept"))
 
-    holder.send(holder.fetch_request(wait_ms=10_000), JOBS)
+    holder.send(holder.next_fetch(wait_ms=10_000), JOBS)
     sandbox.sleep(MARGIN_MS)
     client.produce(JOBS, 2)
     acquired_ms = sandbox.now_ms
@@ -314,9 +315,9 @@ def queue_keeps_its_bounds(sandbox: Sandbox) -> None:
     third = ShareMember(client.cluster, GROUP, "third", JOBS)
     third.refused(ErrorCode.GROUP_MAX_SIZE_REACHED, third.next_heartbeat, GROUP_COORDINATOR)
     stranger = ShareMember(client.cluster, "strangers", "stranger", JOBS).join()
-    stranger.refused(ErrorCode.SHARE_SESSION_LIMIT_REACHED, stranger.fetch_request(), JOBS)
+    stranger.refused(ErrorCode.SHARE_SESSION_LIMIT_REACHED, stranger.next_fetch(), JOBS)
     second.session_epoch += 1
-    second.refused(ErrorCode.INVALID_SHARE_SESSION_EPOCH, second.fetch_request(), JOBS)
+    second.refused(ErrorCode.INVALID_SHARE_SESSION_EPOCH, second.next_fetch(), JOBS)
     second.leave()
     sandbox.expect("the records of a member that has left", third.join().fetch(), {locks: 2, locks + 1: 2})
     third.close()

@@ -2,20 +2,9 @@
 
 from typing import Final, NamedTuple
 
+from odradek.sim.clients.scripted.share_session import ACCEPT, GAP, REJECT, RELEASE, Acknowledgement
 from odradek.sim.walkthroughs.client import OpenTransaction
-from odradek.sim.walkthroughs.queues.client import (
-    ACCEPT,
-    GAP,
-    GROUP,
-    JOBS,
-    LIMIT,
-    REJECT,
-    RELEASE,
-    TOPIC,
-    Acknowledgement,
-    QueueClient,
-    SessionClient,
-)
+from odradek.sim.walkthroughs.queues.client import GROUP, JOBS, LIMIT, TOPIC, QueueClient, SessionClient
 from odradek.sim.walkthroughs.sandbox import Sandbox
 
 NAME: Final = "errors.deadletterqueue.topic.name"

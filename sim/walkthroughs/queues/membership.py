@@ -13,11 +13,8 @@ from odradek.core.wire.groups import DeleteGroupsRequest
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients import messages
 from odradek.sim.clients.contents import filled
-from odradek.sim.walkthroughs.client import (
-    OFFSETS_BY_NAME,
-    offset_commit,
-    topic_growth,
-)
+from odradek.sim.clients.scripted.requests import offset_commit, topic_growth
+from odradek.sim.walkthroughs.client import OFFSETS_BY_NAME
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR, errors_in
 from odradek.sim.walkthroughs.queues.client import (
     GROUP,

@@ -9,18 +9,10 @@ from odradek.core.errors import ErrorCode
 from odradek.core.events import MISSING, UNAVAILABLE
 from odradek.core.quorum.image import GROUP_RESOURCE
 from odradek.core.records.build import Record
+from odradek.sim.clients.scripted.share_session import REJECT
 from odradek.sim.walkthroughs.client import OpenTransaction
 from odradek.sim.walkthroughs.cluster import SandboxCluster
-from odradek.sim.walkthroughs.queues.client import (
-    GROUP,
-    JOBS,
-    REJECT,
-    RESET,
-    TOPIC,
-    QueueClient,
-    SessionClient,
-    offsets_reset,
-)
+from odradek.sim.walkthroughs.queues.client import GROUP, JOBS, RESET, TOPIC, QueueClient, SessionClient, offsets_reset
 from odradek.sim.walkthroughs.queues.letters import BY_CLIENT, COPY, ENABLE, LETTERS, NAME, Letter, LetterReader
 from odradek.sim.walkthroughs.queues.stored_state import INITIALIZE, state_request
 from odradek.sim.walkthroughs.sandbox import Sandbox

@@ -5,6 +5,7 @@ from typing import Final, NamedTuple
 from odradek.core.errors import ErrorCode
 from odradek.core.wire.share_waits import DescribeShareWaitsRequest, DescribeShareWaitsResponsePartition
 from odradek.sim.clients.contents import filled
+from odradek.sim.clients.scripted.share_session import RELEASE
 from odradek.sim.walkthroughs.client import (
     OpenTransaction,
 )
@@ -14,7 +15,6 @@ from odradek.sim.walkthroughs.queues.client import (
     JOBS,
     LIMIT,
     LOCK,
-    RELEASE,
     TOPIC,
     QueueClient,
     SessionClient,

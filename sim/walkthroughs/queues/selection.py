@@ -6,20 +6,10 @@ from typing import Any, Final
 from odradek.core.errors import ErrorCode
 from odradek.core.records.batch import parse
 from odradek.core.records.build import build
+from odradek.sim.clients.scripted.share_session import REJECT, RELEASE, Acknowledgement
 from odradek.sim.walkthroughs.client import OpenTransaction
 from odradek.sim.walkthroughs.mirror.batches import FOREIGN_PRODUCER, PlacedTopic, marker_at
-from odradek.sim.walkthroughs.queues.client import (
-    GROUP,
-    JOBS,
-    LIMIT,
-    REJECT,
-    RELEASE,
-    TOPIC,
-    Acknowledgement,
-    QueueClient,
-    SessionClient,
-    offsets_reset,
-)
+from odradek.sim.walkthroughs.queues.client import GROUP, JOBS, LIMIT, TOPIC, QueueClient, SessionClient, offsets_reset
 from odradek.sim.walkthroughs.queues.letters import BY_CLIENT, COPY, LETTERS, NAME, Letter, LetterReader
 from odradek.sim.walkthroughs.queues.retries import described_waits
 from odradek.sim.walkthroughs.queues.stored_state import DELETE, WRITE, state_request

@@ -13,23 +13,25 @@ import attrs
 from odradek.core.errors import ErrorCode
 from odradek.core.records.build import build
 from odradek.core.wire.share import ShareFetchRequest
-from odradek.sim.walkthroughs.queues.client import (
+from odradek.sim.clients.scripted.share_session import (
     ACCEPT,
     CLOSING,
     GAP,
+    OPENING,
+    REJECT,
+    RELEASE,
+    RENEW,
+    Acknowledgement,
+    Acknowledgements,
+)
+from odradek.sim.walkthroughs.queues.client import (
     GROUP,
     JOBS,
     LIMIT,
     NO_RECORDS,
     NOT_HELD,
-    OPENING,
-    REJECT,
-    RELEASE,
-    RENEW,
     SHARE_COORDINATOR,
     TOPIC,
-    Acknowledgement,
-    Acknowledgements,
     PartitionResult,
     QueueClient,
     SessionClient,
@@ -220,7 +222,7 @@ class SessionsModel:
         closes = self.sandbox.happens(0.15)
         named = self._draw_acknowledgements(session, renews=renews)
         if closes:
-            session.epoch = CLOSING
+            session.session_epoch = CLOSING
         if self.sandbox.happens():
             session.send(session.acknowledge_request(named, is_renew_ack=renews), JOBS)
         else:
@@ -238,7 +240,7 @@ class SessionsModel:
 
     def reopen(self, session: ModelSession) -> None:
         """Open a new session. If it replaces one, the member keeps its locks."""
-        session.epoch = OPENING
+        session.session_epoch = OPENING
         session.order.clear()
         session.fetched.clear()
         self.fetch(session)
@@ -251,7 +253,7 @@ class SessionsModel:
             stored = response.results[0].partitions[0].state_batches
             self.sandbox.expect("the stored ranges", list(stored), list(partition.stored().batches()))
         self.client.expect_metrics(
-            sessions=1 + sum(session.epoch != OPENING for session in self.sessions),
+            sessions=1 + sum(session.session_epoch != OPENING for session in self.sessions),
             partitions=PARTITIONS,
             partitions_stalled=0,
             records_in_flight=sum(job.deliveries > 0 for model in self.partitions for job in model.jobs.values()),
@@ -275,7 +277,7 @@ class SessionsModel:
         named: dict[int, list[Acknowledgement]] = {}
         for index in rng.sample(range(PARTITIONS), rng.randint(1, PARTITIONS)):
             batches = named[index] = []
-            held = [] if session.epoch == OPENING else self.partitions[index].held_by(session.name)
+            held = [] if session.session_epoch == OPENING else self.partitions[index].held_by(session.name)
             while held:
                 run = [offset for at, offset in enumerate(held[: rng.randint(1, 6)]) if offset == held[0] + at]
                 del held[: len(run)]
@@ -341,7 +343,7 @@ def share_sessions_follow_model(sandbox: Sandbox) -> None:
         for _ in range(35):
             model.refill()
             session = sandbox.rng.choice(model.sessions)
-            operation = model.reopen if session.epoch == OPENING else sandbox.rng.choice(operations)
+            operation = model.reopen if session.session_epoch == OPENING else sandbox.rng.choice(operations)
             with sandbox.takes("a request that need not wait", 0, 100):
                 operation(session)
             model.client.expect_no_waiters()

@@ -9,15 +9,14 @@ from odradek.core.errors import ErrorCode
 from odradek.core.quorum.image import GROUP_RESOURCE
 from odradek.core.wire import share_state as wire
 from odradek.sim.clients.contents import filled
+from odradek.sim.clients.scripted.share_session import OPENING, Acknowledgement
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR, Connections
 from odradek.sim.walkthroughs.queues.client import (
     GROUP,
     JOBS,
-    OPENING,
     RESET,
     SHARE_COORDINATOR,
     TOPIC,
-    Acknowledgement,
     QueueClient,
     SessionClient,
     offsets_reset,
@@ -272,7 +271,7 @@ def lost_state_skips_no_record(sandbox: Sandbox) -> None:
     reset = offsets_reset(GROUP, {JOBS: record.offset})
     session.fetch()
     client.succeed(reset)
-    session.epoch = OPENING
+    session.session_epoch = OPENING
     for fencing in (reset, state_request(client, DELETE), state_request(client, READ, leader_epoch=99)):
         sandbox.expect("the records after a reset", session.fetch(), {record.offset: 1})
         client.succeed(fencing)

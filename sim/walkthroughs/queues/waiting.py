@@ -10,20 +10,17 @@ from odradek.core.types import MS
 from odradek.core.wire.groups import DeleteGroupsRequest
 from odradek.core.wire.share_offsets import DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup
 from odradek.sim.clients.contents import filled
-from odradek.sim.walkthroughs.client import topic_growth
+from odradek.sim.clients.scripted.requests import topic_growth
+from odradek.sim.clients.scripted.share_session import CLOSING, RELEASE, RENEW, Acknowledgement
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR, Connections, errors_in
 from odradek.sim.walkthroughs.members import ShareMember
 from odradek.sim.walkthroughs.queues.client import (
-    CLOSING,
     GROUP,
     JOBS,
     LOCK,
     NOT_HELD,
-    RELEASE,
-    RENEW,
     SHARE_COORDINATOR,
     TOPIC,
-    Acknowledgement,
     QueueClient,
     SessionClient,
     offsets_deletion,
@@ -188,7 +185,7 @@ def wide_sessions_deliver_everything(sandbox: Sandbox) -> None:
         session.expect("the partition whose turn it is", {index: [0]})
     session.succeed(session.acknowledge_request(dict.fromkeys(existing, (Acknowledgement(0, 0, (RELEASE,)),))), JOBS)
     check_deliveries(session, 2)
-    session.epoch = CLOSING
+    session.session_epoch = CLOSING
     session.send(session.acknowledge_request({}), JOBS)
     session.send_fetch(*existing, max_records=0)
     session.send(session.acknowledge_request(dict.fromkeys(existing, (Acknowledgement(0, 0),))), JOBS)

@@ -8,7 +8,7 @@ from odradek.core.quorum.image import BROKER_RESOURCE
 from odradek.core.wire import acls, placement, scram
 from odradek.sim.clients.contents import filled
 from odradek.sim.clients.operators import alteration
-from odradek.sim.walkthroughs.client import topic_creation
+from odradek.sim.clients.scripted.requests import topic_creation
 from odradek.sim.walkthroughs.cluster import Settings
 from odradek.sim.walkthroughs.replication.peers import ONLY_CONTROLLER, SOON_MS, Caller, RealNode, in_turn
 from odradek.sim.walkthroughs.replication.scripted_brokers import ScriptedBroker, assigned_topic

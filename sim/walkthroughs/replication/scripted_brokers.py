@@ -7,8 +7,8 @@ from odradek.core.errors import ErrorCode
 from odradek.core.quorum.features import FEATURES
 from odradek.core.wire import brokers, placement, topics
 from odradek.sim.clients.contents import filled
+from odradek.sim.clients.scripted.requests import topic_creation
 from odradek.sim.plans.plan import PORT
-from odradek.sim.walkthroughs.client import topic_creation
 from odradek.sim.walkthroughs.cluster import Settings
 from odradek.sim.walkthroughs.replication.peers import CLUSTER_ID, Caller, Peer, RealNode, host_of
 

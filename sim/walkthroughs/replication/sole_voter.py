@@ -11,7 +11,7 @@ from odradek.core.records.batch import parse
 from odradek.core.wire.quorum import RemoveRaftVoterRequest, VoteRequest
 from odradek.core.wire.snapshots import FetchSnapshotRequest, FetchSnapshotRequestSnapshotId
 from odradek.core.wire.topics import DeleteTopicsRequest
-from odradek.sim.walkthroughs.client import topic_growth
+from odradek.sim.clients.scripted.requests import topic_growth
 from odradek.sim.walkthroughs.replication.peers import NODE, SOON_MS, Caller
 from odradek.sim.walkthroughs.replication.scripted_brokers import ScriptedBroker, assigned_topic
 from odradek.sim.walkthroughs.replication.scripted_quorum import (

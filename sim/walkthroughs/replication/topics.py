@@ -8,8 +8,8 @@ from typing import Any, Final, NamedTuple
 from odradek.core.errors import ErrorCode
 from odradek.core.wire import topics
 from odradek.core.wire.metadata import MetadataRequest
+from odradek.sim.clients.scripted.requests import topic_creation, topic_growth
 from odradek.sim.plans.plan import PORT
-from odradek.sim.walkthroughs.client import topic_creation, topic_growth
 from odradek.sim.walkthroughs.replication.peers import NODE, ONLY_CONTROLLER, Caller, RealNode, first_error, in_turn
 from odradek.sim.walkthroughs.replication.scripted_brokers import ScriptedBroker, assigned_topic
 from odradek.sim.walkthroughs.sandbox import Sandbox

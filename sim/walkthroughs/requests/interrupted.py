@@ -6,7 +6,8 @@ from odradek.core.records.build import build
 from odradek.core.wire.produce import ProduceRequest
 from odradek.core.wire.topics import CreatableReplicaAssignment, DeleteTopicsRequest
 from odradek.sim.clients import messages
-from odradek.sim.walkthroughs.client import OpenTransaction, SandboxClient, topic_creation
+from odradek.sim.clients.scripted.requests import topic_creation
+from odradek.sim.walkthroughs.client import OpenTransaction, SandboxClient
 from odradek.sim.walkthroughs.cluster import SandboxCluster
 from odradek.sim.walkthroughs.connections import errors_in
 from odradek.sim.walkthroughs.peer import Peer, error_of

@@ -21,7 +21,7 @@ def one_record_wakes_every_group(sandbox: Sandbox) -> None:
     members = [ShareMember(cluster, f"group-{number}", f"worker-{number}", JOBS).join() for number in range(GROUPS)]
     for offset in range(2):
         for member in members:
-            member.send(member.fetch_request(wait_ms=5000), JOBS)
+            member.send(member.next_fetch(wait_ms=5000), JOBS)
         sandbox.sleep(200)
         with sandbox.takes("the delivery of a record to all groups", 0):
             client.produce(JOBS)

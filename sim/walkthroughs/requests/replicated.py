@@ -12,7 +12,7 @@ from odradek.core.wire.topics import CreatableReplicaAssignment
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients.contents import filled
 from odradek.sim.clients.messages import EARLIEST
-from odradek.sim.walkthroughs.client import topic_creation
+from odradek.sim.clients.scripted.requests import topic_creation
 from odradek.sim.walkthroughs.requests.connection import ANY
 from odradek.sim.walkthroughs.requests.describing import coordinators
 from odradek.sim.walkthroughs.requests.log_model import failed_fetch

@@ -10,7 +10,8 @@ from odradek.core.wire.metadata import MetadataRequest
 from odradek.core.wire.producers import InitProducerIdRequest
 from odradek.core.wire.topics import DeleteTopicsRequest, DeleteTopicState
 from odradek.sim.clients.contents import filled
-from odradek.sim.walkthroughs.client import OFFSETS_BY_NAME, SandboxClient, offset_commit, topic_creation
+from odradek.sim.clients.scripted.requests import offset_commit, topic_creation
+from odradek.sim.walkthroughs.client import OFFSETS_BY_NAME, SandboxClient
 from odradek.sim.walkthroughs.cluster import SandboxCluster, Settings
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR, errors_in
 from odradek.sim.walkthroughs.peer import Peer, error_of, nearby_node

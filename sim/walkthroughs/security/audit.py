@@ -8,13 +8,8 @@ from odradek.core.wire import mirrors, scram, tokens, topics
 from odradek.core.wire.registry import NAMES
 from odradek.sim.clients import messages
 from odradek.sim.clients.contents import filled
-from odradek.sim.walkthroughs.client import (
-    OFFSETS_BY_NAME,
-    SandboxClient,
-    offset_commit,
-    topic_creation,
-    topic_growth,
-)
+from odradek.sim.clients.scripted.requests import offset_commit, topic_creation, topic_growth
+from odradek.sim.walkthroughs.client import OFFSETS_BY_NAME, SandboxClient
 from odradek.sim.walkthroughs.cluster import SandboxCluster
 from odradek.sim.walkthroughs.operating import config_requests as configs
 from odradek.sim.walkthroughs.operating.config_requests import Resource, incremental, replacement

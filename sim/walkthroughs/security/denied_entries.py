@@ -11,7 +11,8 @@ from odradek.core.wire.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.core.wire.producers import DescribeProducersRequest
 from odradek.core.wire.topics import DeleteTopicsRequest, DeleteTopicState
 from odradek.sim.clients.contents import filled
-from odradek.sim.walkthroughs.client import OFFSETS_BY_NAME, SandboxClient, topic_creation, topic_growth
+from odradek.sim.clients.scripted.requests import topic_creation, topic_growth
+from odradek.sim.walkthroughs.client import OFFSETS_BY_NAME, SandboxClient
 from odradek.sim.walkthroughs.operating import config_requests as configs
 from odradek.sim.walkthroughs.peer import Peer, error_of, nearby_node
 from odradek.sim.walkthroughs.sandbox import Sandbox

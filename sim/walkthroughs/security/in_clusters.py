@@ -12,7 +12,8 @@ from odradek.core.wire.placement import ElectLeadersRequest
 from odradek.core.wire.quotas import DescribeClientQuotasRequest
 from odradek.core.wire.topics import CreatableReplicaAssignment, DeleteTopicsRequest
 from odradek.sim.clients.contents import filled
-from odradek.sim.walkthroughs.client import SandboxClient, topic_creation
+from odradek.sim.clients.scripted.requests import topic_creation
+from odradek.sim.walkthroughs.client import SandboxClient
 from odradek.sim.walkthroughs.cluster import SandboxCluster
 from odradek.sim.walkthroughs.peer import Peer
 from odradek.sim.walkthroughs.sandbox import Sandbox

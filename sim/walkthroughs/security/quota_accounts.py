@@ -11,7 +11,7 @@ from odradek.core.types import MS, ConnId
 from odradek.core.wire.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.core.wire.versions import ApiVersionsRequest
 from odradek.sim.clients import messages
-from odradek.sim.walkthroughs.client import topic_creation
+from odradek.sim.clients.scripted.requests import topic_creation
 from odradek.sim.walkthroughs.cluster import SandboxCluster
 from odradek.sim.walkthroughs.peer import Peer, nearby_node
 from odradek.sim.walkthroughs.sandbox import Sandbox

@@ -11,7 +11,7 @@ from odradek.core.wire.metadata import MetadataRequest
 from odradek.core.wire.quotas import AlterClientQuotasRequest, ComponentData, DescribeClientQuotasRequest
 from odradek.core.wire.versions import ApiVersionsRequest
 from odradek.sim.clients import messages
-from odradek.sim.walkthroughs.client import topic_creation, topic_growth
+from odradek.sim.clients.scripted.requests import topic_creation, topic_growth
 from odradek.sim.walkthroughs.cluster import SandboxCluster
 from odradek.sim.walkthroughs.peer import Peer, error_of, nearby_node
 from odradek.sim.walkthroughs.sandbox import Sandbox

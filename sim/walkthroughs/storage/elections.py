@@ -8,8 +8,8 @@ from odradek.core.base.notes import UNCLEAN_ELECTION
 from odradek.core.offline.repair import RepairChoice
 from odradek.core.wire.placement import ElectLeadersRequest, TopicPartitions
 from odradek.core.wire.topics import CreatableReplicaAssignment
+from odradek.sim.clients.scripted.requests import topic_creation
 from odradek.sim.plans.plan import PORT, QUORUM_PORT
-from odradek.sim.walkthroughs.client import topic_creation
 from odradek.sim.walkthroughs.cluster import Settings
 from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.walkthroughs.storage.cluster import TRUST_MS, Ending, StorageCluster

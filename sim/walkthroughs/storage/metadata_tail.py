@@ -11,7 +11,7 @@ from typing import Final
 from odradek.core.effects import Append
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.records.batch import parse
-from odradek.sim.walkthroughs.client import topic_creation
+from odradek.sim.clients.scripted.requests import topic_creation
 from odradek.sim.walkthroughs.storage.cluster import CERTIFICATE_MS, Ending, StorageCluster
 from odradek.sim.walkthroughs.storage.crash_points import copy_of
 from odradek.sim.walkthroughs.storage.damage import BATCH_DAMAGE, with_header

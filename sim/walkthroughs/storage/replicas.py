@@ -8,7 +8,7 @@ from odradek.core.quorum.names import METADATA_TOPIC
 from odradek.core.records.batch import HEADER_BYTES, place
 from odradek.core.wire.placement import ElectLeadersRequest
 from odradek.core.wire.topics import CreatableReplicaAssignment
-from odradek.sim.walkthroughs.client import topic_creation
+from odradek.sim.clients.scripted.requests import topic_creation
 from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.walkthroughs.storage.cluster import Ending, StorageCluster, tiny_limits
 from odradek.sim.walkthroughs.storage.crash_points import CrashPoints, expect_durable

@@ -7,7 +7,8 @@ from odradek.core.types import TopicPartition
 from odradek.sim.checkers.described import Described
 from odradek.sim.clients import messages
 from odradek.sim.clients.operators import alteration
-from odradek.sim.walkthroughs.client import OpenTransaction, topic_creation
+from odradek.sim.clients.scripted.requests import topic_creation
+from odradek.sim.walkthroughs.client import OpenTransaction
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR
 from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.walkthroughs.tiering.client import (

@@ -8,13 +8,13 @@ from typing import Any, Final
 
 from odradek.core.errors import ErrorCode
 from odradek.core.features.transactions.feature import TRANSACTIONS
-from odradek.core.records.build import Record, build
+from odradek.core.records.build import Record
 from odradek.core.wire import transactions as wire
 from odradek.core.wire.produce import ProduceRequest
-from odradek.core.wire.producers import InitProducerIdRequest
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients import messages, txn_messages
 from odradek.sim.clients.contents import codes, filled
+from odradek.sim.clients.scripted.requests import batch_request, end_request, init_request
 from odradek.sim.clients.txn_messages import ProducerIdentity
 from odradek.sim.walkthroughs.client import OFFSETS_BY_NAME, SandboxClient
 from odradek.sim.walkthroughs.cluster import SandboxCluster, Settings
@@ -33,25 +33,11 @@ def first_error(response: Any) -> ErrorCode:
     return ErrorCode(min(codes(response), default=0))
 
 
-def init_request(producer: ProducerIdentity, timeout_ms: int = 900_000) -> InitProducerIdRequest:
-    return InitProducerIdRequest(transaction_timeout_ms=timeout_ms, **producer._asdict())
-
-
-def end_request(producer: ProducerIdentity, *, commit: bool = True) -> wire.EndTxnRequest:
-    return wire.EndTxnRequest(committed=commit, **producer._asdict())
-
-
 def broker_addition(producer: ProducerIdentity, partition: NamedPartition, *, verify_only: bool = False) -> Any:
     """Build AddPartitionsToTxn in the form that brokers send, from version 4 on."""
     name, index = partition
     kind = wire.AddPartitionsToTxnRequest
     return filled(kind, 4, name=name, partitions=(index,), verify_only=verify_only, **producer._asdict())
-
-
-def marker_request(producer: ProducerIdentity, partition: NamedPartition, **fields: Any) -> Any:
-    """Build WriteTxnMarkers with one marker, which by default aborts in version 1 of the protocol."""
-    name, index = partition
-    return filled(wire.WriteTxnMarkersRequest, 2, name=name, partition_indexes=(index,), **producer._asdict() | fields)
 
 
 def offset_request(producer: ProducerIdentity, offset: int) -> wire.TxnOffsetCommitRequest:
@@ -97,16 +83,8 @@ class TxnClient(SandboxClient):
     ) -> ProduceRequest:
         """Build Produce with one batch, by default of one new record. Without a transactional id, the batch is only
         idempotent."""
-        batch = build(
-            records or self.new_records(1),
-            producer_id=producer.producer_id,
-            producer_epoch=producer.producer_epoch,
-            base_sequence=sequence,
-            transactional=bool(producer.transactional_id),
-        )
-        request = messages.produce(partition, bytes(batch), -1, self.cluster.image.topics[partition[0]].topic_id)
-        request.transactional_id = producer.transactional_id or None
-        return request
+        topic_id = self.cluster.image.topics[partition[0]].topic_id
+        return batch_request(producer, sequence, partition, records or self.new_records(1), topic_id=topic_id)
 
     def expect(
         self, error: ErrorCode, body: Any, to: NamedPartition = TRANSACTION_COORDINATOR, version: int | None = None

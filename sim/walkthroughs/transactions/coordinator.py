@@ -14,19 +14,11 @@ from odradek.core.errors import ErrorCode
 from odradek.core.wire import transactions as wire
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients import messages, txn_messages
+from odradek.sim.clients.scripted.requests import end_request, init_request
 from odradek.sim.clients.txn_messages import ProducerIdentity
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR
 from odradek.sim.walkthroughs.sandbox import Sandbox
-from odradek.sim.walkthroughs.transactions.client import (
-    ORDERS,
-    TOPIC,
-    V2,
-    TxnClient,
-    broker_addition,
-    end_request,
-    init_request,
-    offset_request,
-)
+from odradek.sim.walkthroughs.transactions.client import ORDERS, TOPIC, V2, TxnClient, broker_addition, offset_request
 
 EPOCH_MAX: Final = 2
 """The last epoch of a producer id. It is low, so that producers often get new ids."""

@@ -7,17 +7,11 @@ from typing import Final
 from odradek.core.errors import ErrorCode
 from odradek.core.types import MS
 from odradek.core.wire.transactions import DescribeTransactionsRequest, ListTransactionsRequest
+from odradek.sim.clients.scripted.requests import end_request, init_request
 from odradek.sim.clients.txn_messages import ProducerIdentity
 from odradek.sim.walkthroughs.connections import Connections
 from odradek.sim.walkthroughs.sandbox import Sandbox
-from odradek.sim.walkthroughs.transactions.client import (
-    ORDERS,
-    TOPIC,
-    V2,
-    TxnClient,
-    end_request,
-    init_request,
-)
+from odradek.sim.walkthroughs.transactions.client import ORDERS, TOPIC, V2, TxnClient
 
 IDLE_TOTAL, OPEN_TOTAL = "limits.transactional.ids.bytes", "limits.open.transactions.bytes"
 IDLE_ID_BYTES: Final = 180

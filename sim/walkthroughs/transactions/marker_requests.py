@@ -5,6 +5,7 @@ from typing import Any, Final
 from odradek.core.errors import ErrorCode
 from odradek.core.wire.fetch import ReplicaState
 from odradek.core.wire.transactions import WriteTxnMarkersRequest
+from odradek.sim.clients.scripted.requests import marker_request
 from odradek.sim.clients.txn_messages import ProducerIdentity
 from odradek.sim.plans.plan import PORT
 from odradek.sim.walkthroughs.replication.disk_faults import delay_syncs
@@ -17,7 +18,7 @@ from odradek.sim.walkthroughs.replication.scripted_controller import (
 )
 from odradek.sim.walkthroughs.replication.scripted_quorum import metadata_fetch, result_of
 from odradek.sim.walkthroughs.sandbox import Sandbox
-from odradek.sim.walkthroughs.transactions.client import ORDERS, marker_request
+from odradek.sim.walkthroughs.transactions.client import ORDERS
 
 MARKERS_MAX: Final = 1000
 """The most markers that one request appends."""

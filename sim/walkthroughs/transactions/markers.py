@@ -9,6 +9,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.types import MS
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients import messages, txn_messages
+from odradek.sim.clients.scripted.requests import end_request, init_request, marker_request
 from odradek.sim.clients.txn_messages import ProducerIdentity
 from odradek.sim.plans.plan import PORT
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR, TRANSACTION_COORDINATOR, Connections
@@ -20,10 +21,7 @@ from odradek.sim.walkthroughs.transactions.client import (
     V2,
     TxnClient,
     broker_addition,
-    end_request,
     first_error,
-    init_request,
-    marker_request,
     offset_request,
 )
 

@@ -12,15 +12,10 @@ from odradek.core.wire.producers import DescribeProducersRequest, ProducerState
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients import messages, txn_messages
 from odradek.sim.clients.contents import filled
+from odradek.sim.clients.scripted.requests import marker_request
 from odradek.sim.clients.txn_messages import ProducerIdentity
 from odradek.sim.walkthroughs.sandbox import Sandbox
-from odradek.sim.walkthroughs.transactions.client import (
-    ORDERS,
-    TOPIC,
-    V1,
-    TxnClient,
-    marker_request,
-)
+from odradek.sim.walkthroughs.transactions.client import ORDERS, TOPIC, V1, TxnClient
 
 OK: Final = ErrorCode.NONE
 OUT_OF_ORDER: Final = ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER

@@ -8,6 +8,7 @@ from odradek.core.wire import transactions as wire
 from odradek.core.wire.produce import ProduceRequest
 from odradek.sim.clients import messages, txn_messages
 from odradek.sim.clients.contents import filled
+from odradek.sim.clients.scripted.requests import end_request, init_request, marker_request
 from odradek.sim.clients.txn_messages import ProducerIdentity
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR, TRANSACTION_COORDINATOR, Connections, errors_in
 from odradek.sim.walkthroughs.sandbox import Sandbox
@@ -18,10 +19,7 @@ from odradek.sim.walkthroughs.transactions.client import (
     V2,
     TxnClient,
     broker_addition,
-    end_request,
     first_error,
-    init_request,
-    marker_request,
     offset_request,
 )
 

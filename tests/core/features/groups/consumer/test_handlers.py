@@ -63,7 +63,7 @@ def test_the_metrics_count_groups_by_type_and_state():
 def test_a_heartbeat_that_its_member_gave_up_frees_no_partition():
     scene = Scene()
     first, old = Consumer(scene, "a"), scene.client
-    delayed = first.request()
+    delayed = first.heartbeat_request()
     scene.client = scene.lab.connect()
     scene.settle(first)
     second = scene.joined("b")
@@ -104,7 +104,7 @@ def test_a_heartbeat_from_before_a_fail_over_and_back_frees_no_partition():
     scene = Travelling()
     town, home = scene.town, scene.node
     first, second, old = Consumer(scene, "a"), Consumer(scene, "b"), town.client(home)
-    delayed = first.request()
+    delayed = first.heartbeat_request()
     town.cut = {pair for node in town.labs for pair in ((home, node), (node, home))}
     town.run(20_000)
     town.cut.clear()

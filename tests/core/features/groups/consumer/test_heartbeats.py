@@ -74,7 +74,7 @@ def test_an_unknown_assignor_group_or_member_has_its_own_code():
 def test_the_previous_epoch_is_accepted_only_from_a_member_that_owns_nothing_else():
     scene = Scene()
     member = scene.joined("a")
-    everything = member.request().topic_partitions
+    everything = member.heartbeat_request().topic_partitions
     scene.joined("b")
     member.beat()
     assert not member.send_heartbeat() and member.response.member_epoch == 3
@@ -133,7 +133,7 @@ def test_a_static_member_may_repeat_its_join():
 @pytest.mark.parametrize("seed", range(3))
 def test_any_heartbeat_is_answered_and_leaves_the_group_as_its_rows_say(seed):
     rng, scene = Random(seed), Scene(group_consumer_assignment_interval_ms=500 * (seed % 2))
-    everything = scene.joined("a").request().topic_partitions
+    everything = scene.joined("a").heartbeat_request().topic_partitions
     choices = {
         "member_id": "abcd",
         "instance_id": (None, None, "i", "j"),

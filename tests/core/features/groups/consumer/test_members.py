@@ -36,7 +36,7 @@ def test_the_topics_of_a_group_and_the_lists_of_a_heartbeat_are_bounded(monkeypa
     monkeypatch.setattr(members, "REGEXES_MAX", 1)
     scene = Scene()
     first, other = scene.joined("a", subscribed_topic_regex="t"), Consumer(scene, "b")
-    owned = first.request().topic_partitions
+    owned = first.heartbeat_request().topic_partitions
     owned[0].partitions *= Limits().partitions_max // 4 + 1
 
     assert other.send_heartbeat(subscribed_topic_names=("u", "v")) == ErrorCode.GROUP_MAX_SIZE_REACHED

@@ -4,7 +4,7 @@ from tests.support.consumers import Scene, owned_by
 def test_a_partition_moves_only_after_its_owner_has_confirmed():
     scene = Scene(2)
     first, second = scene.joined("a"), scene.joined("b")
-    both = first.request().topic_partitions
+    both = first.heartbeat_request().topic_partitions
 
     first.beat()
     first.beat(topic_partitions=both)

@@ -61,7 +61,7 @@ class User(Consumer):
     """A member with a connection and a principal of its own."""
 
     def send_heartbeat(self, **fields):
-        self.response = as_user(self.scene.lab.connect(), self.id).request(self.request(**fields))
+        self.response = as_user(self.scene.lab.connect(), self.id).request(self.heartbeat_request(**fields))
         return ErrorCode(self.response.error_code)
 
 

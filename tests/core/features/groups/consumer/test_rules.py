@@ -39,7 +39,7 @@ def test_a_silent_member_is_removed_after_the_session_timeout_also_after_a_resta
 def test_a_member_that_does_not_revoke_in_time_is_removed_whatever_it_sends():
     scene = Scene()
     first, second = scene.joined("a"), scene.joined("b")
-    everything = first.request().topic_partitions
+    everything = first.heartbeat_request().topic_partitions
     first.beat()
 
     stay(scene, first, 10, topic_partitions=everything)
