@@ -13,8 +13,8 @@ from collections.abc import Sequence
 RECOMMENDED_COMMAND = re.compile(r"(?<=`)odradek [^`]+(?=`)|(?<=\(see )odradek cluster health[^)]*(?=\))")
 
 CLUSTER_COMMAND = re.compile(
-    r"odradek (?:acl|backup|broker|cluster(?! dev| serve)|consume|export|fault|group|mirror|partition|produce|quota"
-    r"|restore|sql|token|topic|trash|txn|user)(?: |$)"
+    r"odradek (?:acl|apply|backup|broker|cluster(?! dev| serve)|consume|export|fault|group|mirror|partition|produce"
+    r"|quota|restore|sql|token|topic|trash|txn|user)(?: |$)"
 )
 """The beginnings of the commands that connect to brokers.  The others, such as `odradek log`, have no option `-b`."""
 

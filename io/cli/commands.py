@@ -28,9 +28,10 @@ COMMANDS_BY_TASK = {
     },
     "Manage topics and applications": {
         "topic": ("odradek.io.cli.topic", "create, list, describe, alter and delete topics"),
-        "group": ("odradek.io.cli.group", "list, describe, explain, reset and delete consumer groups"),
+        "group": ("odradek.io.cli.group", "list, describe, explain, alter, reset and delete consumer groups"),
         "txn": ("odradek.io.cli.txn", "list, describe and abort transactions, and find those that hang"),
         "schema": ("odradek.io.cli.schema", "list, show, register and check schemas"),
+        "apply": ("odradek.io.cli.apply", "make topics, settings, users, ACLs, quotas and schemas match a file"),
     },
     "Operate a cluster": {
         "cluster": ("odradek.io.cli.cluster", "describe a cluster, or run one on this machine"),

@@ -1,6 +1,6 @@
 """The command `odradek group` lists, describes and deletes groups, with the columns of Kafka's tool.
 
-The verbs `reset-offsets` and `explain` have files of their own.
+The verbs `alter`, `reset-offsets` and `explain` have files of their own.
 
 Invariant: an unknown number is shown as `-`, never as 0.
 """
@@ -14,6 +14,7 @@ from itertools import zip_longest
 from odradek.core.errors import ErrorCode
 from odradek.io.base.text import shown
 from odradek.io.cli.group_waiting import mention_waiting, show_waiting
+from odradek.io.cli.lazily import verb_in
 from odradek.io.cli.listings import output_option, show_errors, show_result, show_rows
 from odradek.io.cli.terminal import Parser, add_cluster_options, client, positive, put, run, verbs, warn
 from odradek.io.client import Client, TopicPartition
@@ -55,6 +56,7 @@ def main(argv: list[str]) -> int:
         "list": (listing, "list the groups"),
         "describe": (describe, "show offsets, lag and members"),
         "explain": (explain, "show why a group rebalanced, and how long partitions stood still"),
+        "alter": (verb_in("group_settings", "alter"), "change the settings of a group"),
         "reset-offsets": (reset, "move the committed offsets of a group without members"),
         "delete": (delete, "remove groups without members, and their offsets"),
     }

@@ -40,19 +40,20 @@ def provide(declared: Declared, brokers: str, registry_url: str | None = None) -
     if registry_url and declared.schemas:
         _register(declared, registry_url)
         _encode(declared, registry_url)
-    if declared.topics:
+    if declared.topics or declared.resources or declared.acls:
         populate(brokers, declared)
 
 
 def _register(declared: Declared, url: str) -> None:
-    from odradek.io.cli.schema_files import read_source  # noqa: PLC0415 - they need an extra
+    from odradek.io.cli.apply_schemas import schema_changes  # noqa: PLC0415 - they need an extra
     from odradek.io.web.registry.client import RegistryClient  # noqa: PLC0415
     from odradek.io.web.registry.errors import RegistryError  # noqa: PLC0415
 
     for schema in declared.schemas:
         try:
-            RegistryClient(url).register(schema.subject, read_source(os.path.abspath(schema.path), None, ()))
-        except (Failed, RegistryError, OSError, ValueError) as error:
+            for change in schema_changes(RegistryClient(url), schema):
+                change.execute()
+        except (Failed, RegistryError) as error:
             raise Failed(f"{schema.origin}: {error}") from None
 
 

@@ -90,6 +90,10 @@ class NotAuthenticated(ClientError):
     """A login or a certificate was refused, by either side, or the broker requires one."""
 
 
+class MechanismNotOffered(NotAuthenticated):
+    """The listener has not enabled the client's SASL mechanism, so the credentials were not tested."""
+
+
 class Unsupported(ClientError):
     """The broker has no version of an API in common with this client."""
 

@@ -18,13 +18,13 @@ from odradek.core.config.node import PROTOCOLS
 from odradek.core.config.secured import missing_for_login
 from odradek.core.config.setting import ConfigError, shown
 from odradek.core.security.sasl.entropy import Entropy
-from odradek.core.security.sasl.exchange import LoginFailed
+from odradek.core.security.sasl.exchange import LoginFailed, MechanismDisabled
 from odradek.core.security.sasl.proving import OwnCredentials
 from odradek.io.base.installer import install_command
 from odradek.io.base.oauth import TokenSource
 from odradek.io.base.tls.contexts import client_context, reason
 from odradek.io.base.tls.stores import key_pair
-from odradek.io.client.errors import ClientError, NotAuthenticated
+from odradek.io.client.errors import ClientError, MechanismNotOffered, NotAuthenticated
 from odradek.io.client.link import Address
 from odradek.io.client.msk import MECHANISM, IamIdentity, as_oauthbearer, iam_identity
 
@@ -124,7 +124,8 @@ class ClientSecurity:
         except ConfigError as error:
             raise NotAuthenticated(f"{error.name}: {error.message}") from None
         except LoginFailed as error:
-            raise NotAuthenticated(f"cannot log in to {address}: {error}") from None
+            kind = MechanismNotOffered if isinstance(error, MechanismDisabled) else NotAuthenticated
+            raise kind(f"cannot log in to {address}: {error}") from None
         return attempt.renew_ms / 1000 or float("inf")
 
     @property

@@ -29,6 +29,7 @@ from odradek.io.web.site import Site, bound
 from tests.io.web.console import console_scene as scene
 from tests.jvm.live_groups import MEMBERSHIP, TYPES, live_groups
 from tests.support.apache_kafka import CLUSTER_ID, SHARED, ApacheKafka
+from tests.support.applying import check_applying
 from tests.support.scraping import get, scrape, wait_until
 
 NOW_MS = time.time_ns() // 1_000_000
@@ -212,3 +213,7 @@ def test_batches_that_only_kafka_accepts_are_read_and_restored(kafka, tmp_path, 
     with Broker() as ours:
         odradek(ours, "restore", tmp_path / "b")
         assert read(ours) == records
+
+
+def test_apply_makes_kafka_match_a_file(kafka, tmp_path, capfd):
+    check_applying(kafka.bootstrap_servers, tmp_path, capfd)

@@ -21,6 +21,10 @@ class LoginFailed(Exception):
         self.user = user[:200]
 
 
+class MechanismDisabled(LoginFailed):
+    """The server has responded that it does not offer the client's mechanism."""
+
+
 class AuthenticatedIdentity(NamedTuple):
     """This is the identity of an authenticated client."""
 

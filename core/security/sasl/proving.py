@@ -16,7 +16,7 @@ from odradek.core.config.setting import shown
 from odradek.core.errors import ErrorCode
 from odradek.core.security.sasl.bearer import BearerProver, unsigned_token
 from odradek.core.security.sasl.entropy import Entropy
-from odradek.core.security.sasl.exchange import LoginFailed, Prover
+from odradek.core.security.sasl.exchange import LoginFailed, MechanismDisabled, Prover
 from odradek.core.security.sasl.plain import PlainProver
 from odradek.core.security.sasl.scram import SCRAMS, ScramProver
 from odradek.core.wire.sasl import SaslAuthenticateRequest, SaslHandshakeRequest, SaslHandshakeResponse
@@ -41,7 +41,9 @@ class LoginAttempt:
         """Process the response to `request`, and set `request` to the next one. Raises `LoginFailed`."""
         if isinstance(body, SaslHandshakeResponse):
             if body.error_code == ErrorCode.UNSUPPORTED_SASL_MECHANISM:
-                raise LoginFailed(f"{self.request.mechanism} is not enabled: use {shown(', '.join(body.mechanisms))}")
+                raise MechanismDisabled(
+                    f"{self.request.mechanism} is not enabled: use {shown(', '.join(body.mechanisms))}"
+                )
             if body.error_code:
                 raise LoginFailed("the listener expects no SASL login: check security.protocol and the port")
             message: bytes | None = self._prover.first()

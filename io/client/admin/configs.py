@@ -127,12 +127,15 @@ def config_resources(client: Client, kind: int) -> list[str]:
     return client.retry(act, retriable=ADMIN_RETRIABLE)
 
 
-def change_configs(client: Client, kind: int, name: str, values: Mapping[str, str | None]) -> None:
-    """Change individual settings of a resource. A value of None removes the setting. Raises `ClientError`."""
+def change_configs(
+    client: Client, kind: int, name: str, values: Mapping[str, str | None], *, dry: bool = False
+) -> None:
+    """Change individual settings of a resource. A value of None removes the setting. With `dry`, the broker only
+    validates the change. Raises `ClientError`."""
 
     def act() -> None:
         link = _link_to_broker(client, kind, name) or client.controller()
-        for result in link.ask(change_request(kind, name, values)).responses:
+        for result in link.ask(change_request(kind, name, values, dry)).responses:
             check(result.error_code, _subject(kind, name), result.error_message)
 
     client.retry(act, retriable=ADMIN_RETRIABLE)

@@ -12,7 +12,7 @@ from odradek.core.security.sasl.records import UserScramCredentialRecord
 from odradek.core.security.sasl.scram import BY_CODE, ITERATIONS_MIN, SALT_BYTES, SCRAMS, STORED_KEYS
 from odradek.core.wire import scram as w
 from odradek.io.client import Client
-from odradek.io.client.errors import check
+from odradek.io.client.errors import MechanismNotOffered, NotAuthenticated, check
 
 
 def users(client: Client, names: Iterable[str] = ()) -> dict[str, dict[str, int]]:
@@ -52,6 +52,23 @@ def set_password(
     for mechanism in mechanisms:
         request = w.AlterUserScramCredentialsRequest(upsertions=(upsertion(name, password, mechanism, iterations),))
         client.retry(partial(_alter, client, request))
+
+
+def password_matches(client: Client, name: str, password: str, mechanism: str) -> bool | None:
+    """Test a password by logging in with it, because no request returns the stored keys. Returns None if the client's
+    listener does not offer the mechanism."""
+    uses_sasl = any(key.startswith("sasl.") for key in client.security)
+    if not uses_sasl or client.security.get("security.protocol", "").strip().upper() in ("PLAINTEXT", "SSL"):
+        return None
+    security = {key: value for key, value in client.security.items() if not key.startswith("sasl.")}
+    security |= {"sasl.mechanism": mechanism, "sasl.username": name, "sasl.password": password}
+    address = str(client.retry(client.any).address)
+    try:
+        with Client(address, client_id=client.client_id, security=security, deadline_s=client.patience_s) as user:
+            user.any()
+    except NotAuthenticated as error:
+        return None if isinstance(error, MechanismNotOffered) else False
+    return True
 
 
 def import_credential(client: Client, stored: UserScramCredentialRecord) -> None:

@@ -105,3 +105,15 @@ def test_an_invalid_first_user_is_refused_without_being_repeated(inside):
 def test_any_first_user_is_read_or_refused(parts):
     with suppress(ValueError):
         assert first_users([f"SCRAM-SHA-256=[{''.join(parts)}]"])[0].name
+
+
+def test_apply_finds_a_changed_password_and_does_not_show_it(odradek, admin, monkeypatch, tmp_path):
+    (tmp_path / "users").write_text('{"user": "dora", "password": {"env": "DORA"}}')
+    for password in ("first of dora", "second of dora"):
+        monkeypatch.setenv("DORA", password)
+        outcomes = [odradek("apply", tmp_path / "users", *options) for options in ([], ["--execute"], [])]
+
+        assert [outcome.code for outcome in outcomes] == [3, 0, 0]
+        assert outcomes[2].out == "The cluster matches the file.\n"
+        assert not any(password in outcome.out + outcome.err for outcome in outcomes)
+    odradek.ok("user", "delete", "dora")

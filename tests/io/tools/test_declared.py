@@ -32,6 +32,10 @@ def test_an_invalid_entry_of_the_variable_is_named(text):
     [
         *("{", "[]", '{"create": "a"}', '{"create": "b", "partition": 1}', '{"create": "b", "replicas": true}'),
         *('{"topic": "b"}', '{"subject": "s"}', '{"subject": "s", "file": "needs-a-registry"}'),
+        *('{"user": "u", "password": "in the file"}', '{"broker": "all", "configs": {}}', '{"quota": {"a": 1}}'),
+        '{"allow": "User:u", "operations": ["Write"], "group": "g"}',
+        '{"allow": "u", "operations": ["Read"], "group": "g"}',
+        '{"allow": "User:u", "deny": "User:v", "operations": ["Read"], "group": "g"}',
     ],
 )
 def test_an_error_names_its_line(tmp_path, line):
@@ -55,4 +59,30 @@ def test_any_object_is_accepted_or_named(tmp_path):
             errors.append(str(error))
 
     assert 0 < len(errors) < 500
+    assert all("line 1: " in error for error in errors)
+
+
+@pytest.mark.parametrize(
+    "valid",
+    [
+        {"broker": 1, "configs": {"a": {"env": "A"}}},
+        {"group": "g", "configs": {"a": 1}},
+        {"user": "u", "password": {"file": "f"}, "mechanisms": ["SCRAM-SHA-512"]},
+        {"deny": "User:u", "operations": ["Read"], "topic": "t", "prefixed": True, "host": "127.0.0.1"},
+        {"quota": {"a": 1}, "user": None, "client": "c"},
+        {"subject": "s", "file": "f", "type": "avro", "compatibility": "FULL", "references": ["a=b"]},
+    ],
+)
+def test_any_value_in_a_valid_line_is_accepted_or_named(tmp_path, valid):
+    values = ["", "\ud800", "\0", 10**400, -1, None, True, [], [[]], {}, {"a": 10**400}, {"file": 1}, {"a": {}}]
+    errors = []
+    for fields in [valid, *(valid | {name: value} for name in valid for value in values)]:
+        (tmp_path / "init").write_text(json.dumps(fields))
+        try:
+            read_declared(str(tmp_path / "init"), {}, registry=True)
+        except Failed as error:
+            assert fields is not valid
+            errors.append(str(error))
+
+    assert errors
     assert all("line 1: " in error for error in errors)

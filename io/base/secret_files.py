@@ -1,0 +1,21 @@
+"""This module reads a password or a key from a file. No message contains the file's content."""
+
+from odradek.io.base.encodings import text_of
+from odradek.io.base.errors import Failed
+
+SECRET_BYTES_MAX = 32_000
+
+
+def read_secret(path: str) -> str:
+    """Return the text of the file, without the line end that editors and `echo` add. Raises `Failed`."""
+    try:
+        with open(path, "rb") as file:
+            data = file.read(SECRET_BYTES_MAX + 1)
+        secret = text_of(data).rstrip("\r\n")
+    except OSError as error:
+        raise Failed(f"cannot read {path}: {error.strerror}") from None
+    except UnicodeError:
+        raise Failed(f"{path} is not text: save it as UTF-8") from None
+    if not secret or len(data) > SECRET_BYTES_MAX:
+        raise Failed(f"{path} must contain a secret of 1 to {SECRET_BYTES_MAX} bytes")
+    return secret

@@ -1,0 +1,1 @@
+"""This package compares a cluster with a file of declarations, and changes the cluster to match it."""
