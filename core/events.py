@@ -39,13 +39,15 @@ class Opened(NamedTuple):
 
 
 class Provided(NamedTuple):
-    """The driver has obtained keys or a token for OAUTHBEARER on a listener."""
+    """The driver has obtained keys or a token for OAUTHBEARER on a listener, or the password of the whole node."""
 
     listener: str
     keys: str = ""
     """The keys of the issuer, as a valid JSON Web Key Set."""
     token: str = ""
     """The token with which this node authenticates to other nodes."""
+    password: str = ""
+    """The content of `sasl.password.file`."""
 
     def __repr__(self) -> str:
         return f"Provided({self.listener!r})"

@@ -26,6 +26,7 @@ OAUTHBEARER: Final = "OAUTHBEARER"
 MECHANISMS: Final = (PLAIN, SCRAM_256, SCRAM_512, OAUTHBEARER)
 
 PREFIX: Final = "listener.name."
+PASSWORD_FILE: Final = "sasl.password.file"
 HOST_CHECK: Final = "ssl.endpoint.identification.algorithm"
 """The setting that checks a server's host name. It is the only one for which an empty value differs from no value."""
 
@@ -146,6 +147,12 @@ _SASL = (
 )
 
 _NODE = (
+    _text(
+        PASSWORD_FILE,
+        None,
+        "A file with the password of sasl.username, read each second. The node logs in with it, and accepts it for "
+        "SCRAM in place of that user's stored password. Odradek's own setting.",
+    ),
     _text("security.inter.broker.protocol", None, "Brokers use the listener with this name among themselves."),
     _text("sasl.mechanism.inter.broker.protocol", None, "The mechanism among brokers. Default: the first enabled."),
     _text("sasl.mechanism.controller.protocol", None, "The mechanism to controllers. Default: the first enabled."),
@@ -208,6 +215,11 @@ class ListenerSettings:
     def of(self, mechanism: str) -> "ListenerSettings":
         """The settings of a mechanism on this listener."""
         return ListenerSettings(self._texts, self.listener, mechanism)
+
+    @property
+    def user_of_password_file(self) -> str:
+        """The user whose password is in `sasl.password.file`, on every listener; "" without that setting."""
+        return self._texts.get("sasl.username", "").strip() if PASSWORD_FILE in self._texts else ""
 
     def source(self, name: str) -> str:
         """Return the full name, with its prefix, under which the setting is set, or "" if it is not set."""

@@ -15,6 +15,7 @@ from odradek.core.config.authentication import (
     EXPECTED,
     KEYS_URL,
     OAUTHBEARER,
+    PASSWORD_FILE,
     PLAIN,
     PREFIX,
     TOKEN_URL,
@@ -99,13 +100,17 @@ def missing_for_login(settings: ListenerSettings) -> str:
     login_options = options(settings)
     if settings.mechanism == OAUTHBEARER:
         return "" if settings[TOKEN_URL] or UNSIGNED_USER in login_options else f"{OAUTHBEARER} needs {TOKEN_URL}"
-    if login_options.get("username") and login_options.get("password"):
+    user = login_options.get("username")
+    if user and (login_options.get("password") or user == settings.user_of_password_file):
         return ""
     return f"{settings.mechanism} needs sasl.username and sasl.password, or {JAAS}"
 
 
 def check(config: NetworkSettings) -> None:
     """Raise `ConfigError` if a listener lacks what its protocol needs."""
+    node = ListenerSettings(config.properties)
+    if node[PASSWORD_FILE] and not node.user_of_password_file:
+        raise ConfigError(PASSWORD_FILE, "set sasl.username to the user whose password the file has")
     for settings in accepting(config, "SSL"):
         rules_of(settings)
     for settings in accepting(config, "SASL"):

@@ -1,4 +1,4 @@
-"""This module finds the SCRAM keys of a user or of a delegation token in the metadata.
+"""This module finds the SCRAM keys of a user or of a delegation token: in the metadata, or from a password file.
 
 Invariant: every name has keys, with a salt that is the same on every node and after a restart.  So the server's first
 SCRAM message does not reveal whether a user exists.
@@ -15,7 +15,7 @@ from odradek.core.quorum.records import RegisterBrokerRecord
 from odradek.core.quorum.tokens import TokenRules
 from odradek.core.security.sasl.exchange import AuthenticatedIdentity
 from odradek.core.security.sasl.records import UserRecord, UserScramCredentialRecord
-from odradek.core.security.sasl.scram import ITERATIONS_MIN, Account, Scram, ScramKeys
+from odradek.core.security.sasl.scram import ITERATIONS_MIN, SCRAMS, Account, Scram, ScramKeys
 
 
 class Accounts:
@@ -25,6 +25,10 @@ class Accounts:
         self._broker = broker
         self._tokens = tokens
         self._token_keys = lru_cache(2 * broker.limits.tokens_max)(self._derive)
+        self.own_passwords: dict[str, str] = {}
+        """The password in `sasl.password.file`, by its user. It takes precedence over the metadata, which cannot be
+        changed while the nodes cannot log in to one another."""
+        self._own_keys = lru_cache(len(SCRAMS))(_keys_of)
 
     def find(self, scram: Scram, is_controller_listener: bool, name: str, is_token: bool, wall: int) -> Account:
         """Return the keys of a user or token, and the identity that they prove. An unknown name gets made-up keys and
@@ -36,6 +40,8 @@ class Accounts:
                 return self._token_keys(scram, name, salt), AuthenticatedIdentity(
                     token.owner, token.expiration_timestamp, True
                 )
+        elif name in self.own_passwords:
+            return self._own_keys(scram, self.own_passwords[name], salt), AuthenticatedIdentity(f"User:{name}")
         elif (
             user := self._newest((name, scram.code)) if is_controller_listener else known.users.get((name, scram.code))
         ):
@@ -63,7 +69,7 @@ class Accounts:
         return credential
 
     def _salt(self, scram: Scram, name: str) -> bytes:
-        """Derive the SCRAM salt for a delegation token or an unknown user, which have no stored salt.
+        """Derive the SCRAM salt for a name without a stored one, such as a delegation token or an unknown user.
 
         The salt is an HMAC of the name, keyed with the id of a data directory. That id is random, known to all nodes,
         and not derived from a password.
@@ -75,4 +81,8 @@ class Accounts:
     def _derive(self, scram: Scram, token_id: str, salt: bytes) -> ScramKeys:
         assert self._tokens is not None
         password = b64encode(self._tokens.hmac_of(token_id)).decode()
-        return scram.keys(scram.salted(password, salt, ITERATIONS_MIN), salt, ITERATIONS_MIN)
+        return _keys_of(scram, password, salt)
+
+
+def _keys_of(scram: Scram, password: str, salt: bytes) -> ScramKeys:
+    return scram.keys(scram.salted(password, salt, ITERATIONS_MIN), salt, ITERATIONS_MIN)

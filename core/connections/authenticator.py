@@ -133,8 +133,14 @@ class Authenticator:
             self.on_failure(FailedLogin(event.host, event.listener, f"TLS: {event.why}"), now, out)
 
     def provided(self, event: ev.Provided, now: Now, out: Out) -> None:
-        """The driver has read signing keys or a token of an OAuth identity provider: use them from now on."""
+        """The driver has read signing keys, a token or the password of this node: use them from now on."""
         if event.keys:
             self.listeners[event.listener].web_tokens.trust(event.keys)
         if event.token:
             self.own[event.listener].token = event.token
+        if event.password:
+            user = ListenerSettings(self.broker.config.properties).user_of_password_file
+            self._accounts.own_passwords[user] = event.password
+            for credentials in self.own.values():
+                if credentials.user == user:
+                    credentials.use_password(event.password)

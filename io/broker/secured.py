@@ -19,6 +19,7 @@ from odradek.core.config.authentication import (
     EXPECTED,
     KEYS_URL,
     OAUTHBEARER,
+    PASSWORD_FILE,
     PREFIX,
     TOKEN_URL,
     UNSIGNED,
@@ -30,7 +31,9 @@ from odradek.core.configs import BrokerConfig, ConfigError
 from odradek.core.events import CertificateLoaded, Event, Provided
 from odradek.core.limits import Limits
 from odradek.core.security.sasl.bearer import KEY_WANTED
+from odradek.io.base.errors import Failed
 from odradek.io.base.oauth import TokenSource, download, is_file
+from odradek.io.base.secret_files import read_secret
 from odradek.io.broker.driver import Hub
 from odradek.io.broker.inbox import Receiver
 from odradek.io.broker.listening import Entrance
@@ -103,6 +106,25 @@ class OwnToken:
         return None if self._token == before else Provided(self._listener, token=self._token)
 
 
+class OwnPassword:
+    """`OwnPassword` is the `Source` of the password in `sasl.password.file`."""
+
+    def __init__(self, path: str) -> None:
+        self._path = path
+        self._password = ""
+
+    def is_due(self) -> bool:
+        return True
+
+    def load(self) -> Provided | None:
+        before = self._password
+        try:
+            self._password = read_secret(self._path)
+        except Failed as error:
+            raise ConfigError(PASSWORD_FILE, str(error)) from None
+        return None if self._password == before else Provided("", password=self._password)
+
+
 class Secured:
     """`Secured` holds the sources from which a node reloads its TLS certificates, OAuth signing keys and own tokens.
     The constructor reads each source for the first time, and raises `ConfigError` if that fails."""
@@ -122,6 +144,8 @@ class Secured:
             *self._keys.items(),
             *((login.listener, OwnToken(login)) for login in own),
         ]
+        if password_file := ListenerSettings(config.properties)[PASSWORD_FILE]:
+            self._sources.append(("", OwnPassword(password_file)))
         self._first = [source.load() for _, source in self._sources]
         for name in config.without_effect:
             if name.startswith(PREFIX) and definition_of(name):
@@ -203,6 +227,8 @@ class Secured:
                 self._feed(event)
             if renewed:
                 log("certificates renewed", level="warning" if failure else "info")
+            elif provided is not None and provided.password:
+                self._log("the node's password has changed", level="warning", setting=PASSWORD_FILE)
             failure = ""
 
     async def _warn_of_expiry(self, listener: str, certificates: Certificates) -> None:

@@ -70,8 +70,14 @@ class OwnCredentials:
         }
         """The SASL extensions that OAUTHBEARER sends with the token (KIP-342)."""
         self._entropy = entropy
+        self.user = self._options.get("username", "")
+        self.use_password(self._options.get("password", ""))
+
+    def use_password(self, password: str) -> None:
+        """Use this password for the logins that begin from now on."""
+        self._options["password"] = password
         if self.mechanism in SCRAMS:
-            self._salted = lru_cache(4)(partial(SCRAMS[self.mechanism].salted, self._options["password"]))
+            self._salted = lru_cache(4)(partial(SCRAMS[self.mechanism].salted, password))
 
     def attempt(self, wall: int) -> LoginAttempt:
         """Begin a login."""

@@ -117,3 +117,18 @@ def test_apply_finds_a_changed_password_and_does_not_show_it(odradek, admin, mon
         assert outcomes[2].out == "The cluster matches the file.\n"
         assert not any(password in outcome.out + outcome.err for outcome in outcomes)
     odradek.ok("user", "delete", "dora")
+
+
+def test_a_node_follows_its_password_file_and_ignores_the_stored_password(odradek, tmp_path):
+    def logs_in(password):
+        login = ("security.protocol=SASL_PLAINTEXT", "sasl.username=admin", f"sasl.password={password}")
+        return odradek("topic", "list", "-b", broker.bootstrap_servers, *(f"-X{pair}" for pair in login)).code == 0
+
+    file = tmp_path / "password"
+    file.write_text("second\n")
+    config = {"listeners": "SASL_PLAINTEXT://127.0.0.1:0", "sasl.username": "admin", "sasl.password.file": str(file)}
+    with Broker(config=config, command=(*SERVE, "--add-scram=SCRAM-SHA-512=[name=admin,password=first]")) as broker:
+        assert [logs_in("first"), logs_in("second")] == [False, True]
+        file.write_text("third")
+        assert any(logs_in("third") for _ in range(600))  # The node delays each refusal by 0.1 seconds.
+        assert not logs_in("second")
