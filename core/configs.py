@@ -90,6 +90,7 @@ class BrokerConfig(NamedTuple):
     controller_quorum_bootstrap_servers: tuple[tuple[str, int], ...]
     controller_quorum_election_timeout_ms: int
     controller_quorum_fetch_timeout_ms: int
+    controller_quorum_auto_join_enable: bool
     controller_quorum_founding_requires_all_voters: bool
     controller_quorum_election_backoff_max_ms: int
     controller_quorum_request_timeout_ms: int

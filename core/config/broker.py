@@ -177,6 +177,12 @@ _QUORUM = (
         1,
     )._replace(loose=True),
     _flag(
+        "controller.quorum.auto.join.enable",
+        False,
+        "Whether a controller makes itself a voter of a quorum that can change, in place of any earlier disk with its "
+        "node id.",
+    ),
+    _flag(
         "controller.quorum.founding.requires.all.voters",
         False,
         "Whether empty controllers found a cluster only when all voters run and are empty. Set it where empty disks "

@@ -38,7 +38,6 @@ with Kafka's default value."""
 
 MISSED: Final = {
     "config.providers": "providers are asked only for the settings with which a node starts",
-    "controller.quorum.auto.join.enable": "a controller joins the quorum with 'odradek cluster add-controller'",
     "cordoned.log.dirs": "there is only one data directory, and it gets every new partition",
     "kafka.metrics.reporters": _NO_REPORTERS,
     "metadata.log.dir": "the metadata log is in the data directory, beside the topics",

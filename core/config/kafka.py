@@ -23,7 +23,6 @@ config.providers LIST dynamic =
 controller.performance.always.log.threshold.ms LONG 0.. unlisted =2000
 controller.performance.sample.period.ms LONG 100.. unlisted =60000
 controller.quorum.append.linger.ms INT 0.. =25
-controller.quorum.auto.join.enable BOOLEAN =false
 controller.quorum.fetch.max.bytes INT 1.. =1048576
 controller.quorum.fetch.snapshot.max.bytes INT 1.. =1048576
 controller.socket.timeout.ms INT =30000

@@ -10,6 +10,7 @@ not remove all brokers because the controllers are down.
 from odradek.core.config.node import BROKER_ROLE
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.metrics.metric import ObservedNode
+from odradek.core.raft.following import needs_to_join
 from odradek.core.types import NodeId
 
 
@@ -26,4 +27,6 @@ def why_not_ready(node: ObservedNode) -> str:
         return "no controller leads the cluster"
     elif stage is Stage.JOINING:
         return "registering with the controller"
+    if broker.metadata.raft is not None and needs_to_join(broker.metadata.raft):
+        return "this controller is not a voter yet"
     return node.life.catch_up.why_not_done(broker.metadata.image)

@@ -52,6 +52,9 @@ def act(raft: Raft, role: RaftFollower, now: Now, out: Out) -> Due:
                 body = m.update_voter_request(raft.cluster, raft.epoch, raft.me)
                 raft.send_request(role.leader, role.endpoints, body, now, out)
                 return (role.deadline,)
+            if needs_to_join(raft) and not raft.is_voter and raft.log.last_epoch == raft.epoch:
+                raft.send_request(role.leader, role.endpoints, _join_request(raft), now, out)
+                return (role.deadline,)
         _continue_fetching(raft, role, now, out)
     return (role.deadline, role.update_at)
 
@@ -60,6 +63,35 @@ def needs_update(raft: Raft) -> bool:
     """Whether the voter set lists outdated endpoints or supported versions for this voter (KIP-853)."""
     listed = raft.voters.of(raft.key.id)
     return raft.history.level > 0 and raft.is_voter and listed is not None and listed._replace(key=raft.key) != raft.me
+
+
+def needs_to_join(raft: Raft) -> bool:
+    """Whether this node is a controller that makes itself a voter, and no committed record has made it one yet."""
+    if not raft.config.auto_join or not raft.me.endpoints or raft.history.level == 0:
+        return False
+    return not all(voters.has(raft.key) for voters in raft.history.possibly_in_force(raft.high_watermark))
+
+
+def _join_request(raft: Raft) -> q.AddRaftVoterRequest | q.RemoveRaftVoterRequest:
+    """Return the next request with which this node becomes a voter. An earlier disk of the node is removed first.
+
+    The response is ignored, because the log shows the outcome. The leader must not wait for the commit before it
+    responds: that may need a fetch from this node, which has only one request in flight (KIP-1186).
+    """
+    if (earlier := raft.voters.of(raft.key.id)) is not None:
+        return q.RemoveRaftVoterRequest(
+            cluster_id=raft.cluster, voter_id=earlier.key.id, voter_directory_id=earlier.key.directory
+        )
+    return q.AddRaftVoterRequest(
+        cluster_id=raft.cluster,
+        timeout_ms=raft.config.request_timeout_ms,
+        voter_id=raft.key.id,
+        voter_directory_id=raft.key.directory,
+        listeners=tuple(
+            q.AddRaftVoterRequestListener(name=name, host=host, port=port) for name, host, port in raft.me.endpoints
+        ),
+        ack_when_committed=False,
+    )
 
 
 def _continue_fetching(raft: Raft, role: RaftFollower, now: Now, out: Out) -> None:

@@ -38,6 +38,8 @@ class RaftConfig:
     """A replica may become a voter if it has fetched, and was at the end of the log, within this time (KIP-853)."""
     update_voter_ms: int = 6_000
     """How often a voter reports its current endpoints while the voter set lists outdated ones."""
+    auto_join: bool = False
+    """Whether a controller that is no voter requests to become one, as often as `update_voter_ms` says."""
 
 
 class SnapshotId(NamedTuple):
