@@ -168,7 +168,7 @@ def parse_acls(fields: Fields) -> list[Acl]:
         for acl in acls:
             acl.check()
     except Refused as refused:
-        raise BadLine(refused.message) from None
+        raise BadLine(str(refused.message)) from None
     return acls
 
 
