@@ -7,6 +7,8 @@ the set of modules that serve a produce request.  The environment variable ODRAD
     pure     nothing; the wheel then runs on every platform
     kernel   the record kernel, or the build fails
     full     the record kernel and, with mypyc, the request path, or the build fails
+
+On Linux on x86-64, the two C parts with which the simulator traces services are built whenever the record kernel is.
 """
 
 import os
@@ -23,6 +25,7 @@ from setuptools.command.build_ext import build_ext
 MODES = ("auto", "pure", "kernel", "full")
 MODE = os.environ.get("ODRADEK_BUILD") or "auto"
 RECORDS = "core/records"
+TRACING = "sim/testing/traced"
 
 DIRECTIVES = {
     "language_level": 3,
@@ -39,8 +42,9 @@ class BuildCompiledParts(build_ext):
 
     def run(self) -> None:
         shutil.rmtree(Path(self.build_lib, "odradek/io/broker/prebuilt"), ignore_errors=True)
-        for earlier_build in Path(self.build_lib, "odradek", RECORDS).glob("compiled_*"):
-            shutil.rmtree(earlier_build)
+        for package in (RECORDS, TRACING):
+            for earlier_build in Path(self.build_lib, "odradek", package).glob("compiled_*"):
+                shutil.rmtree(earlier_build)
         try:
             super().run()
         except Exception as error:
@@ -48,6 +52,7 @@ class BuildCompiledParts(build_ext):
                 raise
             self.warn(f"the record kernel was not compiled, and will run interpreted: {error}")
             self.extensions = []
+        self.build_tracing_parts()
         if MODE == "full":
             self.build_request_path()
 
@@ -70,6 +75,18 @@ class BuildCompiledParts(build_ext):
 
     def get_source_files(self) -> list[str]:
         return [f"{RECORDS}/fields.py", f"{RECORDS}/fields.pxd"]
+
+    def build_tracing_parts(self) -> None:
+        processor = runpy.run_path(f"{TRACING}/x86_64.py")
+        if not processor["IS_THIS_MACHINE"]:
+            return
+        target = Path(TRACING) if self.inplace else Path(self.build_lib, "odradek", TRACING)
+        try:
+            runpy.run_path(f"{TRACING}/building.py")["build"](target, processor["C_DEFINITIONS"])
+        except OSError as error:
+            if MODE != "auto":
+                raise
+            self.warn(f"the simulator's parts for tracing were not compiled: {error}")
 
     def build_request_path(self) -> None:
         """Run `odradek compile` of the package that is being built, into the folder where `odradek serve` looks."""

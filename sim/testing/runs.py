@@ -15,11 +15,10 @@ from typing import Any, Final, NamedTuple
 
 from odradek.sim.testing.faults import OF_DATABASES, Fault
 from odradek.sim.testing.observed import Event, LogRead, Partition
-from odradek.sim.testing.stage import Launch
 from odradek.sim.testing.virtual import patches
 from odradek.sim.testing.virtual.cluster import VirtualStage
 from odradek.sim.testing.virtual.escapes import Escaped, Escapes
-from odradek.sim.testing.virtual.lives import SCENARIO, Lives
+from odradek.sim.testing.virtual.lives import Lives
 from odradek.sim.testing.virtual.threads import scheduler
 from odradek.sim.testing.world import PromiseBroken, World
 
@@ -117,13 +116,14 @@ def simulated(scenario: Scenario, setup: Setup, run: Run, home: str) -> Run:
     scheduler().stretches_short_waits = setup.stretches_short_waits
     patches.before_run(str(run.seed), home)
     world = World(stage, run.seed, run.faults, setup.seconds, home, run.records_max)
-    process = stage.start(SCENARIO, SCENARIO, partial(world.play, scenario), Launch({}))
+    process = stage.start_scenario(partial(world.play, scenario))
     try:
         if not stage.run_until(lambda: process.ending() is not None, setup.seconds + setup.limit_s):
             failure = f"the scenario did not end within {setup.limit_s:g} simulated seconds"
             run = run._replace(failure=f"{failure}: it waits at {world.waits_at()}", rule="end")
     except Escaped:
         assert escapes.found
+    stage.kill_traced_lives()
     if escapes.found:
         run = run._replace(failure=f"the application left the simulation: {escapes.found}", rule="escape")
     elif process.error is not None:

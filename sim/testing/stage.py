@@ -17,6 +17,8 @@ class Launch(NamedTuple):
     """The variables that they have besides those of the scenario."""
     directory: str = ""
     """Their working directory; empty for that of the scenario."""
+    traced: bool = False
+    """Whether a Python command runs as a real, traced process on simulated time. Any other command always does."""
 
 
 def cluster_variables(bootstrap_servers: str) -> dict[str, str]:

@@ -15,6 +15,7 @@ from pathlib import Path
 from kafka import KafkaConsumer, KafkaProducer
 
 from odradek.io import testing
+from odradek.sim.testing.traced import building, memory, probe, x86_64
 
 COMPILED = {"pure": [], "kernel": ["kernel"], "full": ["kernel", "request_path"]}
 CODECS = (None, "gzip", "zstd")
@@ -24,6 +25,9 @@ if __name__ == "__main__":
     command = Path(sysconfig.get_path("scripts"), "odradek")
     version = json.loads(subprocess.check_output([command, "version", "--output", "json"]))
     assert sorted(part for part, state in version.items() if state == "compiled") == COMPILED[sys.argv[1]], version
+    if x86_64.IS_THIS_MACHINE and sys.argv[1] != "pure":
+        assert memory.built_folder().parent == building.SOURCES, "the parts for tracing are not in the installation"
+        assert probe.why_impossible() == "", probe.why_impossible()
 
     values = [f"{codec} ".encode() * 100 for codec in CODECS]
     with testing.Broker(command=(str(command), "serve")) as broker:

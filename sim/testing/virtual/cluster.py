@@ -22,10 +22,13 @@ from odradek.sim.testing.faults import OUTAGE
 from odradek.sim.testing.observed import LOGIN_REFUSED, Observed
 from odradek.sim.testing.security.authority import Authority
 from odradek.sim.testing.security.gateway import Credentials, Gateway
-from odradek.sim.testing.stage import Launch, Program, cluster_variables
+from odradek.sim.testing.stage import Launch, Process, Program, cluster_variables
+from odradek.sim.testing.traced.commands import command_for
+from odradek.sim.testing.traced.life import TracedLife
 from odradek.sim.testing.virtual.escapes import Escapes
 from odradek.sim.testing.virtual.lives import SCENARIO, Lives, VirtualProcess
 from odradek.sim.testing.virtual.network import LOCALHOST, Endpoint, Network, parse_endpoint
+from odradek.sim.testing.virtual.programs import is_python
 from odradek.sim.testing.virtual.threads import SECOND, Scheduler, SimulatedProcess, SimulatedThread
 from odradek.sim.testing.virtual.watching import Watcher
 from odradek.sim.testing.virtual.wire import ConnectionTap, Conversation
@@ -106,6 +109,8 @@ class VirtualStage:
         self._faults = Faults(self.world, self.net, self._hosts, plan)
         self._escapes = escapes
         self._lives = lives
+        self._traced: list[TracedLife] = []
+        self._home = os.path.dirname(output_path)
         self._hash = blake2b(digest_size=8)
         self._topics: dict[bytes, str] = {}
         self._conversations: dict[str, Conversation] = {}
@@ -163,12 +168,24 @@ class VirtualStage:
         self.network.check_all_served()
         return True
 
-    def start(self, service: str, life: str, program: Program, launch: Launch) -> VirtualProcess:
-        if service != SCENARIO:
-            self._conversations[life] = Conversation(life, self.observed, self._topics)
+    def start(self, service: str, life: str, program: Program, launch: Launch) -> Process:
+        self._conversations[life] = Conversation(life, self.observed, self._topics)
         self.network.add_host(service, service)
-        environment = cluster_variables(self.bootstrap_servers) | launch.environment
-        return self._lives.start(service, life, program, launch._replace(environment=environment))
+        launch = launch._replace(environment=cluster_variables(self.bootstrap_servers) | launch.environment)
+        if isinstance(program, list) and (launch.traced or not is_python(program, launch.directory)):
+            process = SimulatedProcess(life, service, self._home)
+            self._traced.append(TracedLife(process, command_for(process, program, launch), self.network, self._watcher))
+            return self._traced[-1]
+        return self._lives.start(service, life, program, launch)
+
+    def start_scenario(self, scenario: Callable[[], object]) -> VirtualProcess:
+        self.network.add_host(SCENARIO, SCENARIO)
+        return self._lives.start(SCENARIO, SCENARIO, scenario, Launch({}))
+
+    def kill_traced_lives(self) -> None:
+        """End the real processes that a run has left because it ended early."""
+        for life in self._traced:
+            life.kill()
 
     def expose_cluster(self, address: str) -> None:
         self.network.add_alias(parse_endpoint(address), [Endpoint(node, PORT) for node in self.nodes])

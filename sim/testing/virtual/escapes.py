@@ -83,9 +83,10 @@ class Escapes:
         if active is not None and len(running) > len(active.native_ids) + 1:  # One may be just starting.
             raise self.escaped("uses a library with threads in C: run it in real time", frame)
 
-    def warn_once(self, what: str, advice: str) -> None:
-        """Warn that the running thread did this, unless its line of code has a warning already."""
-        location = application_line()
+    def warn_once(self, what: str, advice: str, location: str = "") -> None:
+        """Warn that the running thread did this, unless its `location` has a warning already. By default that is its
+        line of code."""
+        location = location or application_line()
         if location not in self._warned_at:
             self._warned_at.add(location)
             self.warnings[f"a service {what}, at {location}. {advice}"] = None

@@ -16,6 +16,7 @@ from odradek.sim.testing.virtual.network import Network
 from odradek.sim.testing.virtual.threads import SimulatedProcess, calling_thread
 
 LOCK_RETRY_S: Final = 0.01
+SHARED_FILE_ADVICE: Final = "All seeds share it, so a seed may not repeat: keep it in world.home ({home} in --env)"
 
 _real_open: Final = io.open
 _real_os_open: Final = os.open
@@ -80,8 +81,7 @@ def check_written(path: Any) -> None:
         return
     name = os.path.realpath(os.fsdecode(path))
     if not name.startswith((os.path.realpath(thread.process.home), "/dev/", "/proc/")):
-        advice = "All seeds share it, so a seed may not repeat: keep it in world.home ({home} in --env)"
-        Network.active.escapes.warn_once(f"writes the file {name}", advice)
+        Network.active.escapes.warn_once(f"writes the file {name}", SHARED_FILE_ADVICE)
 
 
 def _record(descriptor: int) -> None:

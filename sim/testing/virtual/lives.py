@@ -92,7 +92,8 @@ class Lives:
             return VirtualProcess(SimulatedProcess(life, service), partial(_as_main_thread, main))
         process = SimulatedProcess(life, service, self._home)
         if isinstance(program, list):
-            code, main = None, partial(self._command(program, launch).run)
+            code, main = None, partial(programs.command_of(program, launch.directory).run)
+            self._shared.add_service(None, [], fresh=True)
         else:
             code, main = self._function(program, life)
             process.on_terminate = lambda: process.threads[0].interrupt(sys.exit)
@@ -105,13 +106,6 @@ class Lives:
             programs.run_as_process(main, isinstance(program, list))
 
         return VirtualProcess(process, partial(_as_main_thread, begin))
-
-    def _command(self, words: list[str], launch: Launch) -> programs.Command:
-        command = programs.command_of(words, launch.directory)
-        if command is None:
-            raise self._escapes.escaped(f"spawned the command {words[0]}: only Python runs on simulated time")
-        self._shared.add_service(None, [], fresh=True)
-        return command
 
     def _function(self, program: Callable[[], object], life: str) -> tuple[object, partial[None]]:
         """Prepare a service's function to run in the new process `life`. Returns the function if all processes share

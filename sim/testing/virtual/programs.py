@@ -95,8 +95,28 @@ class Command(NamedTuple):
             exec(code, vars(main))
 
 
-def command_of(words: list[str], directory: str) -> Command | None:
-    """Parse a command that starts Python, or a script of Python's. Return None for any other program."""
+def is_python(words: list[str], directory: str) -> bool:
+    """Whether a command starts Python, or a script of Python's."""
+    if PYTHON.fullmatch(os.path.basename(words[0])):
+        return True
+    _, head = _find_script(words[0], directory)
+    first, second, *_ = f"{head}\n".split("\n")
+    is_wrapped = second.startswith("'''exec'")  # pip writes this if the interpreter's path is long, or has a space.
+    return first.startswith("#!") and "python" in (second if is_wrapped else first)
+
+
+def _find_script(program: str, directory: str) -> tuple[str, str]:
+    """Return the path and the beginning of a program's file. Both are empty if there is no such program."""
+    search_path = os.pathsep.join((os.path.dirname(sys.executable), os.environ.get("PATH", "")))
+    script = os.path.join(directory, program) if os.sep in program else shutil.which(program, path=search_path)
+    if script is None or not os.path.isfile(script):
+        return "", ""
+    with open(script, errors="replace") as file:
+        return script, file.read(1000)
+
+
+def command_of(words: list[str], directory: str) -> Command:
+    """Parse a command for which `is_python` holds."""
     program, *arguments = words
     if PYTHON.fullmatch(os.path.basename(program)):
         while arguments and arguments[0] in FLAGS_WITHOUT_EFFECT:
@@ -107,14 +127,7 @@ def command_of(words: list[str], directory: str) -> Command | None:
         command = Command(option, arguments[0], arguments[1:])
         packages = [command.target] if option == "-m" else []
     else:
-        search_path = os.pathsep.join((os.path.dirname(sys.executable), os.environ.get("PATH", "")))
-        script = os.path.join(directory, program) if os.sep in program else shutil.which(program, path=search_path)
-        if script is None or not os.path.isfile(script):
-            raise FileNotFoundError(f"there is no command {program!r}")
-        with open(script, errors="replace") as file:
-            head = file.read(1000)
-        if not head.startswith("#!") or "python" not in "".join(head.splitlines()[:2]):
-            return None
+        script, head = _find_script(program, directory)
         command = Command("", script, arguments)
         packages = [] if os.sep in program else re.findall(r"^from ([\w.]+) import", head, re.MULTILINE)
     for module in (*packages, *(match[1] for word in arguments if (match := OBJECT_PATH.fullmatch(word)))):

@@ -13,11 +13,11 @@ from collections import deque
 from collections.abc import Iterable
 from enum import Enum, auto
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, Protocol
 
 from odradek.sim.testing.security.gateway import Gateway
 from odradek.sim.testing.virtual.network import Endpoint, Network, Tap
-from odradek.sim.testing.virtual.threads import SimulatedProcess, SimulatedThread, current, scheduler
+from odradek.sim.testing.virtual.threads import SimulatedProcess, current, scheduler
 from odradek.sim.world.net import Conn
 
 FIRST_DESCRIPTOR: Final = 100_000
@@ -36,6 +36,12 @@ class State(Enum):
     OPEN = auto()
     REFUSED = auto()
     CLOSED = auto()
+
+
+class Waiter(Protocol):
+    """A waiter is a simulated thread, or the socket of a traced program."""
+
+    def wake(self) -> None: ...
 
 
 class SimulatedSocket:
@@ -60,8 +66,8 @@ class SimulatedSocket:
         self.state = State.NEW
         self.events = WRITE
         """What a selector would report now."""
-        self.waiters: list[SimulatedThread] = []
-        """The threads to wake when `events` may have changed."""
+        self.waiters: list[Waiter] = []
+        """What to wake when `events` may have changed."""
         self._descriptor = FIRST_DESCRIPTOR + scheduler().number()
         self._network.sockets[self._descriptor] = self
         self._timeout_s = socket.getdefaulttimeout()
@@ -143,9 +149,7 @@ class SimulatedSocket:
     def _update_events(self) -> None:
         """Recompute `events`, the socket's readiness for reading and writing. It is stored because selectors read it
         twenty times as often as it changes."""
-        ended = self._broken or self._bytes_received == self._end_of_stream or self.state is State.REFUSED
-        gateway = self._gateway
-        readable = self._buffer or self._backlog or ended or (gateway and (gateway.to_client or gateway.is_closed))
+        readable = self._buffer or self._backlog or self.has_ended or (self._gateway and self._gateway.to_client)
         self.events = (READ if readable else 0) | (0 if self.state is State.CONNECTING else WRITE)
 
     # Connecting and listening ------------------------------------------------------------------------------------
@@ -208,6 +212,23 @@ class SimulatedSocket:
             del gateway.to_client[:size]
         self._update_events()
         return data
+
+    def peek(self, start: int, stop: int) -> bytes:
+        """Return a slice of the bytes that `recv` would return now."""
+        gateway = self._gateway
+        if gateway is None or not (gateway.uses_tls or gateway.to_client):
+            return bytes(self._buffer[start:stop])
+        if self._buffer:
+            gateway.from_server(self._receive_plain(len(self._buffer), 0))
+            self._update_events()
+        return bytes(gateway.to_client[start:stop])
+
+    @property
+    def has_ended(self) -> bool:
+        """Whether no more bytes will arrive."""
+        if self._broken or self._bytes_received == self._end_of_stream or self.state is State.REFUSED:
+            return True
+        return self._gateway is not None and self._gateway.is_closed
 
     def _receive_plain(self, size: int, flags: int) -> bytes:
         data = bytes(self._buffer[:size])

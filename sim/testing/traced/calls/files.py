@@ -1,0 +1,141 @@
+"""The calls that open, close, configure and lock files.
+
+A service sees the real files, except those that describe the machine (machine.py).
+"""
+
+import fcntl
+import os
+import re
+from collections.abc import Callable
+from errno import EACCES, EAGAIN, ENOENT
+from termios import FIONBIO, FIONREAD
+from typing import Final
+
+from odradek.core.types import MS
+from odradek.sim.testing.traced.calls.machine import HIDDEN_FILES, machine_file
+from odradek.sim.testing.traced.calls.table import Outcome, Word, handles
+from odradek.sim.testing.traced.channels import Socket
+from odradek.sim.testing.traced.memory import NOW
+from odradek.sim.testing.traced.seccomp import Condition
+from odradek.sim.testing.traced.threads import ERESTARTSYS, Kind, Thread, Waiting
+from odradek.sim.testing.virtual.files import SHARED_FILE_ADVICE
+from odradek.sim.testing.virtual.threads import scheduler
+
+AT_FDCWD: Final = -100
+PATH_BYTES_MAX: Final = 4096
+STANDARD_OUTPUTS: Final = re.compile(rb"/dev/std(out|err)|/(dev|proc/self)/fd/[12]")
+LOCKS_WITHOUT_WAITING: Final = {7: 6, 38: 37}
+"""F_SETLK for F_SETLKW, and F_OFD_SETLK for F_OFD_SETLKW."""
+LOCK_RETRY_NS: Final = 10 * MS
+"""A thread that waits for a file lock tries it at this interval, because another life may hold it."""
+
+
+@handles("open")
+def open_file(thread: Thread, address: Word, flags: int, mode: int) -> Outcome:
+    return openat(thread, AT_FDCWD, address, flags, mode)
+
+
+@handles("openat")
+def openat(thread: Thread, directory: int, address: Word, flags: int, mode: int) -> Outcome:
+    thread.busy_turns = 0
+    path = thread.memory.read(address, PATH_BYTES_MAX).partition(b"\0")[0]
+    is_read_only = flags & os.O_ACCMODE == os.O_RDONLY
+    start = f"/proc/{thread.tid}/cwd" if directory == AT_FDCWD else f"/proc/{thread.tid}/fd/{directory}"
+    absolute = os.path.join(start, os.fsdecode(path))
+    if is_read_only and (bundle := thread.life.network.authority.substitute(absolute)):
+        return thread.call("openat", directory, os.fsencode(bundle), flags, mode)
+    if not path.startswith((b"/proc/", b"/sys/", b"/etc/", b"/dev/")):
+        if not is_read_only:
+            _warn_of_shared_file(thread, absolute)
+        return None
+    if (text := machine_file(thread, path)) is not None:
+        descriptor = thread.call("memfd_create", b"machine", os.MFD_CLOEXEC)
+        thread.call("pwrite64", descriptor, text.encode(), len(text.encode()), 0)
+        return descriptor
+    if HIDDEN_FILES.match(path):
+        return -ENOENT
+    if STANDARD_OUTPUTS.fullmatch(path):  # All services share one file for their output.
+        return thread.call("openat", directory, address, flags & ~os.O_TRUNC | os.O_APPEND, mode)
+    if path.startswith(b"/proc/"):
+        real_ids = {b"%d" % other.id: b"%d" % other.tid for other in thread.life.threads.values()}
+        real_path = b"/".join(real_ids.get(part, part) for part in path.split(b"/"))
+        return thread.call("openat", directory, real_path, flags, mode)
+    return None
+
+
+def _warn_of_shared_file(thread: Thread, path: str) -> None:
+    name = os.path.realpath(path)
+    if not name.startswith(os.path.realpath(thread.life.simulated.home)):
+        thread.life.network.escapes.warn_once(f"writes the file {name}", SHARED_FILE_ADVICE, str(thread))
+
+
+@handles("close")
+def close(thread: Thread, descriptor: int) -> Outcome:
+    file = thread.file(descriptor)
+    thread.process.files.pop(descriptor, None)
+    if file.kind is not Kind.PLAIN:
+        thread.life.file_changed(file.key)
+    if file.channel is None:
+        return None
+    result = thread.call(thread.call_name)
+    thread.life.channels.remove_closed()
+    return result
+
+
+@handles("dup2", "dup3")
+def dup2(thread: Thread, source: int, replaced: int) -> Outcome:
+    return close(thread, replaced)
+
+
+@handles("close_range")
+def close_range(thread: Thread) -> int:
+    result = thread.call("close_range")
+    thread.life.files_closed(thread.process)
+    return result
+
+
+@handles("ioctl", only_if=Condition(1, (FIONBIO, FIONREAD)))
+def ioctl(thread: Thread, descriptor: int, request: int, address: Word) -> Outcome:
+    channel = thread.file(descriptor).channel
+    if request == FIONBIO:
+        _forget_blocking_mode(thread, descriptor)
+    elif type(channel) is Socket:
+        thread.memory.pack("i", address, len(channel.messages[0].data) if channel.messages else 0)
+        return 0
+    return None
+
+
+@handles("fcntl", only_if=Condition(1, (fcntl.F_SETFL, *LOCKS_WITHOUT_WAITING)))
+def control(thread: Thread, descriptor: int, command: int) -> Outcome:
+    if command == fcntl.F_SETFL:
+        _forget_blocking_mode(thread, descriptor)
+        return None
+    return _lock(thread, lambda: thread.call("fcntl", descriptor, LOCKS_WITHOUT_WAITING[command]))
+
+
+def _forget_blocking_mode(thread: Thread, descriptor: int) -> None:
+    """The mode belongs to the open file, for which other descriptors and processes may exist."""
+    inode = thread.file(descriptor).inode
+    for process in thread.life.processes():
+        for file in process.files.values():
+            if file.inode == inode:
+                file.is_blocking = None
+
+
+@handles("flock", only_if=Condition(1, (fcntl.LOCK_SH, fcntl.LOCK_EX)))
+def flock(thread: Thread, descriptor: int, operation: int) -> Waiting:
+    return _lock(thread, lambda: thread.call("flock", descriptor, operation | fcntl.LOCK_NB))
+
+
+def _lock(thread: Thread, attempt: Callable[[], int]) -> Waiting:
+    while (result := attempt()) in (-EAGAIN, -EACCES):
+        if thread.is_interrupted():
+            return -ERESTARTSYS
+        yield thread.clock[NOW] + LOCK_RETRY_NS, ()
+    return result
+
+
+@handles("inotify_add_watch")
+def inotify_add_watch(thread: Thread) -> int:
+    """Return a watch that never reports a change. Changes by other programs of the real machine would not repeat."""
+    return scheduler().number()

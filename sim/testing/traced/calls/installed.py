@@ -1,0 +1,62 @@
+"""All handlers, the system calls that need none, and the resulting seccomp filter. Any other call fails the run."""
+
+from errno import EINVAL, ENOSYS, EPERM
+from typing import Final
+
+from odradek.sim.testing.traced import seccomp
+from odradek.sim.testing.traced.calls import (  # noqa: F401 - importing them registers their handlers
+    files,
+    futexes,
+    machine,
+    polling,
+    processes,
+    sockets,
+    timers,
+    transfers,
+)
+from odradek.sim.testing.traced.calls.table import CONDITIONS, handles
+
+HARMLESS: Final = """
+    mmap munmap mprotect mremap madvise msync mincore mlock mlock2 munlock membarrier pkey_alloc pkey_free pkey_mprotect
+    rt_sigaction rt_sigprocmask rt_sigpending rt_sigreturn sigaltstack execve execveat exit_group arch_prctl
+    stat fstat lstat newfstatat statx statfs fstatfs access faccessat faccessat2 readlink readlinkat getdents getdents64
+    getcwd chdir fchdir lseek pread64 pwrite64 preadv pwritev ftruncate truncate fallocate fadvise64 readahead creat
+    mkdir mkdirat rmdir unlink unlinkat rename renameat renameat2 link linkat symlink symlinkat mknod mknodat umask
+    chmod fchmod fchmodat chown fchown lchown fchownat utime utimes futimesat utimensat copy_file_range
+    getxattr lgetxattr fgetxattr setxattr lsetxattr fsetxattr listxattr llistxattr flistxattr removexattr lremovexattr
+    fremovexattr dup pipe pipe2 socketpair eventfd eventfd2 signalfd signalfd4 epoll_create epoll_create1 memfd_create
+    inotify_init inotify_init1 set_robust_list get_robust_list getuid geteuid getgid getegid getgroups getresuid
+    getresgid setuid setgid setreuid setregid setresuid setresgid setfsuid setfsgid setgroups capget capset getrlimit
+    setrlimit sched_get_priority_min sched_get_priority_max shmget shmat shmdt shmctl personality
+"""
+"""The calls that the kernel performs without a stop, because they neither wait nor wake a thread."""
+
+WITHOUT_EFFECT: Final = """
+    fsync fdatasync sync syncfs sync_file_range mlockall munlockall setpriority ioprio_get ioprio_set sched_setaffinity
+    sched_setparam sched_setscheduler sched_getscheduler sched_setattr inotify_rm_watch
+"""
+"""The calls that succeed and do nothing. A service's machine never loses power, and the seed schedules its threads."""
+
+OPTIONAL: Final = """
+    rseq get_mempolicy set_mempolicy mbind migrate_pages move_pages io_setup preadv2 pwritev2 sched_getattr
+    name_to_handle_at seccomp
+"""
+"""The calls that a kernel may lack, so that programs have another way."""
+
+PRIVILEGED: Final = """
+    ptrace process_vm_readv process_vm_writev perf_event_open bpf userfaultfd kcmp keyctl add_key request_key unshare
+    setns mount umount2 chroot pivot_root settimeofday clock_settime adjtimex clock_adjtime sethostname syslog
+"""
+"""The calls that are refused, as in a container without privileges."""
+
+
+def _always(names: str, result: int) -> None:
+    handles(*names.split())(lambda thread: result)
+
+
+_always(WITHOUT_EFFECT, 0)
+_always(OPTIONAL, -ENOSYS)
+_always(PRIVILEGED, -EPERM)
+_always("splice tee", -EINVAL)  # This means that the files do not support it, so the program copies the bytes itself.
+
+FILTER: Final = seccomp.program(HARMLESS.split(), CONDITIONS)

@@ -1,0 +1,249 @@
+"""The calls that create, connect and configure sockets.
+
+IPv4 and IPv6 sockets are channels to the simulated network, in which every host has one IPv4 address. Unix sockets stay
+real, and connect only within their life.
+"""
+
+import _socket
+import errno
+import os
+import struct
+from _socket import AF_INET, AF_INET6, AF_UNIX, SOCK_DGRAM, SOCK_STREAM, SOL_SOCKET
+from select import POLLIN
+from typing import Final
+
+from odradek.sim.testing.traced.calls.polling import until_ready
+from odradek.sim.testing.traced.calls.table import MayWait, Outcome, Word, handles
+from odradek.sim.testing.traced.channels import NETLINK, Channel, Socket, Stream
+from odradek.sim.testing.traced.memory import NOW
+from odradek.sim.testing.traced.threads import ERESTARTSYS, LOCAL_FILES, NEVER, Kind, Thread, Waiting
+from odradek.sim.testing.virtual.network import Endpoint
+from odradek.sim.testing.virtual.sockets import SimulatedSocket, State
+
+TYPE_MASK: Final = 15
+MAPPED_PREFIX: Final = bytes(10) + b"\xff\xff"
+"""How an IPv6 socket shows an IPv4 address."""
+OPTION_BYTES_MAX: Final = 256
+UNIX_ADDRESS_BYTES_MAX: Final = 110
+SYSTEM_SOCKETS: Final = (b"/nscd/", b"/systemd/", b"/dev/log", b"/sss/")
+"""Parts of the paths that libc tries on its own. It does not need them."""
+
+
+def read_address(thread: Thread, address: int) -> Endpoint | None:
+    """Return the endpoint in a `sockaddr`, or None if it has another family than IPv4 or IPv6."""
+    (family,) = thread.memory.unpack("H", address)
+    if family not in (AF_INET, AF_INET6):
+        return None
+    port, host = thread.memory.unpack("!2xH4s" if family == AF_INET else "!2xH4x16s", address)
+    host = host.removeprefix(MAPPED_PREFIX)
+    return Endpoint(_socket.inet_ntop(AF_INET if len(host) == 4 else AF_INET6, host), port)
+
+
+def write_address(thread: Thread, socket: Socket, endpoint: Endpoint, address: int, length_address: int) -> None:
+    """Store an endpoint as a `sockaddr` of the socket's family, unless `address` is null."""
+    if not address:
+        return
+    try:
+        host = _socket.inet_pton(AF_INET6 if ":" in endpoint.host else AF_INET, endpoint.host)
+    except OSError:
+        host = _socket.inet_aton(thread.life.network.ip_address(endpoint.host))
+    if socket.family == NETLINK:
+        fields = struct.pack("=2xI4x", endpoint.port)
+    elif socket.family == AF_INET:
+        fields = struct.pack("!H4s8x", endpoint.port, host)
+    else:
+        fields = struct.pack("!H4x16s4x", endpoint.port, (MAPPED_PREFIX + host)[-16:])
+    data = struct.pack("H", socket.family) + fields
+    (capacity,) = thread.memory.unpack("I", length_address)
+    thread.memory.write(address, data[:capacity])
+    thread.memory.pack("I", length_address, len(data))
+
+
+def until_readable(thread: Thread, channel: Channel, may_block: bool) -> Waiting:
+    """Wait until a channel is readable. Returns 0 or `-errno`."""
+    deadline = min(thread.clock[NOW] + channel.receive_timeout_ns, NEVER) if may_block else 0
+    result = yield from thread.retry(channel.is_readable, (channel.inode,), deadline, -ERESTARTSYS)
+    if channel.is_closed:
+        return -errno.EBADF
+    return min(result, 0) if result else -errno.EAGAIN
+
+
+def _socket_of(thread: Thread, descriptor: int) -> Socket | None:
+    channel = thread.file(descriptor).channel
+    return channel if isinstance(channel, Socket) else None
+
+
+def _unix_address(thread: Thread, address: int, length: int) -> bytes:
+    name = thread.memory.read(address, min(length, UNIX_ADDRESS_BYTES_MAX))[2:]
+    if name.startswith(b"\0"):
+        return name
+    return os.path.realpath(os.path.join(b"/proc/%d/cwd" % thread.tid, name.partition(b"\0")[0]))
+
+
+@handles("socket")
+def create(thread: Thread, family: int, flags: int, protocol: int) -> Outcome:
+    life = thread.life
+    kind = SOCK_DGRAM if family == NETLINK else flags & TYPE_MASK
+    if family == AF_UNIX:
+        return None
+    if family not in (AF_INET, AF_INET6, NETLINK):
+        return -errno.EAFNOSUPPORT
+    if kind not in (SOCK_STREAM, SOCK_DGRAM) or protocol not in (0, _socket.IPPROTO_TCP, _socket.IPPROTO_UDP):
+        return -errno.EPROTONOSUPPORT
+    simulated = SimulatedSocket(type=kind, process=life.simulated)
+    return life.channels.open(thread, (Stream if kind == SOCK_STREAM else Socket)(life, family, simulated), flags)
+
+
+@handles("connect")
+def connect(thread: Thread, descriptor: int, address: Word, length: int) -> MayWait:
+    socket = _socket_of(thread, descriptor)
+    if socket is None:
+        return _connect_unix(thread, _unix_address(thread, address, length))
+    remote = read_address(thread, address)
+    if not isinstance(socket, Stream):
+        socket.remote = remote
+        return 0
+    if remote is None:
+        return -errno.EAFNOSUPPORT
+    is_new = socket.simulated.state is State.NEW
+    if is_new:
+        socket.connect(thread, descriptor, remote)
+    elif not socket.is_connecting:
+        return -(socket.error or errno.EISCONN)
+    if not thread.is_blocking(descriptor):
+        return -errno.EINPROGRESS if is_new else -errno.EALREADY
+    result = yield from thread.retry(lambda: socket.is_closed or not socket.is_connecting, (socket.inode,))
+    return result if result < 0 else -socket.error
+
+
+def _connect_unix(thread: Thread, name: bytes) -> int | None:
+    life = thread.life
+    if name in life.unix_addresses:
+        life.file_changed(LOCAL_FILES)
+        return None
+    if not any(part in name for part in SYSTEM_SOCKETS):
+        what = f"a service connected to the Unix socket {os.fsdecode(name)!r}, which is not its own, and was refused"
+        life.network.escapes.warnings[f"{what}. Let it use a host and a port"] = None
+    return -errno.ENOENT
+
+
+@handles("bind")
+def bind(thread: Thread, descriptor: int, address: Word, length: int) -> Outcome:
+    socket = _socket_of(thread, descriptor)
+    if socket is None:
+        thread.life.unix_addresses.add(_unix_address(thread, address, length))
+        return None
+    if local := read_address(thread, address):
+        is_exclusive = isinstance(socket, Stream) and (SOL_SOCKET, _socket.SO_REUSEPORT) not in socket.options
+        if is_exclusive and any(other.family == socket.family for other in _listeners(thread, local.port)):
+            return -errno.EADDRINUSE
+        socket.local = Endpoint(local.host, local.port or socket.local.port)
+    return 0
+
+
+def _listeners(thread: Thread, port: int) -> list[Stream]:
+    streams = [channel for channel in thread.life.channels.by_inode.values() if isinstance(channel, Stream)]
+    return [stream for stream in streams if stream.is_listening and stream.local.port == port]
+
+
+@handles("listen")
+def listen(thread: Thread, descriptor: int) -> Outcome:
+    """If several sockets listen on a port, as one for IPv4 and one for IPv6, the first gets all connections."""
+    socket = _socket_of(thread, descriptor)
+    if socket is None:  # With a short backlog, `connect` could block in the real kernel.
+        return thread.call("listen", descriptor, _socket.SOMAXCONN)
+    if not isinstance(socket, Stream):
+        return -errno.EOPNOTSUPP
+    if not _listeners(thread, socket.local.port):
+        socket.simulated.bind(socket.local)
+        socket.simulated.listen()
+    socket.is_listening = True
+    return 0
+
+
+@handles("accept", "accept4")
+def accept(thread: Thread, descriptor: int, address: Word, length_address: Word, flags: int) -> Waiting:
+    listener = _socket_of(thread, descriptor)
+    if listener is None:
+        waits = thread.file(descriptor).kind is Kind.UNIX_SOCKET and thread.is_blocking(descriptor)
+        if waits and (error := (yield from until_ready(thread, descriptor, POLLIN))) < 0:
+            return error
+        return thread.call(thread.call_name)
+    if not isinstance(listener, Stream) or not listener.is_listening:
+        return -errno.EINVAL
+    if error := (yield from until_readable(thread, listener, thread.is_blocking(descriptor))):
+        return error
+    if listener.has_ended:
+        return -errno.EINVAL
+    listener.take(thread, descriptor)
+    simulated, peer = listener.simulated.accept()
+    listener.update()
+    stream = Stream(thread.life, listener.family, simulated)
+    stream.local = Endpoint(thread.life.simulated.machine, listener.local.port)
+    stream.remote = Endpoint(*peer)
+    accepted = thread.life.channels.open(thread, stream, flags if thread.call_name == "accept4" else 0)
+    if accepted < 0:
+        simulated.waiters.clear()
+        simulated.close()
+        return accepted
+    stream.update()
+    write_address(thread, stream, stream.remote, address, length_address)
+    return accepted
+
+
+@handles("shutdown")
+def shutdown(thread: Thread, descriptor: int, how: int) -> Outcome:
+    socket = _socket_of(thread, descriptor)
+    if socket is None:
+        thread.life.file_changed(LOCAL_FILES)
+        return None
+    if not isinstance(socket, Stream) or not (socket.is_listening or socket.simulated.state is State.OPEN):
+        return -errno.ENOTCONN
+    if socket.is_listening:
+        socket.end_stream()
+    else:
+        socket.has_shut_down |= how != _socket.SHUT_RD
+        socket.simulated.shutdown(how)
+    return 0
+
+
+@handles("getsockname", "getpeername")
+def get_address(thread: Thread, descriptor: int, address: Word, length_address: Word) -> Outcome:
+    socket = _socket_of(thread, descriptor)
+    if socket is None:
+        return None
+    if thread.call_name == "getsockname":
+        write_address(thread, socket, socket.local, address, length_address)
+    elif socket.remote is None or socket.simulated.state in (State.CONNECTING, State.REFUSED):
+        return -errno.ENOTCONN
+    else:
+        write_address(thread, socket, socket.remote, address, length_address)
+    return 0
+
+
+@handles("setsockopt")
+def setsockopt(thread: Thread, descriptor: int, level: int, option: int, address: Word, length: int) -> Outcome:
+    socket = _socket_of(thread, descriptor)
+    if socket is None:
+        return None
+    socket.options[level, option] = thread.memory.read(address, min(length, OPTION_BYTES_MAX))
+    if (level, option) == (SOL_SOCKET, _socket.SO_RCVTIMEO):
+        socket.receive_timeout_ns = thread.deadline_at(address, is_absolute=True, unit_ns=1000) or NEVER
+    return 0
+
+
+@handles("getsockopt")
+def getsockopt(thread: Thread, descriptor: int, level: int, option: int, address: Word, length: Word) -> Outcome:
+    socket = _socket_of(thread, descriptor)
+    if socket is None:
+        return None
+    facts = {
+        (SOL_SOCKET, _socket.SO_ERROR): socket.error,
+        (SOL_SOCKET, _socket.SO_DOMAIN): socket.family,
+        (SOL_SOCKET, _socket.SO_ACCEPTCONN): isinstance(socket, Stream) and socket.is_listening,
+    }
+    default = struct.pack("i", facts.get((level, option), socket.simulated.getsockopt(level, option)))
+    size = min(thread.memory.unpack("I", length)[0], OPTION_BYTES_MAX)
+    thread.memory.write(address, socket.options.get((level, option), default).ljust(size, b"\0")[:size])
+    thread.memory.pack("I", length, size)
+    return 0

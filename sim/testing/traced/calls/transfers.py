@@ -1,0 +1,285 @@
+"""Reading and writing: `read`, `write`, and their relatives for sockets and for several buffers.
+
+Regular files, pipes and Unix sockets stay real. A call that would block waits on simulated time until the kernel can
+perform it at once.
+"""
+
+import posix
+from _socket import MSG_DONTWAIT, MSG_PEEK, MSG_TRUNC, MSG_WAITALL
+from errno import EAGAIN, EINVAL, ENOTCONN
+from select import PIPE_BUF, POLLIN, POLLOUT
+from typing import Final, NamedTuple
+
+from odradek.sim.testing.traced.calls.polling import until_ready
+from odradek.sim.testing.traced.calls.sockets import read_address, until_readable, write_address
+from odradek.sim.testing.traced.calls.table import MayWait, Outcome, Word, handles
+from odradek.sim.testing.traced.channels import Channel, Socket, Stream
+from odradek.sim.testing.traced.endings import KEPT_BYTES
+from odradek.sim.testing.traced.ptrace import BadAddress
+from odradek.sim.testing.traced.threads import ERESTARTSYS, Kind, Thread, Waiting
+
+BUFFERS_MAX: Final = 1024
+TRANSFER_BYTES_MAX: Final = 1 << 27
+"""The most that the simulator copies for one call. The kernel also has such a limit, and reports a partial transfer."""
+STANDARD_ERROR: Final = 2
+MESSAGE_HEADER: Final = "qI4xqq"
+"""The beginning of a `msghdr`: the address and its length, the buffers and their number."""
+ADDRESS_LENGTH_OFFSET: Final = 8
+CONTROL_LENGTH_OFFSET: Final = 40
+MESSAGE_HEADER_BYTES: Final = 56
+MULTIPLE_HEADER_BYTES: Final = 64
+
+Buffers = list[tuple[int, int]]
+"""The address and the size of each buffer."""
+
+
+class Transfer(NamedTuple):
+    """A transfer holds the arguments of any of the calls that read or write."""
+
+    descriptor: int
+    buffers: Buffers
+    flags: int = 0
+    peer: int = 0
+    """The address of the peer's `sockaddr`, or null."""
+    peer_length: int = 0
+    """For a read: the address of the length of that `sockaddr`."""
+    header: int = 0
+    """The address of the `msghdr`, if the call has one."""
+
+    @property
+    def size(self) -> int:
+        return sum([size for _, size in self.buffers])
+
+
+@handles("read", "write")
+def read_or_write(thread: Thread, descriptor: int, buffer: Word, size: Word) -> Outcome:
+    return (_read if thread.call_name == "read" else _write)(thread, Transfer(descriptor, [(buffer, size)]))
+
+
+@handles("readv", "writev")
+def readv_or_writev(thread: Thread, descriptor: int, vector: Word, count: int) -> Outcome:
+    transfer = Transfer(descriptor, _buffers_at(thread, vector, count))
+    return (_read if thread.call_name == "readv" else _write)(thread, transfer)
+
+
+@handles("recvfrom", "sendto")
+def recvfrom_or_sendto(
+    thread: Thread, descriptor: int, buffer: Word, size: Word, flags: int, peer: Word, peer_length: Word
+) -> Outcome:
+    transfer = Transfer(descriptor, [(buffer, size)], flags, peer, peer_length)
+    return (_read if thread.call_name == "recvfrom" else _write)(thread, transfer)
+
+
+@handles("recvmsg", "sendmsg")
+def recvmsg_or_sendmsg(thread: Thread, descriptor: int, header: Word, flags: int) -> Outcome:
+    return (_read if thread.call_name == "recvmsg" else _write)(thread, _transfer_of(thread, descriptor, header, flags))
+
+
+@handles("recvmmsg", "sendmmsg")
+def several_datagrams(thread: Thread, descriptor: int, headers: Word, count: int, flags: int) -> Waiting:
+    channel = thread.file(descriptor).channel
+    if type(channel) is not Socket:
+        return -EINVAL
+    for number in range(count):
+        header = headers + number * MULTIPLE_HEADER_BYTES
+        transfer = _transfer_of(thread, descriptor, header, flags | (MSG_DONTWAIT if number else 0))
+        if thread.call_name == "sendmmsg":
+            result = _send(thread, channel, transfer)
+        else:
+            result = yield from _read_message(thread, channel, transfer)
+        if result < 0:
+            return number or result
+        thread.memory.pack("I", header + MESSAGE_HEADER_BYTES, result)
+    return count
+
+
+def _transfer_of(thread: Thread, descriptor: int, header: int, flags: int) -> Transfer:
+    peer, length, vector, count = thread.memory.unpack(MESSAGE_HEADER, header)
+    buffers = _buffers_at(thread, vector, count)
+    return Transfer(descriptor, buffers, flags, peer if length else 0, header + ADDRESS_LENGTH_OFFSET, header)
+
+
+def _buffers_at(thread: Thread, vector: int, count: int) -> Buffers:
+    if not 0 <= count <= BUFFERS_MAX:
+        raise BadAddress
+    words = thread.memory.unpack(f"{2 * count}q", vector)
+    return list(zip(words[::2], words[1::2], strict=True))
+
+
+def _gather(thread: Thread, buffers: Buffers, size_max: int) -> bytes:
+    parts = []
+    for address, size in buffers:
+        parts.append(thread.memory.read(address, min(size, size_max)))
+        size_max -= len(parts[-1])
+    return b"".join(parts)
+
+
+def _scatter(thread: Thread, buffers: Buffers, data: bytes) -> int:
+    position = 0
+    for address, size in buffers:
+        thread.memory.write(address, data[position : position + size])
+        position += size
+    return min(position, len(data))
+
+
+def _first_after(buffers: Buffers, done: int) -> tuple[int, int]:
+    """Return the address and the size of the first piece of the buffers that remains after `done` bytes."""
+    for address, size in buffers:
+        if done < size:
+            return address + done, size - done
+        done -= size
+    return 0, 0
+
+
+def _may_block(thread: Thread, transfer: Transfer) -> bool:
+    return not transfer.flags & MSG_DONTWAIT and thread.is_blocking(transfer.descriptor)
+
+
+# Reading ---------------------------------------------------------------------------------------------------------
+
+
+def _read(thread: Thread, transfer: Transfer) -> Outcome:
+    file = thread.file(transfer.descriptor)
+    if file.kind is Kind.PLAIN:
+        thread.busy_turns = 0  # A thread that reads files is working, not spinning.
+        return None
+    if file.kind is Kind.RANDOM:
+        size = max(0, min(transfer.size, TRANSFER_BYTES_MAX))
+        return _scatter(thread, transfer.buffers, thread.life.entropy.randbytes(size))
+    if file.channel is not None and not isinstance(file.channel, Stream):
+        return _read_message(thread, file.channel, transfer)
+    if transfer.flags & (MSG_WAITALL | MSG_PEEK) == MSG_WAITALL and _may_block(thread, transfer):
+        return _read_all(thread, transfer)
+    return _read_some(thread, transfer)
+
+
+def _read_some(thread: Thread, transfer: Transfer) -> MayWait:
+    if (error := (yield from _prepare_read(thread, transfer))) < 0:
+        return error
+    return None if thread.is_before_call else thread.call(thread.call_name)
+
+
+def _read_all(thread: Thread, transfer: Transfer) -> Waiting:
+    done = 0
+    while done < transfer.size:
+        piece = _first_after(transfer.buffers, done)
+        error = yield from _prepare_read(thread, transfer._replace(buffers=[piece]))
+        result = error or thread.call("recvfrom", transfer.descriptor, *piece, MSG_DONTWAIT, 0, 0)
+        if result <= 0:
+            return done or result
+        done += result
+    return done
+
+
+def _prepare_read(thread: Thread, transfer: Transfer) -> Waiting:
+    """Wait until the kernel can perform a read at once, and account for that read. Returns 0 or `-errno`."""
+    file = thread.file(transfer.descriptor)
+    stream = file.channel
+    if not isinstance(stream, Stream):
+        waits = transfer.size and _may_block(thread, transfer)
+        if waits and (error := (yield from until_ready(thread, transfer.descriptor, POLLIN))) < 0:
+            return error
+        if file.kind is not Kind.EVENTS:  # A writer may be waiting for room.
+            thread.life.file_changed(file.key)
+        return 0
+    if stream.remote is None:
+        return -ENOTCONN
+    waits = not stream.unread and transfer.size
+    if waits and (error := (yield from until_readable(thread, stream, _may_block(thread, transfer)))):
+        return error
+    if not transfer.flags & MSG_PEEK:
+        stream.consume(transfer.size)
+    return -stream.error
+
+
+def _read_message(thread: Thread, channel: Channel, transfer: Transfer) -> Waiting:
+    if error := (yield from until_readable(thread, channel, _may_block(thread, transfer))):
+        return error
+    message = channel.messages[0] if transfer.flags & MSG_PEEK else channel.take(thread, transfer.descriptor)
+    size = _scatter(thread, transfer.buffers, message.data)
+    if isinstance(channel, Socket) and message.sender is not None:
+        write_address(thread, channel, message.sender, transfer.peer, transfer.peer_length)
+    if transfer.header:
+        flags = MSG_TRUNC if size < len(message.data) else 0
+        thread.memory.pack("qi", transfer.header + CONTROL_LENGTH_OFFSET, 0, flags)
+    return len(message.data) if transfer.flags & MSG_TRUNC else size
+
+
+# Writing ---------------------------------------------------------------------------------------------------------
+
+
+def _write(thread: Thread, transfer: Transfer) -> Outcome:
+    file = thread.file(transfer.descriptor)
+    if file.channel is not None:
+        return _send(thread, file.channel, transfer)
+    if transfer.descriptor == STANDARD_ERROR:
+        thread.life.error_output.add(_gather(thread, transfer.buffers, KEPT_BYTES))
+    if file.kind in (Kind.PLAIN, Kind.RANDOM):
+        return None
+    if transfer.peer:  # A datagram for a named Unix socket, such as that of syslog, would leave the simulation.
+        return transfer.size
+    if file.kind is not Kind.EVENTS and transfer.size and _may_block(thread, transfer):
+        return _write_all(thread, transfer)
+    thread.life.file_changed(file.key)
+    return None
+
+
+def _send(thread: Thread, channel: Channel, transfer: Transfer) -> int:
+    destination = read_address(thread, transfer.peer) if transfer.peer else None
+    return channel.send(_gather(thread, transfer.buffers, TRANSFER_BYTES_MAX), destination)
+
+
+def _write_all(thread: Thread, transfer: Transfer) -> Waiting:
+    """Write to a blocking pipe or Unix socket, in pieces that the kernel takes without blocking."""
+    descriptor = transfer.descriptor
+    file = thread.file(descriptor)
+    flags = transfer.flags | MSG_DONTWAIT
+
+    def send_piece() -> int:
+        if transfer.header and not done:  # The header may pass file descriptors.
+            result = thread.call("sendmsg", descriptor, transfer.header, flags)
+        else:
+            result = thread.call("sendto", descriptor, *_first_after(transfer.buffers, done), flags, 0, 0)
+        return 0 if result == -EAGAIN else result
+
+    done = 0
+    while done < transfer.size:
+        if file.kind is Kind.UNIX_SOCKET:
+            result = yield from thread.retry(send_piece, (file.key,), on_signal=-ERESTARTSYS)
+        elif (result := (yield from until_ready(thread, descriptor, POLLOUT))) > 0:
+            address, size = _first_after(transfer.buffers, done)
+            if transfer.size <= PIPE_BUF:  # Such a write is atomic.
+                result = thread.call(thread.call_name)
+            else:
+                result = thread.call("write", descriptor, address, min(size, PIPE_BUF))
+        if result < 0:
+            return done or result
+        done += result
+        thread.life.file_changed(file.key)
+    return done
+
+
+@handles("sendfile")
+def sendfile(thread: Thread, target: int, source: int, offset_address: Word, size: Word) -> MayWait:
+    file = thread.file(target)
+    if thread.file(source).kind is not Kind.PLAIN or size < 0:
+        return -EINVAL
+    if file.kind is Kind.PLAIN:
+        return None
+    if file.channel is None:
+        if thread.is_blocking(target) and (error := (yield from until_ready(thread, target, POLLOUT))) < 0:
+            return error
+        thread.life.file_changed(file.key)
+        return thread.call("sendfile", target, source, offset_address, min(size, PIPE_BUF))
+    offset = thread.memory.unpack("q", offset_address)[0] if offset_address else thread.call("lseek", source, 0, 1)
+    try:
+        with open(f"/proc/{thread.tid}/fd/{source}", "rb") as copy:
+            data = posix.pread(copy.fileno(), min(size, TRANSFER_BYTES_MAX), offset)
+    except OSError:
+        return -EINVAL
+    sent = file.channel.send(data, None)
+    if offset_address:
+        thread.memory.pack("q", offset_address, offset + max(sent, 0))
+    else:
+        thread.call("lseek", source, offset + max(sent, 0), 0)
+    return sent

@@ -1,0 +1,72 @@
+"""The command line and the environment with which a traced life starts."""
+
+import os
+import shutil
+import sys
+from typing import Final, NamedTuple
+
+from odradek.sim.testing.stage import Launch
+from odradek.sim.testing.traced.probe import why_impossible
+from odradek.sim.testing.virtual.escapes import trusted
+from odradek.sim.testing.virtual.programs import PYTHON, is_python
+from odradek.sim.testing.virtual.threads import SimulatedProcess
+
+PYTHON_VARIABLES: Final = {"PYTHONUNBUFFERED": "1", "PYTHONDONTWRITEBYTECODE": "1"}
+"""Output appears in the timeline when it is printed, and no run leaves compiled files that would change the next."""
+JAVA_OPTIONS: Final = "-XX:-UsePerfData -XX:TieredStopAtLevel=1"
+"""The JVM writes no statistics to the real /tmp. A life is too short to gain from the optimising compiler."""
+
+
+class Command(NamedTuple):
+    """A command is a program with its arguments, its whole environment and its working directory."""
+
+    words: list[str]
+    environment: dict[str, str]
+    directory: str
+
+
+def command_for(process: SimulatedProcess, words: list[str], launch: Launch) -> Command:
+    """Return the command that starts a life. Raises ValueError if tracing is impossible, and OSError if there is no
+    such program."""
+    directory = launch.directory or os.getcwd()
+    machine = {"TMPDIR": process.home, "HOSTNAME": process.machine, "PWD": directory}
+    environment = {**os.environ, **PYTHON_VARIABLES, **machine, **launch.environment}
+
+    java_files = os.path.join(process.home, f"{process.machine}.tmp")  # The JVM ignores TMPDIR.
+    os.makedirs(java_files, exist_ok=True)
+    given_options = environment.get("JAVA_TOOL_OPTIONS", "")
+    environment["JAVA_TOOL_OPTIONS"] = f'{JAVA_OPTIONS} "-Djava.io.tmpdir={java_files}" {given_options}'.strip()
+
+    program = _find_program(words[0], directory, environment.get("PATH", os.defpath))
+    with trusted():
+        if reason := why_impossible():
+            advice = "Run it in real time, with `sim service --real` or `simulate(..., real=Cluster)`"
+            raise ValueError(f"{words[0]} cannot run on simulated time: {reason}. {advice}")
+    if os.path.dirname(program) == os.path.dirname(sys.executable):  # It finds the modules that the scenario finds.
+        folders = [folder for folder in sys.path if not folder.startswith(_python_libraries())]
+        environment["PYTHONPATH"] = os.pathsep.join(filter(None, [environment.get("PYTHONPATH"), *folders]))
+    if not os.access(program, os.X_OK) and is_python(words, directory):
+        return Command([sys.executable, program, *words[1:]], environment, directory)
+    if not os.access(program, os.X_OK):
+        raise PermissionError(f"the command {words[0]!r} is not executable: use `chmod +x`, or name its interpreter")
+    return Command([program, *words[1:]], environment, directory)
+
+
+def _python_libraries() -> tuple[str, ...]:
+    return os.path.join(sys.prefix, "lib"), os.path.join(sys.base_prefix, "lib")
+
+
+def _find_program(name: str, directory: str, search_path: str) -> str:
+    """Return the path of a program. Python and its installed commands are those of the simulator's environment."""
+    if os.sep in name:
+        path = os.path.join(directory, name)
+    elif name in ("python", "python3"):
+        path = sys.executable
+    else:
+        folders = [os.path.dirname(sys.executable), search_path]
+        is_virtual_environment = sys.prefix != sys.base_prefix
+        found = shutil.which(name, path=os.pathsep.join(folders if is_virtual_environment else folders[::-1]))
+        path = found or (sys.executable if PYTHON.fullmatch(name) else "")
+    if not os.path.isfile(path):
+        raise FileNotFoundError(f"there is no command {name!r}")
+    return os.path.abspath(path)

@@ -1,0 +1,53 @@
+"""The description of a traced program's failure, from its exit code and the end of its standard error."""
+
+import re
+import signal
+from typing import Final
+
+from odradek.sim.testing.virtual.escapes import PYTHON
+from odradek.sim.testing.virtual.watching import COLOUR_CODE
+
+KEPT_BYTES: Final = 16_384
+PYTHON_TRACEBACK: Final = "Traceback (most recent call last):\n"
+PYTHON_FRAME: Final = re.compile(r'File "(.+)", line (\d+)')
+ERROR_LINE: Final = re.compile(
+    r"panic: |fatal error: |Exception in thread |Caused by: |[\w.$]*(Error|Exception)\w*[: ]"
+)
+"""How Go, the JVM and Node begin the line that names an error, which their stack traces follow."""
+
+
+class ErrorOutput:
+    """This holds the last bytes that the processes of a life have written to standard error."""
+
+    def __init__(self) -> None:
+        self._bytes = b""
+
+    def add(self, data: bytes) -> None:
+        self._bytes = (self._bytes + data)[-KEPT_BYTES:]
+
+    def describe(self, exit_code: int) -> str:
+        """Return one line on a failure. A negative `exit_code` is the signal that has ended the program."""
+        if exit_code < 0:
+            return f"signal {-exit_code} ({signal.strsignal(-exit_code)})"
+        if exit_code == 1 and (exception := _unindented(self._traceback())):
+            return exception[0]
+        lines = [line for line in _unindented(self._text()) if not line.startswith("Picked up JAVA_TOOL_OPTIONS")]
+        errors = list(filter(ERROR_LINE.match, lines)) or lines
+        return f"exit code {exit_code}: {errors[-1]}" if errors else f"exit code {exit_code}"
+
+    def line(self) -> str:
+        """Return the innermost line of the application in the last traceback of Python; empty if there is none."""
+        lines = [f"{file}:{number}" for file, number in PYTHON_FRAME.findall(self._traceback())]
+        own = [line for line in lines if "-packages" not in line and not line.startswith(PYTHON)]
+        return (own or lines or [""])[-1]
+
+    def _text(self) -> str:
+        return COLOUR_CODE.sub("", self._bytes.decode(errors="replace"))
+
+    def _traceback(self) -> str:
+        _, found, traceback = self._text().rpartition(PYTHON_TRACEBACK)
+        return traceback if found else ""
+
+
+def _unindented(text: str) -> list[str]:
+    return [line for line in text.splitlines() if line[:1].strip()]

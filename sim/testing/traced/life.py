@@ -1,0 +1,389 @@
+"""A traced life is a tree of real processes whose threads run one at a time, on simulated time.
+
+A thread runs until it makes a system call that would wait. The handler of that call (calls/) yields what it waits for,
+and the seed chooses the next of the ready threads. When none is ready, the world goes on.
+
+Invariant: either the simulator runs or one traced thread does, and no traced thread waits in the real kernel.
+"""
+
+import ctypes
+import os
+import posix
+import signal
+from collections.abc import Callable, Generator, Hashable
+from errno import EFAULT, ENOSYS
+from functools import partial
+from typing import Final
+
+from odradek.core.types import MS
+from odradek.sim.testing.traced import ptrace, watchdog, x86_64
+from odradek.sim.testing.traced.calls import installed
+from odradek.sim.testing.traced.calls.table import HANDLERS, unsupported
+from odradek.sim.testing.traced.channels import Channels
+from odradek.sim.testing.traced.commands import Command
+from odradek.sim.testing.traced.endings import ErrorOutput
+from odradek.sim.testing.traced.loading import HEAP_ADDRESS, prepare_program
+from odradek.sim.testing.traced.memory import NOW, READ_NS, READS_LEFT, WALL_OFFSET
+from odradek.sim.testing.traced.ptrace import CALL_BEGINS, EXECUTED, BadAddress, Memory, ProcessTree, ThreadEnded
+from odradek.sim.testing.traced.threads import (
+    ANY_FILE,
+    BUSY_TURNS_MAX,
+    ERESTARTSYS,
+    LOCAL_FILES,
+    NEVER,
+    SIGNALS,
+    Keys,
+    Process,
+    Thread,
+    Wait,
+)
+from odradek.sim.testing.traced.x86_64 import CALL_NUMBER, INSTRUCTION_POINTER, NAMES
+from odradek.sim.testing.virtual.clocks import BOOT_NS, WALL_NS
+from odradek.sim.testing.virtual.network import Network
+from odradek.sim.testing.virtual.sockets import close_sockets_of
+from odradek.sim.testing.virtual.threads import SECOND, TURN_NS, SimulatedProcess, scheduler
+from odradek.sim.testing.virtual.watching import Watcher
+
+FIRST_ID: Final = 5_000_000
+"""Simulated ids of processes and threads lie above all real ones, so neither can be mistaken for the other."""
+THREADS_MAX: Final = 2000
+STOPS_PER_TURN: Final = 100
+CLOCK_READS_PER_TURN: Final = 5000
+SPINNING_DIVISOR: Final = 20
+"""The turns of a thread that spins are shorter by this factor."""
+AHEAD_NS_MAX: Final = MS
+"""Reading the clock takes time, so a life gets ahead of the world. With this lead it waits for the world."""
+PR_SET_CHILD_SUBREAPER: Final = 36
+LOG_VARIABLE: Final = "ODRADEK_SYSTEM_CALLS"
+"""This environment variable names a directory in which each life logs its system calls."""
+
+
+class TracedLife:
+    """This `stage.Process` is a traced command. It ends when its first process does, as a container would."""
+
+    tree: ProcessTree
+    channels: Channels
+    _first: Process
+
+    def __init__(self, process: SimulatedProcess, command: Command, network: Network, watcher: Watcher) -> None:
+        self.simulated = process
+        """The owner of the life's sockets in the simulated network."""
+        self.name = process.name
+        self.network = network
+        self.world = network.net.world
+        self.entropy = self.world.stream("entropy", self.name)
+        self.error_output = ErrorOutput()
+        self.threads: dict[int, Thread] = {}
+        """The living threads, by simulated id."""
+        self.simulated_ids: dict[int, int] = {}
+        """The simulated id for the real id of each living thread, and of each process that has not been waited for."""
+        self.empty_polls: dict[int, tuple[object, Keys]] = {}
+        """By thread id: its latest poll and the keys of the files, if it found nothing and none has changed since."""
+        self.unix_addresses: set[bytes] = set()
+        """The addresses of the Unix sockets that the life has bound."""
+        self.has_used_network = False
+        """Whether the running thread has sent or received bytes. A fault may be aimed at that moment."""
+        self._order = self.world.stream("threads", self.name)
+        self._watcher = watcher
+        self._ready: list[Thread] = []
+        self._interrupted: list[Thread] = []
+        """The ready threads that have a signal. They run first, since any thread that runs would take it from them."""
+        self._waiting: dict[int, Thread] = {}
+        self._actions: list[Callable[[], object]] = []
+        self._due = NEVER
+        """The time of the world at which the life runs next."""
+        self._stops_left = 0
+        self._exit_code: int | None = None
+        self._log: int | None = None
+        self.world.soon(partial(self._start, command))  # The world's thread must start it, in order to trace it.
+
+    def _start(self, command: Command) -> None:
+        if self.simulated.dead:
+            return
+        watchdog.start()
+        ptrace.libc.prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)  # So a kill can wait for grandchildren too.
+        try:
+            self.channels = Channels(self)
+            environment = self.network.authority.with_variables(command.environment)
+            self.tree = ProcessTree(command.words, environment, command.directory, installed.FILTER)
+        except OSError as error:
+            self.network.escapes.record(f"{self.name} could not be started: {error}")
+            return
+        if folder := command.environment.get(LOG_VARIABLE):
+            os.makedirs(folder, exist_ok=True)
+            self._log = posix.open(f"{folder}/{self.name}.{posix.getpid()}", os.O_WRONLY | os.O_CREAT, 0o644)
+        self.tree.shared.clock[WALL_OFFSET] = WALL_NS - BOOT_NS
+        self._first = self.add_thread(self.tree.pid, None, is_process=True).process
+        self.simulated.at_exit(self._release)
+        self.schedule()
+
+    def _release(self) -> None:
+        for process in self.processes():
+            process.threads[0].memory.close()
+        self.tree.kill()
+        self.channels.close()
+        close_sockets_of(self.simulated)
+        if self._log is not None:
+            posix.close(self._log)
+
+    # What a scenario does with it --------------------------------------------------------------------------------
+
+    def ending(self) -> str | None:
+        if not self.simulated.dead:
+            return None
+        return self.error_output.describe(self._exit_code) if self._exit_code else ""
+
+    def error_line(self) -> str:
+        return self.error_output.line()
+
+    def kill(self) -> None:
+        self.simulated.end()
+
+    def terminate(self) -> None:
+        self.soon(lambda: self.send_signal(self._first, signal.SIGTERM))
+
+    def pause(self, seconds: float) -> None:
+        self.simulated.paused_until = self.world.now + int(seconds * SECOND)
+
+    # Waking ------------------------------------------------------------------------------------------------------
+
+    def waiting_for(self, key: Hashable) -> list[Thread]:
+        """Return the threads that wait for a key, in the order in which they began to wait."""
+        return [thread for thread in self._waiting.values() if key in thread.keys]
+
+    def wake(self, key: Hashable, count: int = NEVER) -> int:
+        """End the waits of at most `count` threads that wait for a key, and return their number."""
+        woken = self.waiting_for(key)[:count]
+        for thread in woken:
+            thread.was_woken = True
+            self._ready.append(self._waiting.pop(thread.id))
+        return len(woken)
+
+    def file_changed(self, key: Hashable) -> None:
+        """Let the threads that wait for the file with this key look at it again."""
+        for thread_id, (_, keys) in list(self.empty_polls.items()):
+            if key in keys or ANY_FILE in keys:
+                del self.empty_polls[thread_id]
+        for thread in list(self._waiting.values()):
+            if key in thread.keys or ANY_FILE in thread.keys:
+                self._ready.append(self._waiting.pop(thread.id))
+
+    def files_closed(self, process: Process) -> None:
+        """Handle that the kernel has closed any number of the descriptors of a process."""
+        process.files.clear()
+        self.channels.remove_closed()
+        self.empty_polls.clear()
+        for thread in list(self._waiting.values()):
+            if thread.keys and thread.call_name != "futex":
+                self._ready.append(self._waiting.pop(thread.id))
+
+    def send_signal(self, process: Process, number: int) -> None:
+        if process.threads:
+            posix.kill(process.pid, number)
+            self.signal_sent(process.threads, number)
+
+    def signal_sent(self, receivers: list[Thread], number: int) -> None:
+        """Handle that the kernel has queued a signal for one of these threads, which belong to one process."""
+        if number == signal.SIGKILL:
+            self._process_ended(receivers[0].process, -number)
+            return
+        for thread in receivers:
+            thread.may_have_signal = True
+        receiver = next((thread for thread in receivers if thread.is_interrupted()), None)
+        if receiver is not None and self._unschedule(receiver):
+            self._interrupted.append(receiver)
+        self.wake(SIGNALS)
+        self.file_changed(LOCAL_FILES)
+
+    # Scheduling --------------------------------------------------------------------------------------------------
+
+    def soon(self, action: Callable[[], object]) -> None:
+        """Call `action` before the next turn of a thread, so not while the life is paused or after its end."""
+        self._actions.append(action)
+        self.schedule()
+
+    def schedule(self, at: int = 0) -> None:
+        """Let the life run at this time of the world, or as soon as possible."""
+        at = max(at, self.world.now + TURN_NS, self.simulated.paused_until)
+        if at < self._due:
+            self._due = at
+            self.world.at(at, "", partial(self._run, at))
+
+    def _run(self, due: int) -> None:
+        if due != self._due or self.simulated.dead or self.network.escapes.found:
+            return
+        self._due = NEVER
+        if self.world.now < self.simulated.paused_until:
+            self.schedule()
+            return
+        self._watcher.begin_turn(self.name)
+        try:
+            next_turn = self._run_ready_threads()
+        except OSError as error:
+            self.network.escapes.record(f"{self.name} could not be traced any further: {error}")
+            return
+        finally:
+            self._watcher.end_turn()
+        if self._exit_code is not None:
+            self.simulated.end()
+        elif next_turn < NEVER:
+            self.schedule(next_turn - BOOT_NS)
+
+    def _run_ready_threads(self) -> int:
+        """Give turns until the world must go on, and return the monotonic time at which the next turn is due."""
+        clock = self.tree.shared.clock
+        world_now = BOOT_NS + self.world.now
+        now = clock[NOW] = max(clock[NOW], world_now)
+        while self._actions:
+            self._actions.pop(0)()
+        for thread in [thread for thread in self._waiting.values() if thread.deadline <= now]:
+            self._ready.append(self._waiting.pop(thread.id))
+        self.has_used_network = False
+        while self._interrupted or self._ready:
+            if self.has_used_network or self._exit_code is not None or clock[NOW] >= world_now + AHEAD_NS_MAX:
+                return clock[NOW]
+            if self._interrupted:
+                self._give_turn(self._interrupted.pop(0))
+            else:
+                self._give_turn(self._ready.pop(int(self._order.random() * len(self._ready))))
+        return min([thread.deadline for thread in self._waiting.values()], default=NEVER)
+
+    def _give_turn(self, thread: Thread) -> None:
+        divisor = SPINNING_DIVISOR if thread.busy_turns > BUSY_TURNS_MAX else 1
+        self._stops_left = STOPS_PER_TURN // divisor
+        thread.clock[READS_LEFT] = CLOCK_READS_PER_TURN // divisor
+        thread.clock[NOW] += READ_NS
+        try:
+            thread.deadline, thread.keys = next(thread.steps)
+        except ThreadEnded as ended:
+            self._thread_ended(thread, os.waitstatus_to_exitcode(ended.status))
+        else:
+            thread.was_woken = False
+            self._waiting[thread.id] = thread
+
+    def _unschedule(self, thread: Thread) -> bool:
+        """Take a thread out of its queue. Returns False if it is in none, because it is running."""
+        for queue in (self._ready, self._interrupted):
+            if thread in queue:
+                queue.remove(thread)
+                return True
+        return self._waiting.pop(thread.id, None) is not None
+
+    # Running a thread --------------------------------------------------------------------------------------------
+
+    def _steps(self, thread: Thread) -> Generator[Wait, None, None]:
+        signal_number = 0
+        while True:
+            stop = thread.resume(ptrace.PTRACE_CONT, signal_number)
+            signal_number = 0
+            if stop == EXECUTED:
+                self._executed(thread)
+                continue
+            thread.load_registers()
+            self._stops_left -= 1
+            if self._stops_left < 0:
+                yield thread.give_way()
+            if stop != CALL_BEGINS:
+                signal_number = self._signal_to_deliver(thread, stop)
+                continue
+            thread.is_before_call = True
+            name = thread.call_name = NAMES.get(thread.registers[CALL_NUMBER], "")
+            if self._log is not None:
+                arguments = " ".join(f"{thread.registers[index]:x}" for index in x86_64.ARGUMENTS[:3])
+                posix.write(self._log, f"{thread.clock[NOW]} {thread.id} {name} {arguments}\n".encode())
+            handler = HANDLERS.get(name)
+            if handler is None:
+                thread.set_result(unsupported(thread) if name else -ENOSYS)
+                continue
+            try:
+                result = handler.function(thread, *handler.read_arguments(thread.registers))
+                if result is not None and not isinstance(result, int):
+                    result = yield from result
+            except BadAddress:
+                result = -EFAULT
+            if result == -ERESTARTSYS and thread.is_before_call:
+                thread.call("getuid")  # The kernel cannot repeat a call that was skipped.
+            if result is not None:
+                thread.set_result(result)
+
+    def _signal_to_deliver(self, thread: Thread, number: int) -> int:
+        """Handle the stop before a thread receives a signal. Returns the signal, or 0 if the thread must not get it."""
+        details = (ctypes.c_int32 * 32)()
+        code_index, sender_index, si_kernel = 2, 4, 0x80
+        ptrace.ptrace(ptrace.PTRACE_GETSIGINFO, thread.tid, None, details)
+        if number == signal.SIGSEGV and details[code_index] == si_kernel:
+            try:
+                code = thread.memory.read(thread.registers[INSTRUCTION_POINTER], 4)
+            except BadAddress:
+                return number
+            if x86_64.emulate_cycle_counter(thread.registers, code, self.tree.shared.read_clock()):
+                thread.store_registers()
+                return 0
+        elif details[code_index] <= 0 or number == signal.SIGCHLD:
+            details[sender_index] = self.simulated_ids.get(details[sender_index], 0)
+            ptrace.ptrace(ptrace.PTRACE_SETSIGINFO, thread.tid, None, details)
+        return number
+
+    # Threads and processes ---------------------------------------------------------------------------------------
+
+    def processes(self) -> list[Process]:
+        return [thread.process for thread in self.threads.values() if thread is thread.process.threads[0]]
+
+    def add_thread(self, tid: int, creator: Thread | None, is_process: bool) -> Thread:
+        """Begin to schedule a new real thread. With `is_process`, it is the main thread of a new process."""
+        self.simulated_ids[tid] = FIRST_ID + scheduler().number()
+        if creator is None or is_process:
+            process = Process(tid, self.simulated_ids[tid], creator.process if creator else None)
+            thread = Thread(self, process, tid, Memory(tid))
+        else:
+            thread = Thread(self, creator.process, tid, creator.memory)
+        thread.steps = self._steps(thread)
+        thread.process.threads.append(thread)
+        self.threads[thread.id] = thread
+        self._ready.append(thread)
+        if len(self.threads) > THREADS_MAX:
+            thread.escape(f"has more than {THREADS_MAX:,} threads and processes")
+        return thread
+
+    def _remove_thread(self, thread: Thread) -> None:
+        self._unschedule(thread)
+        thread.process.threads.remove(thread)
+        del self.threads[thread.id]
+        self.empty_polls.pop(thread.id, None)
+        if thread.tid != thread.process.pid:
+            del self.simulated_ids[thread.tid]
+
+    def _executed(self, thread: Thread) -> None:
+        """Handle that a thread has started another program. It is now the main and only thread of its process."""
+        process = thread.process
+        for former in list(process.threads):
+            if former.tid not in (thread.tid, process.pid):
+                self.tree.wait(former.tid)
+            self._remove_thread(former)
+        thread.tid = process.pid
+        thread.id = process.id
+        self.threads[thread.id] = thread
+        process.threads.append(thread)
+        process.heap_end = HEAP_ADDRESS
+        process.has_executed = True
+        prepare_program(thread, self.entropy.randbytes(16))
+        self.files_closed(process)
+
+    def _thread_ended(self, thread: Thread, exit_code: int) -> None:
+        if thread.call_name == "exit" and thread.tid != thread.process.pid:
+            self._remove_thread(thread)
+        else:
+            self._process_ended(thread.process, exit_code, thread)
+
+    def _process_ended(self, process: Process, exit_code: int, reported: Thread | None = None) -> None:
+        """Wait until a dying process is gone. `reported` is a thread whose end the kernel has reported already."""
+        process.threads[0].memory.close()
+        for thread in list(process.threads):
+            if thread is not reported:
+                self.tree.wait(thread.tid)
+            self._remove_thread(thread)
+        if process is self._first:
+            self._exit_code = exit_code
+        self.files_closed(process)
+        if process.parent is not None:
+            self.signal_sent(process.parent.threads, signal.SIGCHLD)

@@ -1,0 +1,55 @@
+"""The memory that the processes of a life share with the simulator: the clock library, the clock, and scratch space."""
+
+import mmap
+import posix
+from functools import cache
+from pathlib import Path
+from typing import Final
+
+from odradek.sim.testing.traced import building
+from odradek.sim.testing.traced.x86_64 import C_DEFINITIONS, CLOCK_OFFSET, PAGE_BYTES, SHARED_ADDRESS
+
+SCRATCH_OFFSET: Final = CLOCK_OFFSET + PAGE_BYTES
+SHARED_BYTES: Final = SCRATCH_OFFSET + 2 * PAGE_BYTES
+NOW: Final = 0
+"""The index in `SharedMemory.clock` of the monotonic time in nanoseconds."""
+WALL_OFFSET: Final = 1
+"""The index of the difference between the wall clock and the monotonic time."""
+READS_LEFT: Final = 2
+"""The index of the number of times that the running thread may still read the clock before it must let others run."""
+READ_NS: Final = 1000
+"""Reading the clock advances it by this time, so a loop that waits for a certain time ends."""
+
+
+@cache
+def built_folder() -> Path:
+    """Return the folder with the compiled C parts. Raises OSError if they are missing and cannot be built."""
+    return building.find_or_build(C_DEFINITIONS)
+
+
+class SharedMemory:
+    """This is the simulator's view of the memory that each program of a life has at `SHARED_ADDRESS`."""
+
+    def __init__(self) -> None:
+        library = (built_folder() / building.CLOCK_LIBRARY).read_bytes()
+        self._descriptor = posix.memfd_create("clock")
+        posix.write(self._descriptor, library.ljust(SHARED_BYTES, b"\0"))
+        self._bytes = mmap.mmap(self._descriptor, SHARED_BYTES)
+        self.path = b"/proc/%d/fd/%d" % (posix.getpid(), self._descriptor)
+        """The path by which a traced program opens the memory."""
+        self.clock = memoryview(self._bytes)[CLOCK_OFFSET:SCRATCH_OFFSET].cast("q")
+
+    def read_clock(self, is_wall: bool = False) -> int:
+        """Read and advance the clock, as the clock library does."""
+        self.clock[NOW] += READ_NS
+        return self.clock[NOW] + (self.clock[WALL_OFFSET] if is_wall else 0)
+
+    def scratch(self, data: bytes) -> int:
+        """Store bytes and a terminating zero until the next call, and return their address in the traced programs."""
+        self._bytes[SCRATCH_OFFSET : SCRATCH_OFFSET + len(data) + 1] = data + b"\0"
+        return SHARED_ADDRESS + SCRATCH_OFFSET
+
+    def close(self) -> None:
+        self.clock.release()
+        self._bytes.close()
+        posix.close(self._descriptor)

@@ -1,0 +1,225 @@
+"""The threads and processes of a traced life, and the ways in which a thread waits on simulated time.
+
+A thread waits for a deadline and for *keys*. A key names something that can change, such as a futex or a pipe. The code
+that changes it calls `TracedLife.wake` with the same key.
+"""
+
+import os
+import posix
+import stat
+from collections.abc import Callable, Collection, Generator, Hashable
+from contextlib import suppress
+from enum import IntEnum, auto
+from errno import EINTR
+from typing import TYPE_CHECKING, Final
+
+from odradek.core.types import MS
+from odradek.sim.testing.traced.calls.table import CONDITIONS, HANDLERS
+from odradek.sim.testing.traced.loading import HEAP_ADDRESS
+from odradek.sim.testing.traced.memory import NOW, WALL_OFFSET
+from odradek.sim.testing.traced.ptrace import Memory, Tracee, read_file
+from odradek.sim.testing.virtual.threads import SECOND
+
+if TYPE_CHECKING:
+    from odradek.sim.testing.traced.calls.timers import Timer
+    from odradek.sim.testing.traced.channels import Channel
+    from odradek.sim.testing.traced.life import TracedLife
+
+Keys = Collection[Hashable]
+Wait = tuple[int, Keys]
+"""A deadline on the monotonic clock, and the keys that end the wait earlier."""
+Waiting = Generator[Wait, None, int]
+"""A system call in progress. It yields each of its waits, and returns its result."""
+
+NEVER: Final = 1 << 62
+ERESTARTSYS: Final = 512
+"""After this error the kernel runs the signal handler, and then repeats the call or returns EINTR (SA_RESTART)."""
+
+ANY_FILE: Final = "any file"
+"""The key that changes together with that of any file."""
+LOCAL_FILES: Final = "local files"
+"""The common key of the files that have none of their own, such as Unix sockets and signalfd."""
+SIGNALS: Final = "signals"
+"""The key that changes when a signal is sent, or a process starts a program or ends."""
+
+SHORT_WAIT_NS: Final = 100_000
+"""A thread whose waits are shorter than this still counts as busy."""
+BUSY_TURNS_MAX: Final = 20
+"""A thread that was busy for so many turns in a row is taken to wait for something in a loop: it *spins*."""
+YIELD_NS: Final = 50_000
+DELAY_NS_MAX: Final = 20 * MS
+"""The longest delay of a thread that spins, and of a timer that keeps firing each millisecond."""
+RANDOM_DEVICES: Final = (os.makedev(1, 8), os.makedev(1, 9))
+
+
+class Kind(IntEnum):
+    """The kinds of open files."""
+
+    PLAIN = auto()
+    """A regular file, a directory or a device. It never makes a thread wait."""
+    RANDOM = auto()
+    PIPE = auto()
+    UNIX_SOCKET = auto()
+    CHANNEL = auto()
+    """A network socket or a timerfd, which the simulator implements (channels.py)."""
+    EVENTS = auto()
+    """An eventfd, a signalfd, an epoll instance or an inotify instance."""
+
+
+class File:
+    """This is what the simulator has found out about one file descriptor of a process."""
+
+    def __init__(self, kind: Kind, inode: int, key: Hashable = LOCAL_FILES, channel: "Channel | None" = None) -> None:
+        self.kind = kind
+        self.inode = inode
+        self.key = key
+        """The key that changes when the file may have become readable or writable."""
+        self.channel = channel
+        self.is_blocking: bool | None = None
+        """None if it must be looked up."""
+        self.watched: Keys | None = None
+        """For an epoll instance: the keys of the files that it watches. None if they must be looked up."""
+
+
+class Process:
+    """This is one real process of a life."""
+
+    def __init__(self, pid: int, simulated_id: int, parent: "Process | None") -> None:
+        self.pid = pid
+        """The id that the real kernel has for it."""
+        self.id = simulated_id
+        self.parent = parent
+        self.group: int = parent.group if parent else simulated_id
+        self.session: int = parent.session if parent else simulated_id
+        self.heap_end: int = parent.heap_end if parent else HEAP_ADDRESS
+        self.has_executed = False
+        self.threads: list[Thread] = []
+        """Its living threads, the main thread first. The list is empty when the process has ended."""
+        self.files: dict[int, File] = {}
+        """A cache, by file descriptor."""
+        self.timers: dict[int, Timer] = {}
+
+
+class Thread(Tracee):
+    """This is a traced thread, with its state in the simulation."""
+
+    steps: Generator[Wait, None, None]
+    """Each step of this generator is a *turn*: it runs the thread until that must wait."""
+
+    def __init__(self, life: "TracedLife", process: Process, tid: int, memory: Memory) -> None:
+        super().__init__(life.tree, tid, memory)
+        self.life = life
+        self.process = process
+        self.id = life.simulated_ids[tid]
+        self.clock = life.tree.shared.clock
+        self.call_name = ""
+        """The system call that it has requested last."""
+        self.deadline = NEVER
+        self.keys: Keys = ()
+        self.was_woken = False
+        """Whether its latest wait was ended by one of its keys."""
+        self.may_have_signal = False
+        self.wait_mask: int | None = None
+        """The blocked signals during a call that has its own mask, such as `ppoll`."""
+        self.id_address = 0
+        """The futex that is cleared when the thread ends, and for which `pthread_join` waits."""
+        self.busy_turns = 0
+        """How many turns in a row it has ended without a real wait."""
+        self.idle_timeouts = 0
+        """How many of its waits in a row have timed out after at most a millisecond."""
+
+    def always_stops_at(self, name: str) -> bool:
+        return name in HANDLERS and name not in CONDITIONS
+
+    def __str__(self) -> str:
+        with suppress(OSError):
+            name = os.fsdecode(read_file(f"/proc/{self.tid}/comm")).strip()
+            program = os.path.basename(posix.readlink(f"/proc/{self.tid}/exe"))
+            return f"the thread {name!r} of {program}"
+        return "a thread that has ended"
+
+    def escape(self, what: str) -> None:
+        """End the run, because this thread has done something that cannot be simulated."""
+        self.life.network.escapes.record(f"{self.life.name} {what}, in {self}")
+
+    # Files -------------------------------------------------------------------------------------------------------
+
+    def file(self, descriptor: int) -> File:
+        """Return the file of a descriptor. One that is not open counts as plain, so the kernel reports the error."""
+        file = self.process.files.get(descriptor)
+        if file is None:
+            try:
+                file = self.process.files[descriptor] = self._examine(descriptor)
+            except OSError:
+                return File(Kind.PLAIN, 0)
+        return file
+
+    def _examine(self, descriptor: int) -> File:
+        path = f"/proc/{self.tid}/fd/{descriptor}"
+        status = posix.stat(path)
+        inode = status.st_ino
+        if stat.S_ISSOCK(status.st_mode):
+            channel = self.life.channels.by_inode.get(inode)
+            return File(Kind.CHANNEL, inode, inode, channel) if channel else File(Kind.UNIX_SOCKET, inode)
+        if stat.S_ISFIFO(status.st_mode):
+            return File(Kind.PIPE, inode, inode)
+        if stat.S_ISCHR(status.st_mode) and status.st_rdev in RANDOM_DEVICES:
+            return File(Kind.RANDOM, inode)
+        if status.st_size or not (target := posix.readlink(path)).startswith("anon_inode:"):
+            return File(Kind.PLAIN, inode)
+        if eventfd_id := self.file_details(descriptor).partition(b"eventfd-id:")[2]:
+            return File(Kind.EVENTS, inode, f"eventfd {int(eventfd_id.split()[0])}")
+        return File(Kind.EVENTS, inode, ANY_FILE if "eventpoll" in target else LOCAL_FILES)
+
+    def file_details(self, descriptor: int) -> bytes:
+        return read_file(f"/proc/{self.tid}/fdinfo/{descriptor}")
+
+    def is_blocking(self, descriptor: int) -> bool:
+        file = self.file(descriptor)
+        if file.is_blocking is None:
+            flags = self.file_details(descriptor).partition(b"flags:")[2].split()[0]
+            file.is_blocking = not int(flags, 8) & os.O_NONBLOCK
+        return file.is_blocking
+
+    # Waiting -----------------------------------------------------------------------------------------------------
+
+    def deadline_at(self, address: int, is_absolute: bool = False, is_wall: bool = False, unit_ns: int = 1) -> int:
+        """Return the deadline for the `timespec` at an address, or with `unit_ns=1000` for the `timeval`."""
+        if not address:
+            return NEVER
+        seconds, fraction = self.memory.unpack("2q", address)
+        origin = self.clock[NOW] if not is_absolute else -self.clock[WALL_OFFSET] if is_wall else 0
+        return min(NEVER, int(origin + seconds * SECOND + fraction * unit_ns))
+
+    def with_slack(self, deadline: int) -> int:
+        """Return a later deadline for a timer that keeps firing each millisecond while nothing happens, as those of
+        kafkajs and librdkafka do. The caller resets `idle_timeouts` when something happens."""
+        if not 0 < deadline - self.clock[NOW] <= MS:
+            return deadline
+        self.idle_timeouts += 1
+        return deadline + min(MS << min(self.idle_timeouts - 1, 10), DELAY_NS_MAX) - MS
+
+    def give_way(self) -> Wait:
+        """Return the wait with which a busy thread lets others run. The delay of one that spins grows."""
+        self.busy_turns += 1
+        if self.busy_turns <= BUSY_TURNS_MAX:
+            return self.clock[NOW] + YIELD_NS, ()
+        return self.clock[NOW] + min(YIELD_NS << min(self.busy_turns - BUSY_TURNS_MAX, 10), DELAY_NS_MAX), (ANY_FILE,)
+
+    def is_interrupted(self) -> bool:
+        """Whether a signal ends the thread's wait."""
+        if not self.may_have_signal and self.wait_mask is None:
+            return False
+        self.may_have_signal = self.has_signal(self.wait_mask)
+        return self.may_have_signal
+
+    def retry(self, attempt: Callable[[], int], keys: Keys, deadline: int = NEVER, on_signal: int = -EINTR) -> Waiting:
+        """Call `attempt` now and after each change of a key, and return its first result that is not 0. Returns 0 at
+        the deadline, and `on_signal` if a signal interrupts the wait."""
+        while not (result := attempt()) and self.clock[NOW] < deadline:
+            if self.is_interrupted():
+                return on_signal
+            if deadline - self.clock[NOW] >= SHORT_WAIT_NS:
+                self.busy_turns = 0
+            yield deadline, keys
+        return result

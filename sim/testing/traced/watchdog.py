@@ -1,0 +1,62 @@
+"""The watchdog ends a run in which a traced thread never reaches its next stop.
+
+The simulator waits for that stop in the kernel, so the watchdog is a real thread. It measures the processor time of the
+traced thread, and the time for which that sleeps in the real kernel. A machine under load therefore cannot trigger it.
+"""
+
+import _thread
+import os
+import posix
+import signal
+from contextlib import suppress
+from functools import cache
+from typing import Final
+
+from odradek.sim.testing.traced.ptrace import Tracee, read_file
+from odradek.sim.testing.traced.threads import Thread
+from odradek.sim.testing.virtual import escapes
+from odradek.sim.testing.virtual.threads import WATCH_S, real_lock, scheduler, start_real_thread
+
+STATE_FIELD: Final = 0
+TIME_FIELDS: Final = slice(11, 13)
+"""The positions of the user time and the system time in /proc/ID/stat, counted after the thread's name."""
+
+
+@cache
+def start() -> None:
+    """Start the watchdog of this run, unless it is running."""
+    start_real_thread(_watch, ())
+
+
+def _watch() -> None:
+    scheduler().native_ids.add(_thread.get_native_id())
+    never_released = real_lock()
+    never_released.acquire()
+    resumed_before = 0
+    stuck_s = 0.0
+    processor_s_before = None
+    while not never_released.acquire(timeout=WATCH_S):
+        thread, resumed = Tracee.running
+        if resumed != resumed_before or not isinstance(thread, Thread):
+            resumed_before = resumed
+            stuck_s = 0.0
+            processor_s_before = None
+            continue
+        with suppress(OSError):  # The thread may end at any moment.
+            fields = read_file(f"/proc/{thread.tid}/task/{thread.tid}/stat").rpartition(b")")[2].split()
+            processor_s = sum(map(int, fields[TIME_FIELDS])) / os.sysconf("SC_CLK_TCK")
+            sleeps = fields[STATE_FIELD] == b"S"
+            if processor_s_before is not None:
+                stuck_s += WATCH_S if sleeps else processor_s - processor_s_before
+            processor_s_before = processor_s
+            if stuck_s >= escapes.HELD_S_MAX:
+                _end(thread, sleeps)
+
+
+def _end(thread: Thread, sleeps: bool) -> None:
+    duration = f"for {escapes.HELD_S_MAX:g} real seconds"
+    if sleeps:
+        thread.escape(f"was blocked {duration} in the system call {thread.call_name}, outside of simulated time")
+    else:
+        thread.escape(f"ran {duration} without waiting or reading a clock, so no other thread could run: it spins")
+    posix.killpg(thread.tree.pid, signal.SIGKILL)
