@@ -13,7 +13,7 @@ from odradek.io.base.errors import Usage
 from odradek.io.base.text import shown, sized
 from odradek.io.cli.lazily import verb_in
 from odradek.io.cli.listings import output_option, show_errors, show_gaps, show_result, show_rows
-from odradek.io.cli.terminal import Parser, add_cluster_options, client, int_range, pair, put, run, verbs
+from odradek.io.cli.terminal import Parser, add_cluster_options, client, int_range, pair, put, run, verbs, warn
 from odradek.io.client import Client, Topic, TopicPartition
 from odradek.io.client.admin.configs import TOPIC, read_configs
 from odradek.io.client.admin.logs import read_log_dirs, replica_sizes
@@ -274,8 +274,9 @@ def alter(argv: list[str]) -> int:
         "Change a topic's settings or its number of replicas, or raise its number of partitions.",
         "examples:\n"
         "  odradek topic alter events -c retention.ms=3600000\n"
+        "  odradek topic alter events -c retention.ms=3d --dry-run     # how much would this delete?\n"
         "  odradek topic alter events --delete-config retention.ms\n"
-        "  odradek topic alter events -p 24      # keys may move to other partitions\n"
+        "  odradek topic alter events -p 24      # cannot be undone; keys may move to other partitions\n"
         "  odradek topic alter events -r 3 --throttle 50MB     # waits; after ^C the same command continues",
     )
     parser.add_argument("name", metavar="NAME")
@@ -294,6 +295,7 @@ def alter(argv: list[str]) -> int:
     parser.add_argument(
         "--throttle", type=rate, metavar="BYTES", help="with -r: bytes per second for copies (no limit)"
     )
+    parser.add_argument("--dry-run", action="store_true", help="only check the settings, and show what they delete")
     output_option(parser)
     add_cluster_options(parser)
     args = parser.parse_args(argv)
@@ -301,11 +303,12 @@ def alter(argv: list[str]) -> int:
         raise Usage("nothing to change: use -c KEY=VALUE, --delete-config KEY, -p N or -r N")
     if args.throttle is not None and args.replicas is None:
         raise Usage("--throttle limits the copies of -r N")
+    if args.dry_run and (args.partitions or args.replicas):
+        raise Usage("--dry-run checks only settings: leave out -p and -r")
     name = shown(args.name)
     with client(args) as connected:
         if args.config or args.delete_config:
-            alter_configs(connected, args.name, dict(args.config), args.delete_config)
-            show_result(args.output, f"Completed updating config for topic {name}.", topic=args.name, result="altered")
+            _alter_settings(connected, args)
         if args.partitions is not None:
             error = grow_topic(connected, args.name, args.partitions)
             if error is not None:
@@ -317,6 +320,22 @@ def alter(argv: list[str]) -> int:
             text = f"Topic {name} has {args.replicas} replicas now."
             show_result(args.output, text, topic=args.name, result="replicated", replicas=args.replicas)
     return 0
+
+
+def _alter_settings(connected: Client, args: argparse.Namespace) -> None:
+    from odradek.io.tools.retention import shortening  # noqa: PLC0415 - start-up time
+
+    name = shown(args.name)
+    loss = shortening(connected, args.name, dict(args.config) | dict.fromkeys(args.delete_config))
+    alter_configs(connected, args.name, dict(args.config), args.delete_config, dry=args.dry_run)
+    if args.dry_run:
+        text = f"The config of topic {name} can be updated. {loss.text if loss else 'Its retention gets no shorter.'}"
+        deleted = {"deleted_records": loss.records if loss else 0, "deleted_bytes": loss.bytes if loss else 0}
+        show_result(args.output, text, topic=args.name, result="valid", **deleted)
+        return
+    if loss:
+        warn([loss.text])
+    show_result(args.output, f"Completed updating config for topic {name}.", topic=args.name, result="altered")
 
 
 def _setting(text: str) -> tuple[str, str]:

@@ -13,6 +13,7 @@ from odradek.io.client.admin.logs import delete_records
 from odradek.io.client.admin.offsets import LATEST
 from odradek.io.client.admin.topics import alter_configs, create_topics, delete_topics, grow_topic
 from odradek.io.tools.moments import setting_value
+from odradek.io.tools.retention import shortening
 from odradek.io.web.console.errors import Rejected
 from odradek.io.web.console.pages.topics import topic_of
 from odradek.io.web.console.rendering import url
@@ -80,8 +81,9 @@ def change(visit: Visit) -> Response:
             raise Rejected("The setting was changed after your review. Review it again.", 409)
         with visit.client() as client:
             alter_configs(client, topic.name, changes, removals, dry=not confirmed)
+            loss = None if confirmed else shortening(client, topic.name, {old.name: value})
         if not confirmed:
-            return visit.render("review_setting", topic=topic, old=old, value=value)
+            return visit.render("review_setting", topic=topic, old=old, value=value, loss=loss)
         for pause in SPREAD_PAUSES_S:
             if _setting(visit, topic.name) != old:
                 break

@@ -1,0 +1,95 @@
+"""Sockets and clocks with which the blocking client, and so every command, reaches a `LabCluster` on simulated time.
+
+Whenever the client would wait, the cluster runs instead.  This works for one thread, and without TLS.
+"""
+
+import errno
+import socket
+from importlib import import_module
+from types import SimpleNamespace
+
+import pytest
+
+from odradek.io.client import Client, link
+from tests.support.lab_cluster import BROKERS, CONTROLLERS, LabCluster
+
+TIMED_MODULES = (
+    "cli.lag_status",
+    "client.fetcher",
+    "client.link",
+    "client.member",
+    "client.retries",
+    "client.share_consumer",
+    "client.share_member",
+    "tools.lag.reading",
+    "tools.retention",
+)
+"""The modules below `odradek.io` that get the cluster's clock."""
+
+
+class LabSocket:
+    """A connection to a node of a `LabCluster`, with the methods of a socket that `Link` uses."""
+
+    def __init__(self, cluster: LabCluster, port: int) -> None:
+        self._cluster = cluster
+        self._node = port - (CONTROLLERS if port > CONTROLLERS else BROKERS)
+        if self._node not in cluster.labs:
+            raise ConnectionRefusedError(errno.ECONNREFUSED, "Connection refused")
+        self._connection = cluster.client(self._node, among_nodes=port > CONTROLLERS)
+        self._received = bytearray()
+        self._timeout_ms = 0
+
+    def _is_broken(self) -> bool:
+        return self._cluster.labs.get(self._node) is not self._connection.lab or self._connection.is_closed
+
+    def setsockopt(self, *option: int) -> None:
+        """No option matters for a connection without delays."""
+
+    def settimeout(self, seconds: float) -> None:
+        self._timeout_ms = int(seconds * 1000) + 1
+
+    def sendall(self, frame: bytes) -> None:
+        if not self._is_broken():
+            self._connection.raw(frame[4:])
+
+    def recv(self, size: int) -> bytes:
+        frames = self._connection.lab.sent[self._connection.conn]
+        if not self._received and not self._cluster.run(self._timeout_ms, lambda: frames or self._is_broken()):
+            raise TimeoutError
+        while frames:
+            self._received += frames.popleft()
+        data = bytes(self._received[:size])
+        del self._received[:size]
+        return data
+
+    def recv_into(self, buffer: memoryview) -> int:
+        data = self.recv(len(buffer))
+        buffer[: len(data)] = data
+        return len(data)
+
+    def close(self) -> None:
+        if not self._is_broken():
+            self._connection.close()
+
+
+def wall_ms(cluster: LabCluster) -> int:
+    return max(lab.wall for lab in cluster.labs.values())
+
+
+def connect(monkeypatch: pytest.MonkeyPatch, cluster: LabCluster) -> Client:
+    """Wait until the cluster is ready, lead all clients and commands of this process to it, and return a client."""
+    assert cluster.run(60_000, lambda: cluster.ready)
+    sockets = SimpleNamespace(**vars(socket))
+    sockets.create_connection = lambda address, timeout_s: LabSocket(cluster, address.port)
+    monkeypatch.setattr(link, "socket", sockets)
+    clock = {
+        "monotonic": lambda: cluster.mono / 1e9,
+        "time": lambda: wall_ms(cluster) / 1000,
+        "sleep": lambda seconds: cluster.run(int(seconds * 1000) + 1),
+    }
+    for module in [import_module(f"odradek.io.{name}") for name in TIMED_MODULES]:
+        for name in clock.keys() & vars(module):
+            monkeypatch.setattr(module, name, clock[name])
+    brokers = ",".join(f"127.0.0.1:{BROKERS + node}" for node, roles in cluster.roles.items() if "broker" in roles)
+    monkeypatch.setenv("ODRADEK_BROKERS", brokers)
+    return Client(brokers)
