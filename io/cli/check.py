@@ -60,7 +60,7 @@ def _parser() -> Parser:
         type=_waivers,
         action="extend",
         default=[],
-        help="leave out this check, or only for the topics, groups, brokers or listeners that match; may be repeated",
+        help="leave out this check, or only for the topics, groups, settings and so on that match; may be repeated",
     )
     parser.add_argument(
         "--max-partitions-per-broker",

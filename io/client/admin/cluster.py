@@ -7,6 +7,7 @@ Invariant: what a broker does not report is None or empty, never a guess.
 from collections.abc import Mapping
 from typing import NamedTuple
 
+from odradek.core.config.address import parse_address, without_protocol
 from odradek.core.errors import ErrorCode
 from odradek.core.raft.voters import Endpoints, ReplicaKey
 from odradek.core.wire.brokers import UnregisterBrokerRequest, UnregisterControllerRequest
@@ -58,6 +59,11 @@ class Replica(NamedTuple):
     end: int
     fetched_ms: int
     caught_up_ms: int
+
+    @property
+    def address(self) -> Address | None:
+        """The address of the node's first listener for the quorum, if that is reported."""
+        return parse_address(without_protocol(self.endpoints[0])) if self.endpoints else None
 
 
 class Quorum(NamedTuple):

@@ -69,7 +69,8 @@ def read_configs(
         results: Results[str, list[ConfigEntry]] = Results()
         for batch in batched(pending, step):
             try:
-                results |= _describe(client, kind, batch, synonyms, keys)
+                link = _link_to_broker(client, kind, batch[0]) or client.any()
+                results |= configs_at(link, kind, batch, synonyms, keys)
             except ClientError as error:
                 results |= dict.fromkeys(batch, error)
         return results
@@ -84,13 +85,13 @@ def describe_configs(
     return read_configs(client, kind, names, synonyms=synonyms, keys=keys).checked()
 
 
-def _describe(
-    client: Client, kind: int, names: Sequence[str], synonyms: bool, keys: tuple[str, ...] | None
+def configs_at(
+    link: Link, kind: int, names: Sequence[str], synonyms: bool = False, keys: tuple[str, ...] | None = None
 ) -> Results[str, list[ConfigEntry]]:
+    """Read settings like `read_configs`, but with one request to one node, which is not retried."""
     resources = [
         DescribeConfigsResource(resource_type=kind, resource_name=name, configuration_keys=keys) for name in names
     ]
-    link = _link_to_broker(client, kind, names[0]) or client.any()
     results: Results[str, list[ConfigEntry]] = Results()
     for result in link.ask(DescribeConfigsRequest(resources=tuple(resources), include_synonyms=synonyms)).results:
         error = error_of(result.error_code, _subject(kind, result.resource_name), result.error_message)

@@ -12,44 +12,101 @@ from odradek.io.tools.check.findings import Command, Findings, Gap, Unchecked, s
 
 READ_RIGHT = "Read on the topic"
 STABLE = "Stable"
+STREAMS_TOPIC_SUFFIXES = (
+    "-changelog",
+    "-repartition",
+    "-subscription-registration-topic",
+    "-subscription-response-topic",
+)
+"""Kafka Streams names each of its internal topics after its group, with one of these endings."""
 
 
 def idle_members(evidence: Evidence) -> Findings:
+    growable = _growable_topics(evidence)
     for name, state in evidence.groups.items():
         if state.caveat:
             yield Unchecked(name, state.caveat)
         elif state.type != SHARE and len(state.group.members) > 1:  # The members of a share group share partitions.
-            yield from _idle_members_of(state)
+            yield from _idle_members_of(state, growable)
     yield from evidence.unread_groups()
 
 
-def _idle_members_of(state: GroupState) -> Findings:
+def _idle_members_of(state: GroupState, growable: dict[str, int]) -> Findings:
     group = state.group
     if group.state != STABLE:
         yield Unchecked(group.name, "the group is rebalancing")
         return
     partitions = {partition for member in group.members for partition in member.assigned or ()}
+    idle = sum(member.assigned == () for member in group.members)
     # A group without any partitions has no consumers, but members such as the workers of Kafka Connect.
-    if not 0 < len(partitions) < len(group.members):
+    if not partitions or not idle:
         return
-    text = f"group {group.name} has {len(group.members)} members for {plural(len(partitions), 'partition')}"
-    if state.type == STREAMS or group.strategy == "stream":  # More partitions would not match its internal topics.
-        yield Gap(group.name, text, "Run fewer stream threads, unless the idle ones are meant as standbys.")
-        return
-    advice = (
-        "Stop the idle members, or add partitions. Adding cannot be undone, and new records of a key may then go to "
-        "another partition."
-    )
+    members = len(group.members)
+    text = f"group {group.name} has {members} members for {plural(len(partitions), 'partition')}: {idle} idle"
     topics = sorted({partition.topic for partition in partitions})
-    commands = [Command("topic alter", [topic], ["-p", str(len(group.members))]) for topic in topics]
+    commands = []
+    if _runs_streams(state):
+        advice = "Run fewer stream threads, unless the idle ones are meant as standbys."
+    elif len(partitions) >= members:
+        advice = (
+            "Stop the idle members, or choose an assignor that spreads all topics together, such as roundrobin or "
+            "uniform. A member then no longer gets the same partition numbers of each topic, which joins rely on."
+        )
+    elif not all(topic in growable for topic in topics):
+        advice = "Stop the idle members. Do not add partitions: Kafka Streams or the brokers may rely on their number."
+    else:
+        advice = (
+            "Stop the idle members, or add partitions. Adding cannot be undone: new records of a key may then go to "
+            "another partition, and a Kafka Streams application that has state from the topic fails until it is reset."
+        )
+        commands = [Command("topic alter", [name], ["-p", str(members)]) for name in topics if growable[name] < members]
     yield Gap(group.name, text, advice, commands)
 
 
+def _growable_topics(evidence: Evidence) -> dict[str, int]:
+    """Return the partition count of each topic that is known not to be used by Kafka Streams, whose internal topics
+    must have as many partitions as its input.  A stopped application is recognized by those internal topics."""
+    if any(evidence.unread_groups()) or evidence.hidden_topics:
+        return {}
+    internal = _streams_topics(evidence)
+    owners = {group for groups in internal.values() for group in groups}
+    fixed = set(internal)
+    for name, state in evidence.groups.items():
+        if _runs_streams(state) or name in owners:
+            if state.group.members and state.group.state != STABLE:  # Its assignment does not show what it reads.
+                return {}
+            fixed |= _consumed_by(state)
+    return {name: len(topic.partitions) for name, topic in evidence.application_topics.items() if name not in fixed}
+
+
+def _runs_streams(state: GroupState) -> bool:
+    return state.type == STREAMS or state.group.strategy == "stream"
+
+
+def _streams_topics(evidence: Evidence) -> dict[str, set[str]]:
+    """Return the internal topics of Kafka Streams, each with the groups that its name may refer to."""
+    owners = {}
+    for name in evidence.topics:
+        if name.endswith(STREAMS_TOPIC_SUFFIXES):
+            prefixes = {name[:position] for position, character in enumerate(name) if character == "-"}
+            if groups := evidence.groups.keys() & prefixes:
+                owners[name] = groups
+    return owners
+
+
+def _consumed_by(state: GroupState) -> set[str]:
+    assigned = (partition for member in state.group.members for partition in member.assigned or ())
+    return {partition.topic for partition in (*state.positions, *assigned)}
+
+
 def schemas(evidence: Evidence) -> Findings:
-    consumed: set[str] = set()
-    for state in evidence.groups.values():
-        consumed.update(partition.topic for partition in state.positions)
-        consumed.update(partition.topic for member in state.group.members for partition in member.assigned or ())
+    internal = _streams_topics(evidence)
+    consumed = {
+        topic
+        for name, state in evidence.groups.items()
+        for topic in _consumed_by(state)
+        if name not in internal.get(topic, ())  # An application needs no contract with itself.
+    }
     for topic in evidence.application_topics:
         if topic in consumed:
             yield from _schema_of(evidence, topic)
@@ -74,7 +131,10 @@ def _schema_of(evidence: Evidence, topic: str) -> Findings:
         if not ids or not evidence.has_schema or evidence.has_schema(topic, ids):
             return
     missing = "no schema in the registry" if evidence.has_schema else "values without a schema id"
-    advice = "Register the schema in FILE, and give the producers a serializer that uses the registry."
+    advice = (
+        "Register the schema in FILE, and give the producers a serializer that uses the registry. That changes the "
+        "bytes of new records, so first make sure that all consumers can read them."
+    )
     register = Command("schema register", [f"{topic}-value", "FILE"])
     yield Gap(topic, f"topic {topic} has consumers, and {missing}", advice, [register])
 

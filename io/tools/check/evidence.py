@@ -6,17 +6,19 @@ Invariant: no request changes the cluster.  In particular, none creates a topic,
 """
 
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 from functools import cached_property
 from uuid import uuid4
 
 from odradek.core.config.schemas import REGISTRY_TOPIC
 from odradek.core.security.acl import WILDCARD, Acl, ResourceType
 from odradek.core.wire.metadata import MetadataRequest
+from odradek.core.wire.topics import CreatableTopic, CreateTopicsRequest
 from odradek.io.client import Client, Topic
-from odradek.io.client.admin.cluster import brokers
-from odradek.io.client.admin.configs import BROKER, TOPIC, ConfigEntry
+from odradek.io.client.admin.cluster import Quorum, brokers, quorum_at
+from odradek.io.client.admin.configs import BROKER, TOPIC, ConfigEntry, configs_at
 from odradek.io.client.admin.groups import GroupState, states_at
-from odradek.io.client.errors import ClientError, is_denied
+from odradek.io.client.errors import ClientError, check, is_denied
 from odradek.io.client.retries import Results
 from odradek.io.tools.check.findings import CLUSTER, Unchecked, broker_resource, unchecked
 from odradek.io.tools.check.sampling import Sample, sample_topics
@@ -31,6 +33,9 @@ TOPIC_SETTINGS = (
     "unclean.leader.election.enable",
 )
 SYSTEM_TOPIC_PREFIXES = ("__", REGISTRY_TOPIC, "_confluent")
+DEFAULT_FACTOR = "default.replication.factor"
+CONTROLLER_WAIT_S = 2.0
+"""The listeners of controllers are often closed to clients, so the check waits no longer for each."""
 PROBED_NAMES_MAX = 100
 METADATA_WITHOUT_CREATION = 4
 """The first version of Metadata in which a client can forbid the creation of the topics that it names."""
@@ -124,12 +129,70 @@ class Evidence:
         for offline in self.offline_brokers:
             yield Unchecked(broker_resource(offline), "the broker is not running")
 
+    def numbers(self, setting: str, *, fallback: str = "", with_controllers: bool = False) -> dict[int, list[str]]:
+        """Return the values of a numeric broker setting, each with the ids of the nodes that report it.  For a node
+        that reports no value, that of the setting `fallback` counts."""
+        controllers = self.controller_settings.succeeded if with_controllers else {}
+        nodes_by_value: dict[int, list[str]] = {}
+        for node, settings in (self.broker_settings | controllers).items():
+            value = (settings.get(setting) or settings.get(fallback) or "").strip()
+            if value.isdecimal():
+                nodes_by_value.setdefault(int(value), []).append(node)
+        return nodes_by_value
+
     @cached_property
     def acls(self) -> list[Acl] | ClientError:
         try:
             return self._client.list_acls()
         except ClientError as error:
             return error
+
+    # -- controllers
+
+    @cached_property
+    def quorum(self) -> Quorum | ClientError | None:
+        """The metadata quorum; None if the brokers do not serve DescribeQuorum."""
+        try:
+            return self._client.retry(lambda: quorum_at(self._client.any()))
+        except ClientError as error:
+            return error
+
+    @cached_property
+    def controller_settings(self) -> Results[str, dict[str, str | None]]:
+        """The settings of the voters that are no brokers, by their ids, as far as their listeners admit this client.
+
+        If the active controller does not, its entry has only `DEFAULT_FACTOR`, or the error of reading that.
+        """
+        settings: Results[str, dict[str, str | None]] = Results()
+        if not isinstance(self.quorum, Quorum):
+            return settings
+        for voter in self.quorum.voters:
+            if voter.id in self.racks or voter.id in self.offline_brokers:
+                continue
+            node = str(voter.id)
+            if voter.address is not None:
+                wait_s = min(CONTROLLER_WAIT_S, self._client.deadline.left_s)
+                with suppress(ClientError), self._client.twin(wait_s, 0, voter.address) as direct:
+                    for entries in configs_at(direct.any(), BROKER, [node]).checked().values():
+                        settings[node] = {entry.name.lower(): entry.value for entry in entries}
+            if node not in settings and voter.id == self.quorum.leader:
+                try:
+                    settings[node] = {DEFAULT_FACTOR: str(self._client.retry(self._factor_of_new_topic))}
+                except ClientError as error:
+                    settings[node] = error
+        return settings
+
+    def _factor_of_new_topic(self) -> int:
+        """Have the active controller validate the creation of a topic, which creates nothing."""
+        topic = CreatableTopic(name=_unused_name(), num_partitions=1, replication_factor=-1)
+        (result,) = self._client.controller().ask(CreateTopicsRequest(topics=(topic,), validate_only=True)).topics
+        check(result.error_code or result.topic_config_error_code, "a new topic", result.error_message)
+        return result.replication_factor
+
+    def unread_controllers(self) -> Iterator[Unchecked]:
+        """Explain why the active controller is missing from `controller_settings`."""
+        for error in self.controller_settings.errors.values():
+            yield unchecked(DEFAULT_FACTOR, error, "Create on the topics odradek-cluster-check-*, for a dry run")
 
     # -- groups
 

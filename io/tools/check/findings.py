@@ -32,7 +32,7 @@ class Gap(NamedTuple):
     """A `Gap` is one way in which one resource is not ready for production."""
 
     resource: str
-    """The name of the topic, group or listener, a `broker_resource`, or `CLUSTER`.  Waivers are matched against it."""
+    """The name of the topic, group, listener or setting, a `broker_resource`, or `CLUSTER`.  Waivers match it."""
     text: str
     advice: str
     commands: Sequence[Command] = ()
@@ -62,6 +62,11 @@ def unchecked(resource: str, error: ClientError, right: str) -> Unchecked:
 def broker_resource(broker_id: int | str) -> str:
     """Return the name of a broker as the resource of a finding."""
     return f"broker-{broker_id}"
+
+
+def on_nodes(nodes: Sequence[str]) -> str:
+    """Return a text such as "on nodes 1, 2"."""
+    return f"on {'nodes' if len(nodes) > 1 else 'node'} {', '.join(nodes)}"
 
 
 def set_on_topic(topic: str, setting: str) -> Command:

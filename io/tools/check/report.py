@@ -6,13 +6,14 @@ Invariant: a check passes only if it was made for every resource that is not wai
 from collections.abc import Callable, Sequence
 from enum import StrEnum
 from fnmatch import fnmatchcase
+from itertools import chain
 from typing import NamedTuple
 
 from odradek.io.base.advice import Option
 from odradek.io.base.text import plural
 from odradek.io.base.words import suggestion
 from odradek.io.client.errors import ClientError
-from odradek.io.tools.check import applications, security, storage
+from odradek.io.tools.check import applications, defaults, failover, security, storage
 from odradek.io.tools.check.evidence import Evidence
 from odradek.io.tools.check.findings import CLUSTER, Findings, Gap, Unchecked, unchecked
 
@@ -23,23 +24,36 @@ RESOURCES_SHOWN = 5
 class Check(NamedTuple):
     name: str
     requirement: str
-    find: Callable[[Evidence], Findings]
+    parts: Sequence[Callable[[Evidence], Findings]]
 
 
 CHECKS = (
-    Check("replication-factor", "every partition has at least 3 replicas", storage.replication_factor),
-    Check("min-insync-replicas", "a write needs at least 2 replicas, but not all", storage.min_insync_replicas),
-    Check("unclean-election", "only a replica that is in sync becomes the leader", storage.unclean_election),
-    Check("racks", "no partition has all its replicas in one rack", storage.racks),
-    Check("retention", "every topic sets its own retention", storage.retention),
-    Check("partitions-per-broker", "no broker holds too many partitions", storage.partitions_per_broker),
-    Check("tls", "every listener uses TLS", security.tls),
-    Check("authentication", "every listener requires a login", security.authentication),
-    Check("acls", "ACLs control the access to every topic", security.acls),
-    Check("idle-members", "no group has more members than partitions", applications.idle_members),
-    Check("schemas", "every topic with consumers has a schema", applications.schemas),
-    Check("idempotence", "producers are idempotent", applications.idempotence),
-    Check("compression", "batches are compressed", applications.compression),
+    Check(
+        "replication-factor",
+        "every partition has at least 3 replicas",
+        [storage.replication_factor, defaults.replication_factor, failover.voters],
+    ),
+    Check(
+        "min-insync-replicas",
+        "a write needs at least 2 replicas, but not all",
+        [storage.min_insync_replicas, defaults.min_insync_replicas],
+    ),
+    Check(
+        "unclean-election",
+        "only a replica that is in sync becomes the leader",
+        [storage.unclean_election, defaults.unclean_election],
+    ),
+    Check("failover", "a failed node is replaced before producers give up", [failover.timeouts]),
+    Check("racks", "no partition has all its replicas in one rack", [storage.racks]),
+    Check("retention", "every topic sets its own retention", [storage.retention]),
+    Check("partitions-per-broker", "no broker holds too many partitions", [storage.partitions_per_broker]),
+    Check("tls", "every listener uses TLS", [security.tls]),
+    Check("authentication", "every listener requires a login", [security.authentication]),
+    Check("acls", "ACLs control the access to every topic", [security.acls]),
+    Check("idle-members", "every member of a group has a partition", [applications.idle_members]),
+    Check("schemas", "every topic with consumers has a schema", [applications.schemas]),
+    Check("idempotence", "producers are idempotent", [applications.idempotence]),
+    Check("compression", "batches are compressed", [applications.compression]),
 )
 """The checks that sample records come last, so that they cannot use up the time of the others."""
 
@@ -154,7 +168,7 @@ def _run_check(check: Check, evidence: Evidence, waived_patterns: list[str]) -> 
     not_checked: list[Unchecked] = []
     waived: set[str] = set()
     try:
-        for finding in check.find(evidence):
+        for finding in chain.from_iterable(part(evidence) for part in check.parts):
             if any(_matches(finding.resource, pattern) for pattern in waived_patterns):
                 waived.add(finding.resource)
             elif isinstance(finding, Gap):

@@ -12,6 +12,8 @@ from odradek.io.tools.check.findings import CLUSTER, Command, Findings, Gap, Unc
 
 REPLICAS_MIN = 3
 IN_SYNC_REPLICAS_MIN = 2
+UNCLEAN = "unclean.leader.election.enable"
+UNCLEAN_RISK = "A replica that lacks acknowledged records may become the leader, and these records are then lost."
 
 
 def replication_factor(evidence: Evidence) -> Findings:
@@ -35,18 +37,24 @@ def min_insync_replicas(evidence: Evidence) -> Findings:
             yield evidence.missing_setting(name, "min.insync.replicas")
         elif not IN_SYNC_REPLICAS_MIN <= int(value) < _replica_count(topic):
             yield _min_insync_gap(topic, int(value), len(evidence.racks))
+        elif count := sum(len(partition.isr) <= int(value) for partition in topic.partitions):
+            text = f"topic {name} has {plural(count, 'partition')} with no in-sync replica to spare"
+            yield Gap(name, text, "One more failure stops writes with acks=all. Bring the other replicas back in sync.")
     yield from evidence.hidden_topics
+
+
+def min_insync_remedy(configured: int, replicas: int) -> tuple[str, int]:
+    """Return the risk of a `min.insync.replicas` that is too low or too high, and the nearest safe value."""
+    if configured < IN_SYNC_REPLICAS_MIN:
+        return "An acknowledged record may exist on one broker only.", IN_SYNC_REPLICAS_MIN
+    return "Writes with acks=all fail while any one replica is down.", max(replicas, REPLICAS_MIN) - 1
 
 
 def _min_insync_gap(topic: Topic, configured: int, live_brokers: int) -> Gap:
     replicas = _replica_count(topic)
     text = f"topic {topic.name} has min.insync.replicas={configured} with {plural(replicas, 'replica')}"
-    if configured < IN_SYNC_REPLICAS_MIN:
-        risk = "An acknowledged record may exist on one broker only."
-        setting = f"min.insync.replicas={IN_SYNC_REPLICAS_MIN}"
-    else:
-        risk = "Writes with acks=all fail while any one replica is down."
-        setting = f"min.insync.replicas={max(replicas, REPLICAS_MIN) - 1}"
+    risk, wanted = min_insync_remedy(configured, replicas)
+    setting = f"min.insync.replicas={wanted}"
     if replicas < REPLICAS_MIN and live_brokers < REPLICAS_MIN:
         advice = f"{risk} When {REPLICAS_MIN} brokers are running, add replicas, and only then set {setting}."
         return Gap(topic.name, text, advice, [_add_replicas(topic.name)])
@@ -57,14 +65,12 @@ def _min_insync_gap(topic: Topic, configured: int, live_brokers: int) -> Gap:
 
 
 def unclean_election(evidence: Evidence) -> Findings:
-    setting = "unclean.leader.election.enable"
-    advice = "A replica that lacks acknowledged records may become the leader, and these records are then lost."
     for name in evidence.topics:
-        value = evidence.topic_value(name, setting)
+        value = evidence.topic_value(name, UNCLEAN)
         if value == "true":
-            yield Gap(name, f"topic {name} has {setting}=true", advice, [set_on_topic(name, f"{setting}=false")])
+            yield Gap(name, f"topic {name} has {UNCLEAN}=true", UNCLEAN_RISK, [set_on_topic(name, f"{UNCLEAN}=false")])
         elif value != "false":
-            yield evidence.missing_setting(name, setting)
+            yield evidence.missing_setting(name, UNCLEAN)
     yield from evidence.hidden_topics
 
 
@@ -126,7 +132,10 @@ def partitions_per_broker(evidence: Evidence) -> Findings:
     missing_brokers = -(-replica_counts.total() // limit) - len(evidence.racks)
     advice = "Spread the replicas. On a busy cluster, add --throttle."
     if missing_brokers > 0:
-        advice = f"Delete unused topics, or start {plural(missing_brokers, 'more broker')} and spread the replicas."
+        advice = (
+            f"Start {plural(missing_brokers, 'more broker')} and spread the replicas, or delete topics whose records "
+            "you will never need again."
+        )
     rebalance = Command("cluster rebalance", options=["--tolerance", "0", "--sample", "0", "--execute"])
     for broker, count in sorted(replica_counts.items()):
         if count > limit:
