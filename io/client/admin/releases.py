@@ -1,18 +1,18 @@
-"""This module finds out from ApiVersions which release of Odradek each node of a cluster runs.
+"""This module finds out from ApiVersions which release of Odradek each node of a cluster runs, and what it supports.
 
-Invariant: a node that does not respond costs at most `ANSWER_S`, and affects only its own result.
+Invariant: a node that does not respond costs a bounded time, and affects only its own result.
 """
 
 from collections.abc import Iterator
 from contextlib import suppress
 from typing import NamedTuple
 
-from odradek.core.config.address import Address, parse_address, without_protocol
+from odradek.core.config.address import Address
 from odradek.core.quorum.level import FEATURE
 from odradek.core.types import RELEASE_QUERY, VERSION
 from odradek.core.wire.versions import ApiVersionsRequest
 from odradek.io.client import Client
-from odradek.io.client.admin.cluster import Described
+from odradek.io.client.admin.cluster import Described, Feature, features_at
 from odradek.io.client.errors import ClientError
 from odradek.io.client.link import Link
 
@@ -39,12 +39,26 @@ def releases(client: Client, cluster: Described) -> list[NodeRelease]:
     return results
 
 
+def features_by_node(client: Client, cluster: Described) -> dict[int, tuple[Feature, ...] | None]:
+    """Return the features of each broker and controller by its id; None for a node that cannot be reached.  This takes
+    at most half of the client's time."""
+    members = () if cluster.quorum is None else (*cluster.quorum.voters, *cluster.quorum.observers)
+    features: dict[int, tuple[Feature, ...] | None] = dict.fromkeys(member.id for member in members)
+    addresses = dict(_addresses(cluster))
+    wait_s = client.deadline.left_s / 2 / max(1, len(addresses))
+    for node, address in addresses.items():
+        features[node] = None
+        with suppress(ClientError), client.twin(wait_s, 0, address) as direct:
+            features[node] = features_at(direct.any())[0]
+    return {node: features[node] for node in sorted(features)}
+
+
 def _addresses(cluster: Described) -> Iterator[tuple[int, Address]]:
     """Yield the id and the address of each quorum member, and then of each broker. A node that is both occurs twice;
     the later address, that of the broker, is the one to use."""
     for member in () if cluster.quorum is None else (*cluster.quorum.voters, *cluster.quorum.observers):
-        if member.endpoints and (address := parse_address(without_protocol(member.endpoints[0]))):
-            yield member.id, address
+        if member.address is not None:
+            yield member.id, member.address
     for node in cluster.nodes or ():
         yield node.id, node.address
 
