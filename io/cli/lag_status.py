@@ -110,7 +110,4 @@ def _committed(partition: PartitionLag) -> int | None:
 
 
 def _why(partition: PartitionLag) -> str | None:
-    parts = [] if partition.status is Status.OK else [with_connection(partition.meaning)]
-    if partition.lost:
-        parts.append(f"{partition.lost} records were deleted before they were read")
-    return "; ".join(parts) or None
+    return None if partition.status is Status.OK else with_connection(partition.meaning)

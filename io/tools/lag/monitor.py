@@ -11,7 +11,7 @@ from odradek.io.client.admin.groups import EMPTY, Group, Member
 from odradek.io.client.admin.lag import lag_of
 from odradek.io.tools.lag.ages import Age, Ages, Key
 from odradek.io.tools.lag.reading import Reading, read
-from odradek.io.tools.lag.verdict import MEANING, NO_COMMIT, Status, Window
+from odradek.io.tools.lag.verdict import MAYBE_LOST, MEANING, NO_COMMIT, Status, Window
 
 
 class PartitionLag(NamedTuple):
@@ -33,11 +33,18 @@ class PartitionLag(NamedTuple):
     committed: bool = True
     age: Age = Age()
     """All that is known of the first unread record."""
+    unread_from: int = 0
+    """The first offset that may hold a record which the group has not read.  It is beyond `offset` if only transaction
+    markers and aborted records followed, and before it if a deletion has pushed the group forward."""
 
     @property
     def meaning(self) -> str:
         """Return the status of this partition's lag as a sentence for the user. If an open transaction blocks
         `read_committed` consumers, the sentence names that transaction instead of blaming the group's member."""
+        if self.lost:
+            return (
+                MAYBE_LOST if self.status is Status.WARN else f"{self.lost} records were deleted before they were read"
+            )
         usual = MEANING[self.status] if self.committed or self.status is Status.OK else NO_COMMIT
         if self.age.open_transaction is None or self.status in (Status.OK, Status.REWIND):
             return usual
@@ -75,7 +82,7 @@ class GroupLag(NamedTuple):
     @property
     def seconds(self) -> float | None:
         """The largest known age among the partitions with a lag."""
-        ages = [partition.seconds for partition in self.partitions.values() if partition.lag]
+        ages = [partition.seconds for partition in self.partitions.values() if partition.lag or partition.lost]
         return max((age for age in ages if age is not None), default=None if ages else 0.0)
 
     @property
@@ -138,6 +145,8 @@ def _partitions(
     active = group.name in reading.undescribed and group.state != EMPTY
     for partition, current in lags.partitions.items():
         offset, end, lag, old = current.offset, current.end, current.lag, earlier.get(partition)
+        if offset is None and old is not None and not old.committed and old.status is Status.STALL:
+            offset, lag = end, 0  # The log is empty now, and the member has still committed nothing.
         if offset is None or end is None or lag is None:
             if old is not None and (offset is not None or (not old.committed and end is None)):
                 yield old
@@ -145,16 +154,43 @@ def _partitions(
         age = ages.get((group.name, partition), Age()) if lag else Age(0.0)
         committed = partition in reading.commits[group.name]
         window = old.window if old is not None and old.committed == committed else Window()
+        owned = active or current.owner is not None
         if committed:
             # The offset of a share group comes from two requests, and wavers while records arrive; its start does not.
             progress = offset if starts is None else starts[partition]
             window = window.seen(progress, 0 if age.drained else lag, reading.at_ms)
-            status = window.verdict(active or current.owner is not None)
+            status = window.verdict(owned)
         else:  # Retention moves the start of the log, which is no progress of the group.
             first = window.commits[-1].offset if window.waiting else offset
             window = window.seen(first, 0 if age.drained or not lag else end - first, reading.at_ms)
             status = window.verdict_without_commit(end)
-        lost = max(0, reading.starts.get(partition, 0) - offset)
-        yield PartitionLag(
-            partition, offset, end, lag, age.seconds, lost, current.owner, status, window, committed, age
-        )
+        new = PartitionLag(partition, offset, end, lag, age.seconds, 0, current.owner, status, window, committed, age)
+        is_pushed = starts is not None or not committed
+        yield _with_losses(new, old, reading.starts.get(partition), owned, is_pushed)
+
+
+def _with_losses(
+    new: PartitionLag, old: PartitionLag | None, start: int | None, owned: bool, is_pushed: bool
+) -> PartitionLag:
+    """Count the records that are gone unread, and give a verdict that lasts until the group itself moves on.
+
+    `start` is the log start offset, if it could be read.  `is_pushed` is true if the group's offset follows the log
+    start without any act of the group, as that of a share group does.
+    """
+    was_stuck = old is not None and old.status in (Status.STOP, Status.STALL)
+    has_moved = old is None or (old.offset, old.committed) != (new.offset, new.committed)
+    if is_pushed and was_stuck and start is not None and new.offset <= start:
+        has_moved = False
+    unread_from = new.offset if old is None or has_moved else old.unread_from
+    lost = max(0, (start or 0) - unread_from)
+    if old is not None and not has_moved:
+        truncated = old.lag if was_stuck and not new.lag and new.end < old.end else 0
+        lost = max(lost, old.lost, truncated)
+    if not lost:
+        return new._replace(unread_from=new.end if new.age.drained else unread_from)
+
+    status = Status.STALL if owned else Status.STOP
+    if lost == 1 and not was_stuck and new.status in (Status.OK, Status.WARN):
+        status = Status.WARN  # Many consumers commit the offset of the marker that ends the last transaction.
+    seconds = new.seconds or (None if old is None else old.seconds)
+    return new._replace(lost=lost, status=status, seconds=seconds, unread_from=unread_from)

@@ -40,6 +40,7 @@ MEANING = {
 }
 
 NO_COMMIT = "a member has the partition, and has committed no offset in it"
+MAYBE_LOST = "1 record was deleted before it was read, unless that offset held a transaction marker"
 
 
 class Commit(NamedTuple):
