@@ -4,7 +4,7 @@ A description copies the values that it logs one by one, and never a whole reque
 the log by accident.
 """
 
-from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from odradek.core.features.audit.lines import Value
@@ -28,6 +28,16 @@ class Change(NamedTuple):
     """Reads the value after the controller's decision, where the request alone does not determine it."""
     routine: bool = False
     """Whether applications make such changes all the time, so that even successes may be summarized."""
+
+
+def merged(changes: Sequence[Change]) -> Change:
+    """Join changes of one resource whose values are mappings, such as those from a partition to its offset."""
+
+    def union(values: Iterable[Value]) -> Value:
+        return {key: item for value in values if isinstance(value, Mapping) for key, item in value.items()} or None
+
+    old = union(change.old for change in changes)
+    return changes[0]._replace(old=old, new=union(change.new for change in changes))
 
 
 Results = Iterable[tuple[Hashable, Any]]

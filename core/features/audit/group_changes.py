@@ -4,7 +4,6 @@ The resource of a change is the group.  Its values map a partition, such as `ord
 """
 
 from collections.abc import Iterator, Mapping
-from itertools import islice
 from typing import Any, Final
 
 from odradek.core.errors import Refused
@@ -13,6 +12,7 @@ from odradek.core.features.audit.lines import ITEMS_MAX
 from odradek.core.features.audit.ports import AuditServices
 from odradek.core.features.groups.feature import GROUPS
 from odradek.core.features.groups.schema import OffsetCommitValue
+from odradek.core.types import batched
 from odradek.core.wire.keys import ApiKey
 
 
@@ -64,9 +64,10 @@ def _delete_offsets(node: AuditServices, request: Any) -> Iterator[Change]:
 
 def _delete_groups(node: AuditServices, request: Any) -> Iterator[Change]:
     for group in dict.fromkeys(request.groups_names):
-        offsets = islice(_committed(node, group).items(), ITEMS_MAX + 1)  # With one more, the line shows its cut.
-        old = {partition_name(*partition): value.offset for partition, value in offsets}
-        yield Change("group", group, old or None, None, key=group)
+        # A line holds a limited number of offsets, and all are needed to undo the deletion.
+        for offsets in list(batched(list(_committed(node, group).items()), ITEMS_MAX)) or [()]:
+            old = {partition_name(*partition): value.offset for partition, value in offsets}
+            yield Change("group", group, old or None, None, key=group)
 
 
 def _group_results(response: Any) -> Results:

@@ -2,7 +2,8 @@
 
 A client can cause denials and failures at no cost, so those lines are limited.  Time is divided into windows.  In each
 window, the first `LINES_PER_SOURCE` lines of a *source* (a principal at an address, with one action and one outcome)
-are written.  The rest become one summary at the end of the window.
+are written.  The rest become one summary at the end of the window.  Offset commits are limited in the same way,
+but all lines of one request count as one.
 
 Invariant: every event is counted in exactly one line, at most `WINDOW_MS` after it happened.
 """
@@ -20,6 +21,8 @@ WINDOW_MS: Final = 10_000
 LINES_PER_SOURCE: Final = 20
 SOURCES_MAX: Final = 100
 """The most sources that one window keeps apart.  The lines of all further sources go into one summary."""
+COMMIT_SOURCES_MAX: Final = 1_000
+"""Replaces `SOURCES_MAX` for offset commits, where each group is a source of its own."""
 
 TEXT_CHARS_MAX: Final = 1_000
 ITEMS_MAX: Final = 100
@@ -76,34 +79,44 @@ def _bounded(value: Value) -> Value:
     return [*items, CUT] if len(value) > ITEMS_MAX else items
 
 
+def _source_of(line: AuditLine) -> Hashable:
+    principal = None if line.action == LOGIN else line.principal  # Before a login, a client can claim any name.
+    resource = line.resource if line.outcome == SUCCESS else None  # One group's commits must not hide another's reset.
+    return principal, line.address, line.action, line.outcome, resource
+
+
 class FloodLimiter:
     """Writes lines of one kind, and summarizes those beyond the limits.  It has a timer only during a window."""
 
-    __slots__ = ("_node_id", "_summaries", "_timers", "_written")
+    __slots__ = ("_node_id", "_sources_max", "_summaries", "_timers", "_written")
 
-    def __init__(self, node_id: int, timers: Timers) -> None:
+    def __init__(self, node_id: int, timers: Timers, sources_max: int = SOURCES_MAX) -> None:
         self._node_id = node_id
         self._timers = timers
+        self._sources_max = sources_max
         self._written: dict[Hashable, int] = {}
-        """How many lines of each source were written in this window."""
+        """How often each source has written in this window."""
         self._summaries: dict[Hashable, tuple[AuditLine, int]] = {}
         """What the unwritten lines of each source have in common, and their number.  The key None stands for all
-        sources beyond `SOURCES_MAX`."""
+        sources beyond the limit."""
 
-    def write(self, line: AuditLine, now: Instant, out: Out) -> None:
-        """Write a line, or add it to a summary."""
+    def admits(self, line: AuditLine) -> bool:
+        """Whether this line would be written now, and not be summarized."""
+        written = self._written.get(_source_of(line), 0)
+        return written < LINES_PER_SOURCE if written else len(self._written) < self._sources_max
+
+    def write(self, lines: Sequence[AuditLine], now: Instant, out: Out) -> None:
+        """Write these lines of one source, or add them to a summary.  Together they count once against the limit."""
         if not self._written:
             self._timers.set(self, now + WINDOW_MS * MS)
-        principal = None if line.action == LOGIN else line.principal  # Before a login, a client can claim any name.
-        source = (principal, line.address, line.action, line.outcome)
-        written = self._written.get(source, 0)
-        if not written and len(self._written) >= SOURCES_MAX:
-            self._summarize(None, line)
-        elif written >= LINES_PER_SOURCE:
-            self._summarize(source, line)
+        source = _source_of(lines[0])
+        if self.admits(lines[0]):
+            self._written[source] = self._written.get(source, 0) + 1
+            for line in lines:
+                write(self._node_id, line, out)
         else:
-            self._written[source] = written + 1
-            write(self._node_id, line, out)
+            for line in lines:
+                self._summarize(source if source in self._written else None, line)
 
     def _summarize(self, source: Hashable, line: AuditLine) -> None:
         line = _bounded_line(line)

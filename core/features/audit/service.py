@@ -9,17 +9,21 @@ response, because its connection has closed or the node stops, gets lines with t
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
+from itertools import islice
 from typing import TYPE_CHECKING, Any, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.cluster.links import Requester, RequestFailure
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
-from odradek.core.features.audit.changes import Change, with_results
+from odradek.core.features.audit.changes import Change, merged, with_results
 from odradek.core.features.audit.descriptions import DESCRIPTIONS
 from odradek.core.features.audit.lines import (
+    COMMIT_SOURCES_MAX,
     DENIED,
     FAILURE,
+    ITEMS_MAX,
     LOGIN,
     SUCCESS,
     UNKNOWN,
@@ -29,9 +33,9 @@ from odradek.core.features.audit.lines import (
     write,
 )
 from odradek.core.features.audit.ports import AuditServices
-from odradek.core.security.acl import ResourceType
-from odradek.core.security.authorizer import AuthorizedRequest
-from odradek.core.types import MS, ConnId, Instant, Now
+from odradek.core.security.acl import Operation, ResourceType
+from odradek.core.security.authorizer import NOT_LOADED, AuthorizedRequest, right
+from odradek.core.types import MS, ConnId, Instant, Now, batched
 from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.registry import APIS
 from odradek.core.wire.topics import CreateTopicsRequest, CreateTopicsResponse
@@ -60,7 +64,7 @@ DECISION_AFTER_CLOSE_MS: Final = 60_000
 class AuditLog:
     """The audit log of one node."""
 
-    __slots__ = ("_denials", "_failed_logins", "_other_floods", "in_progress", "node")
+    __slots__ = ("_commits", "_denials", "_failed_logins", "_other_floods", "in_progress", "node")
 
     def __init__(self, node: AuditServices) -> None:
         self.node = node
@@ -70,7 +74,8 @@ class AuditLog:
         self._failed_logins = FloodLimiter(node.config.node_id, node.timers)
         self._denials = FloodLimiter(node.config.node_id, node.timers)
         self._other_floods = FloodLimiter(node.config.node_id, node.timers)
-        """Limits the lines of failed changes, and of routine ones such as commits that move an offset forward."""
+        """Limits the lines of failed changes, and of automatic creations whose outcome is unknown."""
+        self._commits = FloodLimiter(node.config.node_id, node.timers, COMMIT_SOURCES_MAX)
 
     def begin(self, call: Call, by_controller: bool) -> AuditedRequest:
         """Read the changes of a request that its handler is about to serve, and wait for the response."""
@@ -88,19 +93,46 @@ class AuditLog:
 
     def changed(self, line: AuditLine, change: Change, now: Instant, out: Out) -> None:
         """Log a change.  `line` has the client, the action and the outcome."""
-        line = line._replace(
-            resource_type=change.resource_type, resource=change.resource, old=change.old, new=change.new
-        )
+        line = _with_change(line, change)
         if line.outcome == FAILURE or change.routine:
-            self._other_floods.write(line, now, out)
+            self._other_floods.write([line], now, out)
         else:
             write(self.node.config.node_id, line, out)
+
+    def request_ended(self, changes: Iterable[tuple[AuditLine, Change]], now: Instant, out: Out) -> None:
+        """Log the changes of one request.  Its routine changes that have not failed are written or summarized as a
+        whole, because a part of a reset of offsets is not enough to undo it."""
+        routine: dict[AuditLine, list[Change]] = {}
+        for line, change in changes:
+            if change.routine and line.outcome != FAILURE:
+                routine.setdefault(line, []).append(change)
+            else:
+                self.changed(line, change, now, out)
+        for line, together in routine.items():
+            self._commits.write([_with_change(line, merged(part)) for part in batched(together, ITEMS_MAX)], now, out)
 
     def denied(self, call: AuthorizedRequest, resource_type: int, name: str, why: str, out: Out) -> None:
         """Log that the authorizer has denied a request the use of one resource."""
         kind = ResourceType(resource_type).name.lower()
+        if call.api_key == ApiKey.DELETE_TOPICS and why is not NOT_LOADED:
+            # DESCRIBE is checked first, to hide whether the topic exists.  A grant of DELETE implies it.
+            may_delete = self.node.authorizer.allows(call.session, Operation.DELETE, resource_type, name)
+            why = why if may_delete else f"needs {right(Operation.DELETE, resource_type)}"
         line = _line_of(call)._replace(outcome=DENIED, resource_type=kind, resource=name, reason=why)
-        self._denials.write(line, call.received, out)
+        if isinstance(call, Call) and call.api_key in DESCRIPTIONS and self._denials.admits(line):
+            line = line._replace(new=self._requested(call, kind, name))
+        self._denials.write([line], call.received, out)
+
+    def _requested(self, call: Call, resource_type: str, name: str) -> Value:
+        """Return the value that a denied request has for a resource, or a list if it has several.  A denial on the
+        cluster concerns all its changes.  This reads the whole request, so a summary goes without it."""
+        values = (
+            change.new
+            for change in DESCRIPTIONS[call.api_key].changes(self.node, call.body)
+            if resource_type == "cluster" or (change.resource_type, change.resource) == (resource_type, name)
+        )
+        found = [value for value in islice(values, ITEMS_MAX + 1) if value is not None]
+        return found[0] if len(found) == 1 else found or None
 
     def login_failed(self, login: FailedLogin, now: Now, out: Out) -> None:
         """Log a failed SASL login or TLS handshake.  Its principal is the one that the client claimed to be."""
@@ -108,7 +140,7 @@ class AuditLog:
         line = AuditLine(
             principal, login.host, login.client_id, LOGIN, FAILURE, "listener", login.listener, reason=login.why
         )
-        self._failed_logins.write(line, now.mono, out)
+        self._failed_logins.write([line], now.mono, out)
 
     def connection_closed(self, conn: ConnId, now: Now) -> None:
         """Limit how long the requests of a closed connection wait for their responses."""
@@ -119,7 +151,7 @@ class AuditLog:
         """Write everything that is held back, because the node halts."""
         for request in [request for requests in self.in_progress.values() for request in requests]:
             request.abandon("the node has stopped", out)
-        for limiter in (self._failed_logins, self._denials, self._other_floods):
+        for limiter in (self._failed_logins, self._denials, self._other_floods, self._commits):
             limiter.flush(out)
 
 
@@ -161,8 +193,10 @@ class AuditedRequest:
         """Write the lines, now that the handler's response shows the outcomes."""
         at_once = self._in_handler
         self.handler_returned()
-        if not self._end():
-            return
+        if self._end():
+            self._log.request_ended(self._outcomes(response, at_once), self._received, out)
+
+    def _outcomes(self, response: Any, at_once: bool) -> Iterator[tuple[AuditLine, Change]]:
         for change, result in with_results(self._description, self._changes, response):
             code = result.error_code
             # Only the handler of CreateDelegationToken checks a right itself, and that denial has its line already.
@@ -170,11 +204,11 @@ class AuditedRequest:
                 continue
             line = _with_outcome(self._origin, result)
             if code:
-                self._log.changed(line, change, self._received, out)
+                yield line, change
                 continue
             decided = change._replace(new=self._decided.get(change.read_new, change.new))
             for done in self._description.completed(decided, result):
-                self._log.changed(line, done, self._received, out)
+                yield line, done
 
     def expire(self, now: Now, out: Out) -> None:
         """Handle the timer: the connection has closed, and the handler has not responded since."""
@@ -184,8 +218,7 @@ class AuditedRequest:
         """Write the lines without waiting for the outcomes."""
         if self._end():
             line = self._origin._replace(outcome=UNKNOWN, reason=why)
-            for change in self._changes:
-                self._log.changed(line, change, self._received, out)
+            self._log.request_ended([(line, change) for change in self._changes], self._received, out)
 
     def _end(self) -> bool:
         """Stop waiting for the response.  Returns False if the wait had ended before."""
@@ -237,6 +270,10 @@ class AutomaticCreation:
 def _line_of(call: AuthorizedRequest) -> AuditLine:
     """Return a line that has only the client and the action of a request."""
     return AuditLine(call.session.principal, call.session.peer[0], call.client_id, APIS[call.api_key].name)
+
+
+def _with_change(line: AuditLine, change: Change) -> AuditLine:
+    return line._replace(resource_type=change.resource_type, resource=change.resource, old=change.old, new=change.new)
 
 
 def _with_outcome(line: AuditLine, result: Any) -> AuditLine:

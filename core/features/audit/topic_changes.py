@@ -176,7 +176,10 @@ def _delete_records(node: AuditServices, request: Any) -> Iterator[Change]:
 
 
 def _records_deleted(change: Change, result: Any) -> Iterator[Change]:
-    yield change._replace(new={"log_start_offset": result.low_watermark})
+    """Leave out a request that deleted nothing.  Kafka Streams repeats such requests for its repartition topics."""
+    new = {"log_start_offset": result.low_watermark}
+    if new != change.old:
+        yield change._replace(new=new)
 
 
 def _write_markers(node: AuditServices, request: Any) -> Iterator[Change]:

@@ -3,11 +3,17 @@
 import pytest
 
 from odradek.core import effects as ef
-from odradek.core.quorum.image import TOPIC_RESOURCE
+from odradek.core.features.audit.descriptions import DESCRIPTIONS
+from odradek.core.features.audit.lines import LINES_PER_SOURCE
+from odradek.core.features.installed import CLIENT_APIS, CONTROLLER_APIS
+from odradek.core.quorum.image import BROKER_RESOURCE, TOPIC_RESOURCE
 from odradek.core.security.sasl.exchange import LoginFailed
+from odradek.core.wire.groups import DeleteGroupsRequest
 from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.core.wire.registry import APIS
+from odradek.io.client import TopicPartition
+from odradek.io.client.admin.groups import commit_request
 from odradek.sim.clients.contents import filled
 from tests.support.audited import AUDITING, audited_node, new_lines
 from tests.support.exchanges import altering, batch, booted, committed, create, creation, deletion, fetch, produce
@@ -149,3 +155,53 @@ def test_without_the_setting_nothing_is_logged_or_loaded():
     create(client, "t")
     assert new_lines(lab, "action") == []
     assert "audit" not in lab.node.broker.features.loaded
+
+
+def test_a_reset_and_a_deletion_keep_all_old_offsets_while_another_group_floods_the_log():
+    lab, client = audited_node()
+    create(client, "wide", 120)
+    partitions = [TopicPartition("wide", number) for number in range(120)]
+    for offset in range(30):
+        client.request(commit_request("busy", {partitions[0]: offset}), 9)
+    assert len(new_lines(lab, "resource")) == 1 + LINES_PER_SOURCE
+    client.request(commit_request("g", dict.fromkeys(partitions, 7)), 9)
+
+    def old_offsets(request, version):
+        lab.notes.clear()
+        client.request(request, version)
+        return {name: offset for (old,) in new_lines(lab, "old") for name, offset in old.items()}
+
+    assert old_offsets(commit_request("g", dict.fromkeys(partitions, 900)), 9) == dict.fromkeys(map(str, partitions), 7)
+    assert old_offsets(DeleteGroupsRequest(groups_names=("g",)), 2) == dict.fromkeys(map(str, partitions), 900)
+
+
+def test_a_purge_that_deletes_nothing_has_no_line():
+    lab, client = audited_node()
+    produce(client, "t", batch(b"x"))
+    for _ in range(3):
+        client.request(filled(APIS[ApiKey.DELETE_RECORDS].request, 2, name="t", offset=1, timeout_ms=60_000))
+    assert new_lines(lab, "new") == [({"log_start_offset": 1},)]
+
+
+def test_a_denial_has_the_right_to_grant_and_the_requested_value_without_secrets():
+    lab, _ = audited_node()
+    app = as_user(lab.connect())
+    app.request(deletion("t"))
+    app.request(altering(TOPIC_RESOURCE, "t", retention_ms="1"))
+    app.request(altering(BROKER_RESOURCE, "", ssl_key_password="hunter2"))
+    assert new_lines(lab, "reason new") == [
+        ("needs DELETE on TOPIC", None),
+        ("needs ALTER_CONFIGS on TOPIC", {"retention.ms": "1"}),
+        ("needs ALTER_CONFIGS on CLUSTER", {"ssl.key.password": "[hidden]"}),
+    ]
+
+
+def test_every_audited_api_can_be_denied_by_a_node_that_has_only_one_role():
+    cluster = LabCluster(2, {1: "controller", 2: "broker"}, **SETTINGS, **AUDITING)
+    assert cluster.run(20_000, lambda: cluster.ready)
+    for node, served in ((1, CONTROLLER_APIS), (2, CLIENT_APIS)):
+        for key in sorted(DESCRIPTIONS.keys() & served.keys()):
+            app = as_user(cluster.client(node, among_nodes=node == 1))
+            app.send(filled(APIS[key].request, APIS[key].highest))
+            assert cluster.run(5000, app.responses_waiting), key
+    assert ("CreateAcls", "denied") in new_lines(cluster.labs.values(), "action outcome")
