@@ -131,7 +131,10 @@ def _entries(need: Need, broker: Broker, call: Call, out: Out) -> Any:
             name = _name(need, broker, entry)
             if name is None:
                 code = precedence.error_of_unknown_id(entry)
-            elif not broker.authorizer.allows(call.session, need.operation, need.resource, name):
+            elif not broker.authorizer.allows(call.session, need.operation, need.resource, name) and (
+                not need.only_deny_counts
+                or broker.authorizer.forbids(call.session, need.operation, need.resource, name)
+            ):
                 code = precedence.error_of(entry, name)
                 if not code:
                     broker.authorizer.admits(call, need.operation, need.resource, name, out)

@@ -107,6 +107,14 @@ class Authorizer:
             operations = self._decide_and_cache(key)
         return operations >> operation & 1 == 1
 
+    def forbids(self, session: AclSubject, operation: int, resource_type: int, name: str) -> bool:
+        """Whether the operation is refused because of an ACL that denies it, and not only for lack of an ALLOW."""
+        return not self.allows(session, operation, resource_type, name) and any(
+            acl.permission == Permission.DENY and acl.operations >> operation & 1
+            for acl in self._rules.covering(resource_type, name)
+            if _is_for(acl, session.principal, session.peer[0])
+        )
+
     def operations(self, session: AclSubject, resource_type: int, name: str) -> int:
         """Return the bit set of all operations that the session may perform on a resource, for the
         authorized-operations fields of KIP-430."""

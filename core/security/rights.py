@@ -66,6 +66,8 @@ class Need(NamedTuple):
     """The versions of the API that need the right."""
     code: ErrorCode | None = None
     """The error code for a denial; None for the usual code of the resource type, such as TOPIC_AUTHORIZATION_FAILED."""
+    only_deny_counts: bool = False
+    """Whether a client has this right on an entry without an ALLOW, as long as no DENY matches."""
 
     @property
     def error(self) -> ErrorCode:

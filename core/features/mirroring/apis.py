@@ -57,6 +57,8 @@ def _resets(change: "MirrorChange") -> bool:
 
 _TO_ATTACH: Final = When("to attach", lambda _, change: _attaches(change))
 _TO_RESET: Final = When("to reset", lambda _, change: _resets(change))
+_TO_EMPTY: Final = When("to reset", lambda _, change: _resets(change) and bool(change.partitions))
+"""A restore tests its rights with a RESET of no partitions, which deletes nothing."""
 _TO_PROMOTE: Final = When("to promote", lambda _, change: not _attaches(change) and not _resets(change))
 """The condition under which an entry of AlterMirrors needs the ACLs for promoting a topic: its operation is neither
 ATTACH nor RESET. So an unknown operation needs those ACLs too, and none is served unchecked."""
@@ -95,13 +97,14 @@ def _checkpoint_mirrors() -> Handler:
 
 # fmt: off
 APIS: Final = (
-    # RESET empties partitions, but needs no DELETE: the rights that a mirror of 0.3.0 was given must stay enough.
+    # RESET empties partitions, so a DENY of DELETE stops it.  It needs no ALLOW, which earlier mirrors were not given.
     Api(ApiKey.ALTER_MIRRORS, Lazy(_alter_mirrors), Listeners.BOTH, ACTIVE_CONTROLLER,
         rights=(
             on_each_topic(Operation.CREATE, instead=Operation.CREATE, when=_TO_ATTACH),
             on_each_topic(Operation.CREATE, instead=Operation.CREATE, when=_TO_RESET),
             on_each_topic(Operation.CREATE, instead=Operation.CREATE, when=_TO_PROMOTE),
             on_each_topic(Operation.ALTER),
+            on_each_topic(Operation.DELETE, when=_TO_EMPTY)._replace(only_deny_counts=True),
         ),
         quota=PartitionQuota(_created_by_attach, rejects_since=0), level=_LEVEL,
         work=BoundedBy("the limits on the topics and the partitions of one request"), order=IN_ORDER, audit=AUDITED),

@@ -35,6 +35,7 @@ def _sentence(need: Need) -> str:
     versions = f"v{first}–{last}" if last < 100 else f"from v{first}" if first else ""
     when = ", ".join(filter(None, (versions, need.when and need.when.text)))
     text = right(*need[:2]).replace(" on ", " on any " if need.field is None else " on ")
+    text = f"no DENY of {text}" if need.only_deny_counts else text
     text += f" or {right(need.instead, ResourceType.CLUSTER)}" if need.instead else ""
     text += "" if need.without is Without.REQUEST else MARKS.get(need.without, f" ({need.without.value})")
     return f"{when}: {text}" if when else text

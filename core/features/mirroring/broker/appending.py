@@ -9,6 +9,7 @@ expected, in the mirror's generation, and to a log that has not been reset since
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from enum import Enum
 from typing import TYPE_CHECKING, Final
 
@@ -47,10 +48,18 @@ class AppendStep(Enum):
 class PartitionAppend:
     """The progress of the append to one partition."""
 
-    __slots__ = ("at", "batches", "broker", "end", "leader", "request", "result", "topic")
+    __slots__ = ("at", "batches", "broker", "end", "leader", "may_delete", "request", "result", "topic")
 
-    def __init__(self, broker: MirroringServices, topic: w.MirrorAppendTopic, request: w.MirrorAppend) -> None:
+    def __init__(
+        self,
+        broker: MirroringServices,
+        topic: w.MirrorAppendTopic,
+        request: w.MirrorAppend,
+        may_delete: Callable[[Out], bool],
+    ) -> None:
         self.broker = broker
+        self.may_delete = may_delete
+        """Returns whether the ACLs let the copy drop the records that its source has deleted."""
         self.topic = topic
         self.request = request
         """The part of the request that concerns this partition."""
@@ -107,6 +116,8 @@ class PartitionAppend:
             return AppendStep.BLOCKED
 
         start = min(request.source_start, leader.high_watermark)
+        if start > log.earliest and not self.may_delete(out):
+            start = log.earliest
         if start > log.earliest and log.config.tiered:
             self.broker.features.remote_storage().delete_before(leader, start, leader.high_watermark, now)
         elif start > log.start:

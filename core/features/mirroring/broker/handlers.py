@@ -8,6 +8,7 @@ Invariant: an append succeeds only when the log is committed up to the end offse
 
 from bisect import bisect_left
 from collections import deque
+from functools import partial
 from typing import Any, Final
 
 from odradek.core.base.machine import Out
@@ -57,6 +58,12 @@ def append(broker: Broker, call: Call, now: Now, out: Out) -> None:
         broker.reply(call, refusal(call.body, call.version, ErrorCode.REQUEST_TIMED_OUT), out)
 
 
+def _may_delete(broker: Broker, call: Call, topic: str, out: Out) -> bool:
+    """As for a RESET, only a DENY keeps a mirror from deleting records.  `admits` logs the denial."""
+    right = (Operation.DELETE, ResourceType.TOPIC, topic)
+    return not broker.authorizer.forbids(call.session, *right) or broker.authorizer.admits(call, *right, out)
+
+
 class MirrorAppendCall:
     """An AppendMirrors request in progress, which runs as a task (see `work.Task`).
 
@@ -80,7 +87,8 @@ class MirrorAppendCall:
         self.partial: Sliced[Any] | None = None
         topics = []
         for topic in call.body.topics:
-            appends = [PartitionAppend(broker, topic, partition) for partition in topic.partitions]
+            may_delete = partial(_may_delete, broker, call, topic.name)
+            appends = [PartitionAppend(broker, topic, partition, may_delete) for partition in topic.partitions]
             topics.append(w.MirrorPositionTopic(name=topic.name, partitions=tuple([item.result for item in appends])))
             self.ready += appends
         self.response = w.AppendMirrorsResponse(topics=tuple(topics))

@@ -6,6 +6,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.features.mirroring.feature import MIRRORING
 from odradek.core.quorum import records as r
 from odradek.core.quorum.image import Image
+from odradek.core.security.acl import Permission
 from odradek.core.wire import mirrors as w
 from odradek.core.wire.topics import CreatePartitionsRequest, CreatePartitionsTopic
 from tests.support.exchanges import batch, creation, deletion
@@ -221,3 +222,21 @@ def test_a_client_sees_only_the_mirrors_that_it_may_describe():
     grant(mirror.cluster.client(1), acl(f"DESCRIBE TOPIC {TOPIC}"))
     seen = as_user(mirror.cluster.client(1)).request(w.DescribeMirrorsRequest())
     assert [topic.name for topic in seen.topics] == [TOPIC]
+
+
+@pytest.mark.parametrize("is_denied", [False, True])
+def test_a_mirror_deletes_records_unless_an_acl_denies_that(is_denied):
+    mirror = ScriptedMirror(**SETTINGS)
+    mirror.append(0, source_batch(0), source_batch(1))
+    denials = [acl(f"DELETE TOPIC {TOPIC}", permission=Permission.DENY)] if is_denied else []
+    grant(mirror.cluster.client(1), *(f"{right} TOPIC {TOPIC}" for right in ("CREATE", "ALTER", "WRITE")), *denials)
+    user = as_user(mirror.cluster.client(1))
+
+    user.request(mirror.appending(2, source_batch(2), source_start=1))
+    assert mirror.offsets() == ([0, 1, 2] if is_denied else [1, 2])
+
+    reset = w.MirrorChange(name=TOPIC, operation=w.RESET, generation=mirror.generation, partitions=(w.MirrorStart(),))
+    (result,) = user.request(w.AlterMirrorsRequest(topics=(reset,))).topics
+    mirror.cluster.run(1000)
+    assert result.error_code == (ErrorCode.TOPIC_AUTHORIZATION_FAILED if is_denied else 0)
+    assert mirror.offsets() == ([0, 1, 2] if is_denied else [])
