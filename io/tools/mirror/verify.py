@@ -22,6 +22,7 @@ from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.configs import TOPIC, describe_configs
 from odradek.io.client.admin.mirrors import MirroredTopic
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
+from odradek.io.client.errors import ClientError
 from odradek.io.client.fetcher import Fetcher
 from odradek.io.client.unpack import unpacked
 from odradek.io.tools.reporting import Tally
@@ -48,7 +49,7 @@ class Verdict(NamedTuple):
     behind: int
     """How many offsets of the source are not copied yet. This is no difference while the topic is mirrored."""
     difference: str
-    """The first difference that was found; empty if there is none."""
+    """The first difference that was found, or why the records cannot be read; empty if they are the same."""
 
 
 def verify(source: Client, target: Client, topics: Mapping[str, MirroredTopic], tally: Tally) -> Iterator[Verdict]:
@@ -72,6 +73,10 @@ def verify(source: Client, target: Client, topics: Mapping[str, MirroredTopic], 
                 comparison.run()
             except Differs as found:
                 difference = str(found)
+            except ClientError as error:
+                if error.retriable:  # An outage would use up the timeout again for each further partition.
+                    raise
+                difference = f"it cannot be compared: {error}"
             if topic.state == MIRRORING and copy.high_watermark > sides[SOURCE].high_watermark:
                 difference = (
                     difference

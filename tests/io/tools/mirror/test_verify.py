@@ -3,15 +3,18 @@
 from types import SimpleNamespace
 
 import pytest
+from crc32c import crc32c
 
+from odradek.core.records.batch import CRC_AT, LZ4
 from odradek.core.records.batch import place as stamp
 from odradek.core.wire import mirrors as w
 from odradek.io.client import TopicPartition
-from odradek.io.client.admin.mirrors import alter_mirrors, append_mirrors
+from odradek.io.client.admin.mirrors import alter_mirrors, append_mirrors, describe_mirrors
 from odradek.io.tools.mirror import verify
 from odradek.io.tools.mirror.verify import Comparison, Differs, Rules, extents
 from tests.support.compacting import keyed
-from tests.support.mirrored import in_transaction, source_marker
+from tests.support.lab_sockets import connect
+from tests.support.mirrored import ScriptedMirror, in_transaction, source_batch, source_marker
 
 FOREVER = -float("inf")
 
@@ -107,3 +110,19 @@ def test_a_marker_that_expired_before_it_was_copied_is_a_difference(difference):
 @pytest.mark.parametrize(("expired_ms", "expected"), [(FOREVER, "the copy lacks offset 0"), (float("inf"), "")])
 def test_only_retention_excuses_a_copy_that_begins_later(difference, expired_ms, expected):
     assert difference(log("a=1 b=2"), log("- b=2"), Rules(False, expired_ms), start=1) == expected
+
+
+def test_a_batch_that_cannot_be_unpacked_does_not_hide_the_other_partitions(monkeypatch):
+    mirror = ScriptedMirror(attach=False)
+    mirror.attach({"cleanup.policy": "compact"}, num_partitions=2, source_topic_id=bytes(16))
+    unreadable = bytearray(source_batch(0))
+    unreadable[CRC_AT + 5] |= LZ4  # The attributes name a codec, but the records are not compressed.
+    unreadable[CRC_AT : CRC_AT + 4] = crc32c(unreadable[CRC_AT + 4 :]).to_bytes(4)
+    for index, records in enumerate((bytes(unreadable), source_batch(0))):
+        assert not mirror.append(0, records, partition_index=index).error_code
+    client = connect(monkeypatch, mirror.cluster)
+
+    first, second = verify.verify(client, client, describe_mirrors(client), SimpleNamespace(add=lambda *_: None))
+
+    assert first.difference.startswith("it cannot be compared: the batch at offset 0")
+    assert (second.records, second.difference) == (1, "")
