@@ -31,7 +31,8 @@ _FIELD_OF_OPTION = {
     "awsRoleExternalId": "external_id",
     "awsStsRegion": "sts_region",
 }
-_OPTIONS_WITHOUT_EFFECT = ("awsDebugCreds", "awsMaxRetries", "awsMaxBackOffTimeMs")
+_OPTIONS_WITHOUT_EFFECT = ("awsDebugCreds", "awsMaxRetries", "awsMaxBackOffTimeMs", "awsAddDefaultProviders")
+"""As with awsAddDefaultProviders=false, this client uses no other credentials if a profile or a role fails."""
 
 
 class IamIdentity(NamedTuple):
@@ -72,6 +73,9 @@ def _identity_in(jaas_config: str) -> IamIdentity:
         raise ConfigError(jaas.JAAS, str(error)) from None
     if not options.keys() <= {*_FIELD_OF_OPTION, *_OPTIONS_WITHOUT_EFFECT}:
         raise ConfigError(jaas.JAAS, f"the IAM login supports only the options {', '.join(_FIELD_OF_OPTION)}")
+    forbids_default = options.get("awsAddDefaultProviders", "true").lower() != "true"
+    if forbids_default and options.keys().isdisjoint(("awsProfileName", "awsRoleArn")):
+        raise ConfigError(jaas.JAAS, "awsAddDefaultProviders leaves no credentials: add awsProfileName or awsRoleArn")
     for option in _FIELD_OF_OPTION:
         if options.get(option) == "":
             raise ConfigError(jaas.JAAS, f"{option} is empty")

@@ -13,7 +13,7 @@ import pytest
 
 from odradek.core.config.setting import ConfigError
 from odradek.io.client.errors import ClientError
-from odradek.io.client.msk import region_in
+from odradek.io.client.msk import iam_identity, region_in
 from odradek.io.client.security import EXTENSIONS, ClientSecurity, parse_extensions
 from tests.support.mock_msk import hosted_broker
 
@@ -112,3 +112,11 @@ def test_wrong_properties_are_refused_without_repeating_a_secret(properties, mes
 )
 def test_the_region_comes_from_the_host_name(host, region):
     assert region_in(host) == region
+
+
+def test_the_default_credentials_can_be_forbidden_if_others_are_named():
+    module = 'software.amazon.msk.auth.iam.IAMLoginModule required awsAddDefaultProviders="false" {};'
+
+    assert iam_identity({"sasl.jaas.config": module.format('awsProfileName="shop"')}).profile == "shop"
+    with pytest.raises(ConfigError, match="leaves no credentials"):
+        iam_identity({"sasl.jaas.config": module.format("")})
