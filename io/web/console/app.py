@@ -40,6 +40,7 @@ from odradek.io.web.console.pages import (
     topic_forms,
     topics,
     transactions,
+    user_forms,
 )
 from odradek.io.web.console.pool import Pool
 from odradek.io.web.console.rendering import HERE
@@ -109,10 +110,13 @@ PAGES: dict[str, tuple[Callable[[Visit], Response], Needs]] = {
     "schemas": (schemas.listed, Needs.NOTHING),
     "schema": (schemas.single, Needs.NOTHING),
     "register-schema": (schema_forms.register, Needs.WRITES),
+    "delete-subject": (schema_forms.delete, Needs.WRITES),
     "set-compatibility": (schema_forms.compatibility, Needs.WRITES),
     "transactions": (transactions.listed, Needs.NOTHING),
     "mirrors": (mirrors.listed, Needs.NOTHING),
     "users": (access.users, Needs.NOTHING),
+    "create-user": (user_forms.create, Needs.WRITES),
+    "delete-user": (user_forms.delete, Needs.WRITES),
     "acls": (access.acls, Needs.NOTHING),
     "create-acl": (acl_forms.create, Needs.WRITES),
     "delete-acl": (acl_forms.delete, Needs.WRITES),

@@ -3,6 +3,7 @@ and shows no error."""
 
 from collections.abc import Callable, Iterable
 from enum import IntEnum
+from typing import NamedTuple
 
 from starlette.responses import Response
 
@@ -13,6 +14,7 @@ from odradek.io.client.admin.acls import list_acls
 from odradek.io.client.admin.quotas import list_quotas
 from odradek.io.client.errors import ClientError
 from odradek.io.web.console.listing import listing
+from odradek.io.web.console.rendering import url
 from odradek.io.web.console.survey import is_unavailable
 from odradek.io.web.console.visit import Visit
 from odradek.io.web.console.wording import number, sentence, size
@@ -21,13 +23,22 @@ Rows = Iterable[tuple[str, ...]]
 ACL_COLUMNS = ("Principal", "Permission", "Resource", "Operation", "From")
 
 
+class Forms(NamedTuple):
+    """The links with which a visitor adds a row to a table, and deletes one."""
+
+    create_label: str
+    create_url: str
+    delete_url: Callable[[tuple[str, ...]], str]
+
+
 def users(visit: Visit) -> Response:
     def rows(client: Client) -> Rows:
         for name, mechanisms in client_users.users(client).items():
             yield name, ", ".join(sorted(mechanisms))
 
     empty = "No users", "This page lists SCRAM users, such as those of “odradek user”."
-    return _page(visit, ("User", "Mechanisms"), rows, empty)
+    forms = Forms("Create a user", "create-user", lambda row: url("delete-user", name=row[0]))
+    return _page(visit, ("User", "Mechanisms"), rows, empty, forms)
 
 
 def acls(visit: Visit) -> Response:
@@ -37,7 +48,8 @@ def acls(visit: Visit) -> Response:
         entries.update({acl_cells(acl): acl for acl in list_acls(client)})
         return entries
 
-    return _page(visit, ACL_COLUMNS, rows, ("No ACLs", "The command “odradek acl” creates them."), entries)
+    forms = Forms("Create an ACL", "create-acl", lambda row: url("delete-acl", **entries[row]._asdict()))
+    return _page(visit, ACL_COLUMNS, rows, ("No ACLs", "The command “odradek acl” creates them."), forms)
 
 
 def acl_cells(acl: Acl) -> tuple[str, ...]:
@@ -64,17 +76,17 @@ def _page(
     columns: tuple[str, ...],
     read: Callable[[Client], Rows],
     empty: tuple[str, str],
-    acls: dict[tuple[str, ...], Acl] | None = None,
+    forms: Forms | None = None,
 ) -> Response:
     """Render a page with the table of users, ACLs or quotas that `read` fetches. `empty` is the title and the text to
-    show if there are no rows. `acls` maps each row to its ACL, if the rows can be edited."""
+    show if there are no rows."""
     try:
         with visit.client() as client:
             rows = sorted(read(client))
     except ClientError as error:
-        rows, empty, acls = [], unavailable(error), None
+        rows, empty, forms = [], unavailable(error), None
     table = listing(visit, rows, name=" ".join)
-    return visit.render("access", columns=columns, table=table, empty=empty, acls=acls if visit.may_write else None)
+    return visit.render("access", columns=columns, table=table, empty=empty, forms=forms if visit.may_write else None)
 
 
 def unavailable(error: ClientError) -> tuple[str, str]:

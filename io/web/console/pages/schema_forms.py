@@ -1,4 +1,4 @@
-"""The forms that register a schema and set the compatibility of a subject.
+"""The forms that register a schema, set the compatibility of a subject, and delete a subject.
 
 Invariant: the registry changes only after a confirmation.
 """
@@ -61,3 +61,16 @@ def compatibility(visit: Visit) -> Response:
         return visit.done(f"Set the compatibility of {subject} from {old} to {level}.", url("schema", subject=subject))
 
     return visit.form("set_compatibility", act, subject=subject, old=old, levels=LEVELS)
+
+
+def delete(visit: Visit) -> Response:
+    """Serve the form for the soft deletion of a subject, which keeps its schemas available by their ids."""
+    registry = registry_of(visit)
+    subject = visit.required("subject")
+
+    def act() -> Response:
+        visit.confirm(subject)
+        registry.delete(subject)
+        return visit.done(f"Deleted subject {subject}.", url("schemas"))
+
+    return visit.form("delete_subject", act, subject=subject, versions=registry.versions(subject))

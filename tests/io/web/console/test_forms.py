@@ -90,6 +90,30 @@ def test_an_acl_is_created_and_only_that_one_is_deleted(world):
     assert [one.name for one in list_acls(world.client)] == ["orders"]
 
 
+def test_a_user_is_created_once_and_deleted_and_no_page_shows_the_password(world):
+    create = partial(ask, f"{world.url}/create-user")
+    form = {"name": MARKUP, "password": "hunter2", "repeated": "hunter2"}
+    pages = [create(form | {"repeated": "hunter3"}), create(form), create(form), ask(f"{world.url}/users")]
+    assert [page.status for page in pages] == [400, 303, 409, 200]
+    assert not any(b"hunter" in page.body or b"<img src=x" in page.body for page in pages)
+    link = f"{world.url}/" + html.unescape(re.findall(r'href="(delete-user[^"]*)', pages[-1].body.decode())[0])
+    assert [ask(link, fields).status for fields in ({}, {"confirm": MARKUP})] == [400, 303]
+    assert world.client.list_users() == {}
+
+
+def test_a_deleted_subject_leaves_its_schema_readable_by_id(world):
+    prefix = register(world.registry.url, "gone-value", STOCK % "float")
+    delete = partial(ask, f"{world.url}/delete-subject?subject=gone-value")
+    assert [delete({"confirm": typed}).status for typed in ("", "gone-value", "gone-value")] == [400, 303, 404]
+    assert "float" in ask(f"{world.url}/schema?id={int.from_bytes(prefix)}").text
+
+
+def test_the_review_of_a_shorter_retention_counts_the_messages_that_it_deletes(world):
+    topic(world.client, "history", [record(b"old", ms=1000), record(b"new")], retention_ms=-1)
+    review = ask(f"{world.url}/change-setting?topic=history&setting=retention.ms", {"value": "3d"})
+    assert "deletes about 1 of its 2 records" in review.text
+
+
 def test_an_incompatible_schema_is_registered_only_after_the_level_allows_it(world):
     name = "a/b ü-value"
     form = {"subject": name, "confirm": name, "schema": STOCK % "int"}
