@@ -8,6 +8,7 @@ import os
 import ssl
 
 from odradek.io.base.errors import Failed, Usage
+from odradek.io.base.reloading import Reloading
 from odradek.io.cli.terminal import Parser
 from odradek.io.web.site import Site, bound
 from odradek.io.web.users import read_users
@@ -37,9 +38,21 @@ def site(args: argparse.Namespace) -> Site:
     for name in args.allow_host:
         if ":" in name or "/" in name:
             raise Usage(f"--allow-host: {name!r} is not a host name: leave out the scheme and the port")
-    tls = None if args.https_cert is None else _tls(args.https_cert, args.https_key)
-    users = None if args.users is None else read_users(args.users)
+    tls = None if args.https_cert is None else _renewing_tls(args.https_cert, args.https_key)
+    users = None if args.users is None else Reloading([args.users], lambda: read_users(args.users), Failed)
     return Site(bound(args.listen), tls, users, tuple(name.lower() for name in args.allow_host))
+
+
+def _renewing_tls(cert: str, key: str | None) -> ssl.SSLContext:
+    """Return a context with which each handshake uses the newest certificate in these files."""
+    contexts = Reloading([cert, key], lambda: _tls(cert, key), Failed)
+
+    def choose(connection: ssl.SSLObject | ssl.SSLSocket, server_name: str | None, first: object) -> None:
+        connection.context = contexts.current()
+
+    context = contexts.current()
+    context.sni_callback = choose  # OpenSSL also calls it for a client that sends no server name.
+    return context
 
 
 def _tls(cert: str, key: str | None) -> ssl.SSLContext:

@@ -22,8 +22,9 @@ from odradek.core.security.sasl.exchange import LoginFailed, MechanismDisabled
 from odradek.core.security.sasl.proving import OwnCredentials
 from odradek.io.base.installer import install_command
 from odradek.io.base.oauth import TokenSource
+from odradek.io.base.reloading import Reloading
 from odradek.io.base.tls.contexts import client_context, reason
-from odradek.io.base.tls.stores import key_pair
+from odradek.io.base.tls.stores import FILES, key_pair
 from odradek.io.client.errors import ClientError, MechanismNotOffered, NotAuthenticated
 from odradek.io.client.link import Address
 from odradek.io.client.msk import MECHANISM, IamIdentity, as_oauthbearer, iam_identity
@@ -54,7 +55,7 @@ class ClientSecurity:
 
     def __init__(self, properties: Mapping[str, str]) -> None:
         texts = {ALIASES.get(name, name): text for name, text in properties.items()}
-        self._context: ssl.SSLContext | None = None
+        self._context: Reloading[ssl.SSLContext] | None = None
         self._credentials: OwnCredentials | None = None
         self._tokens: TokenSource | None = None
         self._iam_signer: IamSigner | None = None
@@ -64,7 +65,8 @@ class ClientSecurity:
                 texts = as_oauthbearer(texts)
             protocol, settings = _protocol(texts), ListenerSettings(texts)
             if "SSL" in protocol:
-                self._context = client_context(settings, key_pair(settings))
+                files = [settings[name] for name in FILES]
+                self._context = Reloading(files, lambda: client_context(settings, key_pair(settings)), ConfigError)
             if "SASL" in protocol:
                 self._prepare_login(texts, identity)
         except ConfigError as error:
@@ -89,7 +91,7 @@ class ClientSecurity:
     def wrap(self, sock: socket.socket, host: str) -> socket.socket:
         """Perform the TLS handshake on a socket, and return the TLS socket; without TLS, return the socket itself.
         Raises OSError."""
-        return sock if self._context is None else self._context.wrap_socket(sock, server_hostname=host)
+        return sock if self._context is None else self._context.current().wrap_socket(sock, server_hostname=host)
 
     def validity(self, sock: socket.socket) -> tuple[int, int] | None:
         """Return the start and the end of the validity period of the peer's verified certificate, in seconds since

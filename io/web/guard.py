@@ -16,6 +16,7 @@ from starlette.datastructures import Headers
 from starlette.responses import PlainTextResponse, Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
+from odradek.io.base.reloading import Reloading
 from odradek.io.web.site import Site
 from odradek.io.web.users import credentials
 
@@ -109,6 +110,8 @@ class Guard:
         login = credentials(authorization)
         if login is None:
             raise Rejected(401, "this server requires a user name and a password")
+        if isinstance(users, Reloading):
+            users = users.current()
         if not users.recognizes(*login):
             async with self._hashing:  # Wrong passwords occupy one thread at most.
                 if not users.recognizes(*login) and not await asyncio.to_thread(users.verify, *login):

@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from odradek.core.config.address import Address, parse_address
 from odradek.io.base.errors import Failed, Usage
+from odradek.io.base.reloading import Reloading
 from odradek.io.web.users import Users
 
 
@@ -18,7 +19,7 @@ class Site(NamedTuple):
 
     sock: socket.socket
     tls: ssl.SSLContext | None = None
-    users: Users | None = None
+    users: Users | Reloading[Users] | None = None
     """The users that may log in, or None if no login is required."""
     hosts: tuple[str, ...] = ()
     """The host names, in lower case, under which browsers may reach the server."""

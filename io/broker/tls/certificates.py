@@ -4,21 +4,17 @@ Open connections keep the certificates with which they began.
 Invariant: files that cannot be used never replace those in force.
 """
 
-import os
 import ssl
-from contextlib import suppress
 from datetime import UTC, datetime
 from time import monotonic
 
 from cryptography import x509
 
 from odradek.core.config.authentication import ListenerSettings
+from odradek.io.base.reloading import RETRY_S, file_stamps
 from odradek.io.base.tls.contexts import client_context, reason, server_context
 from odradek.io.base.tls.stores import FILES, TRUST_STORE, KeyPair, key_pair
 from odradek.io.broker.tls.stream import Engine
-
-RETRY_S = 30.0
-"""After this time, files that were refused are tried again: a certificate may have become valid."""
 
 ROUNDS = 4
 
@@ -85,12 +81,7 @@ class Certificates:
         return end if datetime.now(UTC) > end - (end - begin) / 10 else None
 
     def _file_stamps(self) -> list[tuple[int, int, int]]:
-        stamps = []
-        for path in filter(None, (self._settings[name] for name in FILES)):
-            with suppress(OSError, ValueError):
-                status = os.stat(path)
-                stamps.append((status.st_ino, status.st_size, status.st_ctime_ns))
-        return stamps
+        return file_stamps(self._settings[name] for name in FILES)
 
 
 def _check_renewal(settings: ListenerSettings, old: x509.Certificate, new: KeyPair) -> None:

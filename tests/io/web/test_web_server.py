@@ -15,8 +15,10 @@ from starlette.routing import Route
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.cli.terminal import Parser
 from odradek.io.cli.web_options import add_server_options, site
+from odradek.io.client.security import ClientSecurity
 from odradek.io.web import extras, guard, server
 from odradek.io.web.users import credentials, read_users
+from tests.support.pki import Authority
 
 
 async def echo(request):
@@ -129,3 +131,29 @@ def test_a_missing_extra_is_one_sentence(monkeypatch):
     monkeypatch.setattr(extras, "find_spec", lambda name: name != "uvicorn")
     with pytest.raises(Failed, match=r"pip install 'odradek\[registry\]'"):
         extras.require("registry", "odradek registry")
+
+
+def test_server_and_client_adopt_renewed_certificates_and_ignore_unusable_files(tmp_path, capsys):
+    def expiry():
+        with socket.create_connection(("127.0.0.1", port), 30) as plain, security.wrap(plain, "127.0.0.1") as secured:
+            return security.validity(secured)[1]
+
+    authority = Authority(tmp_path)
+    security = ClientSecurity({"ssl.ca.location": authority.file})
+    with running("--https-cert", authority.issue("web", days=2)) as port:
+        first = expiry()
+        authority.written("web", b"half a file")
+        assert expiry() == first
+        assert "the old one stays in force" in capsys.readouterr().err
+        Authority(tmp_path).issue("web", days=20)
+        assert expiry() > first
+
+
+def test_a_changed_file_of_users_takes_effect(tmp_path):
+    users = tmp_path / "users"
+    users.write_text("ann:old")
+    logins = [f"Basic {b64encode(login).decode()}" for login in (b"ann:old", b"ann:newer")]
+    with running("--users", str(users)) as port:
+        assert [ask(port, authorization=login)[0] for login in logins] == [200, 401]
+        users.write_text("ann:newer")
+        assert [ask(port, authorization=login)[0] for login in logins] == [401, 200]
