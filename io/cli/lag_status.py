@@ -6,7 +6,7 @@ Invariant: it waits only while a partition has had a lag at every reading, or ca
 
 import sys
 from collections.abc import Collection, Mapping
-from time import sleep
+from time import monotonic, sleep
 from types import MappingProxyType
 
 from odradek.io.cli.progress import StatusLine
@@ -28,13 +28,15 @@ def watched(client: Client, only: Collection[str] | None, seconds: float, stable
     partition has been behind at every reading."""
     monitor = Monitor(only=only, stable=stable)
     report = monitor.poll(client)
+    first_read_at = monotonic()
     open_cases = _behind(report)
     with StatusLine() as status:
         for done in range(1, WINDOW):
             if not open_cases and report.reading.all_groups:
                 break
             status.show(f"watching {len(open_cases)} partitions with a lag: reading {done} of {WINDOW}")
-            sleep(seconds / (WINDOW - 1))
+            # With thousands of groups, the readings themselves fill the time.
+            sleep(max(0.0, first_read_at + seconds * done / (WINDOW - 1) - monotonic()))
             complete, report = report.reading.all_groups, monitor.poll(client)
             open_cases = _behind(report) & open_cases if complete else _behind(report)
     for problem in report.reading.problems:
