@@ -151,7 +151,7 @@ class AuditLog:
         """Write everything that is held back, because the node halts."""
         for request in [request for requests in self.in_progress.values() for request in requests]:
             request.abandon("the node has stopped", out)
-        for limiter in (self._failed_logins, self._denials, self._other_floods, self._commits):
+        for limiter in (self._failed_logins, self._denials, self._commits, self._other_floods):
             limiter.flush(out)
 
 
