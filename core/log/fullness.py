@@ -29,7 +29,7 @@ the reserve alone frees enough space for a few appends."""
 
 FULL: Final = (
     "the disk is full: records are refused until there is room, and can still be read; free some space, or lower the"
-    " retention of topics"
+    " retention of topics, which deletes their oldest records for good"
 )
 SPACE_AVAILABLE: Final = "the disk has room again: records are accepted"
 

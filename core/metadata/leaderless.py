@@ -28,7 +28,7 @@ NO_LEADER: Final = (
 HAS_LEADER: Final = "a controller leads the cluster"
 FOREIGN: Final = (
     "a controller belongs to another cluster and rejects this node: if its address is right, format one of the two data"
-    " directories again, with the cluster id of the other (odradek format -t)"
+    " directories again, with the cluster id of the other (odradek format -t); all data in it must be deleted first"
 )
 NO_LONGER_FOREIGN: Final = "a controller belongs to this cluster now"
 

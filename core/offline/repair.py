@@ -253,7 +253,10 @@ class Repair:
             return "records of the metadata are lost: see `odradek log recover-quorum`, and then repair again"
         # A node cannot start without its metadata log, so the cluster could never be upgraded before that repair.
         if self._excludes_first_release(patch) and name != METADATA_LOG:
-            return "the first release cannot read a log with lost offsets: run `odradek cluster upgrade` first"
+            return (
+                "the first release cannot read a log with lost offsets: run `odradek cluster upgrade` first, "
+                "which ends the way back to the earlier release"
+            )
         return ""
 
     def _excludes_first_release(self, patch: LogPatch) -> bool:

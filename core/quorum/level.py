@@ -118,7 +118,8 @@ def require(image: Image, needed: int, what: str) -> None:
         raise Refused(
             ErrorCode.UNSUPPORTED_VERSION,
             f"{what} needs level {needed} of {FEATURE}, and this cluster has level {current(image)}: run "
-            "'odradek cluster upgrade' when every node runs the new release.",
+            "'odradek cluster upgrade' when every node runs the new release. "
+            "That ends the way back to the earlier release.",
         )
 
 

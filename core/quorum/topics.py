@@ -309,7 +309,8 @@ def _check_cluster_limit(view: View, count: int, created_before: int = 0) -> Non
         raise Refused(
             ErrorCode.POLICY_VIOLATION,
             f"The cluster has {view.image.partition_count} partitions and may have {view.limits.partitions_max}; "
-            f"{count} more are too many. Delete topics, use fewer partitions, or raise limits.partitions.",
+            f"{count} more are too many. Delete topics with their records, "
+            "use fewer partitions, or raise limits.partitions.",
         )
 
 

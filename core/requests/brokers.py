@@ -71,7 +71,10 @@ def _first_users(broker: Broker, image: Image, levels: tuple[Metadata, ...], out
         levelled.apply(record)
     if level.reached(levelled, level.SECURITY):
         return identity.users
-    out.note("--add-scram has no effect before 'odradek cluster upgrade'", level="error")
+    out.note(
+        "--add-scram has no effect before 'odradek cluster upgrade', which ends the way back to the earlier release",
+        level="error",
+    )
     return ()
 
 

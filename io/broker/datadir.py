@@ -80,8 +80,8 @@ def read_identity(path: str, node_id: int) -> Identity | None:
         return None
     if marker.get("node.id") != str(node_id):
         raise Unusable(
-            f"the data directory {path} belongs to node {marker.get('node.id')}, but this is node {node_id}: use "
-            "another directory, or set node.id"
+            f"the data directory {path} belongs to node {marker.get('node.id')}, but this is node {node_id}: "
+            "check that the right volume is mounted, and set node.id only if this process replaces that node"
         )
     directory_id = id_bytes(marker.get("directory.id", ""))
     cluster_id = marker.get("cluster.id", "")

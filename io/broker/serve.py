@@ -280,7 +280,8 @@ def _format(claim: DataDir, config: BrokerConfig, cluster_id: str | None, users:
     if not config.alone and not (cluster_id and (config.controller_quorum_voters or not config.controller_listeners)):
         raise CannotStart(
             f"the data directory {claim.path} is not formatted, but this node is part of a cluster: run odradek format "
-            "--config FILE --cluster-id ID first, with the same id for every node"
+            "--config FILE --cluster-id ID first, with the same id for every node. If this node has run before, "
+            "first check that its volume is mounted: after formatting, it starts without its records"
         )
     identity = new_identity(Random(os.urandom(32)))
     if users:

@@ -263,7 +263,9 @@ def _promote_options(argv: list[str]) -> argparse.Namespace:
     if args.force and (options.has_source(args) or args.acls or args.quotas or args.from_registry):
         raise Usage("--force asks no source: leave out --from…, --acls and --quotas, or --force")
     if not args.force and not options.has_source(args):
-        raise Usage("name the source with --from HOST:PORT; if it is gone, use --force")
+        raise Usage(
+            "name the source with --from HOST:PORT; if it is gone, use --force, which loses what was not copied"
+        )
     return args
 
 

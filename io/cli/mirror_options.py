@@ -111,7 +111,7 @@ def target_client(args: argparse.Namespace) -> Client:
         target.close()
         raise Failed(
             f"the cluster at {args.brokers} cannot hold mirrored topics: -b must name an Odradek of this release, "
-            "after odradek cluster upgrade"
+            "after odradek cluster upgrade, which ends the way back to the earlier release"
         )
     return target
 

@@ -148,7 +148,8 @@ class _Targets:
         if partition >= count and not (self._new[topic] and source is not None and self._grow(topic, partition + 1)):
             raise Failed(
                 f"topic {topic} has no partition {partition}: it has {count}; add partitions with "
-                "`odradek topic alter`, or let the keys choose with -p -1"
+                "`odradek topic alter` (that cannot be undone, moves keys, and stops stateful Kafka Streams "
+                "applications), or let the keys choose with -p -1"
             )
 
     def _grow(self, topic: str, count: int) -> bool:

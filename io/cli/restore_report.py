@@ -42,7 +42,10 @@ def damage_lines(damage: DamageReport) -> Iterator[str]:
     for span in merged_ranges(damage.lost):
         yield f"lost: {_described(span)}"
     for span in merged_ranges(damage.skipped_earlier):
-        advice = "an earlier run skipped them, but they can be read now: delete the topic, and restore it again"
+        advice = (
+            "an earlier run skipped them, but they can be read now: delete the topic, and restore it again, "
+            "which loses the records that were written since"
+        )
         yield f"lost: {_described(span)}; {advice}"
     for span in sorted(damage.in_doubt):
         yield f"aborted: a transaction in {_described(span)}, because its outcome may be among the lost offsets"

@@ -107,7 +107,9 @@ def restore(argv: list[str]) -> int:
             partitions = trash.restore_topic(connected, trash.restore_request(reports, item, name, not args.execute))
         except ClientError as error:
             if error.code == ErrorCode.TOPIC_ALREADY_EXISTS and item.deleted is not None:
-                raise ClientError(f"topic {name} exists: delete it first, or restore with --as NAME") from error
+                raise ClientError(
+                    f"topic {name} exists: delete it first with its records, or restore with --as NAME"
+                ) from error
             raise
         rows = [_restored_row(name, partition) for partition in partitions]
         show_rows(args.output, "TOPIC PARTITION NODE FIRST-OFFSET LAST-OFFSET GAP", rows)

@@ -67,26 +67,31 @@ def complaint_about(command):
     return printed.getvalue()
 
 
+@cache
 def messages():
-    """The texts of core/ and io/ except docstrings, with `{}` for each value that is filled in."""
-    for path in sorted([*(ROOT / "core").rglob("*.py"), *(ROOT / "io").rglob("*.py")]):
-        source = path.read_text("utf-8")
-        if "odradek " not in source.replace("odradek import", ""):
-            continue
-        nodes = list(ast.walk(ast.parse(source)))
-        skipped = {id(node.value) for node in nodes if isinstance(node, ast.Expr)}
-        skipped |= {id(part) for node in nodes if isinstance(node, ast.JoinedStr) for part in node.values}
-        for node in nodes:
-            if isinstance(node, ast.JoinedStr):
-                yield "".join(part.value if isinstance(part, ast.Constant) else "{}" for part in node.values)
-            elif isinstance(node, ast.Constant) and isinstance(node.value, str) and id(node) not in skipped:
-                yield node.value
+    """The texts of each file of core/ and io/ that may give advice, with their line numbers."""
+    paths = sorted([*(ROOT / "core").rglob("*.py"), *(ROOT / "io").rglob("*.py")])
+    sources = {path: path.read_text("utf-8") for path in paths}
+    advises = re.compile("odradek (?!import)|delete (it|the topic)|add partitions|lower the|--force")
+    return {path: list(texts_in(source)) for path, source in sources.items() if advises.search(source)}
+
+
+def texts_in(source):
+    """Yield the texts except docstrings, with `{}` for each value that is filled in."""
+    nodes = list(ast.walk(ast.parse(source)))
+    skipped = {id(node.value) for node in nodes if isinstance(node, ast.Expr)}
+    skipped |= {id(part) for node in nodes if isinstance(node, ast.JoinedStr) for part in node.values}
+    for node in nodes:
+        if isinstance(node, ast.JoinedStr):
+            yield node.lineno, "".join(part.value if isinstance(part, ast.Constant) else "{}" for part in node.values)
+        elif isinstance(node, ast.Constant) and isinstance(node.value, str) and id(node) not in skipped:
+            yield node.lineno, node.value
 
 
 @cache
 def recommended():
     """The commands in all messages."""
-    texts = list(messages())
+    texts = [text for of_file in messages().values() for _, text in of_file]
     quoted = {" ".join(found[2].split()) for text in texts for found in QUOTED.finditer(text)}
     quoted |= {text for text in texts if re.fullmatch(rf"odradek (?:{NAMES}) [a-z][^\n]* --?[a-z][^\n]*", text)}
     return quoted
@@ -102,6 +107,37 @@ def test_the_commands_that_messages_recommend_are_accepted_with_the_options_that
 
     assert len(quoted) > 20
     assert {command: complaint for command, complaint in complaints.items() if complaint} == {}
+
+
+CONSEQUENCES = {
+    "odradek cluster upgrade": "ends the way back",
+    "odradek mirror promote|promote --force": "for good",
+    "odradek (topic delete-records|topic keep-local|trash empty) .*--execute|lower the retention": "for good",
+    "odradek partition elect .*--unclean": "gives up|go to the trash",
+    "odradek txn abort": "never committed",
+    "odradek topic alter .*cleanup.policy": "deletes",
+    r"(?<!not )add partitions": "cannot be undone",
+    r"[:,] (and )?delete (it|the topic)\b": "with its records|loses the records",
+}
+"""The advice that cannot be undone, each with the words that name its consequence.  A command that only shows a plan
+without `--execute` names its consequence itself."""
+
+
+def test_advice_that_cannot_be_undone_comes_with_its_consequence():
+    """The consequence is in the same text, or in one that begins within the next lines."""
+    found = set()
+    lacking = []
+    for path, texts in messages().items():
+        for line, text in texts:
+            is_help = text.startswith("example") or re.fullmatch(r"odradek \w+ [\w-]+", text)
+            for advice, consequence in CONSEQUENCES.items():
+                if not is_help and re.search(advice, text):
+                    found.add(advice)
+                    if not any(re.search(consequence, other) for at, other in texts if line <= at <= line + 2):
+                        lacking.append(f"{path}:{line}: {text}")
+
+    assert lacking == []
+    assert found == CONSEQUENCES.keys()
 
 
 FILLED_IN = {

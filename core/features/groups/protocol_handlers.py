@@ -45,7 +45,8 @@ def check_feature(broker: Broker, what: str, feature: str) -> None:
     Odradek's own feature level, `odradek.version`, is not checked here: the node checks it before it calls a handler.
     """
     if not broker.metadata.image.features.get(feature):
-        raise Refused(ErrorCode.UNSUPPORTED_VERSION, f"{what} needs {feature}=1: run 'odradek cluster upgrade'.")
+        advice = "run 'odradek cluster upgrade', which ends the way back to the earlier release."
+        raise Refused(ErrorCode.UNSUPPORTED_VERSION, f"{what} needs {feature}=1: {advice}")
 
 
 def check_enabled(protocol: str, feature: str, broker: Broker) -> None:

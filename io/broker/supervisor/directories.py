@@ -54,7 +54,8 @@ def _check_first(claim: DataDir, nodes: Sequence[NodeSettings]) -> None:
     if claim.identity is None and not nodes[0].config.alone:
         raise Unusable(
             f"the data directory {claim.path} is not formatted, but the cluster has other machines: run odradek format "
-            "--config FILE --cluster-id ID first, with the same id on every machine"
+            "--config FILE --cluster-id ID first, with the same id on every machine. If this node has run before, "
+            "first check that its volume is mounted: after formatting, it starts without its records"
         )
     for node_id, path in further_nodes(claim.path).items():
         if all(node.config.node_id != node_id for node in nodes):

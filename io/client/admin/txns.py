@@ -204,7 +204,7 @@ def abort_hanging(client: Client, place: TopicPartition, start_offset: int) -> P
     if hanging is None:
         raise ClientError(
             f"the transaction at offset {start_offset} of {place} does not hang, its coordinator will end it: "
-            "`odradek txn abort ID` aborts all of it now"
+            "`odradek txn abort ID` aborts all of it now, and its records are then never committed"
         )
     marker = WritableTxnMarker(
         producer_id=hanging.producer_id,

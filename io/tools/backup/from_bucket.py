@@ -122,7 +122,10 @@ def check_sizes(plan: Restoration) -> None:
 def check(connected: Client, plan: Restoration, resume: bool) -> None:
     """Check that the new cluster can accept everything in the plan. Raises `Failed` or `ClientError` if it cannot."""
     if not has_mirrors(connected):
-        raise Failed("this cluster cannot keep offsets: it must be Odradek, after `odradek cluster upgrade`")
+        raise Failed(
+            "this cluster cannot keep offsets: it must be Odradek, after `odradek cluster upgrade`, "
+            "which ends the way back to the earlier release"
+        )
     try:
         missing = check_cluster(connected, plan.manifest, resume)
     except ClientError as error:
@@ -132,7 +135,10 @@ def check(connected: Client, plan: Restoration, resume: bool) -> None:
     begun = describe_mirrors(connected, plan.manifest.topics, partitions=False)
     for name in plan.manifest.topics:
         if name not in missing and (name not in begun or begun[name].source_topic_id != id_of(plan.origin(name))):
-            raise Failed(f"topic {name} exists, and was not restored from this bucket: delete it, or use --prefix")
+            raise Failed(
+                f"topic {name} exists, and was not restored from this bucket: "
+                "delete it with its records, or use --prefix"
+            )
     try:
         check_rules(connected, plan.rules)
     except ClientError as error:

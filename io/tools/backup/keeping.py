@@ -39,7 +39,9 @@ def keepable(
             if known.state != MIRRORING:
                 _require_unwritten(connected, name, manifest.topics[name].logs)
         elif known.state == MIRRORING:
-            raise Failed(f"topic {name} is a copy of {known.source_cluster_id}, not of this backup: delete it")
+            raise Failed(
+                f"topic {name} is a copy of {known.source_cluster_id}, not of this backup: delete it with its records"
+            )
     # A reset of a missing topic changes nothing, and needs the same rights.
     tried = alter_mirrors(connected, [MirrorChange(name=name, operation=RESET) for name in missing if keep_offsets])
     denied = [name for name, error in tried.errors.items() if is_denied(error)]
@@ -61,7 +63,9 @@ def _require_unwritten(connected: Client, name: str, logs: list[SavedLog]) -> No
 
 def foreign(partition: TopicPartition) -> Failed:
     """Return the error for a partition that has records which did not come from this backup."""
-    return Failed(f"{partition} has records that are not from this backup: stop its producers, and delete it")
+    return Failed(
+        f"{partition} has records that are not from this backup: stop its producers, and delete it with its records"
+    )
 
 
 def _origin(manifest: Manifest, name: str) -> str:

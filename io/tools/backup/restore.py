@@ -130,7 +130,10 @@ def check_cluster(connected: Client, manifest: Manifest, resume: bool) -> list[s
         if there is None:
             _create(connected, name, topic, topic.configs, dry=True)
         elif not resume:
-            raise Failed(f"topic {name} exists: delete it, use --prefix, or --resume after an interrupted restore")
+            raise Failed(
+                f"topic {name} exists: delete it with its records, "
+                "use --prefix, or --resume after an interrupted restore"
+            )
         elif len(there.partitions) != len(topic.logs):
             raise Failed(f"topic {name} has {len(there.partitions)} partitions, and {len(topic.logs)} in the backup")
     for name in manifest.groups:

@@ -73,7 +73,7 @@ def _lost(by_node: dict[int, list[UnreadableOffsets]], bucket: BucketState, mism
         advice = "Put the objects back from a version or a copy, and check the bucket's lifecycle rules. "
         if row.name.endswith(".log") and (row.topic, row.partition, row.first) in bucket.starts:
             command = f"odradek topic delete-records {shlex.quote(partition)} --before {row.end} --execute"
-            advice += f"Or give up the lost records at the start of the log: `{command}`."
+            advice += f"Or give up the lost records at the start of the log, for good: `{command}`."
         else:
             advice += f"Or save the records that are intact: `{_restore_command(bucket, row.topic)}`."
     return Finding(kinds.BUCKET_LOST, text, mismatch or advice, list(by_node))
@@ -119,7 +119,8 @@ def _disputed(node: int, bucket: BucketState) -> Finding:
     )
     advice = (
         "If there is a copy, stop it, and give it a folder of its own with `odradek log fork`. When only this cluster "
-        "uses the folder, delete description/ there, and restart the brokers one by one."
+        "uses the folder, delete description/ there, and restart the brokers one by one. "
+        "Until they have stored a new description, the cluster cannot be restored from the bucket."
     )
     return Finding(kinds.BUCKET_HELD, text, advice, [node])
 
@@ -129,7 +130,8 @@ def _held(node: int, bucket: BucketState, topic: str, number: int, why: str) -> 
     text = f"{partition} conflicts with the bucket, so it does not upload, and the cluster is not described: {why}"
     advice = (
         f"Save the bucket's version: `{_restore_command(bucket, topic)}`. Then go on with the local log: "
-        f"`odradek topic keep-local {shlex.quote(partition)} --execute`."
+        f"`odradek topic keep-local {shlex.quote(partition)} --execute`. "
+        "That removes the conflicting uploads from the bucket for good."
     )
     if topic.startswith(HIDDEN_NAME):
         advice = "A user who may describe the topic sees its name, and the commands that end the conflict."

@@ -208,7 +208,7 @@ def _is_hidden(evidence: Evidence, node: NodeEvidence) -> bool:
 
 
 def _disks(node: NodeEvidence) -> Iterator[Finding]:
-    advice = "Free space on it, enlarge it, or delete records: `odradek topic size` lists the largest topics."
+    advice = "Free space on it, enlarge it, or delete records for good: `odradek topic size` lists the largest topics."
     for disk in node.disks:
         name = f"the disk of node {node.id} ({disk.path})"
         if disk.failed:
@@ -267,7 +267,10 @@ def _upgrade(nodes: Sequence[NodeEvidence]) -> Iterator[Finding]:
             releases.setdefault(node.release, []).append(node.id)
     if len(releases) > 1:
         text = "; ".join(f"{release} on {_named('node', ids)}" for release, ids in sorted(releases.items()))
-        advice = "Upgrade the remaining nodes one at a time, then run `odradek cluster upgrade`."
+        advice = (
+            "Upgrade the remaining nodes one at a time, then run `odradek cluster upgrade`, "
+            "which ends the way back to the earlier release."
+        )
         yield Finding(kinds.UPGRADE, f"the nodes run different releases: {text}", advice)
         return
     for name in UPGRADED_FEATURES:
@@ -279,7 +282,10 @@ def _upgrade(nodes: Sequence[NodeEvidence]) -> Iterator[Finding]:
         if level < highest and not any(node.failure and node.broker for node in nodes):
             text = f"{name} is at level {level}, and the nodes support {highest}"
             yield Finding(
-                kinds.UPGRADE, text, "When you will not go back to the old release, run `odradek cluster upgrade`."
+                kinds.UPGRADE,
+                text,
+                "When you are content with this release, run `odradek cluster upgrade`, "
+                "which ends the way back to the earlier release.",
             )
 
 
@@ -383,7 +389,10 @@ def _hanging(evidence: Evidence) -> Iterator[Finding]:
         text = f"{_some(len(hanging), 'transaction')} that no coordinator will end, where read_committed stops: {where}"
         (topic, partition), offset = hanging[0].place, hanging[0].start_offset
         abort = f"odradek txn abort --topic={topic} --partition {partition} --start-offset {offset}"
-        advice = f"`odradek txn find-hanging` lists them, and `{abort}` ends the first."
+        advice = (
+            f"`odradek txn find-hanging` lists them, and `{abort}` ends the first. "
+            "Its records are then never committed."
+        )
         yield Finding(kinds.HANGING_TRANSACTION, text, advice, amount=len(hanging))
 
 

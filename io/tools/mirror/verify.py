@@ -33,7 +33,7 @@ for a subset of them."""
 
 SOURCE, TARGET = 0, 1
 SIDES = ("the source", "the copy")
-ANEW = "delete the topic here to copy it anew"
+ANEW = "delete the topic here to copy it anew, which loses the records that only the copy has"
 
 CATCH_UP_S = 0.2
 """If a transaction is open in the copy but has ended at the source, the comparison waits this long for the copy to

@@ -39,7 +39,10 @@ def prepare(client: Client, name: str) -> None:
     for setting in client.retry(lambda: topic_configs(client, [name]))[name]:
         if setting.name == "cleanup.policy" and setting.value != "compact":
             remedy = f"odradek topic alter {name} -c cleanup.policy=compact"
-            raise Failed(f"topic {name} has cleanup.policy={setting.value}, which would lose schemas: run `{remedy}`")
+            raise Failed(
+                f"topic {name} has cleanup.policy={setting.value}, which would lose schemas: run `{remedy}`. "
+                "If the topic has other data, that deletes all but the last record of each key"
+            )
 
 
 class Tail:

@@ -32,7 +32,8 @@ if TYPE_CHECKING:
 REFUSALS: Final = {
     w.MIRRORING: (
         ErrorCode.POLICY_VIOLATION,
-        "the topic is a mirror, or is being restored: it takes records after `odradek mirror promote`",
+        "the topic is a mirror, or is being restored: it takes records after `odradek mirror promote`, "
+        "which ends the copying for good",
     ),
     w.PROMOTING: (ErrorCode.LEADER_NOT_AVAILABLE, "the topic is being promoted, try again"),
 }

@@ -52,7 +52,10 @@ SESSION_ERRORS = (
     ErrorCode.INVALID_FETCH_SESSION_EPOCH,
     ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR,
 )
-DIFFERS = "delete the topic here to copy it anew, or keep it with promote --force"
+DIFFERS = (
+    "delete the topic here to copy it anew, which loses the records that only the copy has, "
+    "or keep it with promote --force, which ends the copying for good"
+)
 
 Shipped = dict[tuple[str, int], tuple[PartitionCopy, int, Offset, Offset]]
 """For each partition of an append: its copy, the copy's generation, and the offsets before and after the batches."""

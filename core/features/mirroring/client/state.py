@@ -113,7 +113,7 @@ class MirrorState(ScriptMachine):
         lasting = copy.halted or self.now.mono - copy.problem_since >= TRANSIENT_MS * MS
         if copy.running and copy.start > copy.source_start >= 0:
             missing = f"the copy lacks the offsets {copy.source_start} to {copy.start - 1}, which the source has"
-            return f"{missing}: delete the topic here to copy it anew"
+            return f"{missing}: delete the topic here to copy it anew, which loses the records that only the copy has"
         return copy.topic.problem or (copy.problem if lasting else "")
 
     def knows_settings(self, topic: TopicCopy) -> bool:

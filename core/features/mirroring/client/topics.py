@@ -63,7 +63,10 @@ def mismatch(source: SeenCluster, name: str, cluster_id: str, topic_id: TopicId)
     if source.id != cluster_id:
         return f"it is a copy from cluster {cluster_id}, and the source is cluster {source.id}"
     if name not in source.topics:
-        return "the source has deleted the topic, or hides it from this user: delete it here, or promote --force"
+        return (
+            "the source has deleted the topic, or hides it from this user: delete it here with its records, "
+            "or promote --force, which ends the copying for good"
+        )
     if topic_id not in (NO_TOPIC_ID, source.topics[name].id):
         return f"the source has deleted the topic and made it anew: {DIFFERS}"
     return ""

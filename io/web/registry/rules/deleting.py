@@ -62,7 +62,7 @@ def delete_version(call: Call) -> Change:
 def delete_context(call: Call) -> Change:
     context = context_named(call.path["context"])
     if call.state.within(qualified("", context)):
-        why = "delete its subjects permanently first"
+        why = "delete its subjects permanently first, after which their records cannot be decoded"
         raise RegistryError(Code.CONTEXT_NOT_EMPTY, f"The context '{brief(context)}' is not empty: {why}")
 
     return Change([Entry(context_entry(context).key)] if context in call.state.contexts else [], None)
