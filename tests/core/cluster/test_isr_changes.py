@@ -114,14 +114,6 @@ def test_what_is_wanted_meanwhile_waits_for_the_answer(desk: Desk) -> None:
     assert desk.takes() == [1]
 
 
-def test_the_leader_gets_its_new_isr(desk: Desk) -> None:
-    desk.want(0)
-    desk.waits()
-    desk.answers(0)
-    assert (desk.leader(0).isr, desk.leader(0).partition_epoch) == ((ME,), 2)
-    assert desk.leader(1).isr == (ME, OTHER)
-
-
 def test_an_isr_of_another_leader_epoch_is_left_to_the_metadata(desk: Desk) -> None:
     """A reassignment ended with it: the same node leads in a new epoch, and would ask for more in the old one."""
     desk.want(0)

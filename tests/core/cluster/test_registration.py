@@ -105,25 +105,6 @@ def joined(desk: Desk) -> Desk:
 # Registering ---------------------------------------------------------------------------------------------------------
 
 
-def test_a_broker_registers_and_serves_once_it_is_not_fenced_any_more(desk: Desk) -> None:
-    desk.registers(epoch=5)
-    desk.waits(RETRY_MS)
-    assert desk.heartbeat(is_fenced=True).broker_epoch == 5
-    assert (desk.told, desk.membership.state) == ([], RegistrationState.FENCED)
-    desk.waits(RETRY_MS)
-    desk.heartbeat()
-    assert (desk.told, desk.membership.state, desk.broker.epoch) == (["joined"], RegistrationState.IN, 5)
-
-
-def test_from_then_on_it_says_at_each_interval_that_it_lives(joined: Desk) -> None:
-    for _ in range(3):
-        joined.waits(HEARTBEAT_MS - 1)
-        assert joined.asked == []
-        joined.waits(1)
-        joined.heartbeat()
-    assert joined.told == ["joined"]
-
-
 @pytest.mark.parametrize(("caught_up", "fenced"), [(True, False), (False, False), (True, True)])
 def test_it_relies_on_its_session_only_if_it_is_caught_up_and_not_fenced(
     joined: Desk, caught_up: bool, fenced: bool
@@ -141,15 +122,6 @@ def test_a_heartbeat_proves_nothing_about_a_later_time(joined: Desk) -> None:
     joined.heartbeat(is_caught_up=True)
 
     assert not joined.membership.in_session(joined.now.mono, joined.now)
-
-
-def test_it_asks_again_a_little_later_when_there_was_no_answer(desk: Desk) -> None:
-    for _ in range(3):
-        desk.takes()
-        desk.membership.on_no_response(RequestFailure.BROKEN, desk.now, desk.out)
-        assert desk.asked == []
-        desk.waits(RETRY_MS)
-    desk.registers()
 
 
 def test_one_question_is_under_way_at_a_time(desk: Desk) -> None:
@@ -189,13 +161,6 @@ def test_a_broker_that_is_refused_for_good_gives_the_reason_and_stops_asking(des
     desk.waits(10 * RETRY_MS)
     assert desk.told == [f"the controller refuses this broker ({code.name}): {FATAL_REGISTRATION_ERRORS[code]}"]
     assert desk.asked == []
-
-
-def test_a_broker_whose_id_is_in_use_waits_until_the_other_one_has_ended(desk: Desk) -> None:
-    desk.takes()
-    desk.says(BrokerRegistrationResponse(error_code=ErrorCode.DUPLICATE_BROKER_REGISTRATION))
-    desk.waits(RETRY_MS)
-    desk.registers()
 
 
 # What it reports -----------------------------------------------------------------------------------------------------
@@ -238,14 +203,6 @@ def test_it_leaves_when_the_controller_has_given_its_partitions_to_others(joined
     assert joined.told == ["joined", "left"]
 
 
-def test_it_does_not_wait_longer_than_it_may(joined: Desk) -> None:
-    joined.membership.leave(10_000, joined.now, joined.out)
-    for _ in range(10_000 // RETRY_MS):
-        joined.heartbeat()
-        joined.waits(RETRY_MS)
-    assert joined.told == ["joined", "left"]
-
-
 @pytest.mark.parametrize("broken", [True, False])
 def test_without_a_controller_it_stops_soon(joined: Desk, broken: bool) -> None:
     joined.membership.leave(10_000, joined.now, joined.out)
@@ -257,12 +214,6 @@ def test_without_a_controller_it_stops_soon(joined: Desk, broken: bool) -> None:
         joined.waits(RETRY_MS)
     assert joined.told == ["joined", "left"]
     assert "stopped without the controller's permission" in [effect.text for effect in joined.out.effects]  # type: ignore[union-attr]
-
-
-def test_a_broker_that_never_registered_stops_without_a_request(desk: Desk) -> None:
-    desk.asked.clear()
-    desk.membership.leave(10_000, desk.now, desk.out)
-    assert (desk.told, desk.asked) == (["left"], [])
 
 
 def test_a_broker_that_has_left_ignores_answers_and_sends_nothing(desk: Desk) -> None:

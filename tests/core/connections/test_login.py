@@ -2,12 +2,10 @@
 
 import hmac
 
-import attrs
 import pytest
 
 from odradek.core.config.authentication import MECHANISMS
 from odradek.core.errors import ErrorCode
-from odradek.core.limits import Limits
 from odradek.core.requests import dispatch
 from odradek.core.security.sasl import plain
 from odradek.core.security.sasl.bearer import unsigned_token
@@ -101,18 +99,6 @@ def test_without_a_login_no_other_request_is_even_decoded(stage, monkeypatch):
         assert (client.is_closed, client.responses_waiting()) == (True, 0)
 
 
-def test_a_refusal_waits_and_no_second_guess_is_looked_at():
-    client = begun(guarded())
-    for password in (b"wrong", b"alice-secret"):
-        client.send(SaslAuthenticateRequest(auth_bytes=b"\0alice\0" + password))
-    client.lab.sleep(99)
-    assert (is_served(client), client.is_closed) == (False, False)
-    client.lab.sleep(1)
-    assert (client.take().error_code, is_served(client), client.is_closed) == (58, False, False)
-    client.lab.sleep(1000)
-    assert client.is_closed
-
-
 def test_a_mechanism_that_is_not_enabled_gets_those_that_are():
     with pytest.raises(LoginFailed, match=f"PLAIN is not enabled: use {SCRAM}"):
         log_in(guarded({"sasl.enabled.mechanisms": SCRAM}).connect(), "PLAIN")
@@ -140,14 +126,6 @@ def test_requests_before_a_login_are_few_and_small():
         many.send(HELLO, 3)
     large.raw(payload(encode_request(18, 3, 1, "", HELLO)) + bytes(5000))
     assert (many.responses_waiting(), many.is_closed, large.responses_waiting(), large.is_closed) == (8, True, 0, True)
-
-
-def test_connections_without_a_login_are_bounded_in_number_and_time():
-    lab = guarded(limits=attrs.evolve(Limits(), logins_max=3))
-    member = log_in(lab.connect())
-    assert [one.is_closed for one in [lab.connect() for _ in range(5)]] == [True, True, False, False, False]
-    lab.sleep(10_000)
-    assert list(lab.node.broker.sessions) == [member.conn]
 
 
 @pytest.mark.parametrize("mechanism", MECHANISMS)

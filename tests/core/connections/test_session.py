@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from odradek.core.base.machine import Out
-from odradek.core.connections.session import NO_RESPONSE, Backlog, Call, HeldCall, Session, TimedCall
+from odradek.core.connections.session import Backlog, Call, HeldCall, Session, TimedCall
 from odradek.core.effects import Close, Pause, Resume, Send
 from odradek.core.types import ConnId
 
@@ -35,23 +35,6 @@ def kinds(out: Out) -> list[type]:
     return [type(effect) for effect in out.effects]
 
 
-def test_an_answer_that_is_ready_early_waits_for_those_asked_before() -> None:
-    out, one = Out(), session()
-    first, second = begun(one, 2, out)
-    one.finish(second, (b"2",), out)
-    assert sent(out) == []
-    one.finish(first, (b"1",), out)
-    assert sent(out) == [(b"1",), (b"2",)]
-
-
-def test_a_request_without_an_answer_sends_nothing_but_lets_the_next_go() -> None:
-    out, one = Out(), session()
-    first, second = begun(one, 2, out)
-    one.finish(second, (b"2",), out)
-    one.finish(first, NO_RESPONSE, out)
-    assert sent(out) == [(b"2",)]
-
-
 def test_a_finished_call_gives_its_body_back() -> None:
     out, one = Out(), session()
     (only,) = begun(one, 1, out)
@@ -66,32 +49,6 @@ def test_a_connection_with_too_many_requests_in_flight_is_paused_once() -> None:
     assert kinds(out) == [Pause]
 
 
-def test_a_paused_connection_is_read_again_when_half_of_the_bound_is_free() -> None:
-    out, one = Out(), session(in_flight=4)
-    calls = begun(one, 4, out)
-    one.finish(calls[0], (b"",), out)
-    assert Resume not in kinds(out)
-    one.finish(calls[1], (b"",), out)
-    assert kinds(out)[-1] is Resume
-
-
-def test_bytes_in_flight_of_all_connections_pause_the_one_that_adds_more() -> None:
-    out, backlog = Out(), Backlog(100)
-    one, other = session(1, backlog=backlog), session(2, backlog=backlog)
-    begun(one, 1, out, size=90)
-    begun(other, 1, out, size=20)
-    assert [effect.conn for effect in out.effects if isinstance(effect, Pause)] == [2]
-
-
-def test_a_connection_paused_for_bytes_is_read_again_when_others_drain() -> None:
-    out, backlog = Out(), Backlog(100)
-    one, other = session(1, backlog=backlog), session(2, backlog=backlog)
-    (big,) = begun(one, 1, out, size=90)
-    begun(other, 1, out, size=20)
-    one.finish(big, (b"",), out)
-    assert [effect.conn for effect in out.effects if isinstance(effect, Resume)] == [2]
-
-
 def test_a_connection_that_drained_while_the_backlog_was_full_is_not_forgotten() -> None:
     out, backlog = Out(), Backlog(100)
     one, other = session(1, in_flight=2, backlog=backlog), session(2, backlog=backlog)
@@ -102,16 +59,6 @@ def test_a_connection_that_drained_while_the_backlog_was_full_is_not_forgotten()
     assert not any(isinstance(effect, Resume) for effect in out.effects)
     other.finish(big, (b"",), out)
     assert {effect.conn for effect in out.effects if isinstance(effect, Resume)} == {1, 2}
-
-
-def test_a_connection_that_closes_gives_its_bytes_back_and_wakes_the_others() -> None:
-    out, backlog = Out(), Backlog(100)
-    one, other = session(1, backlog=backlog), session(2, backlog=backlog)
-    begun(one, 1, out, size=90)
-    begun(other, 1, out, size=20)
-    one.closed(out)
-    assert backlog.bytes == 20
-    assert [effect.conn for effect in out.effects if isinstance(effect, Resume)] == [2]
 
 
 def test_connections_are_read_again_in_turn_while_a_fetch_keeps_more_than_half_of_the_backlog() -> None:

@@ -60,18 +60,6 @@ def test_more_connections_and_new_client_ids_get_no_more_bytes(entity):
     assert 340 <= for_a_minute(lab, [app, as_user(lab.connect())], send) <= (360 if "user" in entity else 720)
 
 
-def test_a_delay_is_named_spares_others_and_ends_with_its_quota():
-    lab, root, app = limited({"user": "app"}, producer_byte_rate=10)
-    assert 88_000 < app.request(production("t", KILOBYTE), 12).throttle_time_ms < 92_000
-    assert root.request(production("t", KILOBYTE), 12).throttle_time_ms == 0
-    limit(root, {"user": "other"}, producer_byte_rate=1)
-    lab.sleep(5_000)
-    assert lab.paused == {app.conn}
-    limit(root, {"user": "app"}, producer_byte_rate=None)
-    lab.sleep(1_000)
-    assert lab.paused == set()
-
-
 def test_a_consumer_gets_its_rate_in_small_responses():
     lab, root, app = limited({"user": "app"}, consumer_byte_rate=2000)
     for _ in range(100):

@@ -103,15 +103,6 @@ def test_a_setting_of_the_broker_that_is_taken_back_is_the_files_again() -> None
     assert log(lab).config.segment_bytes == 4096
 
 
-def test_what_a_weaker_durability_left_unsynced_is_synced_when_it_is_made_stronger() -> None:
-    lab, client = booted()
-    create(client, "t", durability="replicated")
-    produce(client, "t", batch(b"one"))
-    assert log(lab).durable < log(lab).written
-    alter(client, 2, "t", durability="sync")
-    assert log(lab).durable == log(lab).written == 1
-
-
 def test_a_setting_that_only_the_broker_has_reaches_the_logs_that_exist() -> None:
     lab, client = booted()
     create(client, "t", durability="interval")

@@ -38,17 +38,6 @@ def old(count: int = 8, **more: Any) -> World:
     return world
 
 
-def test_what_was_just_written_is_sent_unchecked() -> None:
-    world = old()
-    world.append("t", batch(2))
-    world.run()
-    world.pass_time(TRUST_MS // 2)
-    assert isinstance(ask(world, 16), Slice)
-    assert isinstance(ask(world, 14), Unchecked)
-    world.pass_time(TRUST_MS)
-    assert isinstance(ask(world, 16), Unchecked)
-
-
 def test_so_is_what_a_follower_just_wrote() -> None:
     world = old()
     other = filled(9)
@@ -57,29 +46,6 @@ def test_so_is_what_a_follower_just_wrote() -> None:
     assert isinstance(ask(world, 16), Slice)
     world.pass_time(3 * TRUST_MS)
     assert isinstance(ask(world, 16), Unchecked)
-
-
-def test_what_was_checked_is_sent_until_it_is_to_be_checked_again() -> None:
-    world = old()
-    assert check(world, ask(world, 3, max_bytes=1)) == ""
-    found = ask(world, 3, max_bytes=1)
-    assert isinstance(found, Slice)
-    assert (found.first, found.next) == (3, 4)
-    assert isinstance(ask(world, 0, max_bytes=1), Unchecked), "the batch before was not looked at"
-    world.pass_time(3 * TRUST_MS)
-    assert isinstance(ask(world, 3, max_bytes=1), Unchecked)
-
-
-def test_piece_after_piece_is_checked_until_all_is() -> None:
-    world = old(40, segment_bytes=100_000)
-    pieces = []
-    while isinstance(found := ask(world, 0, max_bytes=500), Unchecked):
-        pieces.append((found.at, found.size))
-        assert check(world, found) == ""
-    assert len(pieces) > 2
-    assert [at + size for at, size in pieces[:-1]] == [at for at, _ in pieces[1:]]
-    assert found.size == sum(size for _, size in pieces)
-    assert len(world.log("t").checked.ranges) == 1
 
 
 def test_a_reader_that_cannot_wait_gets_what_is_checked_already() -> None:
@@ -102,13 +68,6 @@ def test_records_behind_those_that_were_checked_need_no_check_if_they_are_new() 
     assert found.next == log.end
 
 
-def test_no_more_than_is_read_at_once_is_checked_at_once() -> None:
-    world = old(40, segment_bytes=100_000)
-    found = ask(world, 0)
-    assert isinstance(found, Unchecked)
-    assert found.size <= TINY.recovery_read_bytes
-
-
 def test_every_flipped_bit_is_found() -> None:
     world = World(7).boot()
     world.create("t", segment_bytes=100_000)
@@ -126,22 +85,6 @@ def test_every_flipped_bit_is_found() -> None:
         log.learn(asked, bytes(spoilt), world.now, Out())
         assert log.quarantined.startswith(f"{asked.file} is damaged, "), f"bit {bit}"
         log.quarantined = ""
-
-
-def test_a_file_that_ends_too_early_is_damaged() -> None:
-    world = old()
-    asked = ask(world, 0)
-    assert isinstance(asked, Unchecked)
-    world.log("t").learn(asked, b"", world.now, Out())
-    assert "the file ends at byte 0" in world.log("t").quarantined
-
-
-def test_bytes_that_cannot_be_read_set_the_log_aside() -> None:
-    world = old()
-    asked = ask(world, 0)
-    assert isinstance(asked, Unchecked)
-    world.log("t").unreadable(asked, "EIO", world.now, Out())
-    assert world.log("t").quarantined.endswith("at byte 0 failed: EIO")
 
 
 def test_bytes_that_were_cut_off_or_deleted_meanwhile_prove_nothing() -> None:

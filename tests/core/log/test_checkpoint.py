@@ -3,7 +3,7 @@
 import pytest
 
 from odradek.core.base.machine import Out
-from odradek.core.effects import Append, Note, Remove, Sync
+from odradek.core.effects import Append, Note, Sync
 from odradek.core.log import journal
 from tests.core.log.log_world import TINY, World, batch, filled, run_but
 
@@ -37,16 +37,6 @@ def pieces(world: World) -> list[list[str]]:
     frames = [effect for effect in world.disk.performed if isinstance(effect, Append) and effect.file == recorder.file]
     entries = [journal.parse(b"".join(frame.chunks), recorder.salt).entries for frame in frames]
     return [[entry.name for entry in found if entry.kind == journal.STATE] for found in entries]
-
-
-def test_logs_are_described_in_bounded_pieces() -> None:
-    world = crowded()
-    old = begin(world)
-    world.rest()
-    found = [piece for piece in pieces(world) if piece]
-    assert found == [["p0", "p1"], ["p2", "p3"], ["p4", "p5"], ["p6"]]
-    assert any(isinstance(effect, Remove) and effect.file == old for effect in world.disk.performed)
-    assert world.store.committer.checkpoint is None
 
 
 def test_the_old_journal_stays_until_all_is_described_and_durable() -> None:

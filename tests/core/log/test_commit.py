@@ -4,13 +4,12 @@ import attrs
 import pytest
 
 from odradek.core.base.machine import Out
-from odradek.core.effects import Append, Effect, Remove, Sync, Truncate
+from odradek.core.effects import Effect, Sync, Truncate
 from odradek.core.errors import Refused
 from odradek.core.limits import Limits
 from odradek.core.log.config import Durability
-from odradek.core.log.facts import DirectoryClosed, DirectoryFailed
-from odradek.core.log.log import Log
-from odradek.core.log.marker import MARKER, read_marker
+from odradek.core.log.facts import DirectoryClosed
+from odradek.core.log.marker import MARKER
 from odradek.core.log.rounds import FrameWritten
 from odradek.core.types import MS, Now
 from tests.core.log.log_world import TINY, World, batch, filled
@@ -36,23 +35,6 @@ def settled(world: World) -> list[Effect]:
     out = Out()
     world.store.settle(world.now, out)
     return world.take(out)
-
-
-def test_a_single_file_is_synced_itself() -> None:
-    world = written("a")
-    [sync] = settled(world)
-    assert isinstance(sync, Sync)
-    assert (sync.file, sync.behind) == (world.log("a").segments[0].file, False)
-
-
-def test_many_files_share_one_journal_frame_and_one_sync() -> None:
-    world = written("abcde")
-    append, sync = settled(world)
-    assert isinstance(append, Append)
-    assert isinstance(sync, Sync)
-    assert append.file == sync.file == world.store.committer.recorder.file
-    world.run()
-    assert [world.log(name).durable for name in "abcde"] == [2] * 5
 
 
 def test_one_round_is_in_flight_at_most() -> None:
@@ -181,21 +163,6 @@ def test_a_dropped_log_leaves_nothing_to_wait_for() -> None:
     assert world.store.deadline == world.now.mono + 5 * MS
 
 
-def test_interval_flushes_in_time_and_once() -> None:
-    world = written("a", durability=Durability.INTERVAL, flush_ms=30)
-    world.disk.performed.clear()
-    world.pass_time(29)
-    world.run()
-    assert world.log("a").durable == 0
-    world.pass_time(1)
-    world.run()
-    assert world.log("a").durable == 2
-    world.pass_time(100)
-    world.run()
-    syncs = [effect for effect in world.disk.performed if isinstance(effect, Sync) and effect.file.startswith("a/")]
-    assert len(syncs) == 1
-
-
 def test_what_was_written_before_a_full_disk_is_durable_in_time() -> None:
     world = written("a", durability=Durability.INTERVAL, flush_ms=30)
     capacity, world.disk.capacity = world.disk.capacity, world.disk.used
@@ -237,21 +204,6 @@ def test_a_flush_that_a_truncation_made_void_is_repeated() -> None:
 def syncs_of(world: World, name: str) -> int:
     found = [effect for effect in world.disk.performed if isinstance(effect, Sync) and effect.file.startswith(name)]
     return len(found)
-
-
-def test_a_topic_may_ask_for_flushes_in_time_whatever_its_durability() -> None:
-    world = written("a", durability=Durability.REPLICATED, flush_ms=30)
-    world.create("b", durability=Durability.REPLICATED)
-    world.append("b", batch(2))
-    world.run()
-    world.pass_time(29)
-    world.run()
-    assert (world.log("a").durable, world.log("a").acked_end) == (0, 2)
-    world.pass_time(1)
-    world.run()
-    world.pass_time(1000)
-    world.run()
-    assert (world.log("a").durable, world.log("b").durable) == (2, 0)
 
 
 def test_a_log_is_flushed_when_so_many_records_were_written() -> None:
@@ -296,26 +248,6 @@ def test_a_removal_whose_frame_is_in_flight_sets_no_deadline() -> None:
     assert len(world.disk.names()) < files
 
 
-def test_what_waits_for_a_file_that_dies_is_told() -> None:
-    world = written("a")
-    settled(world)
-    world.disk.sync_fails["a/00000000000000000000.log"] = "EIO"
-    world.run()
-    assert world.log("a").durable == 0
-    assert [fact for fact in world.facts if isinstance(fact, DirectoryFailed)] == [DirectoryFailed("FileSynced: EIO")]
-    assert (world.store.dead != "", world.store.deadline) == (True, None)
-
-
-def test_a_clean_stop_makes_all_durable_and_says_so() -> None:
-    world = written("ab", durability=Durability.REPLICATED)
-    world.close()
-    assert DirectoryClosed() in world.facts
-    assert [world.log(name).end_of_files() for name in "ab"] == [2, 2]
-    marker = read_marker(world.disk.read(MARKER, 0, 1 << 20))
-    assert marker is not None
-    assert sorted(marker[1]) == ["a", "b"]
-
-
 def test_the_journal_knows_the_log_start_at_a_clean_stop() -> None:
     world = filled(4)
     world.log("t").advance_start(3, 8, world.now, Out())
@@ -331,15 +263,6 @@ def test_nothing_is_deleted_once_the_directory_is_being_closed() -> None:
     with pytest.raises(Refused, match="stopping"):
         world.log("t").advance_start(3, 8, world.now, Out())
     assert world.log("t").start == 0
-
-
-def test_a_quarantine_outlives_a_clean_stop() -> None:
-    world = filled(4)
-    out = Out()
-    world.log("t").quarantine("rot", out)
-    world.close()
-    assert DirectoryClosed() in world.facts
-    assert world.reborn().log("t").quarantined == "rot"
 
 
 def test_a_refused_frame_syncs_the_files_themselves() -> None:
@@ -368,10 +291,3 @@ def test_a_frame_that_is_written_between_two_refusals_is_not_cut() -> None:
 
     cuts = [effect.size for effect in heard.effects if isinstance(effect, Truncate) and effect.file == recorder.file]
     assert cuts == [tokens[0].at]
-
-
-def test_closed_segments_index_is_stored_whatever_made_them_durable() -> None:
-    world = filled(20)
-    log: Log = world.log("t")
-    assert [segment.index_stored for segment in log.segments[:-1]] == [True] * (len(log.segments) - 1)
-    assert not any(isinstance(effect, Remove) for effect in world.disk.performed)

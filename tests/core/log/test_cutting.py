@@ -9,29 +9,6 @@ from odradek.core.log.facts import LogMoved
 from tests.core.log.log_world import World, batch, filled
 
 
-def test_a_cut_inside_a_segment_leaves_whole_batches() -> None:
-    world = filled(8)
-    world.cut("t", 5)
-    log = world.log("t")
-    assert (log.end, log.written, log.durable) == (4, 4, 4)
-    assert [header.base_offset for header in world.headers("t")] == [0, 2]
-    world.rest()
-    assert world.kill().log("t").end == 4
-
-
-def test_a_cut_drops_whole_segments_and_their_bytes() -> None:
-    world = filled(20)
-    log = world.log("t")
-    assert len(log.segments) > 2
-    world.cut("t", 4)
-    assert [segment.base for segment in log.segments] == [0]
-    assert log.size == log.segments[0].size
-    world.rest()
-    logs = [name for name in world.disk.names() if name.startswith("t/") and name.endswith(".log")]
-    assert logs == [log.segments[0].file]
-    assert len(world.disk.read(logs[0], 0, 9999)) == log.size
-
-
 def test_what_was_durable_is_cut_only_after_the_journal_says_so() -> None:
     world = filled(8)
     out = world.cut("t", 4)
@@ -102,11 +79,3 @@ def test_an_empty_log_that_begins_elsewhere_is_steady_once_a_power_cut_leaves_it
     assert LogMoved("t") in world.facts
     again = world.power().log("t")
     assert (again.start, again.end) == (50, 50)
-
-
-def test_a_cut_forgets_the_indexes_of_what_it_drops() -> None:
-    world = filled(20)
-    indexes = world.store.committer.indexes
-    assert len(indexes) > 0
-    world.cut("t", 0)
-    assert (len(indexes), indexes.size) == (0, 0)

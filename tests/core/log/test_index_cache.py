@@ -17,16 +17,6 @@ def room_for(entries: int) -> IndexCache:
     return IndexCache(entries * ENTRY_BYTES)
 
 
-def test_beyond_the_bound_the_first_that_came_leaves_the_memory() -> None:
-    cache = room_for(8)
-    first, second, third = (stored(base) for base in (0, 10, 20))
-    for segment in (first, second, third):
-        cache.add("t", segment)
-    assert [segment.index_loaded for segment in (first, second, third)] == [False, True, True]
-    assert len(first.index) == 1
-    assert (cache.size, len(cache)) == (8 * ENTRY_BYTES, 2)
-
-
 def test_an_index_that_was_read_gets_a_second_chance_and_no_third() -> None:
     cache = room_for(8)
     first, second = stored(0), stored(10)

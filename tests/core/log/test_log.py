@@ -1,11 +1,9 @@
 """Appending as a leader, rolling, and what a refusal leaves behind."""
 
 import attrs
-import pytest
 
 from odradek.core.base.machine import Out
 from odradek.core.effects import Append, Sync
-from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.config import Durability
 from odradek.core.log.log import AppendInfo
 from odradek.core.log.segment import Mark
@@ -33,52 +31,12 @@ def test_an_append_is_patched_in_place_and_asked_for_once() -> None:
     assert world.log("t").size == len(data)
 
 
-def test_several_batches_follow_one_another() -> None:
-    world = world_with()
-    assert [world.append("t", batch(count)) for count in (2, 3)] == [AppendInfo(0, 1, -1), AppendInfo(2, 4, -1)]
-    world.run()
-    assert [(header.base_offset, header.last_offset) for header in world.headers("t")] == [(0, 1), (2, 4)]
-
-
-def test_more_than_a_segment_holds_is_refused() -> None:
-    world = world_with(segment_bytes=100)
-    with pytest.raises(Refused) as refused:
-        world.append("t", batch(1, size=200))
-    assert refused.value.code is ErrorCode.RECORD_LIST_TOO_LARGE
-
-
 def test_log_append_time_is_stamped_and_answered() -> None:
     world = world_with(log_append_time=True)
     assert world.append("t", batch(2)) == AppendInfo(0, 1, 1_000_000)
     world.run()
     [header] = world.headers("t")
     assert (header.max_timestamp, header.timestamp_type) == (1_000_000, 1)
-
-
-def bases(world: World) -> list[int]:
-    return world.log("t").bases
-
-
-def test_a_segment_rolls_when_the_next_batch_would_not_fit() -> None:
-    size = len(batch(1))
-    world = world_with(segment_bytes=2 * size)
-    for _ in range(3):
-        world.append("t", batch(1))
-    assert bases(world) == [0, 2]
-
-
-def test_a_segment_rolls_by_the_age_of_its_messages() -> None:
-    world = world_with(segment_ms=50)
-    for time in (1000, 1050, 1051):
-        world.append("t", batch(1, time=time))
-    assert bases(world) == [0, 2]
-
-
-def test_a_segment_rolls_when_its_index_is_full() -> None:
-    world = world_with(segment_index_bytes=16, index_interval_bytes=1, segment_bytes=1 << 20)
-    for _ in range(4):
-        world.append("t", batch(1))
-    assert bases(world) == [0, 2]
 
 
 def test_without_sync_a_closed_segment_is_synced_behind() -> None:

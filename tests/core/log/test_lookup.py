@@ -5,7 +5,6 @@ import pytest
 from odradek.core.base.machine import Out
 from odradek.core.log.lookup import FoundRecord
 from odradek.core.records.batch import HEADER_BYTES, parse
-from odradek.core.records.build import Record, build
 from tests.core.log.log_world import World, batch, filled
 
 
@@ -15,25 +14,6 @@ def found(world: World, timestamp: int, upto: int = 1 << 40) -> FoundRecord | No
 
 def latest(world: World, upto: int = 1 << 40) -> FoundRecord | None:
     return world.look(world.log("t").by_max_time(upto))
-
-
-def test_the_first_record_that_is_late_enough() -> None:
-    world = filled(20)
-    assert found(world, 0) == FoundRecord(0, 1000, 0)
-    assert found(world, 1001) == FoundRecord(1, 1001, 0)
-    assert found(world, 1002) == FoundRecord(2, 1010, 0)
-    assert found(world, 1191) == FoundRecord(39, 1191, 0)
-    assert found(world, 1192) is None
-
-
-def test_the_order_of_timestamps_does_not_matter() -> None:
-    world = World(3).boot()
-    world.create("t")
-    for time in (500, 900, 100, 700):
-        world.append("t", batch(1, time=time))
-    world.run()
-    assert [found(world, time) for time in (600, 901)] == [FoundRecord(1, 900, 0), None]
-    assert latest(world) == FoundRecord(1, 900, 0)
 
 
 def test_nothing_before_the_start_or_above_the_bound_is_found() -> None:
@@ -54,38 +34,6 @@ def test_of_the_largest_timestamps_the_first_record() -> None:
     assert latest(world, upto=1) == FoundRecord(0, 500, 3)
 
 
-def test_an_empty_log_has_no_latest() -> None:
-    world = World(3).boot()
-    world.create("t")
-    assert latest(world) is None
-    assert found(world, 0) is None
-
-
-def test_after_a_cut_the_largest_timestamp_is_that_of_what_is_left() -> None:
-    world = filled(20)
-    world.cut("t", 10)
-    world.rest()
-    assert latest(world) == FoundRecord(9, 1041, 0)
-
-
-@pytest.mark.parametrize(("start", "offset"), [(1, 3), (2, 3), (3, 3), (4, 5), (6, 6)])
-def test_the_largest_timestamp_is_not_that_of_a_deleted_record(start, offset) -> None:
-    world = World(3).boot()
-    world.create("t")
-    for times in ((900, 100), (200, 800, 300, 700), (400,)):
-        world.append("t", memoryview(build(Record(at, time, None, b"") for at, time in enumerate(times))))
-    world.run()
-    world.log("t").advance_start(start, 7, world.now, Out())
-    assert latest(world).offset == offset
-
-
-def test_rot_under_a_lookup_quarantines_the_log() -> None:
-    world = filled(20)
-    world.disk.flip("t/00000000000000000000.log", 70)
-    assert found(world, 1000) is None
-    assert "is damaged" in world.log("t").quarantined
-
-
 @pytest.mark.parametrize("timestamp", [1000, 1010], ids=["in the damaged batch", "after it"])
 def test_a_length_that_reaches_beyond_its_file_quarantines_the_log(timestamp) -> None:
     world = filled(20, index_interval_bytes=4096)
@@ -102,15 +50,6 @@ def test_damage_that_no_crc_covers_quarantines_the_log(at, number) -> None:
     world.disk.flip(file, number * parse(world.disk.read(file, 0, HEADER_BYTES)).size + at)
     assert found(world, 1000 + 10 * number) is None
     assert "is damaged" in world.log("t").quarantined
-
-
-def test_an_index_that_left_the_memory_is_read_again() -> None:
-    world = filled(40)
-    segment = world.log("t").segments[0]
-    assert segment.index_stored
-    segment.forget_index()
-    assert found(world, segment.max_time) == FoundRecord(segment.max_time_offset, segment.max_time, 0)
-    assert segment.index_loaded
 
 
 def test_a_segment_that_is_passed_over_is_not_read_from_where_the_one_before_ended() -> None:

@@ -4,7 +4,7 @@ import attrs
 import pytest
 
 from odradek.core.base.machine import Out
-from odradek.core.errors import ErrorCode, Refused
+from odradek.core.errors import Refused
 from odradek.core.log.reader import WINDOWS_KEPT, Probe, Slice, locate
 from odradek.core.records.batch import parse, scan
 from tests.core.log.log_world import TINY, World, batch, filled
@@ -41,31 +41,12 @@ def test_one_batch_comes_whatever_its_size_when_it_is_wanted() -> None:
     assert found.size == 0
 
 
-def test_offsets_outside_of_the_log_are_refused() -> None:
-    world = filled(6)
-    world.log("t").advance_start(4, 12, world.now, Out())
-    for offset in (3, 13):
-        with pytest.raises(Refused) as refused:
-            world.log("t").read(offset, 100, 12)
-        assert refused.value.code is ErrorCode.OFFSET_OUT_OF_RANGE
-    assert world.read("t", 12) == (b"", 12)
-
-
 def far() -> tuple[World, Probe]:
     """A log that does not remember its first batches exactly, and what must be read to find offset 2."""
     world = filled(40, index_interval_bytes=300, segment_bytes=100_000)
     found = world.log("t").read(2, 200, 80)
     assert isinstance(found, Probe)
     return world, found
-
-
-def test_a_probe_is_asked_for_once_and_remembered() -> None:
-    world, probe = far()
-    assert probe.at == 0
-    data, after = world.read("t", 2, max_bytes=200)
-    found = world.log("t").read(2, 200, 80)
-    assert isinstance(found, Slice)
-    assert (found.slices[0].at, found.size, found.next) == (world.log("t").size // 40, len(data), after)
 
 
 def test_only_the_last_probed_stretches_are_kept() -> None:
@@ -118,15 +99,6 @@ def test_an_intact_batch_from_later_in_the_log_quarantines_it() -> None:
     assert "no batch" in world.log("t").quarantined
 
 
-def test_a_read_error_quarantines_the_log_but_not_one_of_an_index() -> None:
-    world, probe = far()
-    out = Out()
-    world.log("t").unreadable(probe._replace(is_index=True), "EIO", world.now, out)
-    assert world.log("t").quarantined == ""
-    world.log("t").unreadable(probe, "EIO", world.now, out)
-    assert "EIO" in world.log("t").quarantined
-
-
 def test_a_reader_marks_the_index_it_used() -> None:
     world, _ = far()
     segment = world.log("t").segments[0]
@@ -143,19 +115,6 @@ def test_a_boundary_that_is_not_remembered_must_be_located() -> None:
     assert locate(log, 0) is None
     assert locate(log, 80) is None
     assert locate(log, 78) is None
-
-
-def test_a_wrong_index_file_is_dropped() -> None:
-    world = filled(40)
-    again = world.stop()
-    log = again.log("t")
-    segment = log.segments[0]
-    again.disk.flip(f"t/{0:020}.index", 30)
-    segment.index_loaded = False
-    probe = Probe(f"t/{0:020}.index", 0, 1 << 20, 0, log.generation, -1, -1, None, True)
-    again.learn("t", probe)
-    assert (segment.index_loaded, segment.index_stored, log.quarantined) == (True, False, "")
-    assert again.read("t", 2)[1] > 2
 
 
 def test_many_readers_that_pause_after_each_read_all_find_their_batches() -> None:

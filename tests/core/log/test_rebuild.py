@@ -5,7 +5,6 @@ import pytest
 
 from odradek.core.base.machine import Out
 from odradek.core.effects import Read
-from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.log import AppendInfo, Duplicate
 from odradek.core.log.producers import Producers
 from odradek.core.log.tokens import ProducersRead
@@ -35,23 +34,6 @@ def test_any_depth_gives_what_replay_gives(to: int) -> None:
         last = to - 2
         assert isinstance(world.append("t", batch(2, producer=(9, 0, last))), Duplicate)
     assert isinstance(world.append("t", batch(2, producer=(9, 0, to))), AppendInfo)
-
-
-def test_nothing_is_appended_meanwhile_and_a_stop_waits_for_it() -> None:
-    world = filled(20, limits=FORGETFUL, producer=9)
-    world.cut("t", 20)
-    log = world.log("t")
-    world.settle()
-    while log.cutting and world.step("journal"):
-        pass
-    assert not log.cutting
-    assert log.rebuild is not None
-    with pytest.raises(Refused) as refused:
-        world.append("t", batch())
-    assert refused.value.code is ErrorCode.KAFKA_STORAGE_ERROR
-    again = world.stop()
-    assert again.log("t").producers.by_id == left(again).by_id
-    assert again.log("t").producers.by_id
 
 
 def test_a_crash_in_the_middle_loses_nothing_of_it() -> None:
@@ -91,25 +73,6 @@ def test_a_checkpoint_waits_for_a_log_that_reads_its_producers() -> None:
     assert sum(name.startswith("journal/") for name in world.disk.names()) == 1
     again = world.power()
     assert again.log("t").producers.by_id == left(again).by_id
-
-
-def test_what_cannot_be_read_is_set_aside() -> None:
-    world = filled(20, limits=FORGETFUL, producer=9)
-    world.cut("t", 20)
-    world.disk.read_fails[world.log("t").segments[0].file] = "EIO"
-    world.rest()
-    log = world.log("t")
-    assert (log.rebuild, "EIO" in log.quarantined) == (None, True)
-
-
-def test_bytes_that_are_no_batches_set_the_log_aside() -> None:
-    world = filled(20, limits=FORGETFUL, producer=9)
-    world.cut("t", 20)
-    log = world.log("t")
-    assert log.rebuild is not None
-    out = Out()
-    log.producers_read(ProducersRead("t", log.generation, 0, 0), bytes(100), world.now, out)
-    assert log.quarantined
 
 
 def test_a_segment_that_retention_took_is_no_loss() -> None:

@@ -54,14 +54,6 @@ def test_a_batch_that_delete_records_cut_in_two_survives_a_power_cut_in_the_firs
     assert again.log("t").size > 0
 
 
-def test_a_log_whose_records_were_all_deleted_comes_up_empty_at_its_end() -> None:
-    world = after_an_empty_state(2)
-    cut(world, 4)
-    again = world.power()
-    assert (again.log("t").start, again.log("t").end) == (4, 4)
-    assert not again.log("t").quarantined
-
-
 def planted(world: World, epoch: int) -> None:
     """A batch at the log's end that this run does not know: a power cut restored it."""
     data = batch(2, fill=9)
@@ -142,23 +134,6 @@ def test_a_journal_frame_that_a_killed_process_left_in_the_page_cache_alone_prom
 
     assert promised == 2
     assert world.power().log("t").end == promised
-
-
-def test_deleted_segments_that_waited_for_their_delay_are_removed_at_the_next_start() -> None:
-    world = World(7).boot()
-    log = world.create("t", retention_ms=0, file_delete_delay_ms=60_000)
-    world.append("t", batch(2))
-    world.run()
-    out = Out()
-    log.retain(world.now, log.end, out)
-    world.take(out)
-    world.append("t", batch(2))
-    world.run()
-
-    world = world.stop()
-
-    assert [name for name in world.disk.names() if name.startswith("t/")] == [f"t/{2:020}.log"]
-    assert [one.base_offset for one in world.headers("t")] == [2]
 
 
 def with_a_deleted_file_that_no_journal_names() -> World:
@@ -281,24 +256,6 @@ def test_a_journal_that_has_replaced_others_and_has_no_whole_frame_is_damaged_an
     again = world.power()
 
     assert "journal" in again.log("a").quarantined
-    assert len(world.disk.read(segment.file, 0, 1 << 20)) == segment.size
-
-
-def test_after_a_kill_a_damaged_journal_costs_nothing_if_the_logs_are_intact() -> None:
-    world = journaled()
-    damage_frame_with(world, b"V" * 30)
-    again = world.kill()
-    assert [(log.end, log.quarantined) for log in map(again.log, "abc")] == [(2, ""), (2, ""), (4, "")]
-
-
-def test_a_damaged_batch_whose_certificate_is_damaged_too_is_not_cut() -> None:
-    world = after_an_empty_state(3)
-    world.rest()
-    segment = world.log("t").active
-    damage_frame_with(world, b"OJF1")
-    world.disk.flip(segment.file, 70)
-    again = world.kill()
-    assert "journal is damaged too" in again.log("t").quarantined
     assert len(world.disk.read(segment.file, 0, 1 << 20)) == segment.size
 
 

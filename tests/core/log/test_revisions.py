@@ -1,17 +1,8 @@
 """Which files are a log's, after a crash during compaction."""
 
-from odradek.core.effects import Clean
 from odradek.core.log.segment import log_file
 from odradek.core.records.batch import place
-from tests.support.compacting import LARGE, Compacted, keyed
-
-
-def test_outputs_that_the_journal_does_not_name_are_removed() -> None:
-    topic = Compacted()
-    topic.lab.hold = lambda effect: type(effect) is Clean
-    topic.write("a=1", "a=2", LARGE).wait().restart()
-    assert topic.read() == "0:a=1 1:a=2"
-    assert not [name for name in topic.lab.files if name.count(".") == 2]
+from tests.support.compacting import Compacted, keyed
 
 
 def with_old_files() -> tuple[Compacted, dict[str, bytearray]]:

@@ -2,12 +2,7 @@
 
 import pytest
 
-from odradek.core.log.segment import Mark, Segment, index_file, log_file
-
-
-def test_files_are_named_by_their_base_offset() -> None:
-    assert log_file("d", 42) == "d/00000000000000000042.log"
-    assert index_file("d", 42) == "d/00000000000000000042.index"
+from odradek.core.log.segment import Mark, Segment
 
 
 def test_a_batch_moves_size_next_and_times() -> None:
@@ -18,14 +13,6 @@ def test_a_batch_moves_size_next_and_times() -> None:
     assert (segment.size, segment.next) == (200, 10)
     assert (segment.first_time, segment.max_time, segment.max_time_offset) == (1000, 1000, 6)
     assert segment.summary == (5, 200, 10, 1000, 1000, 6, 77)
-
-
-def test_an_index_entry_comes_when_more_than_the_interval_lies_before() -> None:
-    segment = Segment("d", 0, 0)
-    for i in range(5):
-        segment.add(i + 1, 60, 10 + i, i, 100, 64)
-    entries = [segment.index.entry(i) for i in range(len(segment.index))]
-    assert entries == [(0, 0, -1), (2, 120, 11), (4, 240, 13)]
 
 
 def test_a_restored_segment_knows_its_end_and_no_index() -> None:

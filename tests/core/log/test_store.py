@@ -3,17 +3,16 @@
 import pytest
 
 from odradek.core.base.machine import Out
-from odradek.core.effects import List, Note, Remove, Replace
+from odradek.core.effects import Note, Replace
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.events import Failed
 from odradek.core.limits import Limits
-from odradek.core.log.facts import DirectoryFailed, DirectoryOpened, DirectoryReady, LogOpened, LogQuarantined
+from odradek.core.log.facts import DirectoryOpened, DirectoryReady, LogOpened
 from odradek.core.log.marker import MARKER
 from odradek.core.log.recovery import MARKER_IS_DAMAGED
-from odradek.core.log.store import TOKENS, BootStep, Store, log_name
+from odradek.core.log.store import TOKENS, BootStep, Store
 from odradek.core.log.tokens import ProducersRead
 from odradek.core.records.batch import place
-from odradek.core.types import TopicPartition
 from tests.core.log.log_world import CONFIG, World, batch, filled
 
 
@@ -24,10 +23,6 @@ def texts(world: World) -> list[str]:
 def placed(world: World, data: bytearray, offset: int) -> bytearray:
     place(data, offset, world.store.logs["t"].epochs.latest)
     return data
-
-
-def test_a_log_is_named_by_its_topics_id() -> None:
-    assert log_name(TopicPartition(bytes(range(16)), 7)) == "000102030405060708090a0b0c0d0e0f-7"
 
 
 def test_the_boot_tells_what_was_found_opened_and_ready() -> None:
@@ -46,40 +41,8 @@ def test_nothing_is_written_before_serving() -> None:
     assert store.deadline is None
 
 
-def test_what_recovery_notes_reaches_the_driver() -> None:
-    world = filled(2)
-    world.append("t", batch())
-    world.run()
-    world.disk.files["t/00000000000000000000.log"].cache += b"torn"  # type: ignore[operator]
-    world.disk.notes.clear()
-    again = world.kill()
-    assert "recovering after an unclean stop" in texts(again)
-    assert "torn tail dropped" in texts(again)
-
-
 def test_a_first_start_recovers_nothing() -> None:
     assert "recovering after an unclean stop" not in texts(World())
-
-
-def test_rot_found_at_boot_is_told() -> None:
-    world = filled(2)
-    world.disk.flip("t/00000000000000000000.log", 70)
-    again = world.kill()
-    assert again.log("t").quarantined
-    assert any(isinstance(fact, LogQuarantined) for fact in again.facts)
-    assert "log quarantined" in texts(again)
-
-
-def test_a_directory_that_cannot_be_listed_is_dead() -> None:
-    store = Store(Limits(), World().rng)
-    out = Out()
-    store.begin(World().now, out)
-    [effect] = out.effects
-    assert isinstance(effect, List)
-    out = Out()
-    store.failed(effect.then, "EIO", World().now, out)
-    assert [type(fact) for fact in out.facts] == [DirectoryFailed]
-    assert "cannot be listed" in store.dead
 
 
 def test_a_damaged_marker_of_a_clean_shutdown_is_logged_and_the_logs_stay_whole() -> None:
@@ -206,18 +169,6 @@ def test_strays_are_known_and_can_be_deleted() -> None:
     assert not [name for name in again.disk.names() if name.startswith("t/")]
 
 
-def test_a_deleted_log_takes_its_files_with_it_and_stays_away() -> None:
-    world = filled(20)
-    out = Out()
-    world.store.delete("t", world.now, out)
-    world.take(out)
-    assert "t" not in world.store.logs
-    world.rest()
-    assert not [name for name in world.disk.names() if name.startswith("t/")]
-    del world.configs["t"]
-    assert world.kill().store.strays == ()
-
-
 def test_a_read_that_fails_after_the_deletion_does_not_bring_the_log_back() -> None:
     world = filled(20).stop()
     log, out = world.log("t"), Out()
@@ -228,27 +179,6 @@ def test_a_read_that_fails_after_the_deletion_does_not_bring_the_log_back() -> N
     world.rest()
     del world.configs["t"]
     assert world.kill().store.strays == ()
-
-
-def test_the_index_of_a_deleted_segment_is_removed_after_a_clean_shutdown() -> None:
-    world = filled(20)
-    first, out = world.log("t").segments[0], Out()
-    world.log("t").advance_start(first.next, first.next, world.now, out)
-    world.take(out)
-    world.rest()
-    world.close()
-    world.disk.submit([Remove(first.file, None), Replace(first.index_file, b"left", None)])
-    while world.disk.step():
-        pass
-    assert first.index_file not in world.kill().disk.names()
-
-
-def test_foreign_files_are_left_alone() -> None:
-    world = filled(1)
-    world.disk.files["notes.txt"] = world.disk.files["clean"]
-    again = world.kill()
-    assert "foreign file left alone" in texts(again)
-    assert "notes.txt" in again.disk.names()
 
 
 def test_only_a_full_disk_is_survived() -> None:

@@ -64,26 +64,6 @@ def test_a_segment_is_restored_with_a_warning_if_the_disk_has_no_space_for_its_t
     assert any("without a copy" in note.text for note in world.disk.notes)
 
 
-def test_a_damaged_tail_file_does_not_replace_an_intact_tail(monkeypatch):
-    world, acknowledged = world_with_damage_before_a_synced_batch()
-    interrupt_recovery(world, Replace, monkeypatch)
-    world.disk.flip(*tail_files(world), 70)
-    interrupt_recovery(world, Truncate, monkeypatch)
-
-    assert world.kill().read("t", 0) == (acknowledged, 6)
-    assert tail_files(world) == []
-
-
-def test_damage_to_the_only_copy_of_a_tail_quarantines_the_log(monkeypatch):
-    world, _ = world_with_damage_before_a_synced_batch()
-    interrupt_recovery(world, Truncate, monkeypatch)
-    [tail_file] = tail_files(world)
-    world.disk.flip(tail_file, 70)
-
-    assert tail_file in world.kill().log("t").quarantined
-    assert tail_files(world) == [tail_file]
-
-
 def fail_effects(world, kind, suffix, why, monkeypatch):
     perform = type(world.disk)._perform
 

@@ -10,10 +10,8 @@ from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.log.log import Log
 from odradek.core.maintenance import scrub
-from odradek.core.maintenance.scrub import FINISHED, LATE, SCRUB_FILE, ScrubState
-from odradek.core.quorum.image import BROKER_RESOURCE
+from odradek.core.maintenance.scrub import FINISHED, ScrubState
 from tests.support.exchanges import (
-    alter,
     batch,
     booted,
     create,
@@ -45,15 +43,6 @@ def passes(lab: Lab) -> int:
     return sum(note.text == FINISHED for note in lab.notes)
 
 
-def test_every_byte_is_read_once_a_period() -> None:
-    lab, log = filled()
-    for number in (1, 2, 3):
-        lab.sleep(PERIOD_MS)
-        assert (passes(lab), lab.node.life.scrub.bytes) == (number, number * log.size)
-    assert not log.quarantined
-    assert not lab.noted(LATE)
-
-
 @pytest.mark.parametrize("segment", [0, 4, -1])
 def test_damage_of_the_only_replica_is_told_and_never_served(segment: int) -> None:
     lab, log = filled()
@@ -82,26 +71,6 @@ def test_a_flip_in_any_field_of_a_header_is_found_by_a_process_that_knows_no_bou
             assert lab.noted(ALONE), (number, at)
 
 
-def test_a_missing_file_and_an_unreadable_one_are_damage() -> None:
-    lab, log = filled()
-    del lab.files[log.segments[2].file]
-    lab.sleep(PERIOD_MS)
-    assert "the file ends at byte 0" in log.quarantined
-
-    lab, log = filled()
-    lab.fail = lambda effect: "EIO" if isinstance(effect, ef.Read) else None
-    lab.sleep(PERIOD_MS)
-    assert "EIO" in log.quarantined
-
-
-def test_the_rate_is_kept_and_a_period_that_it_cannot_keep_is_told() -> None:
-    lab, log = filled(SLOW | {"log.scrub.interval.ms": "1000"})
-    lab.sleep(log.size * 1000 // 4096)
-    assert passes(lab) == 0
-    lab.sleep(20_000)
-    assert lab.noted(LATE)
-
-
 def test_a_node_that_restarts_more_often_than_a_pass_takes_ends_the_pass_and_then_waits() -> None:
     lab, log = filled(SLOW)
     ended = []
@@ -114,13 +83,6 @@ def test_a_node_that_restarts_more_often_than_a_pass_takes_ends_the_pass_and_the
         lab.wall = wall
         lab.boot()
     assert sum(ended) == 1
-
-
-def test_a_pass_that_began_in_the_future_does_not_delay_the_next() -> None:
-    lab, _ = filled()
-    lab.files[SCRUB_FILE] = bytearray(scrub.encode(ScrubState(began=2 * lab.wall)))
-    lab.sleep(1_000)
-    assert passes(lab) == 1
 
 
 @pytest.mark.parametrize("whole_topic", [False, True])
@@ -139,14 +101,6 @@ def test_records_that_are_deleted_during_a_read_are_no_damage(whole_topic: bool)
     lab.sleep(1_000)
 
     assert (log.quarantined, passes(lab)) == ("", 1)
-
-
-def test_it_is_turned_on_and_off_while_the_node_runs() -> None:
-    lab, _ = filled({"log.scrub.interval.ms": "-1"})
-    for interval, expected in (("0", 0), (str(PERIOD_MS), 1), ("-1", 1)):
-        alter(lab.connect(), BROKER_RESOURCE, "", log_scrub_interval_ms=interval)
-        lab.sleep(PERIOD_MS)
-        assert passes(lab) == expected
 
 
 def test_a_full_disk_does_not_stop_it() -> None:

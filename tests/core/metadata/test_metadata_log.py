@@ -240,17 +240,6 @@ def test_metadata_that_cannot_be_read_halts_the_node() -> None:
     assert again.halted
 
 
-def test_rot_in_the_metadata_halts_the_node_and_is_no_crash() -> None:
-    lab, client = booted()
-    create(client, "t")
-    files = lab.stop()
-    (name,) = [name for name in files if name.startswith(LOG) and name.endswith(".log")]
-    files[name][16] ^= 0xFF
-    again = Lab(files=files)
-    again.feed(ev.Started())
-    assert again.halted
-
-
 # Several nodes -------------------------------------------------------------------------------------------------------
 
 

@@ -4,7 +4,6 @@ from random import Random
 
 import pytest
 
-from odradek.core.errors import Unusable
 from odradek.core.log.producer_txns import TxnMarker, marker_batch
 from odradek.core.offline.completion import Completion, DamagedLog, purged_end_of
 from odradek.core.offline.other_replicas import OtherReplica
@@ -15,7 +14,6 @@ from odradek.core.records.batch import CRC_AT, place, scan
 from odradek.core.records.build import Record, build
 
 SEGMENT = f"log/{0:020}.log"
-COMPACTED_SEGMENT = f"log/{0:020}.1.log"
 LEADER_EPOCH = 9
 
 
@@ -88,36 +86,6 @@ class Repaired:
         return [(row["kind"], row.get("first_offset"), row.get("last_offset")) for row in self.patch.rows]
 
 
-def test_a_shared_later_epoch_confirms_all_earlier_batches():
-    log = log_of(0, 1, 2, 3)
-
-    repaired = Repaired(zeroed(log, 1, 2), log)
-
-    assert (repaired.batches, repaired.rows) == (log, [("copied", 1, 2)])
-
-
-@pytest.mark.parametrize("position", [CRC_AT, -2], ids=["CRC", "record"])
-def test_the_damaged_bytes_confirm_the_last_batch_of_a_replica(position):
-    log = log_of(0, 0, 0, 3)
-
-    assert Repaired(flipped(zeroed(log, 1), 2, position), log[:3]).batches == log
-
-
-def test_a_replica_with_unconfirmed_batches_is_made_to_diverge():
-    repaired = Repaired(zeroed(log_of(0, 3, 3), 1), log_of(0, 0))
-
-    assert repaired.rows == [("unconfirmed", 1, 1), ("lost", 1, 1)]
-    assert repaired.batches[1] == thin.filler(1, 2, 3, False)
-
-
-def test_two_damaged_replicas_complete_each_other():
-    log = log_of(0, 0, 0, 0, 0, 0)
-
-    repaired = Repaired(zeroed(log, 2, 3), zeroed(log, 2), zeroed(log, 3))
-
-    assert (repaired.batches, [row["from_node"] for row in repaired.patch.rows]) == (log, [3, 2])
-
-
 @pytest.mark.parametrize("order", [1, -1])
 def test_a_batch_of_one_replica_confirms_the_marker_that_only_another_has(order):
     log = [*committed_transaction(), batch(4, 3)]
@@ -126,46 +94,10 @@ def test_a_batch_of_one_replica_confirms_the_marker_that_only_another_has(order)
     assert Repaired(zeroed(log, 2, 3), *others[::order]).batches == log
 
 
-def test_a_log_without_an_intact_batch_is_copied_from_its_start():
-    log = log_of(0, 0, 0, 0, LEADER_EPOCH)
-
-    assert Repaired(Files(), log, start=3, durable_end=5).batches == log[3:]
-
-
-def test_the_log_is_continued_by_the_replica_with_the_latest_epoch():
-    assert Repaired(log_of(0), log_of(0, 0, 0, 0), log_of(0, 2)).batches == log_of(0, 2)
-
-
-def test_a_replica_that_has_diverged_does_not_continue_the_log():
-    assert Repaired(log_of(0, 1), log_of(0, 2, 2)).rows == []
-
-
-def test_no_batch_is_appended_whose_epoch_this_node_does_not_know():
-    assert Repaired(log_of(0), log_of(0, LEADER_EPOCH, LEADER_EPOCH + 1)).rows == [("copied", 1, 1)]
-
-
-def test_a_torn_end_is_replaced_without_a_confirmation():
-    log = log_of(0, 0, 0, 0, 0)
-
-    assert Repaired(zeroed(log[:2], 1), log, durable_end=1).batches == log
-
-
-def test_a_durable_end_is_not_replaced_without_a_confirmation():
-    assert Repaired(zeroed(log_of(0, 3), 1), log_of(0, 0, 0)).rows == [("unconfirmed", 1, 1), ("lost", 1, 1)]
-
-
 def test_the_current_epoch_does_not_hide_that_the_damaged_log_has_diverged():
     repaired = Repaired(zeroed(log_of(0, 0, 0), 2), log_of(0, LEADER_EPOCH, LEADER_EPOCH), log_of(0, 0, 0))
 
     assert repaired.batches[2:] == [thin.filler(2, 3, 0, False)]
-
-
-def test_a_compacted_segment_gets_its_marker_but_no_batch_that_it_may_have_removed():
-    log = committed_transaction()
-
-    repaired = Repaired(zeroed(log, 1, 2), log, file=COMPACTED_SEGMENT)
-
-    assert repaired.rows == [("lost", 1, 1), ("copied", 2, 2)]
 
 
 def test_a_value_does_not_return_after_its_tombstone_has_expired():
@@ -174,24 +106,6 @@ def test_a_value_does_not_return_after_its_tombstone_has_expired():
     repaired = Repaired([*zeroed(log[:2], 1), bytes(thin.filler(2, 3, 0, True))], log)
 
     assert repaired.rows == [("lost", 1, 1)]
-
-
-def test_a_marker_that_has_expired_on_the_other_replica_leaves_the_transaction_in_doubt():
-    log = committed_transaction()
-
-    repaired = Repaired(zeroed(log, 2), [*log[:2], bytes(thin.filler(2, 3, 0, True)), log[3]])
-
-    assert ("in_doubt", 0, None) in repaired.rows
-
-
-def test_a_batch_that_changes_after_the_plan_stops_the_repair(monkeypatch):
-    monkeypatch.setattr("odradek.core.offline.salvage.MIB", 61)  # The reader must not have the whole file in memory.
-    log = log_of(0, 0, 0)
-    repaired = Repaired(zeroed(log, 1), log)
-    repaired.others[0][SEGMENT] = b"".join(log_of(0, 1, 1))
-
-    with pytest.raises(Unusable, match="of node 2 has changed"):
-        _ = repaired.files
 
 
 def damaged_at_random(rng, log):

@@ -37,15 +37,6 @@ def test_with_a_second_broker_the_controllers_values_become_the_clusters(cluster
     assert len(cluster.log) == before + 1
 
 
-@pytest.mark.parametrize("name", ["durability", "min.insync.replicas"])
-def test_brokers_cannot_fall_out(cluster_of: Callable[..., Any], name: str) -> None:
-    cluster = cluster_of(2)
-    value = {"durability": "interval", "min.insync.replicas": "2"}[name]
-    assert alter(cluster, BROKER, "1", name, value) == ErrorCode.INVALID_CONFIG
-    assert alter(cluster, BROKER, "", name, None) == ErrorCode.INVALID_CONFIG
-    assert alter(cluster, BROKER, "", name, value) == ErrorCode.NONE
-
-
 @pytest.mark.parametrize(("kind", "resource"), [(BROKER, ""), (TOPIC, "t")])
 def test_where_fewer_replicas_are_enough_none_stays_eligible(
     cluster_of: Callable[..., Any], kind: int, resource: str

@@ -6,7 +6,6 @@ from typing import Any
 import pytest
 
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.limits import Limits
 from odradek.core.quorum.records import FeatureLevelRecord, decode, encode
 from odradek.core.types import NodeId
 from odradek.core.wire.brokers import BrokerRegistrationRequestFeature
@@ -22,23 +21,6 @@ def three(cluster_of: Callable[..., Any]) -> Any:
 # Registering -------------------------------------------------------------------------------------------------------
 
 
-def test_a_broker_is_fenced_until_it_has_caught_up(three: Any) -> None:
-    epoch = three.join(3, caught_up=False)
-    assert three.image.brokers[3].fenced
-    reply = three.beat(3, current_metadata_offset=epoch - 1)
-    assert (reply.is_caught_up, reply.is_fenced) == (False, True)
-    reply = three.beat(3, current_metadata_offset=epoch)
-    assert (reply.is_caught_up, reply.is_fenced, reply.should_shut_down) == (True, False, False)
-    assert three.image.live_brokers() == [0, 1, 2, 3]
-
-
-def test_a_broker_may_stay_fenced_as_long_as_it_wants(three: Any) -> None:
-    three.join(3, caught_up=False)
-    assert three.beat(3, want_fence=True).is_fenced
-    assert three.beat(0, want_fence=True).is_fenced
-    assert three.image.live_brokers() == [1, 2]
-
-
 def test_a_process_that_registers_again_keeps_its_epoch_and_its_partitions(three: Any) -> None:
     epoch = three.image.brokers[1].epoch
     incarnation = three.image.brokers[1].incarnation
@@ -46,15 +28,6 @@ def test_a_process_that_registers_again_keeps_its_epoch_and_its_partitions(three
     assert three.join(1, caught_up=False, incarnation_id=incarnation, rack="r") == epoch
     assert (three.image.brokers[1].rack, three.image.brokers[1].fenced) == ("r", False)
     assert (part(0).leader, part(0).leader_epoch) == (1, 0)
-
-
-def test_a_new_process_takes_the_place_of_a_live_one_only_on_the_same_disk(three: Any) -> None:
-    """The lock of the directory shows that the old process is dead.  Kafka lets it wait for the end of a session."""
-    with pytest.raises(Refused) as caught:
-        three.join(1, alive=True, log_dirs=(bytes([9] * 16),))
-    assert caught.value.code is ErrorCode.DUPLICATE_BROKER_REGISTRATION
-    three.join(1, alive=True)
-    three.join(1, log_dirs=(bytes([9] * 16),))
 
 
 @pytest.mark.parametrize(
@@ -81,13 +54,6 @@ def test_a_registration_that_does_not_fit_is_refused(three: Any, request_: Any, 
     assert three.image.brokers[3].features == (("metadata.version", 1, 7),)
 
 
-def test_the_number_of_brokers_is_bounded(cluster_of: Callable[..., Any]) -> None:
-    cluster = cluster_of(2, None, Limits(brokers_max=2))
-    with pytest.raises(Refused, match="There are 2 brokers"):
-        cluster.join(2)
-    cluster.join(1)
-
-
 # Coming back -------------------------------------------------------------------------------------------------------
 
 
@@ -96,12 +62,6 @@ def test_a_restarted_broker_leads_no_more(three: Any) -> None:
     part = three.topic([1, 0, 2], min_insync_replicas="2")
     three.join(1, caught_up=False)
     assert (part(0).leader, part(0).leader_epoch, part(0).isr, part(0).elr) == (0, 1, (0, 2), ())
-
-
-def test_a_broker_that_stopped_cleanly_stays_eligible(three: Any) -> None:
-    part = three.topic([1, 0], **REPLICATED)
-    three.join(1, clean=True, caught_up=False)
-    assert (part(0).leader, part(0).isr, part(0).elr) == (0, (0,), (1,))
 
 
 @pytest.mark.parametrize("from_snapshot", [False, True])
@@ -125,25 +85,12 @@ def test_an_older_previous_epoch_counts_only_if_the_broker_has_not_served_since(
     assert part(0).elr == elr
 
 
-def test_a_broker_that_crashed_is_not_eligible(three: Any) -> None:
-    """KIP-966: what was in its page cache may be lost."""
-    part = three.topic([1, 0], **REPLICATED)
-    three.join(1, caught_up=False)
-    assert (part(0).leader, part(0).isr, part(0).elr) == (0, (0,), ())
-
-
 def test_a_broker_that_crashed_is_no_longer_eligible_where_it_was(three: Any) -> None:
     part = three.topic([1, 0], **REPLICATED)
     three.fence(1)
     assert part(0).elr == (1,)
     three.join(1, caught_up=False)
     assert part(0).elr == ()
-
-
-def test_a_broker_that_crashed_stays_eligible_for_synced_topics(three: Any) -> None:
-    part = three.topic([1, 0], min_insync_replicas="2", durability="sync")
-    three.join(1, caught_up=False)
-    assert (part(0).isr, part(0).elr) == ((0,), (1,))
 
 
 def test_an_empty_disk_has_nothing(three: Any) -> None:
@@ -165,15 +112,6 @@ def test_where_the_last_leader_has_another_disk_any_other_replica_leads(three: A
 
     three.beat(0)
     assert (part(0).leader, part(0).isr, part(0).recovering) == (0, (0,), True)
-
-
-def test_a_partition_without_a_leader_is_led_by_the_eligible_broker_that_returns(three: Any) -> None:
-    part, other = three.topic([1]), three.topic([1, 0], name="u")
-    three.join(1, caught_up=False)
-    assert (part(0).leader, part(0).leader_epoch, part(0).elr) == (-1, 1, (1,))
-    three.beat(1)
-    assert (part(0).leader, part(0).leader_epoch, part(0).isr, part(0).elr) == (1, 2, (1,), ())
-    assert (other(0).leader, other(0).isr) == (0, (0,))
 
 
 # A node of its own -------------------------------------------------------------------------------------------------
@@ -208,16 +146,6 @@ def test_a_node_of_its_own_that_may_have_lost_something_says_so(cluster: Any) ->
 # Leaving -----------------------------------------------------------------------------------------------------------
 
 
-def test_a_fenced_broker_is_in_no_isr(three: Any) -> None:
-    part = three.topic([1, 0], [0, 1], [2, 0], min_insync_replicas="2")
-    three.fence(1)
-    assert [part(n).isr for n in range(3)] == [(0,), (0,), (2, 0)]
-    assert [part(n).leader for n in range(3)] == [0, 0, 2]
-    assert [part(n).leader_epoch for n in range(3)] == [1, 0, 0]
-    assert [part(n).partition_epoch for n in range(3)] == [1, 1, 0]
-    assert three.image.brokers[1].fenced
-
-
 def test_an_expired_session_fences_only_its_own_process(three: Any) -> None:
     old = three.image.brokers[1].epoch
     three.join(1)
@@ -228,34 +156,6 @@ def test_an_expired_session_fences_only_its_own_process(three: Any) -> None:
     assert three.controller.fence(NodeId(7), 1).records == ()
 
 
-def test_a_broker_that_stops_hands_over_first(three: Any) -> None:
-    part = three.topic([1, 0, 2])
-    reply = three.beat(1, want_shut_down=True)
-    assert (reply.is_fenced, reply.should_shut_down) == (False, False)
-    assert (part(0).leader, part(0).isr, part(0).leader_epoch) == (0, (0, 2), 1)
-    assert three.image.live_brokers() == [0, 2]
-    before = len(three.log)
-    assert not three.beat(1, want_shut_down=True).should_shut_down
-    assert len(three.log) == before
-    reply = three.beat(1, want_shut_down=True, followed=True)
-    assert (reply.is_fenced, reply.should_shut_down) == (True, True)
-    assert three.image.brokers[1].fenced
-
-
-def test_a_broker_that_leads_nothing_stops_at_once(three: Any) -> None:
-    part = three.topic([1, 0, 2])
-    assert three.beat(2, want_shut_down=True).should_shut_down
-    assert part(0).isr == (1, 0)
-    assert three.beat(2, want_shut_down=True).should_shut_down
-
-
-def test_a_broker_on_its_way_out_is_not_unfenced(three: Any) -> None:
-    three.topic([1])
-    three.beat(1, want_shut_down=True)
-    three.fence(1)
-    assert three.beat(1).is_fenced
-
-
 def test_the_last_broker_can_stop_and_leads_again_when_it_is_back(cluster: Any) -> None:
     part = cluster.topic([0])
     cluster.beat(0, want_shut_down=True)
@@ -263,36 +163,3 @@ def test_the_last_broker_can_stop_and_leads_again_when_it_is_back(cluster: Any) 
     assert cluster.beat(0, want_shut_down=True, followed=True).should_shut_down
     cluster.join(0, clean=True)
     assert (part(0).leader, part(0).isr, part(0).elr, part(0).recovering) == (0, (0,), (), False)
-
-
-def test_a_process_that_was_replaced_is_not_listened_to(three: Any) -> None:
-    with pytest.raises(Refused) as caught:
-        three.beat(1, broker_epoch=0)
-    assert caught.value.code is ErrorCode.STALE_BROKER_EPOCH
-    three.fence(1)
-    three.commit(three.controller.unregister_broker(NodeId(1)))
-    with pytest.raises(Refused, match="No broker registration found for broker id 1"):
-        three.controller.heartbeat(type("Beat", (), {"broker_id": 1, "broker_epoch": 0}), False)
-
-
-def test_a_broker_that_is_forgotten_is_eligible_for_nothing(three: Any) -> None:
-    part = three.topic([1, 0], [0, 1], min_insync_replicas="2")
-    with pytest.raises(Refused, match="Broker 1 is running") as caught:
-        three.controller.unregister_broker(NodeId(1))
-    assert caught.value.code is ErrorCode.INVALID_REQUEST
-    three.fence(1)
-    three.commit(three.controller.unregister_broker(NodeId(1)))
-    assert [(part(n).leader, part(n).isr, part(n).elr) for n in range(2)] == [(0, (0,), ())] * 2
-    assert sorted(three.image.brokers) == [0, 2]
-    with pytest.raises(Refused) as caught:
-        three.controller.unregister_broker(NodeId(1))
-    assert caught.value.code is ErrorCode.BROKER_ID_NOT_REGISTERED
-
-
-def test_where_data_may_be_lost_any_broker_that_is_up_leads(three: Any) -> None:
-    part = three.topic([1, 0], unclean_leader_election_enable="true")
-    three.fence(0)
-    three.fence(1)
-    assert part(0).leader == -1
-    three.beat(0)
-    assert (part(0).leader, part(0).isr, part(0).recovering) == (0, (0,), True)

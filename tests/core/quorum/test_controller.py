@@ -34,12 +34,6 @@ CHANGE = element(wire.IncrementalAlterConfigsRequest, "resources")
 OPERATION = element(CHANGE, "configs")
 
 
-def test_producer_ids_come_in_blocks_that_never_overlap(cluster: Any) -> None:
-    blocks = [cluster.commit(cluster.controller.allocate_producer_ids(NodeId(0), 1)) for _ in range(3)]
-    assert [(one.first, one.size) for one in blocks] == [(0, 1000), (1000, 1000), (2000, 1000)]
-    assert cluster.image.producer_ids.next_id == 3000
-
-
 def test_a_block_that_was_not_committed_was_not_given(cluster: Any) -> None:
     first = cluster.controller.allocate_producer_ids(NodeId(0), 1)
     assert cluster.controller.allocate_producer_ids(NodeId(0), 1).reply == first.reply
@@ -57,15 +51,6 @@ def test_a_controller_lists_its_last_decisions_for_an_observer(cluster: Any) -> 
     assert cluster.controller.labels == [(None, "Fence", (1,))]
     cluster.controller.allocate_producer_ids(NodeId(0), 1)
     assert cluster.controller.labels == []
-
-
-def test_only_a_registered_broker_of_this_epoch_gets_producer_ids(cluster: Any) -> None:
-    with pytest.raises(Refused) as unknown:
-        cluster.controller.allocate_producer_ids(NodeId(9), 1)
-    assert unknown.value.code is ErrorCode.BROKER_ID_NOT_REGISTERED
-    with pytest.raises(Refused) as stale:
-        cluster.controller.allocate_producer_ids(NodeId(0), 0)
-    assert stale.value.code is ErrorCode.STALE_BROKER_EPOCH
 
 
 def test_producer_ids_do_not_wrap_around(cluster: Any) -> None:

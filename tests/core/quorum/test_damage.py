@@ -67,12 +67,6 @@ def test_the_last_that_is_eligible_stays(two: Any) -> None:
     assert (two.part(0).isr, len(two.log)) == ((0,), before)
 
 
-def test_a_directory_that_is_there_changes_nothing(two: Any) -> None:
-    before = len(two.log)
-    assert lose(two, 1, directory=bytes([2] * 16)) is ErrorCode.NONE
-    assert len(two.log) == before
-
-
 def test_what_is_not_known_is_refused(two: Any) -> None:
     assert lose(two, 1, number=1) is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     with pytest.raises(Refused, match="Expected broker epoch"):

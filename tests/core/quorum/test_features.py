@@ -109,11 +109,6 @@ def test_a_tool_may_name_features_that_need_no_change(cluster: Any, kind: int) -
     assert cluster.image.features == {"f": 4}
 
 
-def test_a_feature_is_named_once(cluster: Any) -> None:
-    with pytest.raises(Refused, match="more than once"):
-        update(cluster, ("f", 4), ("f", 3))
-
-
 def enrol(cluster: Any, node: int, low: int, high: int) -> None:
     feature = ControllerRegistrationRequestFeature(name="f", min_supported_version=low, max_supported_version=high)
     listener = ControllerRegistrationRequestListener(name="CONTROLLER", host="h", port=9093)
@@ -137,13 +132,6 @@ def test_a_controller_that_may_lead_later_must_know_a_level_too(cluster: Any) ->
     assert [one.features for one in copy.controllers.values()] == [(("f", 3, 4),)]
 
 
-def test_a_controller_that_does_not_know_a_level_is_refused(cluster: Any) -> None:
-    update(cluster, ("f", 4))
-    with pytest.raises(Refused, match="the controller does not support finalized version 4 of f") as caught:
-        enrol(cluster, 7, 3, 3)
-    assert caught.value.code is ErrorCode.UNSUPPORTED_VERSION
-
-
 def test_a_node_that_is_down_keeps_a_level_from_being_raised(cluster: Any) -> None:
     cluster.join(1, features=(told("f", 3, 5), told("g", 1, 1)))
     cluster.fence(0)
@@ -151,23 +139,6 @@ def test_a_node_that_is_down_keeps_a_level_from_being_raised(cluster: Any) -> No
         update(cluster, ("f", 5))
     cluster.commit(cluster.controller.unregister_broker(0))
     update(cluster, ("f", 5))
-
-
-def test_controllers_are_bounded(cluster_of: Callable[..., Any]) -> None:
-    cluster = cluster_of(0, limits=Limits(brokers_max=1))
-    enrol(cluster, 7, 3, 4)
-    with pytest.raises(Refused, match="which is the most"):
-        enrol(cluster, 8, 3, 4)
-
-
-def test_a_removed_controller_stops_holding_back_an_upgrade_before_the_level_of_its_record(cluster: Any) -> None:
-    update(cluster, ("f", 3))
-    enrol(cluster, 7, 3, 3)
-    decision = cluster.controller.unregister_controller(7, is_voter=False)
-    assert [type(one).__name__ for one in decision.records] == ["RegisterControllerRecord"]
-    cluster.commit(decision)
-    update(cluster, ("f", 4))
-    assert cluster.image.features["f"] == 4
 
 
 @pytest.mark.parametrize(

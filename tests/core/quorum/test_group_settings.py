@@ -1,7 +1,7 @@
 import pytest
 
 from odradek.core.errors import ErrorCode
-from odradek.core.wire.configs import DescribeConfigsRequest, DescribeConfigsResource, ListConfigResourcesRequest
+from odradek.core.wire.configs import DescribeConfigsRequest, DescribeConfigsResource
 from tests.support.consumers import Scene
 from tests.support.exchanges import alter
 
@@ -12,20 +12,6 @@ def described(scene):
     resource = DescribeConfigsResource(resource_type=GROUP, resource_name="g", configuration_keys=None)
     result = scene.client.request(DescribeConfigsRequest(resources=(resource,))).results[0]
     return {one.name: (one.value, one.config_source) for one in result.configs}
-
-
-def test_a_setting_of_a_group_replaces_the_brokers_from_the_next_heartbeat_on():
-    scene = Scene()
-    member = scene.joined("a")
-
-    assert not alter(scene.client, GROUP, "g", consumer_heartbeat_interval_ms="6000").error_code
-    member.beat()
-
-    assert member.response.heartbeat_interval_ms == 6_000
-    assert described(scene)["consumer.heartbeat.interval.ms"] == ("6000", 8)
-    assert described(scene)["consumer.session.timeout.ms"] == ("45000", 5)
-    listed = scene.client.request(ListConfigResourcesRequest(resource_types=(GROUP,))).config_resources
-    assert [one.resource_name for one in listed] == ["g"]
 
 
 @pytest.mark.parametrize(

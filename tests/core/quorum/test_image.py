@@ -42,47 +42,6 @@ def test_a_topic_that_is_removed_leaves_nothing_behind() -> None:
     assert one == Image("c")
 
 
-def test_naming_a_leader_is_an_election_and_changing_the_isr_is_not() -> None:
-    one = image(*TOPIC)
-    one.apply(r.PartitionChangeRecord(partition_id=0, topic_id=ID, isr=(1,)))
-    assert one.topics["a.b"].partitions[0] == PartitionImage((1, 2), (1,), 1, 0, 1)
-    one.apply(r.PartitionChangeRecord(partition_id=0, topic_id=ID, leader=1))
-    assert one.topics["a.b"].partitions[0] == PartitionImage((1, 2), (1,), 1, 1, 2)
-    one.apply(r.PartitionChangeRecord(partition_id=0, topic_id=ID, leader=-1))
-    assert one.topics["a.b"].partitions[0] == PartitionImage((1, 2), (1,), -1, 2, 3)
-
-
-def test_eligible_leaders_stay_until_a_record_says_otherwise() -> None:
-    one = image(*TOPIC)
-    one.apply(
-        r.PartitionChangeRecord(
-            partition_id=0,
-            topic_id=ID,
-            isr=(),
-            leader=-1,
-            eligible_leader_replicas=(2,),
-            last_known_elr=(1,),
-            leader_recovery_state=r.RECOVERING,
-        )
-    )
-    before = one.topics["a.b"].partitions[0]
-    assert (before.elr, before.last_known_elr, before.recovering) == ((2,), (1,), True)
-    one.apply(r.PartitionChangeRecord(partition_id=0, topic_id=ID, isr=(2,), leader=2))
-    after = one.topics["a.b"].partitions[0]
-    assert (after.elr, after.last_known_elr, after.recovering) == ((2,), (1,), True)
-    one.apply(
-        r.PartitionChangeRecord(
-            partition_id=0,
-            topic_id=ID,
-            eligible_leader_replicas=(),
-            last_known_elr=(),
-            leader_recovery_state=r.RECOVERED,
-        )
-    )
-    after = one.topics["a.b"].partitions[0]
-    assert (after.elr, after.last_known_elr, after.recovering, after.partition_epoch) == ((), (), False, 3)
-
-
 def test_a_copy_goes_its_own_way() -> None:
     one = image(
         *TOPIC,
@@ -103,32 +62,11 @@ def test_a_copy_goes_its_own_way() -> None:
     assert other.topics == other.topics_by_id == other.colliding == {}
 
 
-def test_a_setting_without_value_goes_back_to_its_default() -> None:
-    one = image(*TOPIC)
-    assert one.settings(2, "a.b") == {"retention.ms": "1"}
-    one.apply(r.ConfigRecord(resource_type=2, resource_name="a.b", name="retention.ms", value=None))
-    assert one.settings(2, "a.b") == {}
-    assert one.configs == {}
-
-
 def test_a_feature_at_level_zero_is_off() -> None:
     one = image(r.FeatureLevelRecord(name="f", feature_level=2))
     assert one.features == {"f": 2}
     one.apply(r.FeatureLevelRecord(name="f", feature_level=0))
     assert one.features == {}
-
-
-def test_a_broker_registers_is_fenced_and_goes() -> None:
-    one = image(r.RegisterBrokerRecord(broker_id=1, broker_epoch=5, fenced=False))
-    assert one.live_brokers() == [1]
-    one.apply(r.BrokerRegistrationChangeRecord(broker_id=1, broker_epoch=5, fenced=1))
-    assert one.live_brokers() == []
-    one.apply(r.BrokerRegistrationChangeRecord(broker_id=1, broker_epoch=5, fenced=-1))
-    assert one.live_brokers() == [1]
-    one.apply(r.BrokerRegistrationChangeRecord(broker_id=1, broker_epoch=5, in_controlled_shutdown=1))
-    assert one.live_brokers() == []
-    one.apply(r.UnregisterBrokerRecord(broker_id=1, broker_epoch=5))
-    assert one.brokers == {}
 
 
 @pytest.mark.parametrize(

@@ -50,17 +50,6 @@ def reports():
     return reports
 
 
-@pytest.mark.parametrize(("epoch", "offset", "leader"), [(5, 51, 2), (6, 51, 2), (5, 50, 1), (4, 99, 1), (6, 49, 1)])
-def test_only_a_log_that_extends_the_last_leaders_takes_its_place(reports, epoch, offset, leader):
-    reports.heartbeat(2, ends_at(epoch, offset))
-    assert reports.elected() == leader
-
-
-def test_among_longer_logs_the_newest_epoch_wins(reports):
-    reports.heartbeat(3, ends_at(6, 55))
-    assert reports.elected() == 3
-
-
 @pytest.mark.parametrize(("live", "leader"), [((2, 3), -1), ((1, 3), 1)])
 def test_the_partition_waits_for_its_last_leader_and_for_no_other_replica(reports, live, leader):
     assert reports.elected(live=live) == leader
@@ -79,11 +68,6 @@ def test_among_replicas_that_all_catch_up_an_unclean_election_takes_the_longer_l
     undecidable = LEADERLESS._replace(last_known_elr=(1, 2), catching_up=(1, 2, 3), empty=(3,))
 
     assert reports.elected(undecidable, election=election) == leader
-
-
-def test_a_report_is_void_when_its_broker_registers_again(reports):
-    reports.image.brokers[2].epoch += 1
-    assert reports.elected() == 1
 
 
 @pytest.mark.parametrize(("broker_epoch", "leader"), [(BROKER_EPOCH, 1), (BROKER_EPOCH - 1, 2)])

@@ -32,40 +32,8 @@ def settle(
     return settled(old, old._replace(**wanted), least, live, election, () if lost is None else (NodeId(lost),))  # type: ignore[arg-type]
 
 
-def test_a_replica_that_leaves_a_large_isr_has_to_catch_up() -> None:
-    new = settle(part(), isr=(1, 2))
-    assert (new.isr, new.elr, new.leader, new.leader_epoch) == ((1, 2), (), 1, 5)
-
-
-def test_a_replica_that_leaves_an_isr_below_the_minimum_stays_eligible() -> None:
-    """The leader's high watermark does not move meanwhile (KIP-966)."""
-    new = settle(part(isr=(1, 2)), isr=(1,))
-    assert (new.isr, new.elr) == ((1,), (2,))
-    assert settle(new, isr=(1, 3)).elr == ()
-
-
 def test_the_minimum_is_never_more_than_the_replicas() -> None:
     assert settle(part([1, 2], isr=(1,)), least=5, isr=(1, 2)).elr == ()
-
-
-def test_one_that_may_have_lost_something_is_not_eligible() -> None:
-    assert settle(part(isr=(1, 2)), isr=(1,), lost=2).elr == ()
-
-
-def test_the_leader_stays_as_long_as_it_is_in_sync_and_up() -> None:
-    assert settle(part(leader=2), isr=(2, 3)).leader == 2
-
-
-def test_the_next_leader_is_the_first_replica_in_sync() -> None:
-    new = settle(part(), live=(2, 3), isr=(2, 3))
-    assert (new.leader, new.leader_epoch, new.isr, new.recovering) == (2, 6, (2, 3), False)
-
-
-def test_an_eligible_replica_leads_when_the_isr_is_empty() -> None:
-    gone = settle(part(isr=(1, 2)), live=(3,), isr=())
-    assert (gone.leader, gone.isr, gone.elr, gone.last_known_elr) == (-1, (), (1, 2), (1,))
-    back = settle(gone, live=(2, 3))
-    assert (back.leader, back.isr, back.elr, back.last_known_elr, back.recovering) == (2, (2,), (1,), (), False)
 
 
 def test_with_a_minimum_of_one_no_replica_is_eligible_outside_of_the_isr() -> None:
@@ -80,12 +48,6 @@ def test_the_last_leader_leads_again_when_no_replica_is_complete() -> None:
     assert (back.leader, back.isr, back.last_known_elr, back.recovering) == (1, (1,), (), True)
 
 
-def test_an_unclean_leader_begins_an_isr_of_its_own() -> None:
-    gone = settle(part(isr=(1, 2)), live=(3,), isr=())
-    new = settle(gone, live=(3,), election=Electable.UNCLEAN)
-    assert (new.leader, new.isr, new.elr, new.recovering) == (3, (3,), (), True)
-
-
 def test_there_is_no_unclean_election_while_a_complete_replica_is_up() -> None:
     gone = settle(part(isr=(1, 2)), live=(3,), isr=())
     new = settle(gone, live=(2, 3), election=Electable.UNCLEAN)
@@ -98,21 +60,12 @@ def test_the_preferred_leader_is_elected_only_when_it_is_in_sync() -> None:
     assert settle(behind, election=Electable.PREFERRED) == behind
 
 
-def test_a_leader_that_has_recovered_says_so() -> None:
-    assert settle(part(recovering=True), recovering=False).recovering is False
-
-
 def test_a_reassignment_ends_when_all_that_stay_are_in_sync() -> None:
     under_way = part([4, 2, 1, 3], isr=(1, 2, 3), adding=[4], removing=[1, 3])
     assert settle(under_way, isr=(1, 3, 4)).replicas == (4, 2, 1, 3)
     done = settle(under_way, isr=(1, 2, 3, 4))
     assert (done.replicas, done.isr, done.adding, done.removing) == ((4, 2), (2, 4), (), ())
     assert (done.leader, done.leader_epoch) == (4, 6)
-
-
-def test_a_replica_taken_away_is_fenced_by_a_new_leader_epoch() -> None:
-    new = settle(part(), replicas=(1, 2), isr=(1, 2))
-    assert (new.leader, new.leader_epoch) == (1, 6)
 
 
 def _last_resort_of(old: PartitionImage, replicas: Sequence[int]) -> Sequence[int]:

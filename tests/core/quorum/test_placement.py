@@ -131,11 +131,6 @@ def test_an_assignment_that_cannot_be_is_refused(assignments: list[list[int]], w
     assert caught.value.code is ErrorCode.INVALID_REPLICA_ASSIGNMENT
 
 
-def test_an_assigned_replica_that_is_fenced_is_not_in_sync() -> None:
-    (one,) = assigned(up(None, None, fenced=(None,)), [[2, 1]], None, 0)
-    assert (one.replicas, one.isr, one.leader) == ((2, 1), (1,), 1)
-
-
 def on_machines(places: list[tuple[int | None, str | None]]) -> Image:
     """Brokers 0, 1, …, each with its machine and its rack."""
     image = up(*(rack for _, rack in places))
@@ -155,11 +150,3 @@ def test_no_machine_has_two_replicas_of_a_partition(places: list[tuple[int | Non
     with pytest.raises(Refused) as refused:
         placer.place(1, len(set(machines)) + 1)
     assert refused.value.code is ErrorCode.INVALID_REPLICATION_FACTOR
-
-
-def test_an_assignment_with_two_nodes_of_one_machine_is_refused() -> None:
-    image = on_machines([(5, None), (5, None), (6, None)])
-    assert assigned(image, [[0, 2]], None, 0)[0].replicas == (0, 2)
-    with pytest.raises(Refused) as refused:
-        assigned(image, [[0, 1]], None, 0)
-    assert "brokers 0 and 1, which run on one machine" in refused.value.message

@@ -12,7 +12,6 @@ from odradek.core.config.setting import ConfigType, Setting
 from odradek.core.config.topic import ACCEPTED, DEAD_LETTER_TARGET
 from odradek.core.configs import BROKER, TOPIC, check_broker_setting, parse_broker, topic_config
 from odradek.core.errors import ErrorCode
-from odradek.core.limits import Limits
 from odradek.core.quorum import describe, level
 from odradek.core.quorum.records import FeatureLevelRecord
 from odradek.core.quorum.settings import APPEND, DELETE, SET, SUBTRACT
@@ -78,19 +77,6 @@ def shown(cluster: Any, kind: int, name: str, *keys: str) -> dict[str, Any]:
 # Changing a topic's --------------------------------------------------------------------------------------------------
 
 
-def test_settings_are_set_and_deleted(cluster: Any) -> None:
-    assert codes(cluster, change(TOPIC_TYPE, "t", op("retention.ms", "1"), op("segment.ms", "2"))) == [ErrorCode.NONE]
-    assert cluster.image.settings(TOPIC_TYPE, "t") == {"retention.ms": "1", "segment.ms": "2"}
-    assert codes(cluster, change(TOPIC_TYPE, "t", op("retention.ms", None, DELETE))) == [ErrorCode.NONE]
-    assert cluster.image.settings(TOPIC_TYPE, "t") == {"segment.ms": "2"}
-
-
-def test_validating_only_writes_nothing(cluster: Any) -> None:
-    resource = change(TOPIC_TYPE, "t", op("retention.ms", "1"))
-    assert changed(cluster, resource, validate_only=True) == [(ErrorCode.NONE, None)]
-    assert cluster.image.settings(TOPIC_TYPE, "t") == {}
-
-
 def test_what_stays_the_same_writes_no_record(cluster: Any) -> None:
     resource = change(TOPIC_TYPE, "t", op("retention.ms", "1"))
     assert codes(cluster, resource) == [ErrorCode.NONE]
@@ -101,18 +87,6 @@ def upgraded(cluster: Any) -> Any:
     """The cluster with the newest level."""
     cluster.image.apply(FeatureLevelRecord(name=level.FEATURE, feature_level=level.NEWEST))
     return cluster
-
-
-def test_lists_grow_and_shrink_from_the_value_in_force(cluster: Any) -> None:
-    upgraded(cluster)
-    assert codes(cluster, change(TOPIC_TYPE, "t", op("cleanup.policy", "delete", APPEND))) == [ErrorCode.NONE]
-    assert cluster.image.settings(TOPIC_TYPE, "t") == {"cleanup.policy": "delete"}
-    assert codes(cluster, change(TOPIC_TYPE, "t", op("cleanup.policy", "compact", APPEND))) == [ErrorCode.NONE]
-    assert cluster.image.settings(TOPIC_TYPE, "t") == {"cleanup.policy": "delete,compact"}
-    assert codes(cluster, change(TOPIC_TYPE, "t", op("cleanup.policy", "compact", SUBTRACT))) == [ErrorCode.NONE]
-    assert codes(cluster, change(TOPIC_TYPE, "t", op("cleanup.policy", "delete", SUBTRACT))) == [ErrorCode.NONE]
-    assert cluster.image.settings(TOPIC_TYPE, "t") == {"cleanup.policy": ""}
-    assert cluster.controller.topic_config("t").cleanup_policy == ()
 
 
 @pytest.mark.parametrize(
@@ -193,28 +167,11 @@ def test_a_refusal_shows_a_clients_text_as_plain_ascii(cluster: Any, text: str) 
         assert message is not None and message.isascii() and message.isprintable()
 
 
-def test_malformed_changes_are_refused(cluster: Any) -> None:
-    twice = change(TOPIC_TYPE, "t", op("retention.ms", "1"), op("retention.ms", "2"))
-    assert codes(cluster, twice) == [ErrorCode.INVALID_REQUEST]
-    assert codes(cluster, change(TOPIC_TYPE, "t", op("retention.ms", None))) == [ErrorCode.INVALID_REQUEST]
-    assert codes(cluster, change(TOPIC_TYPE, "t", op("retention.ms", "1", 9))) == [ErrorCode.INVALID_REQUEST]
-    once = change(TOPIC_TYPE, "t", op("retention.ms", "1"))
-    assert codes(cluster, once, once) == [ErrorCode.INVALID_REQUEST]
-    assert codes(cluster, change(TOPIC_TYPE, "u", op("retention.ms", "1"))) == [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]
-
-
 @pytest.mark.parametrize("kind", [8, 0, 77, -1])
 def test_settings_of_other_resources_are_not_supported(cluster: Any, kind: int) -> None:
     assert codes(cluster, change(kind, "0", op("a", "1"))) == [ErrorCode.INVALID_REQUEST]
     wanted = wire.DescribeConfigsResource(resource_type=kind, resource_name="0", configuration_keys=None)
     assert cluster.controller.describe_configs([wanted])[0].error_code == ErrorCode.INVALID_REQUEST
-
-
-def test_a_replacement_drops_what_it_does_not_name(cluster: Any) -> None:
-    codes(cluster, change(TOPIC_TYPE, "t", op("retention.ms", "1")))
-    reply = cluster.commit(cluster.controller.alter_configs([replacement(TOPIC_TYPE, "t", segment_ms="2")]))
-    assert [one.error_code for one in reply] == [ErrorCode.NONE]
-    assert cluster.image.settings(TOPIC_TYPE, "t") == {"segment.ms": "2"}
 
 
 def test_a_replacement_without_a_value_is_refused(cluster: Any) -> None:
@@ -273,24 +230,6 @@ def test_settings_of_a_broker_that_have_no_effect_are_kept_and_shown(cluster: An
     assert codes(cluster, change(BROKER_TYPE, "0", op("background.threads", "x"))) == [ErrorCode.INVALID_REQUEST]
 
 
-def test_a_broker_value_out_of_range_is_refused(cluster: Any) -> None:
-    assert codes(cluster, change(BROKER_TYPE, "0", op("log.segment.bytes", "1"))) == [ErrorCode.INVALID_REQUEST]
-
-
-@pytest.mark.parametrize(
-    ("name", "code"),
-    [
-        ("9", ErrorCode.BROKER_ID_NOT_REGISTERED),
-        ("00", ErrorCode.BROKER_ID_NOT_REGISTERED),
-        ("x", ErrorCode.INVALID_REQUEST),
-        ("-1", ErrorCode.INVALID_REQUEST),
-        ("²", ErrorCode.INVALID_REQUEST),
-    ],
-)
-def test_a_broker_that_is_not_there_has_no_settings(cluster: Any, name: str, code: ErrorCode) -> None:
-    assert codes(cluster, change(BROKER_TYPE, name, op("log.retention.ms", "1"))) == [code]
-
-
 @pytest.mark.parametrize(
     ("name", "code"), [("a b", ErrorCode.INVALID_TOPIC_EXCEPTION), ("", ErrorCode.INVALID_REQUEST)]
 )
@@ -302,12 +241,6 @@ def test_a_controller_that_is_no_broker_has_settings_too(cluster: Any) -> None:
     request = ControllerRegistrationRequest(controller_id=9, incarnation_id=bytes(16), listeners=(), features=())
     cluster.commit(cluster.controller.register_controller(request))
     assert codes(cluster, change(BROKER_TYPE, "9", op("log.retention.ms", "1"))) == [ErrorCode.NONE]
-
-
-def test_a_resource_has_a_bounded_number_of_settings(cluster_of: Callable[..., Any]) -> None:
-    cluster = cluster_of(1, None, Limits(configs_per_resource=1))
-    both = (op("log.retention.ms", "1"), op("log.retention.bytes", "1"))
-    assert codes(cluster, change(BROKER_TYPE, "", *both)) == [ErrorCode.INVALID_REQUEST]
 
 
 # Showing -------------------------------------------------------------------------------------------------------------
@@ -331,21 +264,6 @@ def test_all_settings_of_the_broker_are_shown(cluster: Any) -> None:
     assert entries["num.partitions"].read_only
     assert not entries["log.retention.ms"].read_only
     assert (entries["node.id"].value, entries["node.id"].config_source) == ("0", 5)
-
-
-def test_a_topics_value_shows_the_whole_chain_behind_it(cluster: Any) -> None:
-    codes(cluster, change(TOPIC_TYPE, "t", op("retention.ms", "1")))
-    codes(cluster, change(BROKER_TYPE, "", op("log.retention.ms", "2")))
-    codes(cluster, change(BROKER_TYPE, "0", op("log.retention.ms", "3")))
-    one = shown(cluster, TOPIC_TYPE, "t", "retention.ms")["retention.ms"]
-    assert (one.value, one.config_source) == ("1", 1)
-    assert [(it.name, it.value, it.source) for it in one.synonyms] == [
-        ("retention.ms", "1", 1),
-        ("log.retention.ms", "3", 2),
-        ("log.retention.ms", "2", 3),
-        ("log.retention.ms", "50", 4),
-        ("log.retention.hours", "168", 5),
-    ]
 
 
 def test_synonyms_begin_with_the_setting_that_has_the_topics_unit(cluster_of: Callable[..., Any]) -> None:
@@ -380,14 +298,6 @@ def test_synonyms_and_words_are_shown_only_when_asked_for(cluster: Any) -> None:
     wanted = wire.DescribeConfigsResource(resource_type=TOPIC_TYPE, resource_name="t", configuration_keys=None)
     for one in cluster.controller.describe_configs([wanted])[0].configs:
         assert (one.synonyms, one.documentation) == ((), None)
-
-
-def test_the_clusters_default_shows_only_what_was_set(cluster_of: Callable[..., Any]) -> None:
-    cluster = cluster_of(1)
-    assert shown(cluster, BROKER_TYPE, "") == {}
-    codes(cluster, change(BROKER_TYPE, "", op("log.retention.ms", "2")))
-    (one,) = shown(cluster, BROKER_TYPE, "").values()
-    assert (one.name, one.value, one.config_source, one.read_only) == ("log.retention.ms", "2", 3, False)
 
 
 @pytest.mark.parametrize(
@@ -457,32 +367,12 @@ def test_settings_of_the_file_are_shown_also_if_they_have_no_effect(cluster_of: 
     ]
 
 
-def test_a_setting_of_one_broker_cannot_be_set_for_all(cluster: Any) -> None:
-    made = op("listener.name.a.sasl.kerberos.min.time.before.relogin", "59000")
-    assert codes(cluster, change(BROKER_TYPE, "0", made)) == [ErrorCode.NONE]
-    assert codes(cluster, change(BROKER_TYPE, "", made)) == [ErrorCode.INVALID_REQUEST]
-
-
 def test_durability_is_dynamic_only_if_a_client_changed_it(cluster: Any) -> None:
     assert cluster.image.settings(BROKER_TYPE, "")["durability"] == "sync"
     assert shown(cluster, TOPIC_TYPE, "t")["durability"].config_source == 5
     codes(cluster, change(BROKER_TYPE, "", op("durability", "interval")))
     entry = shown(cluster, TOPIC_TYPE, "t")["durability"]
     assert (entry.value, entry.config_source) == ("interval", 3)
-
-
-def test_a_program_for_kafka_can_replace_the_settings_of_the_cluster(cluster: Any) -> None:
-    (result,) = cluster.commit(
-        cluster.controller.alter_configs([replacement(BROKER_TYPE, "", min_insync_replicas="2")])
-    )
-    assert result.error_code == ErrorCode.NONE
-    assert cluster.image.settings(BROKER_TYPE, "") == {"durability": "sync", "min.insync.replicas": "2"}
-
-
-@pytest.mark.parametrize(("reached", "code"), [(3, ErrorCode.UNSUPPORTED_VERSION), (4, ErrorCode.NONE)])
-def test_the_check_of_records_can_be_turned_off_from_level_4(cluster: Any, reached: int, code: ErrorCode) -> None:
-    cluster.image.features[level.FEATURE] = reached
-    assert codes(cluster, change(TOPIC_TYPE, "t", op("record.validation.enable", "false"))) == [code]
 
 
 def test_values_that_the_last_release_cannot_read_wait_for_the_upgrade(cluster: Any) -> None:

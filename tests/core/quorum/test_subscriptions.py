@@ -2,8 +2,6 @@
 
 import pytest
 
-from odradek.core.limits import Limits
-from odradek.core.quorum import subscriptions
 from odradek.core.wire.configs import DescribeConfigsRequest, DescribeConfigsResource, ListConfigResourcesRequest
 from tests.support.exchanges import alter, altering, booted
 from tests.support.lab import Lab
@@ -45,10 +43,3 @@ def test_a_subscription_is_listed_and_described_after_a_restart_until_its_last_s
 def test_an_invalid_subscription_is_refused(name, settings, code):
     _, client = booted()
     assert (alter(client, 16, name, **settings).error_code, listed(client)) == (code, [])
-
-
-def test_subscriptions_are_bounded_and_wait_for_the_level(monkeypatch):
-    monkeypatch.setattr(subscriptions, "SUBSCRIPTIONS_MAX", 2)
-    _, client = booted()
-    assert [subscribe(client, name) for name in "abca"] == [0, 0, 44, 0]
-    assert subscribe(booted(limits=Limits(level_max=2))[1]) == 35

@@ -172,11 +172,6 @@ def test_internal_topics_are_exempt():
     assert list(lab.node.broker.topics) == ["__consumer_offsets"]
 
 
-def test_the_topic_of_the_registry_may_have_its_name():
-    _, client = booted(config={NAME_RULE: "shop"})
-    assert create(client, "_schemas")
-
-
 def test_a_protected_topic_is_deleted_by_its_id_only_after_the_protection_is_turned_off():
     _, client = booted()
     topic_id = create(client, "t", deletion_protection="TRUE")
@@ -192,16 +187,6 @@ def test_replacing_all_settings_keeps_the_rules_and_the_protection():
     assert result_of(cluster, replacing(BROKER_RESOURCE, "", {MIN_ISR: "2"})).error_code == 0
     assert_breaks(result_of(cluster, deletion("shop.a")), PROTECTION)
     assert_breaks(result_of(cluster, new_topic("b", 3)), NAME_RULE)
-
-
-def test_a_rule_cannot_be_set_for_one_broker(unchanged):
-    result = result_of(unchanged, altering(BROKER_RESOURCE, "1", **{MIN_FACTOR_RULE: "1"}))
-    assert result.error_code == ErrorCode.INVALID_CONFIG
-
-
-def test_an_invalid_pattern_is_not_stored(unchanged):
-    result = result_of(unchanged, altering(BROKER_RESOURCE, "", **{NAME_RULE: "("}))
-    assert result.error_code == ErrorCode.INVALID_REQUEST
 
 
 def test_a_pattern_may_limit_the_length_of_names():

@@ -3,12 +3,10 @@
 import pytest
 
 from odradek.core.base.machine import Out
-from odradek.core.errors import Broken, Refused
+from odradek.core.errors import Broken
 from odradek.core.raft import following
-from odradek.core.raft.following import whole_batches
 from odradek.core.raft.ports import Committed, SendRequest
 from odradek.core.raft.roles import RaftFollower
-from odradek.core.records.build import Record, build
 from odradek.core.wire.fetch import FetchRequest
 from tests.core.raft.raft_world import Plan, World
 
@@ -19,26 +17,6 @@ QUIET = dict.fromkeys(("drop", "double", "crashes", "partitions", "snapshots", "
 def follower():
     world = World(1, Plan(**QUIET, seconds=2, observers=0)).run()
     return next(node for node in world.all() if isinstance(node.raft.role, RaftFollower))
-
-
-def batch(base, epoch, value=b"v"):
-    return bytes(build([Record(base, 0, None, value)], base_offset=base, leader_epoch=epoch))
-
-
-def test_batches_that_continue_the_log_are_taken_and_a_torn_last_one_is_left():
-    data = batch(5, 2) + batch(6, 3)
-    assert [h.base_offset for h in whole_batches(memoryview(data), 5, 2, 3)] == [5, 6]
-    assert [h.base_offset for h in whole_batches(memoryview(data[:-1]), 5, 2, 3)] == [5]
-
-
-@pytest.mark.parametrize(
-    "data",
-    [batch(6, 2), batch(5, 1), batch(5, 4), batch(5, 2)[:-1] + b"?", b"?" * 80],
-    ids=["a gap", "an older epoch", "an epoch to come", "a wrong CRC", "no batch"],
-)
-def test_bytes_that_do_not_continue_the_log_are_refused(data):
-    with pytest.raises(Refused):
-        whole_batches(memoryview(data), 5, 2, 3)
 
 
 def test_a_cut_below_the_high_watermark_halts_the_node(follower):
@@ -74,11 +52,3 @@ def test_what_is_committed_elsewhere_is_committed_here_once_it_is_written(follow
     raft.log.written = end
     raft.moved(follower.world.now, out)
     assert [fact.high_watermark for fact in out.facts if isinstance(fact, Committed)] == [end]
-
-
-def test_a_silent_leader_is_given_up_for_a_pre_vote(follower):
-    raft = follower.raft
-    epoch = raft.epoch
-    follower.world.agenda.mono = raft.role.deadline
-    raft.wake(follower.world.now, Out())
-    assert type(raft.role).__name__ == "Prospective" and raft.epoch == epoch

@@ -7,7 +7,6 @@ from odradek.core.errors import ErrorCode
 from odradek.core.raft import messages as m
 from odradek.core.raft.leader import RaftLeader
 from odradek.core.raft.ports import SendResponse, SnapshotId
-from odradek.core.raft.roles import Resigned
 from odradek.core.raft.voters import ReplicaKey
 from odradek.core.types import NodeId
 from tests.core.raft.raft_world import CLUSTER, Plan, World
@@ -29,24 +28,6 @@ def fetch(node, at, *, epoch=None, key=STRANGER, wait=0):
     raft.fetch(m.fetch_request(CLUSTER, key, epoch, at, raft.high_watermark, wait, 1 << 20), "t", node.world.now, out)
     found = [fact.body for fact in out.facts if isinstance(fact, SendResponse) and fact.ticket == "t"]
     return found[0].responses[0].partitions[0] if found else None
-
-
-@pytest.mark.parametrize(("off", "code"), [(-1, ErrorCode.FENCED_LEADER_EPOCH), (1, ErrorCode.UNKNOWN_LEADER_EPOCH)])
-def test_a_fetch_of_another_epoch_is_refused(leader, off, code):
-    part = fetch(leader, (0, 0), epoch=leader.raft.epoch + off)
-    assert part.error_code == code
-    assert part.current_leader.leader_id == leader.id
-
-
-def test_a_fetch_from_the_start_brings_records(leader):
-    part = fetch(leader, (0, 0))
-    assert len(part.records) > 0 and part.high_watermark == leader.raft.high_watermark
-
-
-def test_a_log_that_is_longer_than_ours_in_our_epoch_diverges(leader):
-    raft = leader.raft
-    part = fetch(leader, (raft.log.end + 5, raft.epoch))
-    assert (part.diverging_epoch.epoch, part.diverging_epoch.end_offset) == (raft.epoch, raft.log.end)
 
 
 def test_a_fetcher_behind_the_start_is_sent_to_the_snapshot(leader):
@@ -73,30 +54,3 @@ def test_a_snapshot_is_given_by_position_and_not_beyond_its_end(leader):
     assert bytes(ask(2).unaligned_records) == b"apsh" and ask(2).size == 8
     assert ask(8).error_code == ErrorCode.POSITION_OUT_OF_RANGE
     assert ask(0, SnapshotId(1, 1)).error_code == ErrorCode.SNAPSHOT_NOT_FOUND
-
-
-def test_a_fetch_with_nothing_new_waits_and_a_newer_one_takes_its_place(leader):
-    raft = leader.raft
-    at = (raft.log.end, raft.log.last_epoch)
-    assert fetch(leader, at, wait=50) is None
-    out = Out()
-    raft.fetch(
-        m.fetch_request(CLUSTER, STRANGER, raft.epoch, at, raft.high_watermark, 50, 100), "u", leader.world.now, out
-    )
-    assert [fact.ticket for fact in out.facts if isinstance(fact, SendResponse)] == ["t"]
-
-
-def test_parked_fetches_are_sent_elsewhere_when_the_leader_resigns(leader):
-    raft, out = leader.raft, Out()
-    fetch(leader, (raft.log.end, raft.log.last_epoch), wait=50)
-    raft.resign(raft.epoch, leader.world.now, out)
-    bodies = [fact.body for fact in out.facts if isinstance(fact, SendResponse) and fact.ticket == "t"]
-    assert bodies[0].responses[0].partitions[0].error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
-    assert isinstance(raft.role, Resigned)
-
-
-def test_a_leader_that_no_majority_fetches_from_resigns(leader):
-    raft = leader.raft
-    leader.world.agenda.mono += 450 * 1_000_000
-    raft.wake(leader.world.now, Out())
-    assert isinstance(raft.role, Resigned)

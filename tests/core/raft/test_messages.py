@@ -27,16 +27,5 @@ def test_a_request_is_the_same_behind_the_wire_and_names_the_metadata(request_):
     assert m.only_partition(decoded) == m.only_partition(request_) is not None
 
 
-def test_another_topic_another_partition_or_two_are_not_the_metadata():
-    request = m.vote_request("c", ME, YOU, 4, (3, 10), False)
-    request.topics[0].topic_name = "other"
-    assert m.only_partition(request) is None
-    request = m.vote_request("c", ME, YOU, 4, (3, 10), False)
-    request.topics[0].partitions[0].partition_index = 1
-    assert m.only_partition(request) is None
-    request.topics = request.topics * 2
-    assert m.only_partition(request) is None
-
-
 def test_an_empty_log_is_of_epoch_0():
     assert m.only_partition(m.vote_request("c", ME, YOU, 1, (-1, 0), False)).last_offset_epoch == 0

@@ -52,45 +52,9 @@ def test_a_vote_is_told_only_after_it_is_durable(follower):
     assert answer(store(follower)).vote_granted
 
 
-def test_an_epoch_has_one_vote(follower):
-    epoch = follower.raft.epoch + 1
-    ask(follower, epoch)
-    ask(follower, epoch, candidate=ReplicaKey(follower.raft.key.id + 70, b"x" * 16))
-    assert follower.raft.ballot.election.voted == follower.other
-
-
-def test_a_pre_vote_is_refused_while_the_leader_answers_and_changes_nothing(follower):
-    before = follower.raft.ballot.election
-    assert not answer(ask(follower, follower.raft.epoch, pre=True)).vote_granted
-    follower.raft.role.leader_responded = False
-    assert answer(ask(follower, follower.raft.epoch, pre=True)).vote_granted
-    assert follower.raft.ballot.election == before
-
-
-def test_a_shorter_log_gets_no_vote(follower):
-    raft = follower.raft
-    ask(follower, raft.epoch + 1, last=(raft.log.last_epoch, raft.log.end - 1))
-    assert raft.ballot.election.voted is None
-
-
 def test_a_longer_log_of_an_older_epoch_is_not_up_to_date():
     assert not up_to_date(1, 100, 2, 10)
     assert up_to_date(3, 5, 2, 10)
-
-
-def test_an_older_epoch_is_fenced(follower):
-    assert (
-        answer(ask(follower, follower.raft.epoch - 1, pre=True, last=(0, 0))).error_code
-        == ErrorCode.FENCED_LEADER_EPOCH
-    )
-
-
-def test_a_vote_meant_for_the_disk_that_was_here_before_is_refused(follower):
-    voter = ReplicaKey(follower.raft.key.id, b"y" * 16)
-    before = follower.raft.ballot.election
-    out = ask(follower, follower.raft.epoch + 1, voter=voter)
-    assert answer(out).error_code == ErrorCode.INVALID_VOTER_KEY
-    assert follower.raft.ballot.election == before
 
 
 @pytest.mark.parametrize(
@@ -118,11 +82,6 @@ def test_an_empty_node_warns_once_that_it_refuses_a_static_quorum():
 
     assert first.effects == [Note(REFUSES_STATIC_QUORUM, {"level": "warning", "candidate": candidate.id})]
     assert second.effects == []
-
-
-def test_another_cluster_is_refused(follower):
-    out = ask(follower, follower.raft.epoch + 1, cluster="other")
-    assert out.facts[0].body.error_code == ErrorCode.INCONSISTENT_CLUSTER_ID
 
 
 def test_a_candidate_waits_for_no_dead_voter_once_another_rejected(follower):

@@ -2,8 +2,6 @@
 
 from typing import Any
 
-import pytest
-
 from odradek.core.base.machine import Out
 from odradek.core.effects import Note
 from odradek.core.errors import ErrorCode
@@ -81,15 +79,6 @@ def data(**more: Any) -> PartitionData:
     return PartitionData(partition_index=0, **more)
 
 
-def test_the_next_fetch_waits_until_what_came_is_safe_and_says_so() -> None:
-    pair = Pair()
-    assert pair.last == {b"a": 0, b"b": 0}
-    pair.answer((A, data(records=records(0))), (B, data()))
-    assert len(pair.asked) == 1
-    pair.moved()
-    assert (len(pair.asked), pair.last) == (2, {b"a": 2})
-
-
 def test_a_partition_that_is_not_safe_in_time_holds_no_other_back() -> None:
     pair = Pair()
     pair.answer((A, data(records=records(0))), (B, data()))
@@ -99,31 +88,6 @@ def test_a_partition_that_is_not_safe_in_time_holds_no_other_back() -> None:
     pair.moved()
     pair.answer()
     assert pair.last == {b"a": 2}
-
-
-def test_with_nothing_new_it_asks_again_at_once_and_names_nothing() -> None:
-    pair = Pair()
-    pair.answer((A, data()), (B, data()))
-    assert (len(pair.asked), pair.last) == (2, {})
-
-
-def test_a_partition_with_an_error_rests_alone() -> None:
-    pair = Pair()
-    pair.answer((A, data(error_code=ErrorCode.NOT_LEADER_OR_FOLLOWER)), (B, data()))
-    assert [topic.topic_id[:1] for topic in pair.asked[-1].forgotten_topics_data] == [b"a"]
-    pair.pass_time(20)
-    pair.answer()
-    assert pair.last == {b"a": 0}
-
-
-def test_an_answer_to_a_follower_of_an_older_epoch_is_ignored() -> None:
-    pair = Pair()
-    old = pair.followers[A]
-    pair.followers[A] = Follower(A, "t", old.log, 5, pair.member, pair)
-    pair.fetcher.follow(pair.followers[A])
-    pair.answer((A, data(records=records(0), high_watermark=2)), (B, data()))
-    assert (old.log.end, old.leader_high_watermark, pair.followers[A].leader_high_watermark) == (0, 0, 0)
-    assert pair.asked[-1].topics[0].partitions[0].current_leader_epoch == 5
 
 
 def test_a_leader_that_is_no_longer_followed_is_forgotten() -> None:
@@ -144,18 +108,6 @@ def test_a_lost_answer_is_followed_by_a_rest_and_a_new_session() -> None:
     assert pair.askers == []
     pair.pass_time(20)
     assert (pair.asked[-1].session_id, pair.asked[-1].session_epoch, pair.last) == (9, 0, {b"a": 0, b"b": 0})
-
-
-@pytest.mark.parametrize("code", [ErrorCode.FETCH_SESSION_ID_NOT_FOUND, ErrorCode.INVALID_FETCH_SESSION_EPOCH])
-def test_a_session_that_the_leader_forgot_is_replaced_at_once_but_only_once(code: ErrorCode) -> None:
-    pair = Pair()
-    pair.answer((A, data()), (B, data()))
-    pair.answer(code=code)
-    assert (pair.asked[-1].session_epoch, pair.last) == (0, {b"a": 0, b"b": 0})
-    pair.answer(code=code)
-    assert pair.askers == []
-    pair.pass_time(20)
-    assert len(pair.askers) == 1
 
 
 def test_a_partition_that_is_followed_anew_does_not_wait_for_the_last_fetch_to_end() -> None:

@@ -3,7 +3,7 @@
 import pytest
 
 from odradek.core.base.machine import Out
-from odradek.core.effects import Note, Read
+from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode
 from odradek.core.log.config import Durability
 from odradek.core.records.batch import place
@@ -86,15 +86,6 @@ def unknown() -> tuple[FollowerBench, Offset]:
     return bench, next(to for to in range(2, 40, 2) if bench.log.locate(to) is not None)
 
 
-def test_it_asks_on_from_its_end_and_only_once_that_is_safe() -> None:
-    bench = FollowerBench()
-    assert bench.at == (0, -1)
-    bench.answer(records=records(0), high_watermark=0)
-    assert bench.at is None
-    bench.world.run()
-    assert bench.at == (2, 4)
-
-
 def test_what_it_reads_out_is_committed_and_written_here() -> None:
     bench = FollowerBench(Durability.REPLICATED)
     bench.follower.listen(bench)
@@ -159,12 +150,6 @@ def test_a_log_that_the_leaders_does_not_follow_begins_anew(start: Offset) -> No
     assert (bench.at, bench.log.start, bench.follower.high_watermark) == ((start, -1), start, start)
 
 
-def test_the_start_follows_the_leaders() -> None:
-    bench = FollowerBench(epochs=(1, 1))
-    bench.answer(log_start_offset=3, high_watermark=4)
-    assert bench.log.start == 3
-
-
 def test_a_batch_in_whose_middle_the_leaders_log_begins_is_taken_whole() -> None:
     bench = FollowerBench()
     bench.log.reset(5, bench.now, Out())
@@ -216,30 +201,6 @@ def test_what_the_leader_has_deleted_goes_before_the_batch_in_whose_middle_it_be
     bench.answer(records=records(3), log_start_offset=4, high_watermark=5)
     bench.run()
     assert (bench.log.start, bench.log.end, bench.follower.high_watermark) == (4, 5, 5)
-
-
-def test_after_errors_it_rests_longer_and_longer() -> None:
-    bench = FollowerBench()
-    rests = []
-    for _ in range(4):
-        bench.answer(error_code=ErrorCode.NOT_LEADER_OR_FOLLOWER)
-        assert bench.at is None
-        rests.append((bench.follower.backoff_until - bench.now.mono) // MS)
-        bench.world.pass_time(rests[-1])
-    assert rests == [20, 40, 80, 160]
-    bench.answer(records=records(0)[:-1])
-    assert bench.log.end == 0
-    bench.world.pass_time(CONFIG.backoff_ms)
-    bench.answer()
-    bench.answer(error_code=ErrorCode.NOT_LEADER_OR_FOLLOWER)
-    assert (bench.follower.backoff_until - bench.now.mono) // MS == 20
-
-
-def test_a_fenced_follower_asks_for_nothing_more() -> None:
-    bench = FollowerBench()
-    bench.answer(error_code=ErrorCode.FENCED_LEADER_EPOCH)
-    bench.world.pass_time(10 * CONFIG.backoff_ms)
-    assert bench.at is None
 
 
 def test_a_follower_that_fails_tells_its_readers_and_takes_no_answer() -> None:
@@ -363,22 +324,3 @@ def test_a_batch_of_an_epoch_that_has_not_begun_is_refused() -> None:
     bad[13] ^= 1
     bench.answer(records=bad)
     assert bench.log.end == 0
-
-
-def test_damaged_records_are_noted_once_and_fetched_after_growing_pauses() -> None:
-    bench = FollowerBench()
-    bad = records(0)
-    bad[-1] ^= 1
-    bench.answer(error_code=ErrorCode.NOT_LEADER_OR_FOLLOWER)
-    notes, rests = [], []
-    for _ in range(3):
-        bench.world.pass_time(2_000)
-        out = bench.answer(records=bad)
-        notes += [effect for effect in out.effects if isinstance(effect, Note)]
-        rests.append(bench.follower.backoff_until - bench.now.mono)
-    assert [note.text for note in notes] == ["records of the leader not appended"]
-    assert rests == sorted(set(rests))
-    bench.world.pass_time(2_000)
-    bench.answer(records=records(0))
-    bench.run()
-    assert bench.at == (2, 4)

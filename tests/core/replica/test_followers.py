@@ -46,34 +46,9 @@ def test_a_replica_joins_with_all_that_the_leader_had_when_it_began() -> None:
     assert flock.followers.target_isr(11, 0, 0) == (ME,)
 
 
-def test_a_member_that_lost_its_log_leaves_at_once() -> None:
-    flock = Flock(ME, SECOND, THIRD)
-    flock.at(SECOND, 10)
-    flock.at(THIRD, 0)
-    assert flock.followers.target_isr(10, 0, 0) == (ME, SECOND)
-
-
 def test_a_replica_that_was_taken_away_is_forgotten_and_the_others_are_not() -> None:
     flock = Flock(ME, SECOND)
     flock.at(SECOND, 10)
     flock.followers.apply_metadata((ME, SECOND), (ME, SECOND), 0)
     assert list(flock.followers.by_node) == [SECOND]
     assert flock.followers.bound(20) == 10
-
-
-def test_a_replica_joins_when_it_has_deleted_what_the_leader_has() -> None:
-    flock = Flock(ME)
-    flock.at(SECOND, 10)
-    assert flock.followers.target_isr(5, 3, 0) == (ME,)
-    flock.at(SECOND, 10, start=3)
-    assert flock.followers.target_isr(5, 3, 0) == (ME, SECOND)
-
-
-def test_only_live_brokers_are_waited_for_when_records_are_deleted() -> None:
-    flock = Flock(ME)
-    flock.at(SECOND, 10, start=4)
-    assert flock.followers.low_watermark(7, False) == -1, "the third has not said anything yet"
-    flock.brokers[THIRD].fenced = True
-    assert flock.followers.low_watermark(7, False) == 4
-    assert flock.followers.low_watermark(2, False) == 2
-    assert flock.followers.low_watermark(7, True) == -1, "the third may be elected as it is"

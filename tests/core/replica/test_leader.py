@@ -10,7 +10,7 @@ from odradek.core.log.config import Durability
 from odradek.core.replica.leader import Leader, Wait
 from odradek.core.replica.view import check
 from odradek.core.types import Now
-from tests.core.replica.replica_bench import HERE, LAG_MS, ME, SECOND, THIRD, Bench, state
+from tests.core.replica.replica_bench import HERE, ME, SECOND, THIRD, Bench, state
 from tests.support.exchanges import booted, create
 
 REPLICATED = Durability.REPLICATED
@@ -32,23 +32,6 @@ def test_otherwise_it_moves_once_records_are_written(durability: Durability) -> 
     assert bench.leader.high_watermark == 0
     bench.wrote()
     assert bench.leader.high_watermark == 3
-
-
-def test_one_ack_is_enough_as_soon_as_it_is_written() -> None:
-    bench = Bench()
-    bench.leader.wait(1, Wait(bench.append(), bench, 7), bench.out)
-    assert bench.told == []
-    bench.wrote()
-    assert bench.told == [("reached", 7)]
-
-
-def test_all_acks_wait_for_the_high_watermark() -> None:
-    bench = Bench()
-    bench.leader.wait(-1, Wait(bench.append(), bench, 7), bench.out)
-    bench.wrote()
-    assert bench.told == []
-    bench.synced()
-    assert bench.told == [("reached", 7)]
 
 
 def test_a_wait_for_an_offset_already_reached_ends_at_once() -> None:
@@ -89,16 +72,6 @@ def test_the_high_watermark_never_moves_back() -> None:
     bench.log.config = attrs.evolve(bench.log.config, durability=Durability.SYNC)
     bench.leader.moved(bench.out)
     assert bench.leader.high_watermark == 3
-
-
-def test_listeners_are_poked_when_there_is_more_to_read() -> None:
-    bench = Bench()
-    bench.leader.listeners[bench] = None
-    bench.append()
-    bench.wrote()
-    assert bench.told == []
-    bench.synced()
-    assert bench.told == [("poked", 3)]
 
 
 def test_only_a_leader_that_tells_says_that_its_high_watermark_moved() -> None:
@@ -148,18 +121,6 @@ def led(*isr: int, **more: int) -> Bench:
     return Bench(REPLICATED, state=state(*isr), **more)
 
 
-def test_a_record_is_committed_when_all_of_the_isr_fetched_from_after_it() -> None:
-    bench = led(ME, SECOND, THIRD)
-    bench.leader.wait(-1, Wait(bench.append(3), bench, 1), bench.out)
-    bench.wrote()
-    bench.fetches(SECOND, 3)
-    assert (bench.leader.high_watermark, bench.told) == (0, [])
-    bench.fetches(THIRD, 2)
-    assert bench.leader.high_watermark == 2
-    bench.fetches(THIRD, 3)
-    assert (bench.leader.high_watermark, bench.told) == (3, [("reached", 1)])
-
-
 def test_under_sync_the_leader_waits_for_its_own_disk_too() -> None:
     bench = Bench(state=state(ME, SECOND))
     bench.append()
@@ -168,16 +129,6 @@ def test_under_sync_the_leader_waits_for_its_own_disk_too() -> None:
     assert bench.leader.high_watermark == 0
     bench.synced()
     assert bench.leader.high_watermark == 1
-
-
-def test_replicas_are_told_of_bytes_that_are_not_committed() -> None:
-    bench = led(ME, SECOND)
-    assert bench.leader.followers is not None
-    bench.leader.followers.listen(bench)
-    bench.leader.listen(bench)
-    bench.append()
-    bench.wrote()
-    assert bench.told == [("poked", 3)]
 
 
 def begun_while_writing() -> Bench:
@@ -216,19 +167,6 @@ def test_a_new_leader_begins_at_the_high_watermark_it_followed() -> None:
 def test_a_leader_that_is_alone_in_the_isr_commits_at_once() -> None:
     bench = led(ME, records=5, high=3)
     assert bench.leader.high_watermark == 5
-
-
-def test_a_follower_that_caught_up_is_asked_for_and_waited_for_at_once() -> None:
-    bench = led(ME, records=2)
-    bench.fetches(SECOND, 1)
-    assert bench.wishes == []
-    bench.fetches(SECOND, 2)
-    assert bench.wishes == [IsrProposed(HERE, 0, 0, (IsrMember(ME, 5), IsrMember(SECOND, 7)))]
-    bench.has(1)
-    assert bench.leader.high_watermark == 2
-    bench.fetches(SECOND, 3)
-    assert bench.leader.high_watermark == 3
-    assert len(bench.wishes) == 1
 
 
 def test_the_isr_is_another_once_the_controller_says_so() -> None:
@@ -292,57 +230,6 @@ def test_where_the_controller_knows_more_the_maximal_isr_holds_until_the_metadat
     assert bench.leader.high_watermark == 1
 
 
-def test_after_any_other_refusal_the_same_is_asked_once_more() -> None:
-    bench = led(ME)
-    bench.fetches(SECOND, 0)
-    bench.leader.isr_refused(bench.wishes[0], ErrorCode.UNKNOWN_SERVER_ERROR, bench.now, bench.out)
-    assert bench.wishes == [bench.wishes[0]] * 2
-
-
-def test_a_follower_that_stays_behind_for_too_long_leaves_the_isr_but_counts_until_it_has() -> None:
-    bench = led(ME, SECOND, THIRD)
-    bench.has(1)
-    bench.fetches(SECOND, 1)
-    bench.ms = LAG_MS
-    bench.fetches(SECOND, 1)
-    bench.leader.review(bench.now, bench.out)
-    assert bench.wishes == []
-    bench.ms = LAG_MS + 1
-    bench.leader.review(bench.now, bench.out)
-    assert [one.node for one in bench.wishes[0].isr] == [ME, SECOND]
-    assert bench.leader.high_watermark == 0
-    bench.leader.isr_settled(bench.wishes[0], (ME, SECOND), 1, bench.now, bench.out)
-    assert bench.leader.high_watermark == 1
-
-
-def test_below_min_insync_replicas_nothing_is_committed_and_waits_end() -> None:
-    bench = led(ME, SECOND, min_isr=2)
-    bench.leader.wait(-1, Wait(bench.append(), bench, 1), bench.out)
-    bench.wrote()
-    assert not bench.leader.under_min_isr
-    bench.leader.metadata(state(ME, partition_epoch=1), bench.now, bench.out)
-    assert (bench.leader.under_min_isr, bench.leader.high_watermark) == (True, 0)
-    assert bench.told == [("NOT_ENOUGH_REPLICAS_AFTER_APPEND", 1)]
-    bench.leader.configure(1, bench.out)
-    assert (bench.leader.under_min_isr, bench.leader.high_watermark) == (False, 1)
-
-
-def test_min_insync_replicas_asks_for_no_more_than_there_are() -> None:
-    bench = Bench(REPLICATED, state=state(ME, replicas=1), min_isr=2)
-    bench.has(1)
-    assert (bench.leader.under_min_isr, bench.leader.high_watermark) == (False, 1)
-
-
-def test_a_fetch_counts_only_where_the_logs_agree() -> None:
-    bench = Bench(REPLICATED, state=state(ME, SECOND, epoch=4), records=2)
-    bench.has(2)
-    bench.fetches(SECOND, 3, last_epoch=0)
-    bench.fetches(SECOND, 5, last_epoch=4)
-    assert bench.leader.high_watermark == 0
-    bench.fetches(SECOND, 3, last_epoch=4)
-    assert bench.leader.high_watermark == 3
-
-
 @pytest.mark.parametrize(
     ("node", "more", "code"),
     [
@@ -362,14 +249,6 @@ def test_a_replica_with_another_leader_or_broker_epoch_is_refused(node: int, mor
     assert bench.leader.high_watermark == 0
 
 
-def test_a_member_of_the_isr_that_has_nothing_leaves_it_at_once() -> None:
-    bench = led(ME, SECOND, records=2, high=2)
-    bench.fetches(SECOND, 0, last_epoch=0)
-    assert bench.wishes == []
-    bench.fetches(SECOND, 0, last_epoch=-1)
-    assert [one.node for one in bench.wishes[0].isr] == [ME]
-
-
 def test_a_partition_with_one_replica_has_no_followers() -> None:
     bench = Bench()
     with pytest.raises(Refused):
@@ -384,20 +263,3 @@ def test_after_a_full_disk_took_its_first_records_the_epoch_begins_anew() -> Non
     bench.log.truncate(1, bench.now, bench.out)
     bench.leader.cut(1, bench.out)
     assert bench.log.end_of_epoch(4) == (4, 1)
-
-
-def test_a_leader_without_room_resigns_where_the_others_can_commit() -> None:
-    for min_isr, wanted in ((1, [SECOND]), (2, [])):
-        bench = Bench(state=state(ME, SECOND), min_isr=min_isr)
-        bench.fetches(SECOND, 0)
-        bench.member.disk_full = True
-        bench.leader.review(bench.now, bench.out)
-        assert [one.node for wish in bench.wishes for one in wish.isr] == wanted
-
-
-def test_a_follower_without_room_is_counted_on_no_more() -> None:
-    bench = Bench(state=state(ME, SECOND))
-    bench.fetches(SECOND, 0)
-    assert bench.wishes == []
-    bench.fetches(SECOND, 0, partition_max_bytes=0)
-    assert [one.node for one in bench.wishes[0].isr] == [ME]

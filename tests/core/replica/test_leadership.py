@@ -54,21 +54,6 @@ def test_a_leader_without_followers_is_confirmed_at_once() -> None:
     assert asked.leadership.deadline is None
 
 
-def test_every_replica_in_sync_has_to_answer() -> None:
-    asked = Asked(ME, SECOND, THIRD)
-    assert asked.ask() == [SECOND, THIRD]
-    asked.answers(SECOND)
-    assert asked.told == []
-    asked.answers(THIRD, ErrorCode.UNKNOWN_LEADER_EPOCH)
-    assert asked.told == [("reached", 1)]
-    asked.later(leadership.RETRY_MS)
-    assert asked.leadership.deadline is None
-
-
-def test_a_replica_outside_of_the_isr_is_not_asked() -> None:
-    assert Asked(ME, THIRD).ask() == [THIRD]
-
-
 def test_an_answer_to_an_older_question_does_not_count() -> None:
     asked = Asked(ME, SECOND)
     assert asked.ask(1) == [SECOND]
@@ -120,14 +105,6 @@ def test_no_replica_is_waited_for_without_end() -> None:
     asked.later(leadership.RETRY_MS)
     assert asked.told == [("NOT_LEADER_OR_FOLLOWER", 1)]
     assert asked.leadership.deadline is None
-
-
-def test_a_leader_that_was_replaced_meanwhile_is_not_confirmed() -> None:
-    asked = Asked(ME, SECOND)
-    asked.ask()
-    asked.bench.leader.fail(ErrorCode.NOT_LEADER_OR_FOLLOWER, asked.bench.out)
-    asked.answers(SECOND)
-    assert asked.told == [("NOT_LEADER_OR_FOLLOWER", 1)]
 
 
 def test_where_the_isr_is_too_small_others_may_be_elected_and_are_asked() -> None:

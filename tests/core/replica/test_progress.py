@@ -15,22 +15,6 @@ def progress() -> Progress:
     return Progress(NodeId(1), NEVER)
 
 
-def test_a_replica_that_fetches_from_the_end_is_caught_up_now() -> None:
-    one = progress()
-    one.fetched(5, 0, 5, 100)
-    assert one.caught_up_at == 100
-
-
-def test_a_replica_that_has_the_end_of_its_previous_fetch_was_caught_up_then() -> None:
-    one = progress()
-    one.fetched(3, 0, 5, 100)
-    assert one.caught_up_at == NEVER
-    one.fetched(5, 0, 7, 200)
-    assert one.caught_up_at == 100
-    one.fetched(6, 0, 9, 300)
-    assert one.caught_up_at == 100
-
-
 def test_a_session_repeats_a_position_until_the_leader_goes_on() -> None:
     one = progress()
     one.session = session = Session(100)

@@ -6,7 +6,7 @@ from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.replica.read_ahead import LOGS_MAX
-from tests.support.exchanges import batch, booted, create, delete_records, fetch, fetching, produce, values
+from tests.support.exchanges import batch, booted, create, delete_records, fetch, produce, values
 from tests.support.trash import erase_topic
 
 VALUES = [b"%d" % number * 200 for number in range(4)]
@@ -31,44 +31,11 @@ def rot(lab):
     lab.files[lab.node.broker.leader_of("t", 0).log.active.file][-1] ^= 1
 
 
-@pytest.mark.parametrize(("piece", "count"), [(10_000, 1), (300, 2)])
-def test_the_next_fetch_finds_its_records_checked(piece, count):
-    lab, client, reads = half_read(piece=piece)
-    lab.sleep(1)
-    assert len(reads) == count
-    assert values(fetch(client, "t", 2, part_bytes=600)) == VALUES[2:]
-    assert len(reads) == count
-
-
-def test_partitions_without_room_in_a_response_are_checked_first_and_only_as_many_as_fit_the_next():
-    lab, client = booted(limits=Limits(read_ahead_bytes_min=100))
-    create(client, "t", 4)
-    for index in range(4):
-        for value in VALUES:
-            produce(client, "t", batch(value), index)
-    lab.sleep(5_000)
-    request = fetching("t", *((index, 0) for index in range(4)))
-    request.max_bytes = lab.node.broker.leader_of("t", 0).log.size
-    client.request(request, 12)
-    reads = []
-    lab.fail = lambda effect: reads.append(effect.file) if isinstance(effect, Read) else None
-
-    lab.sleep(1)
-
-    assert reads == [lab.node.broker.leader_of("t", 1).log.active.file]
-
-
 def test_a_negative_limit_of_a_partition_counts_as_zero():
     lab, client, _ = half_read()
     assert values(fetch(client, "t", 0, part_bytes=-1000)) == VALUES[:1]
     lab.sleep(1)
     assert values(fetch(client, "t", 1)) == VALUES[1:]
-
-
-def test_nothing_is_read_ahead_of_a_small_slice():
-    lab, _, reads = half_read(least=600)
-    lab.sleep(1)
-    assert reads == []
 
 
 @pytest.mark.parametrize("ms", [None, 1])

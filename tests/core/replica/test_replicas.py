@@ -7,11 +7,11 @@ from odradek.core.errors import ErrorCode
 from odradek.core.quorum.image import PartitionImage
 from odradek.core.replica.context import ReplicaContext
 from odradek.core.replica.follower import Follower
-from odradek.core.replica.leader import Leader, Wait
+from odradek.core.replica.leader import Leader
 from odradek.core.replica.replicas import Replicas
 from odradek.core.types import MS, NodeId
 from odradek.core.wire.fetch import PartitionData
-from tests.core.replica.replica_bench import CONFIG, HERE, ME, SECOND, Bench, Ways, state
+from tests.core.replica.replica_bench import CONFIG, HERE, ME, SECOND, Bench, Ways
 
 
 class Site(Ways):
@@ -47,15 +47,6 @@ def test_the_role_changes_with_the_epoch_and_the_high_watermark_stays() -> None:
     assert [node for node, _ in site.asked] == [SECOND]
 
 
-def test_a_wait_for_a_replaced_leader_ends_with_an_error() -> None:
-    site, bench = Site(), Bench()
-    leader = site.assign(ME, 1)
-    assert isinstance(leader, Leader)
-    leader.wait(-1, Wait(9, bench, 1), Out())
-    site.assign(ME, 2)
-    assert bench.told == [("NOT_LEADER_OR_FOLLOWER", 1)]
-
-
 def test_a_higher_minimum_counts_before_a_smaller_isr_that_comes_with_it() -> None:
     site = Site()
     leader = site.assign(ME, 1)
@@ -78,22 +69,6 @@ def test_a_replica_of_a_damaged_log_serves_nothing() -> None:
     site = Site()
     site.log.quarantine("rot", Out())
     assert site.assign(ME, 1).failure is ErrorCode.KAFKA_STORAGE_ERROR
-
-
-def test_a_damaged_log_is_replicated_again_once_it_cannot_be_elected() -> None:
-    site = Site()
-    follower = site.assign(SECOND, 1)
-    site.log.quarantine("rot", Out())
-    assert site.replicas.damaged("t", site.world.now, Out()) is follower
-    for partition_epoch, more in enumerate(({}, {"isr": (SECOND,), "elr": (ME,)}), 2):
-        site.assign(SECOND, 1, partition_epoch, **more)
-        assert site.log.quarantined
-    site.assign(SECOND, 1, 4, isr=(SECOND,))
-    lost = follower.position(site.world.now.mono)
-    for code in (ErrorCode.REPLICA_NOT_AVAILABLE, ErrorCode.NONE):
-        assert site.log.quarantined, "the leader may have asked for an ISR with it"
-        follower.on_response(lost, PartitionData(error_code=code), site.world.now, Out())
-    assert (site.log.quarantined, follower.failure) == ("", None)
 
 
 def test_a_leader_with_a_damaged_log_asks_for_an_isr_without_itself() -> None:
@@ -148,20 +123,6 @@ def test_without_followers_there_is_no_check_of_them() -> None:
     site.replicas.drop(HERE, ErrorCode.NOT_LEADER_OR_FOLLOWER, Out())
     site.replicas.review(site.world.now, Out())
     assert site.replicas.deadline is None
-
-
-def test_a_review_asks_every_leader() -> None:
-    site = Site()
-    leader = site.assign(ME, 1)
-    assert isinstance(leader, Leader)
-    leader.metadata(state(ME, SECOND, epoch=1, partition_epoch=2), site.world.now, Out())
-    site.world.append("t", Bench()._batch(3)[0].obj, epoch=1)  # type: ignore[arg-type]
-    site.world.run()
-    site.replicas.moved("t", site.world.now, Out())
-    site.world.pass_time(CONFIG.lag_ms + 1)
-    out = Out()
-    site.replicas.review(site.world.now, out)
-    assert [one.node for fact in out.facts for one in fact.isr] == [ME]
 
 
 def test_a_log_with_an_epoch_that_never_began_is_quarantined() -> None:

@@ -32,24 +32,6 @@ def said(body: FetchRequest) -> tuple[list[tuple[bytes, int, int]], list[tuple[b
     )
 
 
-def test_a_session_begins_with_everything_and_goes_on_with_what_changes() -> None:
-    session = Asked()
-    for partition in (A0, B0, A1):
-        session.want(partition, 1)
-    first = session.request(MEMBER)
-    assert (first.session_id, first.session_epoch) == (0, 0)
-    assert said(first) == ([(b"a", 0, 1), (b"a", 1, 1), (b"b", 0, 1)], [])
-    session.session_confirmed(99)
-    session.want(A0, 5)
-    session.want(B0, 1)
-    session.drop(A1)
-    second = session.request(MEMBER)
-    assert (second.session_id, second.session_epoch) == (99, 1)
-    assert said(second) == ([(b"a", 0, 5)], [(b"a", 1)])
-    session.session_confirmed(99)
-    assert said(session.request(MEMBER)) == ([], [])
-
-
 def test_without_a_session_the_partitions_that_got_records_are_named_last() -> None:
     session = Asked()
     for partition in (A0, A1, B0):

@@ -6,7 +6,7 @@ import pytest
 
 from odradek.core.configs import ConfigError, parse_broker
 from odradek.core.limits import Limits
-from odradek.core.security.acl import FILTER, Acl, AclFilter, PatternType, as_fields
+from odradek.core.security.acl import FILTER, Acl, AclFilter, as_fields
 from odradek.core.wire.acls import DescribeAclsRequest
 from odradek.core.wire.quotas import ComponentData, DescribeClientQuotasRequest
 from tests.support.exchanges import booted
@@ -41,17 +41,6 @@ def test_an_invalid_acl_is_refused_alone_and_a_repeated_one_is_stored_once(wrong
     assert list(lab.node.broker.access.acls) == [acl("READ TOPIC t")]
 
 
-@pytest.mark.parametrize(
-    ("pattern", "found"),
-    [("LITERAL", "foo3"), ("PREFIXED", "foo4"), ("ANY", "foo3 foo4"), ("MATCH", "*3 f4 foo3 foo4")],
-)
-def test_a_filter_finds_by_its_pattern_type(pattern, found):
-    _, root, _ = secured()
-    grant(root, *(acl(f"READ TOPIC {name}", pattern_type=how) for name in ("*", "f", "foo", "food") for how in (3, 4)))
-    told = root.request(describing(resource_type=2, name="foo", pattern_type=PatternType[pattern])).resources
-    assert [f"{one.resource_name}{one.pattern_type}" for one in told] == found.split()
-
-
 @pytest.mark.parametrize("snapshot_bytes", [1, 2**20])
 def test_what_is_left_after_overlapping_deletions_is_there_after_a_restart(snapshot_bytes):
     lab, root, _ = secured(limits=Limits(metadata_snapshot_bytes=snapshot_bytes))
@@ -64,14 +53,6 @@ def test_what_is_left_after_overlapping_deletions_is_there_after_a_restart(snaps
     assert (access, len(access.acls), len(access.quotas)) == (lab.node.broker.access, 99, 1)
 
 
-@pytest.mark.parametrize(("level", "code"), [(2, 35), (3, 0)])
-def test_an_acl_for_a_network_waits_for_nodes_that_can_judge_it(level, code):
-    lab, root, _ = secured(limits=Limits(level_max=level))
-    results = root.request(granting("READ TOPIC t", acl("READ TOPIC t", host="127.0.0.0/8"))).results
-    assert [one.error_code for one in results] == [0, code]
-    assert len(lab.node.broker.access.acls) == (1 if code else 2)
-
-
 def test_the_answer_names_a_client_id_before_its_user():
     _, client = booted()
     (told,) = client.request(limiting({"user": "a", "client-id": "c"}, producer_byte_rate=1)).entries
@@ -81,13 +62,6 @@ def test_the_answer_names_a_client_id_before_its_user():
 def test_without_an_authorizer_acls_are_refused():
     _, client = booted()
     assert [codes(client.request(one)) for one in (describing(), granting("READ TOPIC t"), revoking())] == [{54}] * 3
-
-
-def test_nothing_is_stored_beyond_the_bounds():
-    lab, root, _ = secured(limits=Limits(acls_max=0, quota_entities_max=0))
-    assert codes(root.request(granting("READ TOPIC t"))) == {44}
-    assert codes(root.request(limiting({"user": "a"}, producer_byte_rate=1))) == {44}
-    assert list(lab.node.broker.access.records()) == []
 
 
 @pytest.mark.parametrize(

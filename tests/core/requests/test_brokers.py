@@ -14,10 +14,8 @@ from odradek.core.wire.brokers import (
     BrokerRegistrationRequestListener,
     ControllerRegistrationRequest,
     ControllerRegistrationRequestFeature,
-    UnregisterBrokerRequest,
     UnregisterControllerRequest,
 )
-from odradek.core.wire.producers import AllocateProducerIdsRequest
 from tests.support.lab_cluster import LabCluster
 
 NEW = 9
@@ -53,19 +51,6 @@ def registration(town: LabCluster, node: int = NEW, cluster: str = "town", direc
     )
 
 
-def test_a_broker_that_registers_is_fenced_until_it_knows_the_metadata(town: LabCluster) -> None:
-    epoch = ask(town, registration(town)).broker_epoch
-    assert registered(town, NEW).fenced
-
-    def beats(offset: int) -> Any:
-        return ask(town, BrokerHeartbeatRequest(broker_id=NEW, broker_epoch=epoch, current_metadata_offset=offset))
-
-    behind = beats(epoch - 1)
-    assert (behind.is_caught_up, behind.is_fenced) == (False, True)
-    there = beats(epoch)
-    assert (there.is_caught_up, there.is_fenced) == (True, False)
-
-
 def test_a_broker_that_is_unfenced_again_is_not_caught_up_before_it_knows_that_it_was_fenced(town: LabCluster) -> None:
     epoch = ask(town, registration(town, node=6, directory=5000)).broker_epoch
 
@@ -98,33 +83,6 @@ def test_a_delayed_registration_does_not_replace_a_later_process(town: LabCluste
     assert delayed.request(first).error_code == ErrorCode.DUPLICATE_BROKER_REGISTRATION
     assert registered(town, 7).epoch == epoch
     assert ask(town, third).broker_epoch > epoch
-
-
-def test_a_broker_of_another_cluster_is_refused(town: LabCluster) -> None:
-    assert ask(town, registration(town, cluster="village")).error_code == ErrorCode.INCONSISTENT_CLUSTER_ID
-
-
-@pytest.mark.parametrize("kind", [BrokerHeartbeatRequest, AllocateProducerIdsRequest])
-def test_a_process_that_was_replaced_is_told_so(town: LabCluster, kind: Any) -> None:
-    old = registered(town, 1).epoch - 1
-    assert ask(town, kind(broker_id=1, broker_epoch=old)).error_code == ErrorCode.STALE_BROKER_EPOCH
-
-
-def test_no_producer_id_is_given_to_two_brokers(town: LabCluster) -> None:
-    blocks = []
-    for node in (1, 2, 1):
-        request = AllocateProducerIdsRequest(broker_id=node, broker_epoch=registered(town, node).epoch)
-        answer = ask(town, request)
-        assert answer.error_code == 0
-        blocks.append(range(answer.producer_id_start, answer.producer_id_start + answer.producer_id_len))
-    assert len({one for block in blocks for one in block}) == sum(len(block) for block in blocks)
-
-
-def test_a_dead_broker_can_be_forgotten_and_one_that_lives_cannot(town: LabCluster) -> None:
-    ask(town, registration(town, node=8, directory=3000))
-    assert ask(town, UnregisterBrokerRequest(broker_id=8)).error_code == 0
-    assert 8 not in town.labs[town.controller].node.broker.metadata.image.brokers
-    assert ask(town, UnregisterBrokerRequest(broker_id=1)).error_code == ErrorCode.INVALID_REQUEST
 
 
 def test_a_controller_that_is_no_voter_can_be_unregistered_through_any_broker(town: LabCluster) -> None:

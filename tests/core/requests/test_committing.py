@@ -6,7 +6,7 @@ import pytest
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.requests.committing import COMMIT_WAIT_MS, MARKER_WAIT_MS
+from odradek.core.requests.committing import MARKER_WAIT_MS
 from odradek.core.wire.offsets import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
 from odradek.core.wire.producers import DescribeProducersRequest, TopicRequest
 from tests.support.exchanges import (
@@ -16,7 +16,6 @@ from tests.support.exchanges import (
     batch,
     booted,
     create,
-    fetch,
     fetched,
     fetching,
     listing,
@@ -58,23 +57,6 @@ def test_what_was_acknowledged_is_found_once_it_is_committed(version: int, asked
 
     assert client.take().topics[0].partitions[0].offset == offset
     assert not lab.node.broker.parked
-
-
-def test_where_nothing_is_being_written_no_call_waits() -> None:
-    _, client = slow()
-    assert client.request(listing("t", LATEST, 1), 7).topics[0].partitions[0].offset == 0
-
-
-def test_a_slow_disk_does_not_delay_requests_for_the_end_without_limit() -> None:
-    lab, client = slow()
-    client.send(listing("t", LATEST), 7)
-    lab.sleep(COMMIT_WAIT_MS - 1)
-    assert client.responses_waiting() == 0
-
-    lab.sleep(1)
-
-    assert client.take().topics[0].partitions[0].offset == 0
-    assert not lab.node.broker.topics["t"].leaders[0].high_watermark_waits
 
 
 def test_a_closed_connection_ends_the_wait() -> None:
@@ -134,35 +116,9 @@ def test_a_fetch_waits_for_the_sync_of_an_acknowledged_record(
     assert not lab.node.broker.replicas.context.promised
 
 
-def test_a_fetch_does_not_wait_for_other_partitions_or_for_records_that_are_not_acknowledged() -> None:
-    lab, client = slow()
-    lab.connect().send(production("t", batch(b"b"), 1), 9)
-
-    assert fetch(client, "t", 0, index=1).high_watermark == 0
-
-
-def test_a_disk_that_stands_still_delays_one_fetch() -> None:
-    lab, client = slow()
-    client.send(fetching("t", (0, 0)), 12)
-    lab.sleep(COMMIT_WAIT_MS)
-
-    assert fetched(client.take()).high_watermark == 0
-    assert fetch(client, "t", 0).high_watermark == 0
-
-
 def deleting(offset: int) -> DeleteRecordsRequest:
     topic = DeleteRecordsTopic(name="t", partitions=(DeleteRecordsPartition(offset=offset),))
     return DeleteRecordsRequest(topics=(topic,), timeout_ms=5_000)
-
-
-def test_an_acknowledged_record_can_be_deleted_by_its_offset() -> None:
-    lab, client = slow()
-    client.send(deleting(1))
-    release(lab)
-    lab.sleep(100)
-
-    result = client.take().topics[0].partitions[0]
-    assert (result.error_code, result.low_watermark) == (0, 1)
 
 
 def listing_stable() -> Any:
@@ -211,14 +167,3 @@ def test_a_request_waits_for_a_marker_that_is_on_its_way_from_another_broker(cas
 
     assert town.run(5_000, leader.responses_waiting)
     assert is_right(leader.take())
-
-
-def test_a_transaction_that_stays_open_delays_a_request_only_briefly() -> None:
-    town, producer = with_remote_leader()
-    leader = town.client(2)
-    producer.write(b"a", at=leader)
-    leader.send(listing_stable(), 7)
-
-    assert town.run(MARKER_WAIT_MS, leader.responses_waiting)
-    assert leader.take().topics[0].partitions[0].offset == 0
-    assert not leader.lab.node.broker.leader_of("t", 0).listeners

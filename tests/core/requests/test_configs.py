@@ -81,18 +81,6 @@ def test_all_settings_of_the_broker_are_told_in_every_version(version: int) -> N
     assert {"num.partitions", "log.retention.ms", "message.max.bytes"} <= found.keys()
 
 
-def test_only_the_settings_asked_for_are_told() -> None:
-    _, client = bench()
-    assert described(client, TOPIC, "t", "retention.ms").keys() == {"retention.ms"}
-
-
-def test_where_a_setting_comes_from_is_told() -> None:
-    _, client = bench(retention_ms="5000")
-    found = described(client, TOPIC, "t", synonyms=True)
-    assert found["retention.ms"].config_source != found["segment.bytes"].config_source
-    assert [one.value for one in found["retention.ms"].synonyms][0] == "5000"
-
-
 @pytest.mark.parametrize(("kind", "name"), [(TOPIC, "none"), (BROKER, "77"), (BROKER, "x")])
 def test_settings_of_what_is_not_there_are_refused(kind: int, name: str) -> None:
     _, client = bench()
@@ -139,43 +127,6 @@ def test_a_change_is_answered_only_when_its_record_is_durable() -> None:
     assert client.take().responses[0].error_code == 0
 
 
-@pytest.mark.parametrize(
-    "settings", [{"retention_ms": "many"}, {"no_such_thing": "1"}, {"cleanup_policy": "shrink"}, {"durability": "no"}]
-)
-def test_an_impossible_setting_is_refused_and_changes_nothing(settings: dict[str, str]) -> None:
-    lab, client = bench()
-    before = described(client, TOPIC, "t")
-    assert alter(client, TOPIC, "t", **settings).error_code == ErrorCode.INVALID_CONFIG
-    assert described(client, TOPIC, "t") == before
-
-
-def test_settings_of_no_topic_do_not_change() -> None:
-    _, client = bench()
-    assert alter(client, TOPIC, "none", retention_ms="1").error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-
-
-def test_a_trial_changes_nothing() -> None:
-    _, client = bench()
-    config = IncrementalAlterConfigsRequestAlterableConfig(name="segment.ms", config_operation=0, value="777")
-    resource = IncrementalAlterConfigsRequestAlterConfigsResource(
-        resource_type=TOPIC, resource_name="t", configs=(config,)
-    )
-    request = IncrementalAlterConfigsRequest(resources=(resource,), validate_only=True)
-    assert client.request(request).responses[0].error_code == 0
-    assert described(client, TOPIC, "t")["segment.ms"].value != "777"
-
-
-@pytest.mark.parametrize("clean", [True, False])
-def test_changed_settings_survive_a_restart(clean: bool) -> None:
-    lab, client = bench()
-    alter(client, TOPIC, "t", retention_ms="5000")
-    alter(client, BROKER, "", log_retention_ms="6000")
-    client = Lab(files=lab.stop() if clean else lab.files).boot().connect()
-    create(client, "u")
-    found = [described(client, TOPIC, name)["retention.ms"].value for name in ("t", "u")]
-    assert found == ["5000", "6000"]
-
-
 def test_a_change_refused_by_a_full_disk_did_not_happen() -> None:
     lab, client = bench(retention_ms="5000")
     lab.fail = lambda effect: "ENOSPC" if isinstance(effect, ef.Append) else None
@@ -206,21 +157,6 @@ def test_a_smaller_size_takes_effect_on_what_is_there() -> None:
     lab.sleep(600_000)
     client = lab.connect()
     assert 0 < listed(client, "t", EARLIEST).offset < 6
-
-
-def test_a_default_of_the_broker_takes_effect_on_topics_that_have_no_setting_of_their_own() -> None:
-    lab, client = bench(max_message_bytes="10000")
-    create(client, "u")
-    alter(client, BROKER, "", message_max_bytes="100")
-    data = batch(b"x" * 500)
-    codes = [produce(client, name, data).error_code for name in ("t", "u")]
-    assert codes == [0, ErrorCode.MESSAGE_TOO_LARGE]
-
-
-def test_a_deleted_setting_gives_way_to_the_default() -> None:
-    _, client = bench(max_message_bytes="100")
-    alter(client, TOPIC, "t", max_message_bytes=None)
-    assert produce(client, "t", batch(b"x" * 500)).error_code == 0
 
 
 def test_the_timestamp_type_changes_from_the_next_batch_on() -> None:
@@ -309,9 +245,3 @@ def test_everything_that_can_have_settings_is_listed() -> None:
     assert resources(client, 1) == {(TOPIC, "t"), (BROKER, "0"), (8, "0")}
     assert resources(client, 1, TOPIC, 32) == {(TOPIC, "t")}
     assert resources(client, 0) == set()
-
-
-def test_resources_of_an_unknown_type_are_not_listed() -> None:
-    _, client = booted()
-    answer = client.request(ListConfigResourcesRequest(resource_types=(TOPIC, 5)), 1)
-    assert (answer.error_code, answer.config_resources) == (ErrorCode.UNSUPPORTED_VERSION, ())

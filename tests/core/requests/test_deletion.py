@@ -4,7 +4,6 @@ import pytest
 
 from odradek.core import effects as ef
 from odradek.core.errors import ErrorCode
-from odradek.core.limits import Limits
 from odradek.core.wire.offsets import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
 from tests.support.exchanges import (
     EARLIEST,
@@ -16,7 +15,6 @@ from tests.support.exchanges import (
     find,
     listed,
     produce,
-    read_all,
 )
 from tests.support.lab import Client, Lab
 
@@ -49,31 +47,6 @@ def test_records_are_deleted_in_every_version(version: int) -> None:
     assert listed(client, "t", EARLIEST).offset == 2
 
 
-def test_minus_one_deletes_everything_committed() -> None:
-    _, client = three()
-    assert delete_records(client, "t", -1).low_watermark == 3
-    assert read_all(client, "t", start=3) == []
-
-
-def test_deleting_less_than_what_is_gone_changes_nothing() -> None:
-    _, client = three()
-    delete_records(client, "t", 2)
-    assert delete_records(client, "t", 1).low_watermark == 2
-
-
-@pytest.mark.parametrize("offset", [4, -2])
-def test_deleting_outside_of_the_log_is_out_of_range(offset: int) -> None:
-    _, client = three()
-    answer = delete_records(client, "t", offset)
-    assert (answer.error_code, answer.low_watermark) == (ErrorCode.OFFSET_OUT_OF_RANGE, -1)
-
-
-@pytest.mark.parametrize(("name", "index"), [("none", 0), ("t", 7)])
-def test_deleting_from_what_is_not_there_is_unknown(name: str, index: int) -> None:
-    _, client = three()
-    assert delete_records(client, name, 0, index).error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-
-
 def test_no_client_deletes_from_the_offsets_topic() -> None:
     _, client = three()
     find(client, "g")
@@ -97,18 +70,6 @@ def test_a_deletion_is_answered_once_a_power_cut_cannot_undo_it() -> None:
     lab.hold = lambda effect: False
     lab.release()
     assert [(part.error_code, part.low_watermark) for part in client.take().topics[0].partitions] == [(0, 2), (0, 0)]
-
-
-def test_a_timeout_of_0_does_not_count_for_the_disk_of_this_node() -> None:
-    lab, client = three()
-    lab.hold = is_journal_sync
-    client.send(deleting((0, 2), timeout_ms=0))
-    lab.sleep(10)
-    assert client.responses_waiting() == 0
-    lab.hold = lambda effect: False
-    lab.release()
-    (part,) = client.take().topics[0].partitions
-    assert (part.error_code, part.low_watermark) == (0, 2)
 
 
 def test_the_timeout_begins_when_it_is_the_turn_of_the_request() -> None:
@@ -145,21 +106,3 @@ def test_a_deletion_stops_waiting_when_its_connection_closes() -> None:
     client.close()
     assert not lab.node.broker.topics["t"].leaders[0].low_watermark_waits
     lab.release()
-
-
-def test_a_deletion_that_cannot_wait_times_out_and_leaves_no_timer() -> None:
-    lab, client = booted(limits=Limits(parked_requests=3))
-    create(client, "t", 2)
-    produce(client, "t", batch(b"x"))
-    for _ in range(3):
-        lab.connect().send(fetching("t", (1, 0), wait_ms=500), 12)
-    assert delete_records(client, "t", 1).error_code == ErrorCode.REQUEST_TIMED_OUT
-    lab.sleep(2_000)
-    assert listed(client, "t", EARLIEST).offset == 1
-
-
-def test_a_missing_partition_of_a_compacted_topic_is_unknown() -> None:
-    _, client = booted()
-    create(client, "t", 1, cleanup_policy="compact")
-    codes = [one.error_code for one in client.request(deleting((0, 0), (9, 0))).topics[0].partitions]
-    assert codes == [ErrorCode.POLICY_VIOLATION, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]

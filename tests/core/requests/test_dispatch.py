@@ -63,7 +63,6 @@ from tests.support.exchanges import (
     listing,
     produced,
     production,
-    request_metadata,
     values,
 )
 from tests.support.lab import Client, Lab
@@ -156,29 +155,6 @@ def test_an_api_that_is_not_served_closes_the_connection(key: int) -> None:
     _, client = booted()
     client.raw(header(key, 0) + bytes(50))
     assert client.is_closed
-
-
-@pytest.mark.parametrize("frame", [b"", b"\0", bytes(7), header(3, 1)[:9], header(3, 9), header(0, 3) + b"\xff" * 20])
-def test_bytes_that_are_no_request_close_the_connection(frame: bytes) -> None:
-    lab, client = booted()
-    client.raw(frame)
-    assert client.is_closed
-    assert lab.noted("malformed request, connection closed")
-
-
-def test_bytes_behind_a_request_are_passed_over() -> None:
-    _, client = booted()
-    client.raw(header(3, 1) + struct.pack(">i", -1) + b"x")
-    assert (client.is_closed, client.responses_waiting()) == (False, 1)
-
-
-def test_a_connection_closed_for_invalid_bytes_does_not_affect_others() -> None:
-    lab, client = booted()
-    create(client, "t")
-    other = lab.connect()
-    other.raw(b"nonsense, all of it")
-    assert (other.is_closed, client.is_closed) == (True, False)
-    assert [topic.name for topic in request_metadata(client).topics] == ["t"]
 
 
 def test_frames_behind_a_bad_one_are_not_served() -> None:

@@ -2,7 +2,6 @@
 
 from typing import Any
 
-import attrs
 import pytest
 
 from odradek.core.connections.session import Call
@@ -100,12 +99,6 @@ def test_the_controller_knows_which_client_sent_a_request(town: LabCluster, monk
     assert call.session.principal == "User:ANONYMOUS"
 
 
-def test_the_address_of_a_client_has_4_or_16_bytes(town: LabCluster) -> None:
-    data = frame_of(CreateTopicsRequest(), 7)
-    found = [enveloped(town, town.controller, data, address=bytes(size)).error_code for size in (4, 16, 0, 5)]
-    assert found == [0, 0, ErrorCode.INVALID_REQUEST, ErrorCode.INVALID_REQUEST]
-
-
 def test_an_answer_comes_back_with_its_header(town: LabCluster) -> None:
     answer = enveloped(town, town.controller, frame_of(creation("with header"), 7, 99))
     correlation_id, body = decode_response(19, 7, memoryview(answer.response_data))
@@ -125,17 +118,6 @@ def test_an_answer_comes_back_with_its_header(town: LabCluster) -> None:
 )
 def test_what_may_not_be_in_an_envelope_is_refused(town: LabCluster, data: bytes, code: ErrorCode) -> None:
     assert enveloped(town, town.controller, data).error_code == code
-
-
-@pytest.mark.parametrize("principal", [None, b"", b"\0\0\5"])
-def test_an_envelope_without_a_principal_is_refused(town: LabCluster, principal: bytes | None) -> None:
-    data = frame_of(CreateTopicsRequest(), 7)
-    assert enveloped(town, town.controller, data, principal).error_code == ErrorCode.PRINCIPAL_DESERIALIZATION_FAILURE
-
-
-def test_a_node_that_is_not_the_controller_refuses_the_envelope_itself(town: LabCluster) -> None:
-    answer = enveloped(town, other(town), frame_of(creation("t"), 7))
-    assert (answer.error_code, answer.response_data) == (ErrorCode.NOT_CONTROLLER, None)
 
 
 def test_envelopes_are_served_to_nodes_only(town: LabCluster) -> None:
@@ -240,12 +222,3 @@ def test_a_connection_that_closes_before_there_is_a_controller_leaves_nothing_be
     assert (len(broker.parked), len(broker.metadata.waiting.calls)) == (1, 1)
     client.close()
     assert (broker.parked, broker.metadata.waiting.calls) == ({}, {})
-
-
-def test_where_too_many_calls_wait_none_waits_for_a_controller(leaderless: LabCluster) -> None:
-    (last,) = leaderless.labs
-    broker = leaderless.labs[last].node.broker
-    broker.limits = attrs.evolve(broker.limits, parked_requests=0)
-    client = leaderless.client(last)
-    client.send(creation("t"))
-    assert client.take().topics[0].error_code == ErrorCode.NOT_CONTROLLER

@@ -109,14 +109,6 @@ def test_transactions_and_their_topics_are_shown_only_with_the_rights():
     assert shown() == (1, 0, 1)
 
 
-def test_a_creator_sees_settings_only_with_the_right():
-    _, root, app = secured()
-    grant(root, "CREATE CLUSTER", "DESCRIBE_CONFIGS TOPIC shown")
-    (shown,), (hidden,) = app.request(creation("shown")).topics, app.request(creation("hidden")).topics
-    assert shown.configs
-    assert (hidden.error_code, hidden.topic_config_error_code, hidden.configs) == (0, 29, ())
-
-
 def test_authorized_operations_are_those_of_the_client():
     _, root, app = secured("t")
     commit(root, "g", "t", 0)

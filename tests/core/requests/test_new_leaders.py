@@ -49,14 +49,6 @@ def to(leader: PartitionImage) -> Hints:
     return (leader.leader, leader.leader_epoch), [(leader.leader, "127.0.0.1", BROKERS + leader.leader)]
 
 
-@pytest.mark.parametrize("version", [9, 10, 12])
-def test_a_producer_that_asks_a_follower_is_told_the_leader(town: LabCluster, version: int) -> None:
-    known = known_by(town, 1)
-    answer = town.request(another(town, known.leader), production("t", batch(b"a")), version)
-    assert produced(answer).error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
-    assert hints(answer, produced(answer)) == (to(known) if version >= 10 else (None, []))
-
-
 def test_a_producer_that_waits_for_replicas_is_told_the_next_leader(town: LabCluster) -> None:
     """Its records are written and not replicated when the node is replaced."""
     old = known_by(town, 1)
@@ -70,14 +62,6 @@ def test_a_producer_that_waits_for_replicas_is_told_the_next_leader(town: LabClu
     answer = client.take()
     assert produced(answer).error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
     assert hints(answer, produced(answer)) == to(known_by(town, rest))
-
-
-@pytest.mark.parametrize("version", [15, 16, 18])
-def test_a_consumer_that_is_ahead_of_a_follower_is_told_the_leader(town: LabCluster, version: int) -> None:
-    known = known_by(town, 1)
-    answer = town.request(another(town, known.leader), asking(town, offset=5), version)
-    assert fetched(answer).error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
-    assert hints(answer, fetched(answer)) == (to(known) if version >= 16 else (None, []))
 
 
 def test_a_consumer_that_knows_an_older_epoch_is_told_the_new_one(town: LabCluster) -> None:

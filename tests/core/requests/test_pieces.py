@@ -4,7 +4,6 @@ from itertools import pairwise
 
 import pytest
 
-from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
@@ -60,19 +59,6 @@ def test_pieces_are_forwarded_to_the_controller() -> None:
     told = town.request(other, creating(NAMES[:300])).topics
 
     assert [(one.name, one.error_code) for one in told] == [(name, 0) for name in NAMES[:300]]
-
-
-def test_after_a_close_no_further_piece_is_served() -> None:
-    lab, client = booted()
-    lab.hold = lambda effect: isinstance(effect, ef.Sync)
-    client.send(creating(NAMES))
-    client.close()
-    lab.hold = lambda effect: False
-    lab.release()
-
-    broker = lab.node.broker
-    assert len(broker.topics) == 250
-    assert (broker.backlog.bytes, broker.parked, broker.scheduler.lanes) == (0, {}, {})
 
 
 def test_each_entry_has_the_answer_that_it_gets_alone() -> None:

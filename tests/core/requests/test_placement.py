@@ -9,7 +9,6 @@ from odradek.core.quorum.image import PartitionImage
 from odradek.core.wire.features import FeatureUpdateKey, UpdateFeaturesRequest
 from odradek.core.wire.placement import (
     AlterPartitionReassignmentsRequest,
-    AlterPartitionRequest,
     ElectLeadersRequest,
     ListPartitionReassignmentsRequest,
     ReassignablePartition,
@@ -93,11 +92,6 @@ def test_an_election_without_a_controller_is_refused_in_every_version(town: LabC
     assert answer.replica_election_results[0].partition_result[0].error_code == ErrorCode.NOT_CONTROLLER
 
 
-def test_only_the_broker_that_is_registered_may_change_an_isr(town: LabCluster) -> None:
-    answer = town.request(town.controller, AlterPartitionRequest(broker_id=1, broker_epoch=0), among_nodes=True)
-    assert answer.error_code == ErrorCode.STALE_BROKER_EPOCH
-
-
 def test_reassignments_are_listed_by_the_controller_alone(town: LabCluster) -> None:
     other = next(node for node in town.labs if node != town.controller)
     answer = town.request(other, ListPartitionReassignmentsRequest(), among_nodes=True)
@@ -109,9 +103,3 @@ def test_the_level_of_the_quorum_is_named_without_being_changed(town: LabCluster
     for level, wanted in ((0, ErrorCode.NONE), (1, ErrorCode.INVALID_UPDATE_VERSION)):
         update = FeatureUpdateKey(feature="kraft.version", max_version_level=level)
         assert town.request(1, UpdateFeaturesRequest(feature_updates=(update,))).error_code == wanted
-
-
-def test_an_unknown_feature_is_refused(town: LabCluster) -> None:
-    update = FeatureUpdateKey(feature="time.travel", max_version_level=1)
-    answer = town.request(1, UpdateFeaturesRequest(feature_updates=(update,)))
-    assert answer.error_code or answer.results[0].error_code

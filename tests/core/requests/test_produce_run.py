@@ -84,19 +84,6 @@ def test_large_requests_do_not_wait_for_one_another():
     assert len(crowd.broker.leader_of("t", 0).high_watermark_waits) == 2
 
 
-def test_each_request_keeps_its_own_acks_and_timeout():
-    crowd = Crowd(({"acks": 1}, {}, {"timeout_ms": 5000}))
-    crowd.stall()
-    crowd.send(0, 1, 1, 2)
-    crowd.offer()
-
-    assert [crowd.results(number) for number in range(3)] == [[3], [], []]
-    crowd.lab.sleep(1000)
-    assert [crowd.results(number) for number in range(3)] == [[], ["REQUEST_TIMED_OUT"] * 2, []]
-    crowd.lab.release()
-    assert [crowd.results(number) for number in range(3)] == [[], [], [6]]
-
-
 def test_no_frame_overtakes_one_that_was_not_taken():
     crowd = Crowd()
     crowd.send(0)

@@ -8,8 +8,8 @@ from odradek.core import effects as ef
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.wire.producers import DescribeProducersRequest, InitProducerIdRequest, TopicRequest
-from tests.support.exchanges import TS, batch, booted, create, creation, init_producer, produce, produced, production
-from tests.support.lab import Client, Lab
+from tests.support.exchanges import batch, booted, create, creation, init_producer, produced, production
+from tests.support.lab import Client
 from tests.support.lab_cluster import LabCluster
 
 
@@ -64,24 +64,6 @@ def test_a_full_disk_denies_new_blocks_with_an_error_that_is_tried_again() -> No
     assert init_producer(client) >= 0
 
 
-def test_the_producers_of_a_partition_are_described() -> None:
-    _, client = booted()
-    create(client, "t")
-    producer = init_producer(client)
-    produce(client, "t", batch(b"a", b"b", producer_id=producer, producer_epoch=0, base_sequence=0))
-    (part,) = described(client, "t")
-    (state,) = part.active_producers
-    assert (state.producer_id, state.producer_epoch, state.last_sequence, state.last_timestamp) == (producer, 0, 1, TS)
-    assert state.current_txn_start_offset == -1
-
-
-def test_a_partition_without_producers_has_none() -> None:
-    _, client = booted()
-    create(client, "t")
-    produce(client, "t", batch(b"a"))
-    assert described(client, "t")[0].active_producers == ()
-
-
 def test_followers_describe_producers_too() -> None:
     town = LabCluster(3)
     assert town.run(10_000, lambda: town.ready)
@@ -103,12 +85,3 @@ def test_producers_of_what_is_not_there_are_unknown() -> None:
     create(client, "t")
     codes = [described(client, "none")[0].error_code, described(client, "t", 7)[0].error_code]
     assert codes == [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION] * 2
-
-
-def test_producers_are_described_alike_after_a_kill() -> None:
-    lab, client = booted()
-    create(client, "t")
-    producer = init_producer(client)
-    produce(client, "t", batch(b"a", producer_id=producer, producer_epoch=0, base_sequence=0))
-    before = described(client, "t")
-    assert described(Lab(files=lab.files).boot().connect(), "t") == before

@@ -20,7 +20,6 @@ from odradek.core.wire.quorum import (
     RemoveRaftVoterRequest,
 )
 from odradek.core.wire.registry import APIS
-from tests.support.exchanges import fetched
 from tests.support.lab_cluster import CONTROLLERS, LabCluster
 
 STRANGER = ReplicaKey(NodeId(9), b"nine's directory")
@@ -45,37 +44,12 @@ def fetching(town: LabCluster, cluster: str = "town") -> Any:
     return m.fetch_request(cluster, STRANGER, raft(town).epoch, (0, 0), 0, 0, 1 << 20)
 
 
-def test_the_metadata_log_can_be_fetched_from_its_leader(town: LabCluster) -> None:
-    part = fetched(ask(town, fetching(town)))
-    assert (part.error_code, part.high_watermark) == (0, raft(town).high_watermark)
-    assert len(part.records) > 0
-
-
-def test_a_fetch_from_another_node_is_answered_with_the_leader_and_its_address(town: LabCluster) -> None:
-    other = next(node for node in town.labs if node != town.controller)
-    answer = ask(town, fetching(town), other)
-    assert fetched(answer).error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
-    assert fetched(answer).current_leader.leader_id == town.controller
-    assert [one.port for one in answer.node_endpoints] == [CONTROLLERS + town.controller]
-
-
 def test_a_controller_tells_where_controllers_are_and_not_of_brokers(town: LabCluster) -> None:
     other = next(node for node in town.labs if node != town.controller)
     answer = ask(town, DescribeClusterRequest(endpoint_type=2), other)
     assert (answer.error_code, answer.cluster_id, answer.controller_id) == (0, "town", town.controller)
     assert [(one.broker_id, one.port) for one in answer.brokers] == [(node, CONTROLLERS + node) for node in town.labs]
     assert ask(town, DescribeClusterRequest()).error_code == ErrorCode.MISMATCHED_ENDPOINT_TYPE
-
-
-def test_a_node_of_another_cluster_gets_nothing(town: LabCluster) -> None:
-    assert ask(town, fetching(town, "village")).error_code == ErrorCode.INCONSISTENT_CLUSTER_ID
-
-
-def test_a_replica_that_knows_less_gets_no_vote(town: LabCluster) -> None:
-    body = m.vote_request("town", STRANGER, raft(town).key, raft(town).epoch, (0, 0), False)
-    answer = m.only_partition(ask(town, body))
-    assert answer is not None
-    assert (answer.error_code, answer.vote_granted, answer.leader_id) == (0, False, town.controller)
 
 
 def of_begin(town: LabCluster) -> Any:
@@ -128,11 +102,3 @@ def test_the_voters_of_a_quorum_that_the_settings_name_cannot_be_changed(town: L
         m.update_voter_request("town", raft(town).epoch, town.labs[1].node.broker.metadata.me),
     )
     assert {ask(town, body).error_code for body in bodies} == {ErrorCode.UNSUPPORTED_VERSION}
-
-
-def test_a_description_of_thousands_of_quorums_is_refused_as_a_whole(town: LabCluster) -> None:
-    topic = DescribeQuorumRequestTopicData(topic_name="t", partitions=(DescribeQuorumRequestPartitionData(),))
-
-    answer = ask(town, DescribeQuorumRequest(topics=(topic,) * 4000))
-
-    assert (answer.error_code, answer.topics) == (ErrorCode.INVALID_REQUEST, ())

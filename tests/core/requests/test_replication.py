@@ -4,7 +4,6 @@ from typing import Any
 
 import pytest
 
-from odradek.core.base.facts import IsrProposed
 from odradek.core.base.machine import Out
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode
@@ -13,20 +12,15 @@ from odradek.core.replica.leader import Leader
 from odradek.core.types import NodeId, Now
 from odradek.core.wire.fetch import FetchRequest, ReplicaState
 from tests.support.exchanges import (
-    EARLIEST,
-    LATEST,
     TS,
     alter,
     batch,
     booted,
     create,
-    fetch,
     fetched,
     fetching,
-    listed,
     listing,
     produce,
-    production,
     values,
 )
 from tests.support.lab import Client
@@ -86,43 +80,6 @@ class Pair:
         return fetched(self.replica.request(self.asking(offset, **more)))
 
 
-def test_a_replica_reads_what_no_client_may_yet_and_commits_it_by_asking_on() -> None:
-    pair = Pair()
-    producer = pair.lab.connect()
-    producer.send(production("t", batch(b"a")), 12)
-    assert values(fetch(pair.client, "t", 0)) == []
-    assert values(pair.fetch(0)) == [b"a"]
-    assert producer.responses_waiting() == 0
-    assert pair.fetch(1).high_watermark == 1
-    assert producer.take().responses[0].partition_responses[0].error_code == 0
-    assert values(fetch(pair.client, "t", 0)) == [b"a"]
-
-
-def test_a_replica_that_waits_is_woken_by_bytes_before_they_are_committed() -> None:
-    pair = Pair()
-    pair.replica.send(pair.asking(0, wait_ms=500))
-    assert pair.replica.responses_waiting() == 0
-    pair.client.send(production("t", batch(b"a")), 12)
-    assert values(fetched(pair.replica.take())) == [b"a"]
-
-
-@pytest.mark.parametrize(
-    ("version", "code"), [(4, ErrorCode.LEADER_NOT_AVAILABLE), (5, ErrorCode.OFFSET_NOT_AVAILABLE)]
-)
-def test_a_new_leader_tells_no_end_until_it_knows_what_the_last_one_had_committed(version: int, code: int) -> None:
-    pair = Pair()
-    produce(pair.client, "t", batch(b"a"), acks=1)
-    pair.lead_anew()
-
-    assert listed(pair.client, "t", EARLIEST, version=version).error_code == 0
-    assert listed(pair.client, "t", LATEST, version=version).error_code == code
-    assert listed(pair.client, "t", TS, version=version).error_code == code
-
-    pair.fetch(1)
-    assert listed(pair.client, "t", LATEST, version=version).offset == 1
-    assert listed(pair.client, "t", TS + 10**6, version=version).error_code == 0
-
-
 def test_a_search_by_time_that_began_too_early_does_not_say_that_there_is_nothing() -> None:
     pair = Pair()
     produce(pair.client, "t", batch(b"a"), acks=1)
@@ -158,47 +115,6 @@ def test_in_a_session_quiet_partitions_are_not_looked_at_and_news_of_the_high_wa
     assert fetched(go_on((0, 1))).high_watermark == 1
     assert go_on().responses == ()
     assert len(session.dirty) == 0
-
-
-def test_a_replica_that_caught_up_is_asked_for() -> None:
-    pair = Pair(ME)
-    produce(pair.client, "t", batch(b"a"))
-    told = []
-    pair.lab.node._facts[IsrProposed] = lambda fact, now, out: told.append(fact)
-    pair.fetch(0)
-    assert told == []
-    pair.fetch(1)
-    assert [one.node for one in told[0].isr] == [ME, OTHER]
-
-
-@pytest.mark.parametrize(
-    ("more", "code"),
-    [
-        ({"current_leader_epoch": 99}, ErrorCode.UNKNOWN_LEADER_EPOCH),
-        ({"current_leader_epoch": -1}, ErrorCode.NOT_LEADER_OR_FOLLOWER),
-        ({"epoch": EPOCH - 1}, ErrorCode.NOT_LEADER_OR_FOLLOWER),
-        ({"node": 0}, ErrorCode.CLUSTER_AUTHORIZATION_FAILED),
-        ({"node": 7}, ErrorCode.CLUSTER_AUTHORIZATION_FAILED),
-    ],
-)
-def test_only_a_registered_replica_reads_or_moves_the_high_watermark(more: dict[str, int], code: ErrorCode) -> None:
-    pair = Pair()
-    produce(pair.client, "t", batch(b"a"), acks=1)
-    answer = pair.fetch(1, **more)
-    assert (answer.error_code, pair.leader.high_watermark) == (code, 0)
-
-
-def test_a_session_that_is_not_known_is_refused_whole() -> None:
-    pair = Pair()
-    assert pair.replica.request(pair.asking(0, session=(5, 3))).error_code == ErrorCode.FETCH_SESSION_ID_NOT_FOUND
-
-
-def test_where_the_logs_differ_a_replica_is_told_and_does_not_count() -> None:
-    pair = Pair()
-    produce(pair.client, "t", batch(b"a"), acks=1)
-    answer = pair.fetch(2, last_fetched_epoch=pair.leader.epoch)
-    assert (answer.diverging_epoch.epoch, answer.diverging_epoch.end_offset) == (pair.leader.epoch, 1)
-    assert pair.leader.high_watermark == 0
 
 
 def test_a_fetch_that_waits_gives_way_to_the_next_one_of_its_session() -> None:

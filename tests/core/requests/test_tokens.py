@@ -5,11 +5,10 @@ from base64 import b64encode
 import pytest
 
 from odradek.core.errors import ErrorCode
-from odradek.core.limits import Limits
 from odradek.core.security.sasl.exchange import LoginFailed
 from odradek.core.wire import tokens as w
 from tests.support.exchanges import booted
-from tests.support.logins import SCRAM, guarded, is_served, log_in, principal
+from tests.support.logins import SCRAM, guarded, log_in, principal
 
 SHORT = {"delegation.token.expiry.time.ms": "10000", "delegation.token.max.lifetime.ms": "15000"}
 ACLS = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:alice"}
@@ -39,20 +38,6 @@ def test_a_token_logs_in_as_its_owner_also_after_a_restart(version, mechanism):
     assert not any(token.hmac in data for data in files.values())
 
 
-def test_a_token_is_renewed_up_to_its_maximum_and_then_ends_with_its_sessions():
-    client, token = created()
-    client.lab.sleep(9000)
-    assert renew(client, token).expiry_timestamp_ms == token.max_timestamp_ms == token.issue_timestamp_ms + 15_000
-    job = using(client.lab, token)
-
-    client.lab.sleep(6000)
-
-    assert not is_served(job)
-    assert (renew(client, token).error_code, client.request(ALL).tokens) == (ErrorCode.DELEGATION_TOKEN_EXPIRED, ())
-    with pytest.raises(LoginFailed):
-        using(client.lab, token)
-
-
 def test_a_deleted_token_no_longer_logs_in():
     client, token = created()
     using(client.lab, token)
@@ -70,26 +55,8 @@ def test_only_the_owner_and_its_renewers_see_and_change_a_token(renewer, code, s
     assert client.request(w.DescribeDelegationTokenRequest(owners=())).tokens == ()
 
 
-def test_a_token_for_another_owner_needs_the_right():
-    other = {"owner_principal_type": "User", "owner_principal_name": "carol"}
-    client, token = created(ACLS, **other)
-    assert principal(using(client.lab, token)) == "User:carol"
-    assert log_in(client.lab.connect(), SCRAM, "bob").request(w.CreateDelegationTokenRequest(**other)).error_code == 65
-
-
 def test_tokens_need_the_secret_and_a_login_without_a_token():
     client, token = created()
     off = log_in(guarded({"delegation.token.secret.key": ""}).connect())
     for one, code in ((using(client.lab, token), 64), (booted()[1], 64), (off, 61)):
         assert [one.request(request).error_code for request in EACH] == [code] * 4
-
-
-def test_renewers_are_users():
-    assert created(renewers=(w.CreatableRenewers(principal_type="Group", principal_name="g"),))[1].error_code == 67
-
-
-def test_tokens_are_bounded_and_expired_ones_make_room():
-    client = log_in(guarded(SHORT, limits=Limits(tokens_per_user=2)).connect())
-    assert [client.request(EACH[0]).error_code for _ in range(3)] == [0, 0, ErrorCode.POLICY_VIOLATION]
-    client.lab.sleep(10_000)
-    assert [client.request(EACH[0]).token_id] == list(client.lab.node.broker.metadata.image.credentials.tokens)

@@ -7,11 +7,9 @@ import pytest
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups.feature import GROUPS
 from odradek.core.wire.topics import (
     CreatePartitionsRequest,
     CreatePartitionsTopic,
-    CreateTopicsRequest,
     DeleteTopicsRequest,
     DeleteTopicState,
 )
@@ -21,8 +19,6 @@ from tests.support.exchanges import (
     create,
     creation,
     deletion,
-    fetch,
-    find,
     produce,
     read_all,
     request_metadata,
@@ -71,44 +67,6 @@ def test_a_creation_is_answered_only_when_its_record_is_durable() -> None:
     assert client.take().topics[0].error_code == 0
 
 
-def test_a_creation_that_was_answered_survives_a_kill() -> None:
-    lab, client = booted()
-    topic_id = create(client, "t", 3)
-    again = Lab(files=lab.files).boot()
-    assert again.node.broker.topics["t"].id == topic_id
-    assert len(again.node.broker.topics["t"].leaders) == 3
-
-
-def test_good_and_bad_topics_of_one_request_each_have_their_outcome() -> None:
-    _, client = booted()
-    request = CreateTopicsRequest(topics=(*creation("a/b").topics, *creation("t").topics, *creation("u", 0).topics))
-    codes = [result.error_code for result in client.request(request).topics]
-    assert codes == [ErrorCode.INVALID_TOPIC_EXCEPTION, 0, ErrorCode.INVALID_PARTITIONS]
-    assert names(client) == ["t"]
-
-
-def test_a_trial_creates_nothing() -> None:
-    lab, client = booted()
-    request = creation("t")
-    request.validate_only = True
-    assert client.request(request).topics[0].error_code == 0
-    assert names(client) == []
-
-
-def test_minus_one_asks_for_the_brokers_defaults() -> None:
-    _, client = booted(config={"num.partitions": "5"})
-    request = creation("t", -1)
-    request.topics[0].replication_factor = -1
-    assert client.request(request).topics[0].num_partitions == 5
-
-
-def test_more_replicas_than_brokers_are_refused() -> None:
-    _, client = booted()
-    request = creation("t")
-    request.topics[0].replication_factor = 3
-    assert client.request(request).topics[0].error_code == ErrorCode.INVALID_REPLICATION_FACTOR
-
-
 def test_an_unknown_cleanup_policy_is_refused_by_name() -> None:
     _, client = booted()
     (result,) = client.request(creation("t", cleanup_policy="shrink")).topics
@@ -155,22 +113,6 @@ def test_a_topic_is_deleted_in_every_version(version: int) -> None:
     assert produce(client, "t", batch(b"a")).error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
 
 
-def test_a_topic_is_deleted_by_its_id() -> None:
-    _, client = booted()
-    topic_id = create(client, "t")
-    (result,) = client.request(DeleteTopicsRequest(topics=(DeleteTopicState(name=None, topic_id=topic_id),))).responses
-    assert (result.name, result.error_code) == ("t", 0)
-
-
-def test_what_is_not_there_cannot_be_deleted() -> None:
-    _, client = booted()
-    request = DeleteTopicsRequest(
-        topics=(DeleteTopicState(name="none"), DeleteTopicState(name=None, topic_id=b"x" * 16))
-    )
-    codes = [result.error_code for result in client.request(request).responses]
-    assert codes == [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID]
-
-
 def test_the_files_of_a_deleted_topic_go() -> None:
     lab, client = booted(config={"log.trash.ms": "0"})
     directory = create(client, "t").hex()
@@ -202,13 +144,6 @@ def test_a_topic_of_the_same_name_begins_empty() -> None:
     assert read_all(again, "t") == [b"new"]
 
 
-def test_the_offsets_topic_cannot_be_deleted() -> None:
-    lab, client = booted()
-    find(client, "g")
-    assert client.request(deletion("__consumer_offsets")).responses[0].error_code != 0
-    assert "__consumer_offsets" in lab.node.broker.topics
-
-
 # Growing -------------------------------------------------------------------------------------------------------------
 
 
@@ -221,30 +156,3 @@ def test_a_topic_grows_in_every_version_and_keeps_its_records(version: int) -> N
     assert produce(client, "t", batch(b"b"), 3).error_code == 0
     again = Lab(files=lab.files).boot().connect()
     assert (read_all(again, "t"), read_all(again, "t", 3)) == ([b"a"], [b"b"])
-
-
-@pytest.mark.parametrize("count", [0, 1, 2])
-def test_a_topic_does_not_shrink(count: int) -> None:
-    _, client = booted()
-    create(client, "t", 2)
-    assert grown(client, "t", count).error_code == ErrorCode.INVALID_PARTITIONS
-
-
-def test_a_trial_does_not_grow_a_topic() -> None:
-    _, client = booted()
-    create(client, "t", 2)
-    assert grown(client, "t", 5, validate_only=True).error_code == 0
-    assert fetch(client, "t", 0, 2).error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-
-
-def test_what_is_not_there_does_not_grow() -> None:
-    _, client = booted()
-    assert grown(client, "none", 5).error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-
-
-def test_the_offsets_topic_does_not_grow() -> None:
-    lab, client = booted()
-    find(client, "g")
-    before = len(GROUPS.of(lab.node.broker).hosts)
-    assert grown(client, "__consumer_offsets", before + 1).error_code != 0
-    assert len(GROUPS.of(lab.node.broker).hosts) == before

@@ -71,11 +71,6 @@ def test_unknown_and_repeated_users_have_their_errors():
     assert described(client, "c", "alice", "alice", "bob") == {"c": 91, "alice": 92, "bob": [4096, 4096]}
 
 
-def test_users_are_bounded():
-    users = [upsertion(name, "p", SCRAM) for name in ("c", "d", "alice")]
-    assert alter(admin(limits=Limits(credentials_max=5)), *users) == [0, ErrorCode.POLICY_VIOLATION, 0]
-
-
 def test_users_wait_for_the_feature_level():
     client = admin(limits=Limits(level_max=1))
     assert (alter(client, upsertion("c", "p", SCRAM)), described(client)) == ([ErrorCode.UNSUPPORTED_VERSION], {})

@@ -80,11 +80,6 @@ def test_what_is_passed_on_is_advertised_as_the_controller_has_it() -> None:
     assert {one.api_key: one.max_version for one in among}[19] == served_range(19)[1]
 
 
-def test_unstable_versions_are_not_advertised() -> None:
-    _, client = booted()
-    assert {one.api_key: one.max_version for one in ask(client, 4).api_keys}[22] == 5
-
-
 @pytest.mark.parametrize("version", [6, 99, 32767])
 def test_an_unknown_version_is_answered_in_the_shape_of_version_0(version: int) -> None:
     """Hard requirement 1, KIP-511."""

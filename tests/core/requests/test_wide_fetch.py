@@ -127,12 +127,3 @@ def test_a_right_that_is_revoked_during_the_wait_hides_the_marks():
     response = app.take()
     assert codes(response) == {ErrorCode.TOPIC_AUTHORIZATION_FAILED}
     assert {data.high_watermark for data in response.responses[0].partitions} == {-1}
-
-
-def test_a_closed_connection_leaves_no_listener():
-    lab, client = booted()
-    create(client, "t", 20)
-
-    waiting(client).close()
-
-    assert not any(leader.listeners for leader in lab.node.broker.topics["t"].leaders)

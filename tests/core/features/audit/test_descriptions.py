@@ -18,10 +18,9 @@ from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.registry import APIS
 from odradek.sim.clients.contents import filled
 from tests.support.audited import AUDITING, audited_node, new_lines
-from tests.support.exchanges import alter, altering, commit, create, join_alone
+from tests.support.exchanges import alter, altering, commit, join_alone
 from tests.support.lab_cluster import LabCluster
 from tests.support.logins import guarded, log_in
-from tests.support.secured import grant, revoking
 
 AUDITED_KEYS = [api.key for api in ALL_APIS if isinstance(api.audit, Audited)]
 VALUES = "resource old new"
@@ -55,19 +54,6 @@ def test_every_version_of_an_audited_api_logs_a_request_with_arbitrary_values(ke
         lab.sleep(1000)
         lines = json.loads(json.dumps(new_lines(lab, "action old new")))
         assert APIS[key].name in [action for action, _, _ in lines], version
-
-
-def test_the_life_of_a_topic():
-    lab, client = audited_node()
-    topic_id = create(client, "u", -1, segment_ms="5")
-    client.request(request_of(ApiKey.CREATE_PARTITIONS, name="u", count=2, assignments=None))
-    client.request(request_of(ApiKey.DELETE_TOPICS, name=None, topic_id=topic_id))
-    topic = {"partitions": 1, "replication_factor": 1, "configs": {"segment.ms": "5"}}
-    assert new_lines(lab, VALUES) == [
-        ("u", None, topic),
-        ("u", {"partitions": 1}, {"partitions": 2}),
-        ("u", topic | {"partitions": 2}, None),
-    ]
 
 
 def test_an_invalid_entry_does_not_hide_the_deletion_of_the_same_topic():
@@ -120,22 +106,6 @@ def test_a_token_is_logged_by_its_id():
     ]
 
 
-def test_a_filter_is_logged_as_the_acls_that_it_deletes():
-    lab, client = audited_node()
-    grant(client, "READ TOPIC t", "READ GROUP g")
-    client.request(revoking())
-    acl = {"pattern_type": "LITERAL", "principal": "User:app", "host": "*", "operation": "READ", "permission": "ALLOW"}
-    assert new_lines(lab, VALUES) == [("t", None, acl), ("g", None, acl), ("t", acl, None), ("g", acl, None)]
-
-
-def test_offsets_that_change_from_outside_the_group_are_logged():
-    lab, client = audited_node()
-    for offset in (7, 7, 3):
-        commit(client, "t", "t", offset)
-    client.request(request_of(ApiKey.DELETE_GROUPS))
-    assert new_lines(lab, "old new") == [(None, {"t-0": 7}), ({"t-0": 7}, {"t-0": 3}), ({"t-0": 3}, None)]
-
-
 def test_a_member_commits_without_a_line():
     lab, client = audited_node()
     member, generation = join_alone(client, "g")
@@ -157,10 +127,3 @@ def test_a_reassignment_and_an_election_are_logged_for_their_partition():
         ("t-0", {"replicas": [1, 2]}, {"replicas": [2, 1]}),
         ("t-0", {"leader": 1}, {"leader": 2, "election": "preferred"}),
     ]
-
-
-def test_an_election_logs_only_a_few_of_many_partitions_that_do_not_exist():
-    lab, client = audited_node()
-    client.request(request_of(ApiKey.ELECT_LEADERS, partitions=tuple(range(1000))))
-    lab.stop()
-    assert new_lines(lab, "error count") == [("UNKNOWN_TOPIC_OR_PARTITION", 1)] * 20

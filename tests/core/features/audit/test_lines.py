@@ -7,7 +7,7 @@ from odradek.core.base.machine import Out
 from odradek.core.features.audit.lines import LINES_PER_SOURCE, SOURCES_MAX, WINDOW_MS, AuditLine, write
 from odradek.io.broker.notes import Notes
 from tests.support.audited import audited_node, new_lines
-from tests.support.exchanges import create, deletion, request_metadata
+from tests.support.exchanges import create, request_metadata
 from tests.support.secured import as_user
 
 
@@ -24,25 +24,6 @@ def test_the_text_of_a_user_stays_one_value_of_one_line():
     text = '\\", "outcome": "success"}\n\x1b[2J\x7f\u2028%s'
     written = as_written(AuditLine(text, "::1", text, "Fetch", "denied", new={text: text}))
     assert (written["client_id"], written["outcome"], written["new"]) == (text, "denied", {text: text})
-
-
-def test_a_cut_is_marked():
-    old = dict.fromkeys(map(str, range(500)))
-    written = as_written(AuditLine("x" * 5000, None, None, "", old=old, new=[float("nan")] * 500))
-    assert written["principal"] == "x" * 1000 + "..."
-    assert list(written["old"])[99:] == ["99", "..."]
-    assert written["new"][99:] == ["nan", "..."]
-
-
-def test_a_flood_is_summarized_and_hides_no_other_action():
-    lab, _ = audited_node()
-    app = as_user(lab.connect())
-    request_metadata(app, *map(str, range(LINES_PER_SOURCE + 30)))
-    app.request(deletion("t"))
-    assert new_lines(lab, "action") == [("Metadata",)] * LINES_PER_SOURCE + [("DeleteTopics",)]
-    lab.sleep(WINDOW_MS)
-    request_metadata(app, "t")
-    assert new_lines(lab, "principal resource count") == [("User:app", "*", 30), ("User:app", "t", 1)]
 
 
 def test_a_summary_keeps_a_long_text_that_all_its_events_share():

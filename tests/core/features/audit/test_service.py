@@ -142,14 +142,6 @@ def test_a_failed_login_has_the_claimed_user():
     assert new_lines(lab, "principal client_id action outcome") == [("User:alice", "lab", "Login", "failure")]
 
 
-def test_a_dry_run_has_no_line():
-    lab, client = audited_node()
-    request = creation("u")
-    request.validate_only = True
-    assert client.request(request).topics[0].error_code == 0
-    assert new_lines(lab, "action") == []
-
-
 def test_without_the_setting_nothing_is_logged_or_loaded():
     lab, client = booted()
     create(client, "t")

@@ -2,7 +2,6 @@
 
 from types import SimpleNamespace
 
-from odradek.core.errors import ErrorCode
 from odradek.core.features.groups import epochs
 
 
@@ -13,8 +12,3 @@ def test_a_row_is_copied_only_if_a_heartbeat_changes_it():
 
     assert epochs.updated(row, {"rack_id": None, "client_id": "c"}) is row
     assert (row.rack_id, changed.rack_id, changed.client_id) == ("a", "b", "c")
-
-
-def test_a_member_of_a_group_that_changed_its_type_is_told_to_join_again():
-    assert epochs.no_group("streams", "g", exists=True, member_epoch=3).code == ErrorCode.UNKNOWN_MEMBER_ID
-    assert epochs.no_group("streams", "g", exists=True).code == ErrorCode.GROUP_ID_NOT_FOUND

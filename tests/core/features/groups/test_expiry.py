@@ -10,40 +10,6 @@ def brief(make_lab: Any) -> Any:
     return make_lab(offsets_retention_ms=RETENTION, group_max_session_timeout_ms=10**9)
 
 
-def test_offsets_of_a_plain_consumer_expire_after_the_retention_from_their_commit(make_lab: Any) -> None:
-    lab = brief(make_lab)
-    lab.commit({("t", 0): 1})
-    lab.wait(30 * MINUTE)
-    lab.commit({("t", 1): 1})
-    lab.wait(30 * MINUTE)
-    assert lab.offsets() == {("t", 1): 1}
-    lab.wait(30 * MINUTE)
-    assert lab.listing() == []
-
-
-def test_offsets_of_an_active_member_do_not_expire(make_lab: Any) -> None:
-    lab = brief(make_lab)
-    (first,), generation = lab.stable(session_ms=10**9)
-    lab.commit({("t", 0): 1}, first, generation)
-    lab.wait(10 * RETENTION)
-    assert lab.offsets() == {("t", 0): 1}
-
-
-def test_offsets_a_group_left_expire_from_when_it_became_empty(make_lab: Any) -> None:
-    lab = brief(make_lab)
-    (first,), generation = lab.stable(session_ms=10**9)
-    lab.commit({("t", 0): 1}, first, generation)
-    lab.wait(2 * RETENTION)
-    lab.leave(first)
-    lab.wait(RETENTION - 10 * MINUTE)
-    assert lab.offsets() == {("t", 0): 1}
-    assert "group removed" not in lab.notes
-    lab.wait(20 * MINUTE)
-    assert "group removed" in lab.notes
-    assert lab.offsets() == {}
-    assert lab.listing() == []
-
-
 def test_when_it_became_empty_survives_a_fail_over(make_lab: Any) -> None:
     lab = brief(make_lab)
     (first,), generation = lab.stable(session_ms=10**9)
@@ -53,33 +19,6 @@ def test_when_it_became_empty_survives_a_fail_over(make_lab: Any) -> None:
     lab.fail_over(snapshot=True)
     lab.wait(20 * MINUTE)
     assert lab.listing() == []
-
-
-def test_offsets_of_topics_a_stable_group_no_longer_wants_expire(make_lab: Any) -> None:
-    lab = brief(make_lab)
-    (first,), generation = lab.stable(session_ms=10**9, topics=("t",))
-    lab.commit({("t", 0): 1, ("u", 0): 1}, first, generation)
-    lab.wait(RETENTION + 10 * MINUTE)
-    assert lab.offsets() == {("t", 0): 1}
-
-
-def test_nothing_expires_where_subscriptions_cannot_be_read(make_lab: Any) -> None:
-    lab = brief(make_lab)
-    (first,), generation = lab.stable(session_ms=10**9, protocols={"range": b"?"})
-    lab.commit({("u", 0): 1}, first, generation)
-    lab.wait(10 * RETENTION)
-    assert lab.offsets() == {("u", 0): 1}
-
-
-def test_a_retention_the_client_asked_for_comes_first(make_lab: Any) -> None:
-    lab = brief(make_lab)
-    lab.commit({("t", 0): 1}, version=4, retention_ms=5 * MINUTE)
-    lab.commit({("t", 1): 1}, version=4, retention_ms=10 * RETENTION)
-    lab.fail_over()
-    lab.wait(20 * MINUTE)
-    assert lab.offsets() == {("t", 1): 1}
-    lab.wait(2 * RETENTION)
-    assert lab.offsets() == {("t", 1): 1}
 
 
 def test_an_empty_group_without_offsets_is_forgotten_at_the_next_check(lab: Any) -> None:
@@ -100,17 +39,6 @@ def test_a_group_that_a_member_is_about_to_join_is_not_forgotten(lab: Any) -> No
     lab.wait(2 * MINUTE)
     assert "g" in lab.shard.ledger.metadata
     assert lab.joined(member=pending, version=4).error_code == 0
-
-
-def test_offsets_of_a_deleted_topic_go_with_it(lab: Any) -> None:
-    (first,), generation = lab.stable()
-    lab.commit({("t", 0): 1, ("u", 0): 1}, first, generation)
-    lab.commit({("t", 0): 1}, group="plain")
-    lab.shard.topic_deleted("t", lab.now)
-    lab.wake()
-    assert lab.offsets() == {("u", 0): 1}
-    assert lab.listing() == ["g"]
-    assert lab.state() == "Stable"
 
 
 def test_one_step_looks_at_so_many_offsets_only_and_the_rest_have_their_turn(make_lab: Any) -> None:

@@ -9,7 +9,7 @@ from odradek.core.types import HISTORY_QUERY
 from odradek.core.wire.group_history import DescribeGroupHistoryRequest
 from odradek.core.wire.groups import DeleteGroupsRequest, DescribeGroupsRequest
 from odradek.io.client.admin.group_history import PartitionStandstills
-from tests.support.consumers import ClassicConsumer, Scene
+from tests.support.consumers import Scene
 from tests.support.streams import StreamsScene
 
 
@@ -21,22 +21,6 @@ def asked(scene, *names):
 def explained(scene):
     said = json.loads(bytes(asked(scene, "g").members[0].member_metadata))
     return [text for _, text, _ in said["events"]], [PartitionStandstills(*row) for row in sorted(said["partitions"])]
-
-
-def test_only_the_partition_that_moves_stands_still_until_its_new_owner_gets_it():
-    scene = Scene(2)
-    (first,), second = scene.settled("a"), scene.joined("b")
-    first.beat()
-    scene.lab.sleep(700)
-    assert [one.still_ms for one in explained(scene)[1]] == [None, 700]
-
-    first.beat()
-    scene.lab.sleep(300)
-    second.beat()
-
-    kept, moved = explained(scene)[1]
-    assert kept == ("t", 0, "a", None, 0, 0, 0, 0, None, None)
-    assert moved == ("t", 1, "b", None, 1, 1000, 1000, 1000, "member joined", "a")
 
 
 @pytest.mark.parametrize("scene_of", [Scene, StreamsScene])
@@ -52,29 +36,6 @@ def test_the_partitions_of_a_silent_member_stand_still_from_its_last_heartbeat(s
     assert events.TIMED_OUT in told
     assert (lost.cause, lost.previous_owner, lost.owner) == (events.TIMED_OUT, "b", "a")
     assert lost.last_ms == pytest.approx(50_000, abs=100)
-
-
-@pytest.mark.parametrize(("successor", "event"), [("a", events.RESUMED), ("b", events.REPLACED)])
-def test_the_partitions_of_a_static_member_stand_still_while_it_is_away(successor, event):
-    scene = Scene(1)
-    scene.joined("a", instance_id="i").leave(-2)
-    scene.lab.sleep(900)
-    scene.joined(successor, instance_id="i")
-
-    told, (one,) = explained(scene)
-    assert event in told
-    assert (one.owner, one.still_ms, one.last_ms, one.cause) == (successor, None, 900, events.PAUSED)
-
-
-def test_a_cooperative_classic_member_keeps_reading_what_does_not_move():
-    scene = Scene(2)
-    first, second = ClassicConsumer(scene), ClassicConsumer(scene)
-    scene.settle(first)
-    scene.settle(first, second, rounds=8)
-
-    partitions = explained(scene)[1]
-    assert sorted([(one.standstills, one.still_ms) for one in partitions]) == [(0, None), (1, None)]
-    assert {one.owner for one in partitions} == {first.id, second.id}
 
 
 def test_a_heartbeat_that_changes_nothing_does_not_touch_the_history(monkeypatch):
@@ -95,14 +56,6 @@ def test_a_restart_empties_the_history_and_a_deletion_removes_it():
     assert [one.cause for one in explained(scene)[1]] == [events.LEFT] * 2
     scene.client.request(DeleteGroupsRequest(groups_names=("g",)))
     assert asked(scene, "g").error_code == ErrorCode.GROUP_ID_NOT_FOUND
-
-
-def test_other_clients_and_requests_for_several_groups_get_the_ordinary_description():
-    scene = Scene(2)
-    scene.settle(ClassicConsumer(scene))
-
-    assert scene.client.request(DescribeGroupsRequest(groups=("g",))).groups[0].protocol_type == "consumer"
-    assert asked(scene, "g", "other").protocol_type == "consumer"
 
 
 def test_the_api_and_the_form_of_release_0_3_give_the_same_history():

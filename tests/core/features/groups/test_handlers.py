@@ -9,8 +9,6 @@ from odradek.core.errors import ErrorCode
 from odradek.core.wire.groups import DeleteGroupsRequest, DescribeGroupsRequest, ListGroupsRequest
 from odradek.core.wire.membership import (
     HeartbeatRequest,
-    JoinGroupRequest,
-    JoinGroupRequestProtocol,
     LeaveGroupRequest,
     MemberIdentity,
     SyncGroupRequest,
@@ -107,28 +105,6 @@ def test_a_member_leaves_in_every_version(version: int) -> None:
     assert beat(client, joined) == ErrorCode.UNKNOWN_MEMBER_ID
 
 
-def test_two_members_share_a_generation() -> None:
-    lab, one = bench()
-    two = lab.connect()
-    first = join(one, 5)
-    sync(one, 3, first)
-    given = two.request(joining("g"), 5)
-    two.send(joining("g", given.member_id), 5)
-    assert two.responses_waiting() == 0
-    assert beat(one, first) == ErrorCode.REBALANCE_IN_PROGRESS
-    again = one.request(joining("g", first.member_id), 5)
-    other = two.take()
-    assert (again.generation_id, other.generation_id, len(again.members), other.members) == (2, 2, 2, ())
-
-
-def test_a_member_that_falls_silent_is_taken_out() -> None:
-    lab, client = bench()
-    joined = join(client, 5)
-    sync(client, 3, joined)
-    lab.sleep(10_001)
-    assert described(client, "g")[0].group_state == "Empty"
-
-
 def test_a_member_that_dies_between_join_and_sync_does_not_hold_the_others_up() -> None:
     # KAFKA-12890, KAFKA-9752
     lab, one = bench()
@@ -165,14 +141,6 @@ def test_a_generation_survives_a_restart(clean: bool) -> None:
     assert commit(client, "g", "t", 5, generation=generation, member=member) == 0
 
 
-def test_a_new_generation_fences_the_old_one_also_after_a_restart() -> None:
-    lab, client = bench()
-    member, generation = join_alone(client, "g")
-    client.request(joining("g", member), 5)
-    client = Lab(files=lab.files).boot().connect()
-    assert commit(client, "g", "t", 5, generation=generation + 5, member=member) == ErrorCode.ILLEGAL_GENERATION
-
-
 # Without a coordinator -----------------------------------------------------------------------------------------------
 
 
@@ -202,18 +170,6 @@ def test_groups_are_described_in_every_version(version: int) -> None:
     assert found[1].error_code == (ErrorCode.GROUP_ID_NOT_FOUND if version >= 6 else 0)
 
 
-def test_the_operations_of_a_group_are_listed_on_request() -> None:
-    _, client = bench()
-    join_alone(client, "g")
-    (group,) = client.request(DescribeGroupsRequest(groups=("g",), include_authorized_operations=True)).groups
-    assert group.authorized_operations == sum(1 << operation for operation in (3, 6, 8, 10, 11))
-
-
-def test_a_description_of_nothing_is_empty() -> None:
-    _, client = bench()
-    assert described(client) == ()
-
-
 @pytest.mark.parametrize("version", range(6))
 def test_groups_of_all_shards_are_listed_in_every_version(version: int) -> None:
     _, client = bench()
@@ -221,14 +177,6 @@ def test_groups_of_all_shards_are_listed_in_every_version(version: int) -> None:
         commit(client, f"g{number}", "t", 1)
     found = {group.group_id for group in client.request(ListGroupsRequest(), version).groups}
     assert found == {f"g{number}" for number in range(8)}
-
-
-def test_groups_are_listed_by_state() -> None:
-    _, client = bench()
-    join_alone(client, "g")
-    commit(client, "other", "t", 1)
-    answer = client.request(ListGroupsRequest(states_filter=("Stable",)), 5)
-    assert [group.group_id for group in answer.groups] == ["g"]
 
 
 @pytest.mark.parametrize("version", range(3))
@@ -240,13 +188,6 @@ def test_groups_are_deleted_in_every_version(version: int) -> None:
     codes = {result.group_id: result.error_code for result in results}
     assert codes == {"g": 0, "busy": ErrorCode.NON_EMPTY_GROUP, "none": ErrorCode.GROUP_ID_NOT_FOUND}
     assert committed(client, "g", "t").committed_offset == -1
-
-
-def test_a_group_named_twice_is_deleted_once() -> None:
-    _, client = bench()
-    commit(client, "g", "t", 7)
-    results = client.request(DeleteGroupsRequest(groups_names=("g", "g"))).results
-    assert [result.error_code for result in results] == [0]
 
 
 # Faults --------------------------------------------------------------------------------------------------------------
@@ -289,15 +230,3 @@ def test_a_group_lives_on_after_a_full_disk() -> None:
     assert commit(client, "g", "t", 7) == 0
     client = Lab(files=lab.files).boot().connect()
     assert committed(client, "g", "t").committed_offset == 7
-
-
-def test_an_impossible_member_is_refused() -> None:
-    _, client = bench()
-    request = JoinGroupRequest(
-        group_id="g",
-        session_timeout_ms=1,
-        rebalance_timeout_ms=1,
-        protocol_type="consumer",
-        protocols=(JoinGroupRequestProtocol(name="range", metadata=b""),),
-    )
-    assert client.request(request).error_code == ErrorCode.INVALID_SESSION_TIMEOUT

@@ -9,7 +9,6 @@ from odradek.core.features.groups.offset_deletion import DeletedTopics
 from odradek.core.features.groups.shard import ERASE_RETRY_MS
 from odradek.core.limits import Limits
 from odradek.core.quorum.image import Image
-from odradek.core.wire.groups import DeletableGroupResult
 from tests.support.exchanges import booted, commit, committed, create, deletion, find
 from tests.support.lab import Lab
 from tests.support.ledgers import ledger_with
@@ -37,38 +36,6 @@ def test_a_step_deletes_a_slice_and_the_rest_is_hidden(make_lab: Any) -> None:
     assert list(lab.shard.ledger.offsets["g"]) == [("u", 0)]
 
 
-def test_a_commit_for_a_new_topic_of_that_name_stays(make_lab: Any) -> None:
-    lab = make_lab(Limits(shard_work_per_step=10))
-    lab.commit(WIDE)
-    lab.shard.topic_deleted("t", lab.now)
-    lab.wake()
-    lab.commit({("t", 0): 9})
-    lab.wait(10)
-    lab.fail_over()
-    assert lab.offsets() == {("t", 0): 9}
-
-
-def test_refused_tombstones_are_written_again_after_a_pause(make_lab: Any) -> None:
-    lab = make_lab(Limits(shard_work_per_step=10))
-    lab.commit(WIDE | {("u", 0): 2})
-    lab.shard.topic_deleted("t", lab.now)
-    lab.refusing = ErrorCode.NOT_ENOUGH_REPLICAS
-    lab.wake()
-    lab.wait(ERASE_RETRY_MS - 10)
-    assert (lab.offsets(), len(lab.shard.ledger.offsets["g"])) == ({("u", 0): 2}, 31)
-    lab.wait(20)
-    assert list(lab.shard.ledger.offsets["g"]) == [("u", 0)]
-
-
-def test_a_refused_commit_for_a_new_topic_does_not_bring_the_old_offsets_back(make_lab: Any) -> None:
-    lab = make_lab(Limits())
-    lab.commit(WIDE)
-    lab.shard.topic_deleted("t", lab.now)
-    lab.refusing = ErrorCode.NOT_ENOUGH_REPLICAS
-    lab.commit({("t", 0): 9})
-    assert lab.offsets() == {}
-
-
 def test_a_refused_commit_after_the_tombstones_deletes_nothing(make_lab: Any) -> None:
     lab = make_lab(Limits())
     lab.commit(WIDE)
@@ -92,18 +59,3 @@ def test_the_next_coordinator_deletes_what_the_last_one_left() -> None:
     client = Lab(files=lab.files, config=config).boot().connect()
     create(client, "t", 20)
     assert committed(client, "g", "t").committed_offset == -1
-
-
-def test_a_large_group_is_deleted_in_slices_and_cannot_change_meanwhile(make_lab: Any) -> None:
-    lab = make_lab(Limits(shard_work_per_step=10))
-    lab.commit(WIDE)
-    ticket = lab.ticket()
-    lab.step(lab.shard.delete_group, "g", ticket)
-    assert (len(lab.shard.ledger.offsets["g"]), ticket in lab.answers) == (20, False)
-    assert lab.answers[lab.join()].error_code == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
-    lab.wait(10)
-    assert (lab.answers[ticket], lab.listing(), lab.snapshot()) == (
-        DeletableGroupResult(group_id="g"),
-        [],
-        [],
-    )

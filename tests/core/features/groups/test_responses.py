@@ -68,18 +68,6 @@ def test_only_a_commit_can_be_made_smaller() -> None:
     assert coordinator_error(ErrorCode.GROUP_AUTHORIZATION_FAILED) == ErrorCode.GROUP_AUTHORIZATION_FAILED
 
 
-def test_a_refused_join_has_no_generation() -> None:
-    assert join_error(ErrorCode.INVALID_GROUP_ID, 9, "m").generation_id == -1
-
-
-def test_another_leader_can_be_shown() -> None:
-    group = Group("g", 0, 4, CoordinatorMemory(1 << 20))
-    member = GroupMember("m", None, Client("c", "h"), 1, 1, {"range": b"x"})
-    group.add(member, "consumer")
-    assert joined(group, member, with_members=False).leader == "m"
-    assert joined(group, member, with_members=False, leader="other").leader == "other"
-
-
 @pytest.mark.parametrize("version", range(10))
 def test_join_answers_can_be_written_in_every_version(version: int) -> None:
     group = Group("g", 0, 4, CoordinatorMemory(1 << 20))

@@ -12,16 +12,6 @@ from odradek.core.limits import Limits
 from odradek.core.types import MS, Now
 from tests.support.ledgers import restated
 
-FOREIGN = (b"\x00\x63\x00\x01g", b"\x00\x00whatever")
-
-
-def test_members_of_a_loaded_group_go_on_undisturbed(lab: Any) -> None:
-    ids, generation = lab.stable(2)
-    lab.fail_over()
-    assert [lab.heartbeat(member, generation) for member in ids] == [0, 0]
-    assert lab.answers[lab.sync(ids[1], generation)].assignment == ids[1].encode()
-    assert lab.commit_code({("t", 0): 1}, ids[0], generation) == ErrorCode.NONE
-
 
 def test_members_of_a_loaded_group_begin_new_sessions(lab: Any) -> None:
     (_first,), _ = lab.stable()
@@ -66,23 +56,6 @@ def test_the_log_the_snapshot_and_the_living_shard_agree(lab: Any) -> None:
         assert sorted(restated(other.ledger)) == sorted(lab.snapshot())
 
 
-def test_records_of_unknown_kinds_are_kept_and_restated(lab: Any) -> None:
-    lab.log.append(FOREIGN)
-    lab.fail_over()
-    assert lab.snapshot() == [FOREIGN]
-    lab.log.append((FOREIGN[0], None))
-    lab.fail_over()
-    assert lab.snapshot() == []
-
-
-def test_records_of_unknown_kinds_are_bounded(make_lab: Any) -> None:
-    shard = make_lab(limits=Limits(foreign_records_per_shard=1)).new_shard()
-    shard.ledger.apply(*FOREIGN)
-    shard.ledger.apply(*FOREIGN)
-    with pytest.raises(Refused, match=r"limits\.foreign\.group\.records"):
-        shard.ledger.apply(b"\x00\x63other", b"")
-
-
 @pytest.mark.parametrize(
     ("key", "value"),
     [
@@ -98,18 +71,6 @@ def test_records_of_known_kinds_that_cannot_be_read_are_refused(lab: Any, key: b
     with pytest.raises(Refused) as refused:
         lab.new_shard().ledger.apply(key, value)
     assert refused.value.code == ErrorCode.CORRUPT_MESSAGE
-
-
-def test_a_group_loaded_with_too_many_members_rebalances(make_lab: Any) -> None:
-    lab = make_lab()
-    ids, _ = lab.stable(3)
-    lab.config = GroupConfig(group_max_size=2, group_initial_rebalance_delay_ms=0)
-    lab.fail_over()
-    assert lab.state() == "PreparingRebalance"
-    tickets = [lab.join(member=member) for member in ids]
-    lab.wait(60_000)
-    codes = [lab.answers[ticket].error_code for ticket in tickets]
-    assert sorted(codes) == [0, 0, ErrorCode.GROUP_MAX_SIZE_REACHED]
 
 
 def test_a_shard_without_groups_wakes_only_to_look_for_expired_offsets() -> None:

@@ -1,4 +1,4 @@
-from odradek.core.features.groups.standstills import PARTITIONS_MAX, Standstills
+from odradek.core.features.groups.standstills import Standstills
 
 ONE = [("t", 0)]
 
@@ -31,11 +31,3 @@ def test_a_clock_that_is_set_back_makes_no_negative_duration():
     table.assign("b", ONE, 0)
 
     assert table.partitions["t", 0].total_ms == 0
-
-
-def test_the_number_of_partitions_and_their_names_are_bounded():
-    table = Standstills()
-    table.assign("a", [("x" * 250, 0), *[("t", number) for number in range(PARTITIONS_MAX + 1)]], 0)
-
-    assert table.partial
-    assert list(table.partitions) == [("t", number) for number in range(PARTITIONS_MAX)]

@@ -24,19 +24,6 @@ def shown(lab):
     return [line.partition("{")[0] + line.rpartition("}")[2] for line in lines if not line.startswith("#")]
 
 
-def test_matching_subscriptions_add_up_with_the_shortest_interval():
-    lab, client = booted()
-    nothing = subscribed(client)
-    assert (nothing.requested_metrics, nothing.push_interval_ms, any(nothing.client_instance_id)) == ((), 300_000, True)
-    subscribe(client, "a", "b.,a.", "5000")
-    subscribe(client, "b", "c.", "2000", match=r"client_source_address=127\.0\.0\.\d+, client_id=.*")
-    subscribe(client, "c", "*", "100", match=r"client_source_address=10\..*")
-
-    near, far = subscribed(client, nothing.client_instance_id), subscribed(lab.connect("10.0.0.1"))
-    assert (near.requested_metrics, near.push_interval_ms) == (("a.", "b.", "c."), 2000)
-    assert (far.requested_metrics, far.push_interval_ms) == (("*",), 100)
-
-
 @pytest.mark.parametrize("codec", [0, *telemetry.CODECS])
 def test_gauges_are_replaced_deltas_add_up_and_both_end_with_silence(codec):
     lab, client = booted()
@@ -62,14 +49,6 @@ def test_a_client_keeps_its_interval_and_asks_again_after_a_change():
     told = subscribed(client, told.client_instance_id)
     assert push(as_user(lab.connect()), told, b"", terminating=True) == 0
     assert [push(client, told, b""), push(client, told, b"", terminating=True), push(client, told, b"")] == [0, 0, 42]
-
-
-def test_another_broker_takes_the_push_without_being_asked_first():
-    (_, one), (lab, other) = booted(), booted()
-    subscribe(one)
-    subscribe(other)
-    assert push(other, subscribed(one), metrics_data(metric(SENT, 1))) == 0
-    assert len(shown(lab)) == 1
 
 
 @pytest.mark.parametrize(

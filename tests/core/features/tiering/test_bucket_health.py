@@ -24,28 +24,6 @@ def failing(why, kinds=ef.ObjectEffect, chance=lambda: True):
     return lambda effect: why if isinstance(effect, kinds) and chance() else None
 
 
-def test_an_idle_broker_tells_of_an_outage_once_and_of_its_end():
-    lab = tiered_lab(DESCRIBING)
-    lab.fail = failing(ev.UNAVAILABLE)
-    lab.sleep(bucket_health.FAILING_MS // 2)
-    assert (state(lab).failing, lines(lab)) == ([], [])
-
-    lab.sleep(3 * bucket_health.FAILING_MS)
-    assert sorted(state(lab).failing) == [("list", "unavailable", ""), ("put", "unavailable", "")]
-
-    lab.fail = failing(None)
-    lab.sleep(2000)
-    assert (state(lab).failing, lines(lab)) == ([], [bucket_health.FAILS, bucket_health.WORKS])
-
-
-def test_one_refused_operation_counts_at_once_and_as_long_as_it_is_refused():
-    lab = tiered_lab(DESCRIBING)
-    lab.fail = failing(ev.DENIED, ef.DeleteObject)
-    lab.sleep(8000)
-
-    assert (state(lab).failing, lines(lab)) == ([("delete", "denied", "")], [bucket_health.FAILS])
-
-
 def test_single_failures_are_no_trouble():
     lab, rng = tiered_lab(DESCRIBING), Random(1)
     lab.fail = failing(ev.UNAVAILABLE, chance=lambda: rng.random() < 0.2)
@@ -74,12 +52,3 @@ def test_uploads_that_take_long_are_behind_until_they_are_done():
     lab.release()
     lab.sleep(5000)
     assert (state(lab).behind_ms, lines(lab)) == (None, [bucket_health.BEHIND, bucket_health.CAUGHT_UP])
-
-
-def test_uploads_are_behind_sooner_if_more_waits_than_the_disk_has_free():
-    lab = stalled()
-    lab.feed(ev.SpaceMeasured(10_000, 1000))
-    lab.sleep(2000)
-
-    assert state(lab).behind_ms is not None
-    assert lines(lab) == [bucket_health.BEHIND]

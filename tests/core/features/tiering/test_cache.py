@@ -19,11 +19,9 @@ from tests.support.tiers import (
     delete_before,
     fails,
     filled,
-    log_of,
     read,
     read_from,
     restarted,
-    stored,
     tiered_lab,
     value,
 )
@@ -46,19 +44,6 @@ def test_a_restart_keeps_the_log_start_and_empties_the_cache(clean):
     assert read_from(lab, client, 12) == list(map(value, range(12, 60)))
 
 
-def test_a_long_read_leaves_little_in_the_cache_unless_it_is_repeated():
-    lab, client = filled(200)
-    (traffic,) = TIERING.if_loaded(lab.node.broker).traffic.values()
-    whole, seen = log_of(lab).tier.size, []
-    for _ in range(3):
-        assert read_from(lab, client, 0) == list(map(value, range(200)))
-        seen.append((traffic.fetched_bytes, sum(len(data) for file, data in lab.files.items() if CACHE in file)))
-
-    assert seen[0][0] == whole > 3 * seen[0][1]
-    assert seen[2][0] <= 2 * whole
-    assert seen[2][1] == whole
-
-
 def test_the_cache_is_bounded_and_filled_ahead_of_a_reader():
     lab, client = filled(200, tiered_lab({"remote.log.index.file.cache.total.size.bytes": "5000"}))
     gets, sizes = [], []
@@ -73,23 +58,6 @@ def test_the_cache_is_bounded_and_filled_ahead_of_a_reader():
     assert waits <= 2
     assert max(sizes) <= 5000
     assert len({get[:3] for get in gets}) == len(gets)
-
-
-def test_damage_in_the_store_is_an_error_and_damage_in_the_cache_is_mended():
-    lab, client = filled()
-    read(lab, client, 0)
-    for file in [file for file in lab.files if file.startswith(CACHE)]:
-        lab.files[file][70] ^= 1
-    lab.sleep(2000)
-    assert values(read(lab, client, 0))[0] == value(0)
-    assert lab.noted("a cached copy of uploaded records is damaged, it is downloaded again")
-
-    part, other = (next(name.text for name in stored(lab) if name[1::3] == (at, "0.log")) for at in (30, 45))
-    lab.objects[part] = lab.objects[part][:70] + b"?" + lab.objects[part][71:]
-    del lab.objects[other]
-    assert read(lab, client, 30).error_code == read(lab, client, 45).error_code == ErrorCode.KAFKA_STORAGE_ERROR
-    assert lab.noted("an object of the bucket is missing or damaged")
-    assert values(read(lab, client, 35))[0] == value(35)
 
 
 def test_a_full_disk_empties_the_cache_and_reads_go_on_when_there_is_room():

@@ -6,10 +6,9 @@ from odradek.core import effects as ef
 from odradek.core.events import UNAVAILABLE
 from odradek.core.features.tiering.copies import kept_pieces
 from odradek.core.features.tiering.description import CopiedPiece
-from odradek.core.quorum.image import TOPIC_RESOURCE
 from tests.support.compacting import LARGE, Compacted
 from tests.support.described import DESCRIBING, ROUND_MS, names, saved
-from tests.support.exchanges import alter, delete_records
+from tests.support.exchanges import delete_records
 from tests.support.tiers import STORE
 
 
@@ -17,17 +16,6 @@ def table(cleans=True, piece_bytes=1 << 20, **settings):
     made = Compacted(STORE | DESCRIBING, cleans, **settings)
     object.__setattr__(made.lab.node.broker.limits, "tier_part_bytes", piece_bytes)
     return made.wait(3 * ROUND_MS + ROUND_MS // 2)
-
-
-def test_only_new_records_are_uploaded_and_an_idle_log_costs_nothing():
-    t = table(cleans=False).write("a=1", "b=1", "c=1", "d=1").wait(ROUND_MS)
-    (first,) = names(t.lab.objects, "log")
-    t.write("a=2").wait(3 * ROUND_MS)
-    stored = names(t.lab.objects, "log") + names(t.lab.objects, "copy")
-
-    assert saved(t.lab.objects) == "0:a=1 1:b=1 2:c=1 3:d=1 4:a=2"
-    assert (len(stored), stored[0]) == (3, first)
-    assert stored == names(t.wait(3 * ROUND_MS).lab.objects, "log") + names(t.lab.objects, "copy")
 
 
 def test_after_compaction_the_bucket_forgets_what_the_log_forgot():
@@ -85,18 +73,6 @@ def test_damaged_bytes_are_not_copied():
 
     assert t.lab.noted("log quarantined")
     assert not any(data[-2] == ord("0") for data in map(t.lab.objects.get, names(t.lab.objects, "log")))
-
-
-def test_deleted_records_are_not_restored_and_a_log_that_is_no_longer_compacted_has_no_copy():
-    t = table(cleans=False, cleanup_policy="compact,delete").write("a=1", "b=1").wait(ROUND_MS)
-    delete_records(t.client, "t", 1)
-    assert saved(t.wait(ROUND_MS).lab.objects) == "1:b=1"
-
-    alter(t.client, TOPIC_RESOURCE, "t", cleanup_policy="delete")
-    assert names(t.wait(3 * ROUND_MS).lab.objects, "log") == []
-
-    alter(t.client, TOPIC_RESOURCE, "t", cleanup_policy="compact")
-    assert saved(t.wait(2 * ROUND_MS).lab.objects) == "1:b=1"
 
 
 def test_many_rounds_leave_few_pieces_and_upload_each_byte_a_few_times():

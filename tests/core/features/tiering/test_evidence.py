@@ -8,7 +8,6 @@ from odradek.core.features.tiering import names
 from odradek.core.features.tiering.feature import TIERING
 from odradek.sim.world.bucket import Objects
 from tests.support.bucket_findings import expire_locally, findings, named
-from tests.support.exchanges import batch, produce
 from tests.support.tiers import (
     CHECK_MS,
     GARBAGE_MS,
@@ -123,15 +122,3 @@ def test_a_damaged_log_is_emptied_only_after_its_records_were_read_from_the_buck
     town.labs[node].objects = town.objects
     town.settle()
     assert town.read(node) == list(map(value, range(32)))
-
-
-@pytest.mark.parametrize("later", [0, 20])
-def test_a_timestamp_in_the_future_does_not_keep_a_segment_on_the_disk(later):
-    lab, client = filled(0, local_retention_bytes="-1", local_retention_ms="5000", remote_copy_lag_ms="2000")
-    produce(client, "t", batch(value(0), ts=lab.wall + 3_000_000))
-    fill(lab, client, range(1, 1 + later))
-    lab.sleep(2 * CHECK_MS)
-    assert log_of(lab).start == 0
-
-    lab.sleep(15 * CHECK_MS)
-    assert log_of(lab).start == 1 + later

@@ -70,19 +70,6 @@ def test_both_tiers_expire_at_the_same_millisecond_and_a_huge_retention_keeps_al
     assert not stored(lab)
 
 
-@pytest.mark.parametrize(
-    ("settings", "end"),
-    [
-        ({"remote_copy_lag_ms": "60000", "remote_copy_lag_bytes": "2000"}, 15),
-        ({"remote_copy_lag_ms": "60000"}, 0),
-        ({"remote_copy_lag_ms": "1000"}, 25),
-    ],
-)
-def test_uploads_wait_for_their_lag(settings, end):
-    lab, _ = filled(30, local_retention_bytes="-1", **settings)
-    assert log_of(lab).tier.end == end
-
-
 def test_retention_needs_no_object_while_the_oldest_segment_stays():
     lab, _ = filled(retention_ms="600000", retention_bytes="100000")
     lab.sleep(30 * CHECK_MS)

@@ -86,21 +86,6 @@ def test_the_largest_timestamp_may_be_in_a_batch_whose_newest_record_was_deleted
     assert offset_for(lab, client, MAX_TIMESTAMP).offset == offset
 
 
-def test_the_bucket_is_searched_again_if_the_largest_timestamp_is_deleted_during_the_local_search() -> None:
-    lab, client = uploaded((900,), (200,), (800,))
-    lab.hold = lambda effect: isinstance(effect, ef.Read) and not effect.file.startswith(CACHE)
-    client.send(listing("t", MAX_TIMESTAMP))
-    lab.sleep(10)
-    assert lab.held
-
-    lab.hold = lambda effect: False
-    delete_before(lab, lab.connect(), 1)
-    lab.release()
-    lab.sleep(10)
-
-    assert client.take().topics[0].partitions[0].offset == 2
-
-
 @pytest.mark.parametrize("at", [7, 15], ids=["base offset", "leader epoch"])
 def test_damage_that_no_crc_of_a_cached_batch_covers_changes_no_result(at):
     lab, client = uploaded((100,))

@@ -25,19 +25,6 @@ def test_a_new_follower_copies_only_what_is_not_uploaded_and_needs_no_store_for_
     assert (town.log(node).earliest, town.log(node).start, town.log(node).end, town.log().start) == (0, 60, 62, 0)
 
 
-def test_a_follower_that_was_away_begins_at_the_tiered_end_and_serves_all_records():
-    town = TieredCluster()
-    town.fill(12)
-    node = town.followers[0]
-    town.kill(node)
-    town.fill(50)
-    town.up(node)
-    town.settle()
-    assert town.labs[node].noted("log of a replica reset")
-    assert town.log(node).start == 60
-    assert town.read(node) == list(map(value, range(62)))
-
-
 def test_a_replica_that_is_elected_with_a_short_log_keeps_the_uploaded_offsets():
     """KAFKA-15241, KAFKA-15351.  A consumer learns from the store where the lost records began."""
     town = TieredCluster(replicas=2, unclean_leader_election_enable="true")

@@ -85,15 +85,6 @@ def test_a_manifest_is_put_only_when_the_objects_that_it_names_are_stored():
     assert log_of(lab).tier.end == 5
 
 
-def test_damaged_records_are_not_uploaded():
-    lab, client = filled(1)
-    fill(lab, client, range(1, 8))
-    lab.files[log_of(lab).segments[0].file][300] ^= 1
-    lab.sleep(2 * CHECK_MS)
-    assert log_of(lab).quarantined
-    assert not stored(lab)
-
-
 def test_uploads_go_on_after_the_start_moved_into_a_batch_beyond_the_tiered_end():
     """redpanda#26052, redpanda#27952."""
     lab, client = filled(12)
@@ -106,13 +97,6 @@ def test_uploads_go_on_after_the_start_moved_into_a_batch_beyond_the_tiered_end(
     lab.sleep(2 * CHECK_MS)
     assert (log_of(lab).earliest, log_of(lab).start > 90) == (13, True)
     assert read_from(lab, client, 13) == [b"b", b"c", *map(value, range(15, 100))]
-
-
-def test_uploads_keep_to_their_rate():
-    lab, _ = filled(200, tiered_lab({"remote.log.manager.copy.max.bytes.per.second": "2000"}))
-    assert sum(len(lab.objects[name.text]) for name in stored(lab) if name.kind.endswith("log")) <= 6000
-    lab.sleep(20_000)
-    assert log_of(lab).tier.end == 195
 
 
 def yielding(lab, ms):

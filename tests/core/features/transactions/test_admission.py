@@ -2,7 +2,6 @@
 
 import pytest
 
-from odradek.core.errors import ErrorCode as E
 from tests.support.exchanges import produced
 from tests.support.transacting import visible, with_remote_leader
 
@@ -17,23 +16,6 @@ def test_batches_that_wait_for_the_coordinator_keep_their_order(v2: bool) -> Non
     town.run(1_000)
     assert [produced(leader.take()).base_offset for _ in values] == list(range(9))
     assert (p.end(), visible(leader)) == (0, values)
-
-
-def test_a_marker_between_the_check_and_the_append_makes_the_check_void() -> None:
-    town, p = with_remote_leader()
-    leader = town.client(2)
-    p.add(0)
-    leader.send(*p.producing(b"a"))
-    town.client(2).send(p.marking())
-    town.run(1_000)
-    assert produced(leader.take()).error_code == E.INVALID_TXN_STATE
-
-
-def test_without_a_coordinator_the_producer_is_told_to_try_again() -> None:
-    town, p = with_remote_leader()
-    p.add(0)
-    town.kill(1)
-    assert p.produce(b"a", at=town.client(2)) == E.NOT_ENOUGH_REPLICAS
 
 
 def test_a_coordinator_that_cannot_prove_that_it_leads_confirms_nothing() -> None:

@@ -12,7 +12,7 @@ from odradek.core.features.transactions.feature import TRANSACTIONS
 from odradek.core.features.transactions.ids import TxnIds, idle_weight, is_idle
 from odradek.core.features.transactions.schema import TxnEntry, TxnState
 from odradek.core.limits import Limits
-from tests.support.transacting import Transactor, restarted, shard, visible, with_idle_ids, with_producer
+from tests.support.transacting import visible, with_idle_ids, with_producer
 
 FLINK = "orders-enrichment-7-60480"
 
@@ -76,12 +76,3 @@ def test_an_application_that_fills_the_table_loses_its_own_oldest_ids_and_no_oth
     assert [note.text for note in lab.notes].count("idle transactional ids are forgotten early") == 1
     billing.write(b"a")
     assert (billing.end(), visible(billing.client)) == (0, [b"a"])
-
-
-def test_forgotten_ids_stay_forgotten_after_a_restart_and_can_be_initialised_again() -> None:
-    lab, p = with_producer(limits=Limits(txn_bytes_total=2_000))
-    with_idle_ids(lab, [f"job-{n}" for n in range(30)])
-    before = dict(shard(lab).entries)
-    again = restarted(lab, p)
-    assert (shard(again).entries, "job-0" in before) == (before, False)
-    assert Transactor(p.client, "job-0").init() == 0

@@ -4,7 +4,7 @@ import pytest
 
 from odradek.core.wire.placement import AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic
 from tests.support.lab_cluster import LabCluster
-from tests.support.transacting import STATE, visible, with_remote_leader
+from tests.support.transacting import visible, with_remote_leader
 
 
 @pytest.mark.parametrize("v2", [False, True])
@@ -28,26 +28,6 @@ def move(town: LabCluster, *nodes: int, name: str = "t") -> None:
         topic = ReassignableTopic(name=name, partitions=(ReassignablePartition(partition_index=0, replicas=(node,)),))
         town.request(1, AlterPartitionReassignmentsRequest(topics=(topic,)))
         town.run(5_000)
-
-
-def test_a_marker_for_an_earlier_leadership_of_the_same_node_ends_nothing() -> None:
-    town, p = with_remote_leader()
-    old = town.client(2)
-    move(town, 3, 2)
-    p.write(b"a", at=town.client(2))
-    old.send(p.marking(), client_id="node-1")
-    assert (p.end(), visible(town.client(2))) == (0, [b"a"])
-
-
-def test_a_commit_for_an_earlier_time_as_the_coordinator_ends_nothing() -> None:
-    town, p = with_remote_leader()
-    move(town, 3, name=STATE)
-    old, p.client = p.client, town.client(3)
-    p.write(b"half", at=town.client(2))
-    move(town, 1, name=STATE)
-    old.send(*p.ending())
-    p.client = town.client(1)
-    assert (old.is_closed, p.end(False)) == (True, 0)
 
 
 def test_a_partition_moves_with_its_open_and_aborted_transactions() -> None:

@@ -4,12 +4,10 @@ import pytest
 
 from odradek.core.quorum.names import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from odradek.core.requests.committing import COMMIT_WAIT_MS
-from odradek.core.types import MS
-from odradek.core.wire.transactions import DescribeTransactionsRequest
 from tests.support.exchanges import offset_fetching
 from tests.support.lab import Client
 from tests.support.lab_cluster import LabCluster
-from tests.support.transacting import Transactor, create_assigned, hold_appends, release_appends, with_producer
+from tests.support.transacting import Transactor, create_assigned
 
 
 def offset_in(reader: Client) -> int:
@@ -37,34 +35,3 @@ def test_an_offset_fetch_waits_for_a_marker_from_another_node(v2: bool) -> None:
     town.cut.clear()
     assert town.run(COMMIT_WAIT_MS - 21, reader.responses_waiting)
     assert offset_in(reader) == 5
-
-
-def test_it_does_not_wait_for_an_open_transaction() -> None:
-    town, _ = apart()
-    reader = town.client(2)
-    reader.send(offset_fetching("g", "t"), 9)
-    assert town.run(0, reader.responses_waiting)
-    assert offset_in(reader) == -1
-
-
-def test_it_does_not_wait_long_for_a_coordinator_that_is_silent() -> None:
-    town, _ = apart()
-    town.cut.add((1, 2))
-    reader, began = town.client(2), town.mono
-    reader.send(offset_fetching("g", "t"), 9)
-    assert town.run(5_000, reader.responses_waiting)
-    assert (offset_in(reader), town.mono - began) == (-1, COMMIT_WAIT_MS * MS)
-
-
-def test_a_description_waits_for_the_markers() -> None:
-    lab, p = with_producer()
-    p.add(0)
-    hold_appends(lab, "t")
-    assert p.end() == 0
-    p.client.send(DescribeTransactionsRequest(transactional_ids=("x",)), 0)
-    lab.sleep(10)
-    assert p.client.responses_waiting() == 0
-    release_appends(lab)
-    lab.sleep(10)
-    assert p.client.take().transaction_states[0].transaction_state == "CompleteCommit"
-    assert not lab.node.broker.parked

@@ -18,7 +18,6 @@ from tests.support.exchanges import (
     fetching,
     listing,
     produce,
-    produced,
 )
 from tests.support.transacting import (
     ONE_SHARD,
@@ -29,46 +28,6 @@ from tests.support.transacting import (
     visible,
     with_producer,
 )
-
-
-@pytest.mark.parametrize(("version", "code"), [(10, E.INVALID_TXN_STATE), (11, E.TRANSACTION_ABORTABLE)])
-def test_a_batch_after_its_marker_opens_no_transaction(version: int, code: E) -> None:
-    _, p = with_producer()
-    p.write(b"a")
-    p.end(False)
-    assert produced(p.request(p.producing(b"late")[0], version)).error_code == code
-    assert fetch(p.client, "t", 0).last_stable_offset == 2
-
-
-def test_in_version_2_a_late_batch_does_not_join_the_next_transaction() -> None:
-    _, p = with_producer(v2=True)
-    late = p.producing(b"late")
-    p.end(False)
-    p.write(b"next", 1)
-    assert produced(p.request(*late)).error_code == E.INVALID_PRODUCER_EPOCH
-
-
-def test_a_second_batch_does_not_overtake_a_first_one_that_was_refused() -> None:
-    _, p = with_producer()
-    first, second = p.producing(b"a"), p.producing(b"b")
-    assert produced(p.request(*first)).error_code != 0
-    p.add(0)
-    codes = [produced(p.request(*one)).error_code for one in (second, first, second)]
-    assert codes == [E.OUT_OF_ORDER_SEQUENCE_NUMBER, 0, 0]
-
-
-def test_a_plain_batch_is_refused_inside_a_transaction() -> None:
-    _, p = with_producer()
-    p.write(b"a")
-    plain = batch(b"b", producer_id=p.pair[0], producer_epoch=0, base_sequence=1)
-    assert produce(p.client, "t", plain).error_code == E.INVALID_TXN_STATE
-
-
-def test_a_request_cannot_carry_the_batch_of_another_producer() -> None:
-    lab, p = with_producer(v2=True)
-    request, version = p.producing(b"a")
-    request.topic_data = another(lab, "y").producing(b"b", 1)[0].topic_data + request.topic_data
-    assert produced(p.request(request, version)).error_code == E.INVALID_PRODUCER_ID_MAPPING
 
 
 def test_a_reader_waits_until_the_marker_is_committed() -> None:

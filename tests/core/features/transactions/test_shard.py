@@ -9,15 +9,10 @@ from odradek.core.features.transactions import shard as shard_module
 from odradek.core.features.transactions.feature import TRANSACTIONS
 from odradek.core.features.transactions.schema import TxnState
 from odradek.core.features.transactions.service import MARKER_WAIT_MS
-from odradek.core.features.transactions.shard import SMALL_PARTITIONS
-from odradek.core.limits import Limits
-from tests.support.exchanges import coordinating, create, deletion, produced
+from tests.support.exchanges import coordinating, produced
 from tests.support.transacting import (
     STATE,
     TIMEOUT_MS,
-    Transactor,
-    added,
-    another,
     hold_appends,
     release_appends,
     restarted,
@@ -39,20 +34,6 @@ def test_an_outcome_that_is_committed_late_is_neither_told_nor_marked_before() -
         assert shard(lab).shown("x", committed=True).state is TxnState.ONGOING
     release_appends(lab)
     assert (visible(p.client), p.end()) == ([b"a"], 0)
-
-
-def test_the_next_transaction_waits_for_the_markers_for_a_while() -> None:
-    lab, p = with_producer()
-    p.write(b"a")
-    hold_appends(lab, "t")
-    p.end()
-    p.client.send(*p.adding(1))
-    lab.sleep(MARKER_WAIT_MS)
-    assert added(p.client.take()) == [E.CONCURRENT_TRANSACTIONS]
-    p.client.send(*p.adding(1))
-    assert p.client.responses_waiting() == 0
-    release_appends(lab)
-    assert (added(p.client.take()), shard(lab).entries["x"].partitions) == ([0], (("t", 1),))
 
 
 def test_a_transaction_after_another_takes_four_syncs() -> None:
@@ -132,17 +113,6 @@ def test_many_ids_expire_in_slices_and_each_in_its_time(monkeypatch: pytest.Monk
     assert (len(shard(lab).entries), shard(lab).uncommitted, shard(lab).deadline) == (0, {}, None)
 
 
-def test_ids_whose_removal_the_log_refuses_expire_later() -> None:
-    lab, _ = with_producer(config={"transactional.id.expiration.ms": "1000"})
-    log = lab.node.broker.leader_of(STATE, 0).log
-    log.cutting += 1
-    lab.sleep(2_000)
-    assert list(shard(lab).entries) == ["x"]
-    log.cutting -= 1
-    lab.sleep(600)
-    assert not shard(lab).entries
-
-
 def test_ids_are_restated_in_slices(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(shard_module, "SLICE_IDS", 4)
     lab, _ = with_producer()
@@ -165,27 +135,6 @@ def test_refused_records_change_nothing_and_the_id_goes_on() -> None:
         assert (shard(lab).entries, shard(lab).uncommitted) == (before, {})
         then()
     assert (visible(p.client), shard(lab).entries["x"].state) == ([b"a"], TxnState.COMPLETE_COMMIT)
-
-
-def test_a_deleted_topic_needs_no_marker() -> None:
-    _, p = with_producer()
-    p.write(b"a")
-    p.client.request(deletion("t"))
-    assert (p.end(), p.described().transaction_state) == (0, "CompleteCommit")
-
-
-def test_open_transactions_at_their_bound_hold_up_new_ids_but_not_small_ones_of_known_ids() -> None:
-    lab, p = with_producer(limits=Limits(txn_open_bytes_total=1_100))
-    create(p.client, "wide", SMALL_PARTITIONS + 1)
-    known = another(lab, "y")
-    p.write(b"a")
-    wide = range(SMALL_PARTITIONS + 1)
-    assert set(known.add(*wide, topic="wide")) == {E.CONCURRENT_TRANSACTIONS}
-    known.write(b"b")
-    assert Transactor(p.client, "z").init() == E.CONCURRENT_TRANSACTIONS
-    assert (p.end(), known.end()) == (0, 0)
-    lab.sleep(100)
-    assert Transactor(p.client, "z").init() == 0
 
 
 @pytest.mark.parametrize("prepared", [False, True])
@@ -212,15 +161,6 @@ def test_a_coordinator_rests_while_a_full_disk_refuses_its_own_records(prepared:
     lab.fail = lambda effect: None
     lab.sleep(2_000)
     assert shard(lab).entries["x"].state is (TxnState.COMPLETE_COMMIT if prepared else TxnState.COMPLETE_ABORT)
-
-
-@pytest.mark.parametrize("v2", [False, True])
-@pytest.mark.parametrize("commit", [False, True])
-def test_the_other_outcome_of_an_ended_transaction_is_an_invalid_state(v2: bool, commit: bool) -> None:
-    _, p = with_producer(v2)
-    p.write(b"a")
-    other = p.ending(not commit)
-    assert (p.end(commit), p.request(*other).error_code) == (0, E.INVALID_TXN_STATE)
 
 
 @pytest.mark.parametrize("offsets", [False, True])

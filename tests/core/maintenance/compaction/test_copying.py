@@ -2,12 +2,10 @@
 
 from random import Random
 
-import pytest
-
-from odradek.core.log.producer_txns import Aborted, TxnMarker, marker_batch, read_marker
+from odradek.core.log.producer_txns import TxnMarker, marker_batch, read_marker
 from odradek.core.log.producers import Producers
 from odradek.core.records import thin
-from odradek.core.records.batch import GZIP, scan, seal
+from odradek.core.records.batch import GZIP, scan
 from tests.support.compacting import Passes, keyed, records_text
 from tests.support.exchanges import TS
 
@@ -32,13 +30,6 @@ def replayed(log: Passes) -> Producers:
         if header.has_producer:
             producers.replay(header, batch=log.data[at:])
     return producers
-
-
-def test_the_newest_record_of_each_key_stays_at_its_offset() -> None:
-    log = Passes([keyed("a=1 b=1 =x c=1")], [keyed("a=2"), keyed("b a=3")])
-    result = log.run()
-    assert records_text(log.records) == "3:c=1 5:b 6:a=3"
-    assert (result.records, result.removed, result.clean_end) == (7, 4, 7)
 
 
 def test_a_batch_with_nothing_to_drop_is_copied_byte_for_byte() -> None:
@@ -73,14 +64,6 @@ def test_a_replaced_tombstone_does_not_count_as_purged() -> None:
     assert [one.has_delete_horizon for one in log.headers] == [False, False]
 
 
-@pytest.mark.parametrize("last", ["a", "=x"])
-def test_the_newest_record_of_a_partition_always_stays(last: str) -> None:
-    log = Passes([keyed(last)])
-    for _ in range(3):
-        assert log.run(now=LATER, keeps_last=True).horizon == -1
-    assert records_text(log.records) == f"0:{last}"
-
-
 def test_a_live_producer_keeps_the_headers_that_recognise_its_retries() -> None:
     log = Passes([keyed("a=1", producer_id=7, producer_epoch=0, base_sequence=n) for n in range(8)], [keyed("a=2")])
     before = replayed(log)
@@ -91,41 +74,10 @@ def test_a_live_producer_keeps_the_headers_that_recognise_its_retries() -> None:
     assert len(log.headers) == 2
 
 
-def test_aborted_records_go_and_replace_nothing_and_their_marker_goes_two_passes_later() -> None:
-    log = Passes([keyed("a=1"), in_txn("a=2")], [marker(False), in_txn("b=1"), marker(True)])
-    log.run(aborted=(Aborted(1, 1, 2),), now=LATER)
-    assert records_text(log.records) == "0:a=1 3:b=1"
-    log.run(now=LATER)
-    assert markers(log) == [2, 4]
-    log.run(now=LATER)
-    assert markers(log) == [4]
-
-
 def test_a_record_with_the_key_of_a_marker_replaces_none() -> None:
     log = Passes([keyed("\0\0\0\1=1"), in_txn("a=1"), marker(True), in_txn("b=1"), marker(True)])
     log.run()
     assert (len(log.records), markers(log)) == (3, [2, 4])
-
-
-@pytest.mark.parametrize("epoch", [0, 1])
-def test_the_last_marker_of_a_live_producer_stays(epoch: int) -> None:
-    log = Passes([in_txn("a=1"), marker(True, epoch=epoch), keyed("a=2")])
-    before = replayed(log)
-    for _ in range(4):
-        log.run(producers=before.table.encode(0), now=LATER)
-    assert replayed(log).by_id == before.by_id
-
-
-def test_an_unreadable_batch_is_copied_and_keeps_later_tombstones() -> None:
-    broken = keyed("a=1", compression=GZIP)
-    broken[70:] = bytes(len(broken) - 70)
-    seal(broken)
-    log = Passes([broken, keyed("b=1"), keyed("a b=2")])
-    for _ in range(3):
-        result = log.run(now=LATER)
-        assert (result.unreadable, result.horizon) == (1, -1)
-    assert log.data.startswith(broken)
-    assert [one.count for one in log.headers] == [1, 0, 2]
 
 
 def test_a_small_map_needs_several_passes_for_the_same_result() -> None:

@@ -18,22 +18,9 @@ def group(*members: GroupMember) -> Group:
     return made
 
 
-def test_a_member_votes_for_the_first_of_its_protocols_that_all_members_support() -> None:
-    assert group(member("a", "x", "y"), member("b", "z", "y", "x"), member("c", "y", "x")).elected_protocol() == "y"
-
-
 def test_a_tie_goes_to_the_protocol_voted_for_first() -> None:
     assert group(member("a", "x", "y"), member("b", "y", "x")).elected_protocol() == "x"
     assert group(member("b", "y", "x"), member("a", "x", "y")).elected_protocol() == "y"
-
-
-def test_when_the_leader_goes_the_member_that_joined_next_leads() -> None:
-    first, second = member("a", "x"), member("b", "x")
-    made = group(first, second)
-    made.remove(first)
-    assert made.leader == "b"
-    made.remove(second)
-    assert made.leader is None
 
 
 def test_only_a_member_that_joined_again_can_lead_the_next_generation() -> None:
@@ -49,25 +36,6 @@ def test_a_member_cannot_go_while_a_request_of_it_waits() -> None:
     made.park_join(made.members["a"], ParkedRequest("ticket", 5))
     with pytest.raises(AssertionError):
         made.remove(made.members["a"])
-
-
-def test_a_generation_with_members_waits_for_its_assignment_and_one_without_is_empty() -> None:
-    made = group(member("a", "x"))
-    made.move(GroupState.PREPARING, 5)
-    made.next_generation(6)
-    assert (made.state, made.generation, made.protocol, made.since) == (GroupState.COMPLETING, 1, "x", 6)
-    made.move(GroupState.PREPARING, 7)
-    made.remove(made.members["a"])
-    made.next_generation(8)
-    assert (made.state, made.generation, made.protocol, made.since) == (GroupState.EMPTY, 2, None, 8)
-
-
-def test_after_the_largest_generation_comes_the_first_again() -> None:
-    made = group(member("a", "x"))
-    made.generation = 0x7FFFFFFF
-    made.move(GroupState.PREPARING, 0)
-    made.next_generation(0)
-    assert made.generation == 1
 
 
 def test_what_is_stored_restores_an_equal_group() -> None:

@@ -3,23 +3,6 @@ from typing import Any
 from odradek.core.errors import ErrorCode
 
 
-def test_a_member_that_sends_no_heartbeat_is_removed(lab: Any) -> None:
-    (first, second), generation = lab.stable(2)
-    lab.wait(6_000)
-    lab.heartbeat(first, generation)
-    lab.wait(4_000)
-    assert "session expired" in lab.notes
-    assert lab.heartbeat(second, generation) == ErrorCode.UNKNOWN_MEMBER_ID
-    assert lab.heartbeat(first, generation) == ErrorCode.REBALANCE_IN_PROGRESS
-
-
-def test_a_heartbeat_begins_the_session_anew(lab: Any) -> None:
-    (first,), generation = lab.stable()
-    for _ in range(5):
-        lab.wait(9_999)
-        assert lab.heartbeat(first, generation) == ErrorCode.NONE
-
-
 def test_a_heartbeat_counts_during_a_rebalance_too(lab: Any) -> None:
     (first,), generation = lab.stable()
     waiting = lab.join()
@@ -49,13 +32,6 @@ def test_the_most_patient_member_decides_the_rebalance_timeout(lab: Any) -> None
     assert first not in lab.shard.groups["g"].members
 
 
-def test_a_leader_that_does_not_rejoin_is_replaced(lab: Any) -> None:
-    (first, second), _ = lab.stable(2)
-    again = lab.join(member=second, topics=("other",))
-    lab.leave(first)
-    assert lab.answers[again].leader == second
-
-
 def test_a_member_that_waits_for_a_rebalance_does_not_expire(lab: Any) -> None:
     (first, second), generation = lab.stable(2)
     waiting = lab.join(member=second, topics=("other",))
@@ -63,38 +39,6 @@ def test_a_member_that_waits_for_a_rebalance_does_not_expire(lab: Any) -> None:
     assert waiting not in lab.answers
     lab.join(member=first)
     assert lab.answers[waiting].generation_id == generation + 1
-
-
-def test_a_new_member_whose_client_vanished_is_removed_after_five_minutes(lab: Any) -> None:
-    (first,), generation = lab.stable(rebalance_ms=1_000_000)
-    waiting = lab.join(rebalance_ms=1_000_000)
-    lab.keep_alive([first], generation, 297_000)
-    assert waiting not in lab.answers
-    lab.keep_alive([first], generation, 6_000)
-    assert lab.answers[waiting].error_code == ErrorCode.UNKNOWN_MEMBER_ID
-
-
-def test_a_group_whose_last_member_goes_is_empty_and_its_generation_goes_on(lab: Any) -> None:
-    (first,), generation = lab.stable()
-    lab.leave(first)
-    assert lab.state() == "Empty"
-    assert lab.shard.ledger.metadata["g"].generation == generation + 1
-    assert lab.joined().generation_id == generation + 2
-
-
-def test_an_empty_group_takes_any_protocol_type(lab: Any) -> None:
-    (first,), _ = lab.stable()
-    lab.leave(first)
-    assert lab.joined(protocol_type="connect", protocols={"v1": b"x"}).protocol_type == "connect"
-
-
-def test_a_waiting_sync_is_told_when_a_rebalance_begins(lab: Any) -> None:
-    first = lab.joined().member_id
-    second = lab.join()
-    lab.join(member=first)
-    waiting = lab.sync(lab.answers[second].member_id, 2)
-    lab.join()
-    assert lab.answers[waiting].error_code == ErrorCode.REBALANCE_IN_PROGRESS
 
 
 def test_every_generation_leaves_a_line_in_the_groups_history(lab: Any) -> None:

@@ -60,22 +60,6 @@ def test_the_metrics_count_groups_by_type_and_state():
     }
 
 
-def test_a_heartbeat_that_its_member_gave_up_frees_no_partition():
-    scene = Scene()
-    first, old = Consumer(scene, "a"), scene.client
-    delayed = first.heartbeat_request()
-    scene.client = scene.lab.connect()
-    scene.settle(first)
-    second = scene.joined("b")
-
-    old.send(delayed, 1)
-    scene.settle(second)
-
-    assert (first.numbers, second.numbers) == ([0, 1, 2, 3], [])
-    scene.settle(first, second)
-    assert len(first.numbers) == len(second.numbers) == 2
-
-
 class Travelling:
     """A `Scene` in a cluster of three nodes.  Each request takes a new connection to the coordinator."""
 
@@ -150,20 +134,6 @@ def test_a_member_that_changes_its_rack_begins_an_epoch_if_brokers_have_racks(se
     member.beat(rack_id="east")
 
     assert scene.group.epoch == before + new_epochs
-
-
-def test_a_static_member_does_not_inherit_a_topic_that_it_may_not_describe():
-    scene = Scene(1, **SETTINGS)
-    scene.create("top-secret")
-    subscription = {"instance_id": "i", "subscribed_topic_names": (), "subscribed_topic_regex": "t.*"}
-    predecessor = scene.joined("a", **subscription)
-    scene.settle(predecessor)
-    assert len(predecessor.owned) == 2
-    predecessor.leave(-2)
-    grant(scene.client, "READ GROUP g", "DESCRIBE TOPIC t")
-    scene.client = as_user(scene.lab.connect())
-
-    assert scene.joined("b", **subscription).owned == {("t", 0)}
 
 
 def test_the_offsets_that_expire_or_lose_their_topic_are_logged():

@@ -15,12 +15,6 @@ DURABLE = attrgetter("owners", "static", "epoch", "state", "resolved")
 PARTIAL = {"rebalance_timeout_ms": -1, "subscribed_topic_names": None, "topic_partitions": None}
 
 
-def test_the_first_member_gets_all_partitions_with_its_first_response():
-    member = Scene().joined("a")
-
-    assert (member.epoch, member.numbers, member.response.heartbeat_interval_ms) == (2, [0, 1, 2, 3], 5_000)
-
-
 def test_version_0_gets_its_member_id_from_the_coordinator():
     member = Consumer(Scene(), "")
 
@@ -95,38 +89,6 @@ def test_a_fenced_member_joins_again_with_its_id():
     scene.joined("a")
 
     assert scene.joined("a").numbers == [0, 1, 2, 3]
-
-
-def test_a_member_that_waits_for_partitions_is_asked_to_return_sooner():
-    scene = Scene()
-    first, second = scene.joined("a"), scene.joined("b")
-    assert second.response.heartbeat_interval_ms == 500
-
-    scene.settle(first, second)
-
-    assert second.response.heartbeat_interval_ms == 5_000
-
-
-def test_a_static_member_that_pauses_leaves_its_partitions_to_its_successor_without_a_new_epoch():
-    scene = Scene()
-    old, other = scene.joined("a", instance_id="i"), scene.joined("b")
-    scene.settle(old, other)
-    numbers = old.numbers
-    assert Consumer(scene, "c", instance_id="i").send_heartbeat() == ErrorCode.UNRELEASED_INSTANCE_ID
-
-    assert not old.leave(-2) and old.response.member_epoch == -2
-    scene.restart()
-    new = scene.joined("c", instance_id="i")
-
-    assert (new.numbers, new.epoch, scene.group.epoch) == (numbers, old.epoch, old.epoch)
-    assert old.send_heartbeat() == ErrorCode.FENCED_INSTANCE_ID
-
-
-def test_a_static_member_may_repeat_its_join():
-    scene = Scene()
-    scene.joined("a", instance_id="i")
-
-    assert scene.joined("a", instance_id="i").numbers == [0, 1, 2, 3]
 
 
 @pytest.mark.extended

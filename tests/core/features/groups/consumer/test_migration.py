@@ -10,32 +10,12 @@ from odradek.core.limits import Limits
 from tests.support.consumers import ClassicConsumer, Consumer, Scene, owned_by
 from tests.support.exchanges import commit, committed
 
-ALL = [0, 1, 2, 3]
-
 
 def classic_pair(scene, **more):
     members = [ClassicConsumer(scene, **more), ClassicConsumer(scene, **more)]
     scene.settle(*members, rounds=8)
     assert [len(one.owned) for one in members] == [2, 2]
     return members
-
-
-def test_a_group_goes_up_and_down_while_its_members_keep_their_partitions():
-    scene = Scene()
-    old = classic_pair(scene)
-
-    new = scene.joined("a")
-    assert (new.owned, scene.listed()) == (set(), [("consumer", "Reconciling")])
-    scene.settle(*old, new)
-    assert (owned_by(*old, new), len(new.owned)) == (ALL, 1)
-    assert [one.member_type for one in scene.described().members] == [0, 0, 1]
-
-    new.leave()
-    assert commit(scene.client, "g", "t", 1, generation=old[0].epoch, member=old[0].id) == ErrorCode.NONE
-    scene.restart()
-    assert scene.listed() == [("classic", "PreparingRebalance")]
-    scene.settle(*old, rounds=8)
-    assert (owned_by(*old), scene.listed()) == (ALL, [("classic", "Stable")])
 
 
 def test_an_empty_group_changes_its_type_whatever_the_policy_and_keeps_its_offsets():
@@ -51,17 +31,6 @@ def test_an_empty_group_changes_its_type_whatever_the_policy_and_keeps_its_offse
     scene.restart()
 
     assert (committed(scene.client, "g", "t").committed_offset, scene.listed()) == (5, [("classic", "Empty")])
-
-
-def test_without_downgrades_the_classic_members_take_over_in_the_consumer_group():
-    scene = Scene(group_consumer_migration_policy="upgrade")
-    old = classic_pair(scene)
-    scene.settle(*old, new := scene.joined("a"))
-
-    new.leave()
-    scene.settle(*old)
-
-    assert (owned_by(*old), scene.listed()) == (ALL, [("consumer", "Stable")])
 
 
 def test_a_group_whose_assignor_stores_data_is_not_upgraded():

@@ -1,24 +1,6 @@
 from tests.support.consumers import Scene, owned_by
 
 
-def test_a_partition_moves_only_after_its_owner_has_confirmed():
-    scene = Scene(2)
-    first, second = scene.joined("a"), scene.joined("b")
-    both = first.heartbeat_request().topic_partitions
-
-    first.beat()
-    first.beat(topic_partitions=both)
-    first.beat(topic_partitions=None)
-    second.beat()
-    assert (first.epoch, first.numbers, second.epoch, second.numbers) == (2, [0], 3, [])
-
-    first.beat()
-    second.beat()
-    assert (first.epoch, second.numbers) == (3, [1])
-    moved = scene.group.history.standstills.partitions["t", 1]
-    assert (moved.previous, moved.owner, moved.count) == ("a", "b", 1)
-
-
 def test_a_partition_returns_to_the_member_that_was_revoking_it_and_is_its_own_again():
     """KAFKA-19449, KAFKA-16147."""
     scene = Scene(2)

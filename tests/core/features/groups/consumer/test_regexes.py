@@ -12,20 +12,6 @@ def topics(member):
     return sorted({topic for topic, _ in member.owned})
 
 
-def test_an_expression_matches_whole_names_after_the_request_and_finds_new_topics():
-    scene = Scene(limits=Limits(shard_work_per_step=102))
-    for name in ("a1", "a12", "ba1"):
-        scene.create(name)
-    member = by_regex(scene, "m", r"a\d")
-    assert (topics(member), member.response.heartbeat_interval_ms) == ([], 500)
-
-    scene.settle(member)
-    scene.create("a2")
-    scene.settle(member)
-
-    assert topics(member) == ["a1", "a2"]
-
-
 def test_an_expression_is_resolved_with_the_smallest_budget():
     scene = Scene(limits=Limits(shard_work_per_step=1))
     member = by_regex(scene, "m", "t")

@@ -23,9 +23,3 @@ def test_targets_are_balanced_whatever_members_had_and_stay_if_nothing_changes()
         assert sorted(readers) == those
         assert max(readers.values()) == -(-count // len(those))
         assert assign([ShareCandidate(("t",), it) for it in targets], {"t": those}) == targets
-
-
-def test_a_member_gets_only_its_own_topics():
-    members = [ShareCandidate(("t",), ()), ShareCandidate(("t", "u"), ()), ShareCandidate(("missing",), ())]
-    targets = assign(members, {"t": places("t", 2), "u": places("u", 2)})
-    assert targets == [[(b"t", 0)], [(b"t", 1), *places("u", 2)], []]

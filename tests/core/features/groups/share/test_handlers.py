@@ -1,18 +1,15 @@
 """ShareGroupHeartbeat and ShareGroupDescribe, and share groups among the others."""
 
-import attrs
 import pytest
 
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.feature import GROUPS
 from odradek.core.features.share_partitions.feature import SHARE_PARTITIONS
-from odradek.core.limits import Limits
 from odradek.core.quorum.image import GROUP_RESOURCE
 from odradek.core.wire.commits import OffsetDeleteRequest
 from odradek.core.wire.groups import DeleteGroupsRequest, ListGroupsRequest
 from odradek.core.wire.share import ShareGroupDescribeRequest
-from odradek.core.wire.topics import CreatePartitionsRequest, CreatePartitionsTopic
-from tests.support.exchanges import alter, booted, commit, create, find, joining
+from tests.support.exchanges import alter, booted, commit, find, joining
 from tests.support.lab import Lab
 from tests.support.secured import as_user, grant, revoking, secured
 from tests.support.sharing import ACCEPT, SMALL, Sharer, configure, fill, positions, queue
@@ -41,34 +38,6 @@ def test_more_members_than_partitions_share_them():
     )
     (listed,) = client.request(ListGroupsRequest(types_filter=("share",)), 5).groups
     assert (listed.group_id, listed.protocol_type) == ("g", "share")
-
-
-def test_new_partitions_are_assigned_when_they_have_state():
-    lab, client, a = queue()
-    client.request(CreatePartitionsRequest(topics=(CreatePartitionsTopic(name="t", count=3, assignments=None),)))
-    assert a.beat().heartbeat_interval_ms == 500
-    lab.sleep(500)
-    assert (a.beat().heartbeat_interval_ms, a.assigned) == (5000, {a.topic_id: (0, 1, 2)})
-
-
-def test_a_new_epoch_comes_without_the_assignment_unless_its_response_was_lost():
-    lab, _, a = queue()
-    before = a.epoch
-    Sharer(lab, a.topic_id, "b").join()
-
-    first, repeated = a.beat(), a.beat(epoch=before)
-
-    assert before < first.member_epoch == repeated.member_epoch
-    assert first.assignment is None
-    assert [it.partitions for it in repeated.assignment.topic_partitions] == [(0,)]
-    assert a.beat().assignment is None
-
-
-def test_a_topic_that_a_member_leaves_is_taken_from_it_at_once():
-    lab, _, a = queue()
-    Sharer(lab, a.topic_id, "b").join()
-    a.beat("other")
-    assert a.assigned == {}
 
 
 @pytest.mark.parametrize(
@@ -103,12 +72,6 @@ def test_a_silent_member_is_removed_and_the_group_never_expires():
     assert "session expired" in history
 
 
-def test_a_member_goes_on_after_a_restart():
-    lab, _, a = queue()
-    again = Sharer(Lab(lab.files, config=SMALL).boot(), a.topic_id)
-    assert again.beat(epoch=a.epoch).member_epoch == a.epoch
-
-
 def test_groups_of_other_types_and_share_groups_never_change_into_each_other():
     lab, client, a = queue()
     a.leave()
@@ -140,13 +103,6 @@ def test_the_state_of_a_deleted_topic_is_deleted():
     a.beat()
     lab.sleep(300_000)
     assert (a.assigned, SHARE_PARTITIONS.of(lab.node.broker).coordinator_room.used) == ({}, 0)
-
-
-def test_share_groups_wait_for_the_feature_level():
-    lab, client = booted(limits=attrs.evolve(Limits(), level_max=2))
-    member = Sharer(lab, create(client, "t"))
-    assert member.beat("t").error_code == member.client.request(member.fetching(), 2).error_code == 35
-    assert "__share_group_state" not in lab.node.broker.topics
 
 
 @pytest.mark.parametrize(

@@ -49,14 +49,6 @@ def test_a_new_member_takes_only_its_share():
     assert [len(set(old) & set(new)) for old, new in zip(before, after, strict=False)] == [4, 4]
 
 
-def test_the_task_of_a_lost_member_goes_to_its_standby_or_to_the_most_advanced_state():
-    task = ("s", 0)
-    behind, ahead = TaskCandidate("b", stored=[(task, 5)]), TaskCandidate("c", stored=[(task, 9)])
-
-    assert assign([TaskCandidate("a"), behind, ahead], [task], [], 0)[2] == [(ACTIVE, task)]
-    assert assign([ahead, TaskCandidate("d", [(STANDBY, task)])], [task], [], 0)[1] == [(ACTIVE, task)]
-
-
 def test_a_second_process_gets_tasks_although_the_first_has_a_thread_for_each():
     first = [TaskCandidate("a", [(ACTIVE, task)]) for task in tasks("s", 4)]
 

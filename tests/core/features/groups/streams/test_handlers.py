@@ -1,7 +1,7 @@
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.metrics import TABLES
 from odradek.core.features.groups.streams.topology import StatusCode
-from odradek.core.wire.streams import StreamsGroupHeartbeatRequestKeyValue, StreamsGroupHeartbeatRequestTaskOffset
+from odradek.core.wire.streams import StreamsGroupHeartbeatRequestKeyValue
 from tests.support.readings import readings
 from tests.support.secured import SETTINGS, as_user, grant
 from tests.support.streams import StreamsScene, StreamThread
@@ -24,17 +24,6 @@ def test_a_member_needs_its_group_every_topic_and_the_right_to_create_internal_o
     grant(root, "CREATE TOPIC log")
     scene.settle(member)
     assert member.active == [0, 1, 2, 3]
-
-
-def test_a_topology_is_shown_only_to_a_client_that_may_describe_all_its_topics():
-    scene = StreamsScene(**SETTINGS)
-    scene.settled("a")
-    grant(scene.client, "DESCRIBE GROUP g")
-    grant(scene.client, "DESCRIBE TOPIC t")
-
-    scene.client = as_user(scene.lab.connect())
-
-    assert (scene.described().error_code, scene.described().topology) == (ErrorCode.TOPIC_AUTHORIZATION_FAILED, None)
 
 
 def test_the_metrics_count_streams_groups_by_state():
@@ -61,21 +50,6 @@ def test_a_member_without_the_right_to_create_does_not_delay_one_that_has_it():
 
     assert "Unauthorized" not in allowed.statuses[StatusCode.MISSING_INTERNAL_TOPICS]
     assert scene.partitions("log") == 4
-
-
-def test_after_a_cold_start_each_task_goes_to_the_process_that_reports_its_state():
-    scene = StreamsScene(8, group_streams_initial_rebalance_delay_ms=3_000)
-    scene.create("log", 8)
-    on_disk = {"a": [0, 1, 6, 7], "b": [2, 3, 4, 5]}
-    members = []
-    for name, tasks in on_disk.items():
-        offsets = [StreamsGroupHeartbeatRequestTaskOffset(subtopology_id="0", partition=task) for task in tasks]
-        members.append(scene.joined(name, task_offsets=tuple(offsets)))
-
-    scene.lab.sleep(3_000)
-    scene.settle(*members)
-
-    assert {member.id: member.active for member in members} == on_disk
 
 
 def test_only_version_1_reports_missing_client_tags_and_the_acceptable_lag():

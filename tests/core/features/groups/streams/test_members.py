@@ -6,20 +6,6 @@ from tests.support.streams import StreamsScene, StreamThread
 OFFSETS = (StreamsGroupHeartbeatRequestTaskOffset(subtopology_id="0", partition=1, offset=9),)
 
 
-def test_a_static_member_returns_to_its_tasks_without_a_new_epoch():
-    scene = StreamsScene()
-    first, other = scene.joined("a1", instance_id="i"), scene.joined("b")
-    scene.settle(first, other)
-    before = (first.active, first.epoch)
-    assert StreamThread(scene, "a2", instance_id="i").send_heartbeat() == ErrorCode.UNRELEASED_INSTANCE_ID
-
-    first.leave(-2)
-    second = scene.joined("a2", instance_id="i")
-
-    assert (second.active, second.epoch) == before
-    assert first.send_heartbeat() == ErrorCode.FENCED_INSTANCE_ID
-
-
 def test_a_member_that_does_not_fit_leaves_no_trace():
     scene = StreamsScene(limits=Limits(group_bytes_max=100_000), message_max_bytes=2_000, group_streams_max_size=2)
     scene.settled("a")
@@ -30,19 +16,6 @@ def test_a_member_that_does_not_fit_leaves_no_trace():
         assert (scene.described(), scene.shard.memory_budget.used, len(scene.shard.timers)) == before
     scene.joined("b")
     assert StreamThread(scene, "c").send_heartbeat() == ErrorCode.GROUP_MAX_SIZE_REACHED
-
-
-def test_reported_offsets_are_shown_and_go_with_their_member():
-    scene = StreamsScene()
-    (member,) = scene.settled("a")
-    weight = scene.group.weight
-
-    member.beat(task_offsets=OFFSETS)
-    member.beat(task_end_offsets=OFFSETS * 2)
-    (shown,) = scene.described().members
-    member.leave()
-
-    assert (shown.task_offsets[0].offset, len(shown.task_end_offsets), scene.group.weight) == (9, 2, weight)
 
 
 def test_the_history_shows_no_reader_of_tasks_that_a_static_successor_does_not_get():

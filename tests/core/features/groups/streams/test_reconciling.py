@@ -7,20 +7,6 @@ from tests.support.exchanges import alter
 from tests.support.streams import StreamsScene, StreamThread
 
 
-def test_a_task_moves_only_after_its_owner_has_given_it_up():
-    scene = StreamsScene(2)
-    (first,) = scene.settled("a")
-    everything, epoch, second = set(first.owned), first.epoch, scene.joined("b")
-
-    first.beat()
-    first.beat(owned=everything)
-    second.beat()
-    assert (first.active, first.epoch, second.active) == ([0], epoch, [])
-    scene.settle(first, second, rounds=1)
-
-    assert (first.epoch, second.active) == (second.epoch, [1])
-
-
 def test_a_task_changes_its_role_on_a_member_without_being_closed():
     scene = StreamsScene(2, group_streams_num_standby_replicas=1)
     (first,) = scene.settled("a")

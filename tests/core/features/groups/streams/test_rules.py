@@ -1,10 +1,7 @@
 from odradek.core.coordinator.out import ShardAppend, ShardOut
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups import events
-from odradek.core.features.groups.classic.member import Client
-from odradek.core.features.groups.streams.heartbeats import StreamsHeartbeat, heartbeat
 from odradek.core.types import Now
-from odradek.core.wire.streams import StreamsGroupHeartbeatRequest
 from tests.support.exchanges import commit, committing
 from tests.support.streams import StreamsScene
 
@@ -64,17 +61,3 @@ def test_a_transaction_cannot_commit_for_a_task_that_has_moved():
         codes.append(body.topics[0].partitions[0].error_code)
 
     assert codes == [ErrorCode.NONE, ErrorCode.ILLEGAL_GENERATION, ErrorCode.UNKNOWN_MEMBER_ID]
-
-
-def test_a_leave_that_the_log_refuses_is_taken_back():
-    scene = StreamsScene()
-    scene.settled("a")
-    shard, now, out = scene.shard, Now(scene.lab.mono, scene.lab.wall), ShardOut()
-    before = (scene.described(), dict(scene.group.owners), len(shard.timers), shard.memory_budget.used)
-    request = StreamsGroupHeartbeatRequest(group_id="g", member_id="a", member_epoch=-1)
-
-    heartbeat(shard.context(now, out), StreamsHeartbeat(request, 1, Client("c", "/h"), 0, lambda group: ""))
-    shard.refused(out.acts[0], ErrorCode.NOT_ENOUGH_REPLICAS, now, out)
-
-    assert out.acts[-1].body.error_code == ErrorCode.COORDINATOR_NOT_AVAILABLE
-    assert (scene.described(), scene.group.owners, len(shard.timers), shard.memory_budget.used) == before

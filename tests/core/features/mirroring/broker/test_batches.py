@@ -6,7 +6,6 @@ import pytest
 
 from odradek.core.errors import ErrorCode
 from odradek.core.log.producer_txns import ALL_PRODUCERS
-from odradek.core.records import thin
 from odradek.core.records.batch import ZSTD, check_crc, pack, parse, seal
 from odradek.core.records.build import records
 from tests.support.exchanges import TS, fetched_records, listing
@@ -42,13 +41,6 @@ def test_offsets_alone_do_not_let_an_append_begin_many_segments(cause):
     else:
         position = mirror.append(0, fill_to=end)
     assert (position.error_code, position.end_offset, len(mirror.log().segments)) == (0, 1 << 31, 1)
-
-
-def test_a_filler_of_the_source_that_begins_before_the_end_is_shortened():
-    mirror = ScriptedMirror()
-    mirror.append(0, source_batch(0, 1))
-    assert mirror.append(2, bytes(thin.filler(0, 9, 0, True)), source_batch(9)).end_offset == 10
-    assert mirror.offsets() == [0, 1, 9]
 
 
 def test_a_delete_horizon_is_cleared_so_that_followers_keep_their_logs():

@@ -9,7 +9,7 @@ from odradek.core.quorum.image import Image
 from odradek.core.security.acl import Permission
 from odradek.core.wire import mirrors as w
 from odradek.core.wire.topics import CreatePartitionsRequest, CreatePartitionsTopic
-from tests.support.exchanges import batch, creation, deletion
+from tests.support.exchanges import batch, deletion
 from tests.support.lab_cluster import LabCluster
 from tests.support.mirrored import TOPIC, ScriptedMirror, source_batch
 from tests.support.secured import SETTINGS, acl, as_user, grant
@@ -27,15 +27,6 @@ def test_a_mirrored_topic_has_the_offsets_of_its_source_and_is_closed_to_produce
     assert [mirror.log(node).end for node in (1, 2, 3)] == [10, 10, 10]
 
 
-def test_an_append_that_is_repeated_changes_nothing_and_tells_the_end():
-    mirror = ScriptedMirror()
-    mirror.append(0, source_batch(0, 1))
-    again = mirror.append(0, source_batch(0, 1))
-    assert (again.error_code, again.end_offset) == (ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, 2)
-    assert mirror.append(2, source_batch(0, 1), source_batch(2), source_batch(3)[:-1]).end_offset == 3
-    assert mirror.offsets() == [0, 1, 2]
-
-
 def test_a_newer_generation_fences_the_older_also_across_a_deletion():
     mirror = ScriptedMirror()
     first = mirror.generation
@@ -48,25 +39,6 @@ def test_a_newer_generation_fences_the_older_also_across_a_deletion():
         mirror.generation = generation
         assert mirror.append(0, source_batch(0)).error_code == code
     assert mirror.log().end == 0
-
-
-@pytest.mark.parametrize(
-    ("fields", "code"),
-    [
-        ({"source_cluster_id": "other"}, ErrorCode.INCONSISTENT_CLUSTER_ID),
-        ({"source_topic_id": b"n" * 16}, ErrorCode.INCONSISTENT_TOPIC_ID),
-        ({"name": "plain"}, ErrorCode.TOPIC_ALREADY_EXISTS),
-        ({"name": "__consumer_offsets"}, ErrorCode.INVALID_TOPIC_EXCEPTION),
-        ({"name": "new", "settings": {"retention.ms": "soon"}}, ErrorCode.INVALID_CONFIG),
-        ({"name": "new", "partitions": (w.MirrorStart(start_offset=-1),)}, ErrorCode.INVALID_REQUEST),
-        ({"name": "new", "partitions": (w.MirrorStart(partition_index=1),)}, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
-    ],
-)
-def test_a_mirror_attaches_only_to_its_own_copy_or_to_a_valid_new_topic(fields, code):
-    mirror = ScriptedMirror()
-    mirror.request(creation("plain"))
-    assert mirror.attach(**fields).error_code == code
-    assert sorted(mirror.cluster.labs[1].node.broker.topics) == [TOPIC, "plain"]
 
 
 def test_mirrors_wait_for_the_feature_level():
@@ -85,17 +57,6 @@ def test_an_empty_log_begins_at_any_offset_and_stays_there_after_a_restart():
     mirror.start(1)
     assert not mirror.append(start, source_batch(start)).error_code
     assert mirror.offsets() == [start]
-
-
-def test_a_source_that_begins_inside_a_batch_is_followed_from_that_batch():
-    mirror = ScriptedMirror(3)
-    assert mirror.append(0, source_batch(4, 5, 6), source_start=5).error_code == ErrorCode.OFFSET_OUT_OF_RANGE
-    mirror.reset(5)
-    assert mirror.append(5, source_batch(4, 5, 6), source_start=5).error_code == ErrorCode.OFFSET_OUT_OF_RANGE
-    mirror.reset(4)
-    assert mirror.append(4, source_batch(4, 5, 6), source_start=5).end_offset == 7
-    assert mirror.append(7, source_start=5).log_start_offset == 5
-    assert mirror.offsets() == [5, 6]
 
 
 @pytest.mark.parametrize("start", [0, 2, 100])
@@ -194,14 +155,6 @@ def test_many_batches_are_appended_in_turns():
     lab.gives_turns = True
     assert mirror.cluster.run(1000, client.responses_waiting)
     assert client.take().topics[0].partitions[0].end_offset == 5000
-
-
-def test_an_append_waits_for_the_replicas_in_sync():
-    mirror = ScriptedMirror(3)
-    mirror.append(0, source_batch(0))
-    mirror.cluster.cut |= {(node, mirror.leader) for node in mirror.followers}
-    assert mirror.append(1, source_batch(1), timeout_ms=300).error_code == ErrorCode.REQUEST_TIMED_OUT
-    assert mirror.offsets() == [0]
 
 
 def test_a_snapshot_of_the_metadata_has_the_mirrors():

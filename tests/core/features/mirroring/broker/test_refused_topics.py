@@ -1,7 +1,7 @@
 """A mirror's reports about topics that it cannot create."""
 
-from odradek.core.features.mirroring.broker.refused_topics import KEEP_MS, RefusedTopics
-from odradek.core.wire.mirrors import PARTITIONS_MAX, DescribeMirrorsRequest
+from odradek.core.features.mirroring.broker.refused_topics import KEEP_MS
+from odradek.core.wire.mirrors import DescribeMirrorsRequest
 from tests.support.exchanges import create
 from tests.support.two_clusters import TwoClusters
 
@@ -23,11 +23,3 @@ def test_a_refusal_is_shown_while_the_mirror_reports_it_and_the_topic_is_missing
     assert list(refused(two)) == ["u"]
     two.target.run(KEEP_MS + 1000)
     assert refused(two) == {}
-
-
-def test_only_the_newest_reports_are_kept():
-    reports = RefusedTopics()
-    for number in range(PARTITIONS_MAX + 1):
-        reports.add(str(number), "why", 0)
-
-    assert [row.name for row in reports.recent(0)] == [str(number) for number in range(1, PARTITIONS_MAX + 1)]

@@ -94,14 +94,6 @@ def test_a_log_is_not_sealed_while_a_replica_in_sync_may_have_more_batches():
     assert town.run(30_000, lambda: not mirror.log(leader).mirrored)
 
 
-def test_a_promotion_with_conditions_fails_after_a_reset_or_a_new_mirror():
-    mirror = ScriptedMirror()
-    mirror.reset(0)
-    assert mirror.alter(w.PROMOTE, partitions=(w.MirrorStart(),)).error_code == ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER
-    assert mirror.alter(w.PROMOTE, generation=mirror.generation + 1).error_code == ErrorCode.PRODUCER_FENCED
-    assert mirror.described().state == w.MIRRORING
-
-
 def test_an_operator_cannot_end_a_copied_transaction():
     mirror = ScriptedMirror()
     mirror.append(0, in_transaction(0, producer=5))

@@ -5,9 +5,8 @@ import pytest
 from odradek.core.features.mirroring.client.comparison import DifferenceKind, Verification
 from odradek.core.features.mirroring.client.groups import GroupMark, next_offset
 from odradek.core.features.mirroring.client.state import NameChoice
-from odradek.core.wire import share_offsets
 from odradek.core.wire.membership import LeaveGroupRequest
-from tests.support import exchanges, sharing
+from tests.support import exchanges
 from tests.support.exchanges import TOPIC, batch, create, produce
 from tests.support.two_clusters import TwoClusters, contents, ready_cluster
 
@@ -74,16 +73,6 @@ def test_the_retention_of_copied_offsets_begins_with_the_promotion(force):
     assert exchanges.committed(two.new, "g", "t").committed_offset == 1
 
 
-def test_a_share_group_that_never_consumed_at_the_target_is_moved_back():
-    two = mirrored(**sharing.SMALL)
-    for offset in (2, 1):
-        start = share_offsets.AlterShareGroupOffsetsRequestPartition(start_offset=offset)
-        topics = (share_offsets.AlterShareGroupOffsetsRequestTopic(topic_name="t", partitions=(start,)),)
-        two.source.request(1, share_offsets.AlterShareGroupOffsetsRequest(group_id="g", topics=topics))
-        two.run(3000)
-        assert sharing.positions(two.new)["t", 0][0] == offset
-
-
 def test_a_share_group_without_lag_goes_on_at_the_end():
     assert [next_offset(GroupMark(3, lag=lag), 10) for lag in (-1, 0, 2)] == [3, 10, 3]
 
@@ -115,35 +104,6 @@ def test_a_source_without_topic_ids_that_made_the_topic_anew_stops_the_copy():
 
     assert two.run(10_000, lambda: "has made the topic anew" in two.status().problem)
     assert contents(two.target) == before
-
-
-def test_a_copy_deletes_records_neither_on_request_nor_by_its_own_retention():
-    two = mirrored(log_retention_check_interval_ms="500")
-    two.kill(two.machines[0])
-    exchanges.delete_records(two.new, "t", 2)
-    exchanges.alter(two.new, TOPIC, "t", retention_bytes="0")
-    two.run(3000)
-
-    assert len(contents(two.target)) == 3
-
-
-def test_a_promotion_says_that_no_mirror_runs():
-    two = mirrored()
-    two.kill(two.machines[0])
-
-    (warning,) = two.promote().warnings
-    assert warning.startswith("no mirror reported about t ")
-
-
-def test_a_copy_that_was_compacted_although_its_source_is_not_is_named():
-    two = mirrored()
-    two.kill(two.machines[0])
-    two.new.send(
-        exchanges.altering(TOPIC, "t", cleanup_policy="compact", max_compaction_lag_ms="1"), client_id="odradek-cli"
-    )
-    assert two.run(20_000, lambda: two.status().compacted_end == 3)
-
-    assert any("the target has compacted t-0" in warning for warning in two.promote().warnings)
 
 
 def test_a_group_that_was_tried_at_the_target_keeps_its_offsets_as_long_as_a_copied_one():

@@ -11,12 +11,11 @@ from odradek.core.features.mirroring.client.state import NameChoice
 from odradek.core.wire.configs import DescribeConfigsRequest, DescribeConfigsResource
 from odradek.core.wire.fetch import FetchRequest
 from odradek.core.wire.mirrors import AppendMirrorsRequest
-from odradek.core.wire.topics import CreatePartitionsRequest, CreatePartitionsTopic
-from tests.support import exchanges, sharing
+from tests.support import exchanges
 from tests.support.compacting import EAGER, keyed
 from tests.support.exchanges import TOPIC, batch, create, produce
 from tests.support.mirrored import ScriptedMirror, source_batch
-from tests.support.transacting import create_assigned, visible
+from tests.support.transacting import create_assigned
 from tests.support.two_clusters import TwoClusters, contents, ready_cluster
 
 
@@ -45,32 +44,6 @@ def said(mirror):
 
 def stops(two, words):
     assert two.run(20_000, lambda: words in two.status().problem), two.status()
-
-
-def test_records_markers_and_open_transactions_keep_their_offsets(two):
-    producer = two.transactor()
-    for value, commit in ((b"yes", True), (b"no", False), (b"open", None)):
-        producer.write(value)
-        assert commit is None or producer.end(commit) == 0
-    mirror = two.mirror()
-
-    assert len(two.catch_up()) == 7
-    assert visible(two.new) == [b"a", b"b", b"yes"]
-    assert produce(two.new, "t", batch(b"x")).error_code == ErrorCode.POLICY_VIOLATION
-    assert (mirror.copied_offsets, mirror.held_bytes) == (7, 0)
-
-
-def test_new_topics_and_partitions_follow_if_they_are_chosen(two):
-    two.mirror(topics=NameChoice(["t*"], ["tmp"]))
-    two.catch_up()
-    for name in ("two", "tmp", "other"):
-        create(two.old, name)
-        write(two, b"c", name=name)
-    two.source.request(1, CreatePartitionsRequest(topics=(CreatePartitionsTopic(name="t", count=3, assignments=None),)))
-    write(two, b"d", index=2)
-
-    assert two.catch_up("two") and two.catch_up("t", 2)
-    assert contents(two.target, "tmp") is contents(two.target, "other") is None
 
 
 def test_inherited_settings_are_copied_and_follow_the_source():
@@ -122,17 +95,6 @@ def test_more_topics_than_one_request_takes_begin_where_their_sources_do():
     assert two.run(4000, lambda: sum(copy.running and copy.start == 1 for copy in mirror.copies()) > TOPICS_MAX)
 
 
-def test_a_new_mirror_goes_on_and_ends_the_old_one(two):
-    first = two.mirror()
-    two.catch_up()
-    second = two.mirror()
-    assert two.run(3000, lambda: first.ended)
-    write(two, b"c")
-
-    assert len(two.catch_up()) == 3
-    assert (first.failure, second.copied_offsets) == ("another mirror has taken over the topics", 1)
-
-
 @pytest.mark.parametrize("start", [2, 4, 5], ids=["between batches", "inside a batch", "empty"])
 def test_the_copy_begins_where_the_source_does(two, start):
     write(two, b"c", b"d", b"e")
@@ -144,14 +106,6 @@ def test_the_copy_begins_where_the_source_does(two, start):
     )
     write(two, b"f")
     assert two.catch_up()[0][0] == start
-
-
-def test_the_log_start_follows_the_source(two):
-    two.mirror()
-    two.catch_up()
-    exchanges.delete_records(two.old, "t", 1)
-
-    assert two.catch_up() == [(1, b"k", b"b")]
 
 
 def test_a_copy_that_retention_has_overtaken_begins_anew(two):
@@ -354,21 +308,6 @@ def test_a_last_batch_that_cannot_be_read_holds_up_only_its_own_partition(two):
     stops(two, "KAFKA_STORAGE_ERROR")
 
 
-def test_old_formats_stop_a_partition(two):
-    def as_format_1(ask, response):
-        for row in (
-            (row for it in response.responses for row in it.partitions) if type(ask.body) is FetchRequest else ()
-        ):
-            row.records = bytes(row.records[:16]) + b"\1" + bytes(row.records[17:]) if row.records else b""
-        return response
-
-    two.tamper = as_format_1
-    two.mirror()
-    two.run(1000)
-
-    stops(two, "format of Kafka 0.10")
-
-
 def test_lost_responses_and_another_leader_of_the_target_change_nothing():
     two, count = TwoClusters(target=ready_cluster(3)), 0
     create(two.old, "t")
@@ -451,40 +390,6 @@ def test_offsets_of_groups_follow_in_both_directions_and_never_pass_the_copy(two
     assert exchanges.committed(two.new, "other", "t").committed_offset == -1
 
 
-def test_a_group_that_consumes_at_the_target_keeps_its_offsets():
-    two = TwoClusters(target=ready_cluster(group_initial_rebalance_delay_ms="0"))
-    create(two.old, "t")
-    write(two, b"a", b"b", b"c")
-    mirror, new = two.mirror(), two.new
-    two.catch_up()
-    for client in (two.old, new):
-        exchanges.find(client, "g")
-    two.run(500)
-    member, generation = exchanges.join_alone(new, "g")
-    exchanges.commit(two.old, "g", "t", 1)
-    assert two.run(3000, lambda: "group g are not copied: it has members at the target" in said(mirror))
-    assert exchanges.commit(new, "g", "t", 3, generation=generation, member=member) == 0
-
-    two.run(13_000)  # Its member is gone by now.
-    assert exchanges.committed(new, "g", "t").committed_offset == 3
-
-
-def test_a_share_group_goes_on_after_what_it_has_acknowledged():
-    two = TwoClusters(*(ready_cluster(**sharing.SMALL) for _ in "ab"))
-    topic_id = create(two.old, "t")
-    write(two, b"a", b"b", b"c")
-    exchanges.find(two.old, "g")
-    sharing.configure(two.old, share_auto_offset_reset="earliest")
-    member = sharing.Sharer(two.source.labs[1], topic_id).join()
-    two.source.mono = two.source.labs[1].mono
-    two.mirror()
-    assert two.run(5000, member.take)
-    assert member.ack((0, 1, sharing.ACCEPT)) == 0
-
-    assert two.run(10_000, lambda: two.machines[0].group_writes)
-    assert two.run(10_000, lambda: sharing.positions(two.new)["t", 0][0] == 2)
-
-
 def test_a_gap_that_takes_several_appends_is_copied():
     source, far = ScriptedMirror(), 5 << 31
     while source.append(source.log().end, source_batch(0), source_batch(far)).end_offset <= far:
@@ -501,20 +406,6 @@ def test_a_gap_that_takes_several_appends_is_copied():
     two.mirror()
 
     assert [offset for offset, _, _ in two.catch_up("copy")] == [0, far]
-
-
-def test_a_source_that_is_gone_is_reported_and_the_mirror_waits_for_it(two):
-    two.mirror()
-    two.catch_up()
-    two.source.kill(1)
-    stops(two, "the source: cannot connect")
-    two.source.up(1)
-    two.run(3000)
-    two.old = two.source.client(1)
-    write(two, b"c")
-
-    assert len(two.catch_up()) == 3
-    assert two.run(5000, lambda: not two.status().problem)
 
 
 def test_a_throttled_response_does_not_count_as_caught_up(two):

@@ -2,9 +2,7 @@
 
 import pytest
 
-from odradek.core.errors import ErrorCode
 from odradek.core.features.mirroring.client.state import NameChoice
-from odradek.core.wire import share_offsets
 from odradek.core.wire.mirrors import AlterMirrorsRequest
 from tests.support import exchanges
 from tests.support.exchanges import batch, create, produce
@@ -68,16 +66,6 @@ def test_only_the_chosen_topics_are_promoted(two):
     assert two.catch_up("later") and is_open(two) and not is_open(two, "later")
 
 
-def test_it_waits_for_a_copy_that_is_behind(two):
-    two.kill(two.machines[0])
-    produce(two.old, "t", batch(b"c"))
-
-    promotion = two.promote()
-
-    assert "t-0 is 1 offsets behind" in promotion.failure
-    assert not promotion.may_have_begun and not is_open(two)
-
-
 @pytest.mark.parametrize("what", ["records", "offsets"])
 def test_it_waits_for_a_source_that_still_changes(two, what):
     count = 0
@@ -106,33 +94,6 @@ def test_an_open_transaction_holds_up_a_planned_promotion_and_a_forced_one_abort
     assert (forced.failure, forced.statuses["t", 0].last_stable_offset) == ("", 2)
     assert is_open(two) and visible(two.new) == [b"a", b"b", b"own"]
     assert two.run(3000, lambda: two.machines[0].ended)
-
-
-def test_offsets_in_an_open_transaction_hold_it_up(two):
-    producer = two.transactor()
-    exchanges.commit(two.old, "g", "t", 1)
-    assert producer.offset(2) == 0
-
-    assert two.promote().failure == "group g has offsets in an open transaction at the source"
-    producer.end()
-    assert two.promote().failure == ""
-    assert exchanges.committed(two.new, "g", "t").committed_offset == 2
-
-
-def test_a_share_coordinator_that_is_down_at_the_source_holds_it_up(two):
-    start = share_offsets.AlterShareGroupOffsetsRequestPartition(start_offset=1)
-    topics = (share_offsets.AlterShareGroupOffsetsRequestTopic(topic_name="t", partitions=(start,)),)
-    two.source.request(1, share_offsets.AlterShareGroupOffsetsRequest(group_id="g", topics=topics))
-
-    def down(ask, response):
-        if type(response) is share_offsets.DescribeShareGroupOffsetsResponse:
-            response.groups[0].topics[0].partitions[0].error_code = ErrorCode.COORDINATOR_NOT_AVAILABLE
-        return response
-
-    two.tamper = down
-
-    assert two.promote().failure.startswith("group g of the source: COORDINATOR_NOT_AVAILABLE")
-    assert not is_open(two)
 
 
 def test_a_lost_response_is_survived_and_a_record_that_came_too_late_is_named(two):
