@@ -22,7 +22,7 @@ from odradek.core.wire.frames import decode_response, payload
 from odradek.core.wire.registry import APIS
 
 LANE: Final = "control"
-"""The name of the lane, a separate connection (see `links`), for requests that the controller answers at once, or as
+"""The name of the lane, a separate connection (see `links`), for requests that the controller serves at once, or as
 soon as it has committed its decision."""
 
 INTERNAL_CONN: Final = ConnId(0)

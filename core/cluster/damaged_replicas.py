@@ -108,7 +108,7 @@ class DamagedReplicas:
             out.emit(Observed(me, DAMAGED_DISK, "has found a damaged log on its disk", HEALED_FAULT_MS))
 
     def _needs_report(self, partition: TopicPartition) -> bool:
-        """Return whether the controller must be told that this replica is damaged.
+        """Return whether the controller must be notified that this replica is damaged.
 
         That is so for a follower that waits for the controller before it empties its log. It is also so if the log is
         still quarantined, the controller could still elect the replica, and the partition can do without it.

@@ -362,7 +362,7 @@ def delete(view: View, wanted: Iterable[DeleteTopicState], at: WallMs) -> Decisi
 
 
 def _displaced_from_trash(image: Image, deleted: Iterable[TopicId]) -> Iterator[r.EraseTopicRecord]:
-    """Yield the records that erase the oldest topics in the trash, as far as the newly deleted ones need their room."""
+    """Yield the records that erase the oldest topics in the trash, as far as the newly deleted ones need the space."""
     added = sum(len(image.topics_by_id[topic_id].partitions) for topic_id in deleted)
     excess = added + image.deleted_partition_count - TRASH_PARTITIONS_MAX
     if not added or excess <= 0:

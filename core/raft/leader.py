@@ -138,7 +138,7 @@ class RaftLeader:
         """When to send the next BeginQuorumEpoch to each voter."""
         self.change: VoterChange | None = None
         self.announced = False
-        """Whether Raft has told the rest of the node, with a `Leading` notification, that this node is now the active
+        """Whether Raft has notified the rest of the node, with `Leading`, that this node is now the active
         controller."""
         self.wants_to_resign = False
         """Whether the leader must resign, because no majority fetches or because its own removal is committed."""

@@ -123,8 +123,8 @@ def _pre_vote_begins_an_epoch() -> list[Patch]:
 def _cut_to_the_high_watermark() -> list[Patch]:
     original = Follower.start
 
-    def start(self: Any, now: Any, out: Any, high: int = 0) -> None:
-        original(self, now, out, high)
+    def start(self: Any, now: Any, out: Any, committed: int = 0) -> None:
+        original(self, now, out, committed)
         self.cut_to = self.high_watermark
         self._cut(now, out)
 
@@ -157,13 +157,13 @@ def _joins_before_the_epoch_began() -> list[Patch]:
 def _high_watermark_before_the_cut() -> list[Patch]:
     original = Follower.on_response
 
-    def answered(self: Any, request: Any, data: Any, now: Any, out: Any) -> None:
+    def on_response(self: Any, request: Any, data: Any, now: Any, out: Any) -> None:
         if data.diverging_epoch is not None:
             self.leader_high_watermark = data.high_watermark
             self.moved(out)
         original(self, request, data, now, out)
 
-    return [Patch(Follower, "on_response", answered)]
+    return [Patch(Follower, "on_response", on_response)]
 
 
 def _empty_epochs_stay() -> list[Patch]:

@@ -248,7 +248,7 @@ def _torn_and_then_full(plan: Plan) -> Plan:
 
 
 def _power_cut_behind_a_full_disk(plan: Plan) -> Plan:
-    """Return a plan in which a leader's disk has room for only the first of several batches, and the kernel writes that
+    """Return a plan in which a leader's disk can hold only the first of several batches, and the kernel writes that
     one back before it is truncated. The leader gets further batches, and loses power during the next sync."""
     scene = Scene(plan.seed, 3, 6000, topic={"durability": "replicated"})
     scene.change(disk={"sector": 512, "append_us_max": 5, "sync_us_max": 20_000})
@@ -538,7 +538,7 @@ def _elected_again_while_writing(plan: Plan) -> Plan:
 
 
 def _stopped_while_creating(plan: Plan) -> Plan:
-    """Return a plan in which the node is told to shut down while it syncs a new topic. Its slow disk leaves the client
+    """Return a plan in which the node begins to shut down while it syncs a new topic. Its slow disk leaves the client
     time to send a request about that topic."""
     scene = Scene(plan.seed, 1, 12_000)
     scene.change(disk={"sector": 512, "append_us_max": 50, "sync_us_max": 100_000})

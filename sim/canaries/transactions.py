@@ -32,14 +32,14 @@ from odradek.sim.world.randomness import between, chosen, stream
 
 
 def _unverified() -> list[Patch]:
-    def _ask(self: Any, admission: Any, now: Any, out: Any) -> None:
+    def send_request(self: Any, admission: Any, now: Any, out: Any) -> None:
         if admission.adds:
             original(self, admission, now, out)
         else:
             admission.settle(dict.fromkeys(admission.pending, ErrorCode.NONE), out)
 
     original = Admissions._send_request
-    return [Patch(Admissions, "_send_request", _ask)]
+    return [Patch(Admissions, "_send_request", send_request)]
 
 
 def _verified_too_early() -> list[Patch]:

@@ -62,13 +62,13 @@ class Channel:
         self.pending: deque[PendingRequest] = deque()
         """The requests that wait for a response, oldest first."""
 
-    def send_request(self, number: int, body: Any, version: int | None, answered: bool) -> None:
+    def send_request(self, number: int, body: Any, version: int | None, expects_response: bool) -> None:
         """Send a request, in its highest version unless another is named."""
         assert self.conn is not None
         key, highest = _api_of(type(body).__name__)
         version = highest if version is None else version
         self.correlation += 1
-        if answered:
+        if expects_response:
             self.pending.append(made(PendingRequest, (key, version, self.correlation, number)))
         chunks = encode_request(key, version, self.correlation, self.owner.client_id, body)
         self.conn.send(True, b"".join(chunks))  # type: ignore[arg-type]

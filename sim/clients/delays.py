@@ -34,6 +34,6 @@ class Delays:
         """Send the oldest delayed request, unless its connection was reset."""
         channel, body, version = self.held.pop(0)
         if channel.conn is not None:
-            channel.send_request(0, body, version, answered=False)
+            channel.send_request(0, body, version, expects_response=False)
             self.client.world.count(f"delayed {type(body).__name__.removesuffix('Request')} delivered")
             self.client.world.after(LINGER_MS * MS, self.client.name, channel.close)

@@ -52,7 +52,10 @@ def test_a_start_after_a_kill_reads_a_bounded_tail(durability: str) -> None:
     lab.boot()
 
     assert lab.node.broker.leader_of("t", 0).log.end == 200
-    assert sum(one.size for one in effects if isinstance(one, ef.Read) and one.file.endswith(".log")) < 300 * KIB
+    assert (
+        sum(effect.size for effect in effects if isinstance(effect, ef.Read) and effect.file.endswith(".log"))
+        < 300 * KIB
+    )
 
 
 def test_a_node_starts_with_more_logs_than_a_step_has_facts() -> None:
@@ -154,28 +157,28 @@ def test_a_large_snapshot_is_encoded_in_turns_and_has_the_image_of_its_beginning
 
 
 def test_a_follower_appends_a_response_of_many_small_batches_in_several_steps(monkeypatch: pytest.MonkeyPatch) -> None:
-    town = LabCluster(limits=Limits(replica_batches_per_step=5))
-    assert town.run(20_000, lambda: town.ready)
+    cluster = LabCluster(limits=Limits(replica_batches_per_step=5))
+    assert cluster.run(20_000, lambda: cluster.ready)
     placed = tuple(CreatableReplicaAssignment(partition_index=index, broker_ids=(1, 2)) for index in range(8))
     topic = CreatableTopic(name="t", num_partitions=-1, replication_factor=-1, assignments=placed)
-    town.request(1, CreateTopicsRequest(topics=(topic,)))
-    town.run(1_000)
+    cluster.request(1, CreateTopicsRequest(topics=(topic,)))
+    cluster.run(1_000)
     appended: list[int] = []
-    step = town.labs[2].node.step
+    step = cluster.labs[2].node.step
 
     def counting(event: Any, now: Any) -> Any:
         effects = step(event, now)
-        appended.append(sum(isinstance(one, ef.Append) and one.file.endswith(".log") for one in effects))
+        appended.append(sum(isinstance(effect, ef.Append) and effect.file.endswith(".log") for effect in effects))
         return effects
 
-    monkeypatch.setattr(town.labs[2].node, "step", counting)
-    client = town.client(1)
+    monkeypatch.setattr(cluster.labs[2].node, "step", counting)
+    client = cluster.client(1)
     for number in range(48):
         produce(client, "t", batch(b"v"), number % 8, acks=1)
-    town.run(1_000)
+    cluster.run(1_000)
 
     assert max(appended) < 5 + 6
-    assert [leader.high_watermark for leader in town.labs[1].node.broker.topics["t"].leaders] == [6] * 8
+    assert [leader.high_watermark for leader in cluster.labs[1].node.broker.topics["t"].leaders] == [6] * 8
 
 
 def test_the_producers_of_a_log_are_read_again_in_turns() -> None:

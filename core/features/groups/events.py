@@ -59,7 +59,7 @@ CONVERTED: Final = "group converted"
 """The group has changed its type. The fields `old` and `new` are the two types."""
 
 REVOKING: Final = "partitions to be revoked"
-"""`member` is told to give up `partitions`, or has joined a classic group again without them."""
+"""`member` is instructed to give up `partitions`, or has joined a classic group again without them."""
 
 REVOKED: Final = "partitions revoked"
 """`member` has given up `partitions`, or was removed."""

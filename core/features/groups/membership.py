@@ -128,7 +128,7 @@ class Membership(ABC, Generic[Group, Member, Metadata]):
         """Raise the group epoch if the group's topics or settings have changed, and compute the target assignment if it
         is out of date.
 
-        If that computation is delayed in a streams group, returns the reason, which its members are told. Otherwise
+        If that computation is delayed in a streams group, returns the reason, which its members receive. Otherwise
         returns None.
         """
         why = self._outside_change(draft, group)
@@ -189,7 +189,7 @@ class Membership(ABC, Generic[Group, Member, Metadata]):
     @abstractmethod
     def _assign_if_due(self, draft: Draft, group: Group) -> str | None:
         """Compute the target assignment if it is out of date and need not be delayed. Returns the reason for a delay if
-        members of this type of group are told it; otherwise None."""
+        members of this type of group receive it; otherwise None."""
 
     def _check_bounds(self, draft: Draft, group: Group) -> None:
         """Raise `Refused` if the group is too large with the member whose records are in the draft."""

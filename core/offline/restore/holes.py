@@ -196,7 +196,7 @@ class JoinedLog:
             transactions[producer_id] = transaction._replace(may_have_ended=True)
 
     def _most_in_need(self, producer_ids: list[int], count: int, hole_end: int) -> list[int]:
-        """Choose which producers get a transaction marker in a range of lost offsets that has room for only `count`.
+        """Choose which producers get a transaction marker in a range of lost offsets that has space for only `count`.
         With more open transactions than lost offsets, some of them must continue after the range. Producers whose next
         marker after `hole_end` is a COMMIT are left out, until `count` remain. Those whose next marker is an ABORT come
         first in the result."""

@@ -165,5 +165,5 @@ def _check_full_disk(client: GroupClient) -> None:
     host.disk.capacity = host.capacity
     sandbox.sleep(3 * RELOAD_MS)
     sandbox.expect(
-        "the offsets when the disk has room again", (client.offsets(GROUP), client.offsets("brief")), (before, {})
+        "the offsets when the disk has space again", (client.offsets(GROUP), client.offsets("brief")), (before, {})
     )

@@ -57,7 +57,7 @@ def _require_slices(sandbox: Sandbox, what: str, began_ms: int, records: int) ->
 
 
 def coordinator_works_in_slices(sandbox: Sandbox) -> None:
-    """Loads, deletions and expiry pause between their slices. A group that is being loaded or deleted answers with
+    """Loads, deletions and expiry pause between their slices. A group that is being loaded or deleted responds with
     COORDINATOR_LOAD_IN_PROGRESS. No offset of a deleted topic is shown, and none of its successor is lost."""
     client = GroupClient(
         sandbox, {"offsets.retention.check.interval.ms": 2000}, nodes=1, limits={"shard_work_per_step": SLICE}

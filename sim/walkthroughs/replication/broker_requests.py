@@ -147,7 +147,7 @@ def _forward(controller: ScriptedController, name: str) -> Caller:
     return client
 
 
-def _answer(envelope: Incoming, client: Caller, name: str) -> None:
+def _respond(envelope: Incoming, client: Caller, name: str) -> None:
     """Respond to a forwarded request. The client must get that response."""
     inner = decode_request(memoryview(envelope.body.request_data))
     client.sandbox.expect("the forwarded request", inner.body, assigned_topic(name, [(2,)]))
@@ -192,7 +192,7 @@ def _check_greetings(controller: ScriptedController) -> None:
     request.respond(EnvelopeResponse())
     _expect_closed(controller, request, "a response with a wrong correlation id")
     request = controller.take(EnvelopeRequest)
-    _answer(request, client, "greeted")
+    _respond(request, client, "greeted")
     request.conn.send(False, request.response)
     _expect_closed(controller, request, "a response without a request")
 
@@ -259,7 +259,7 @@ def _requests_reach_the_controller(sandbox: Sandbox) -> None:
     )
     for name, client in clients.items():
         request = controller.take(EnvelopeRequest, RECONNECT_MS)
-        _answer(request, client, name)
+        _respond(request, client, name)
     _expect_closed(controller, request, "its last use", IDLE_MS)
     _check_producer_ids(controller)
 
@@ -340,7 +340,7 @@ def _requests_wait_for_a_controller(sandbox: Sandbox) -> None:
     departing.close()
     sandbox.sleep(SOON_MS)
     search.respond(fetch_response(CONTROLLER, 2))
-    _answer(controller.take(EnvelopeRequest, SOON_MS), patient, "patient")
+    _respond(controller.take(EnvelopeRequest, SOON_MS), patient, "patient")
     controller.expect_none(EnvelopeRequest)
 
 

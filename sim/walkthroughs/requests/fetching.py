@@ -264,7 +264,7 @@ def fetches_wait_for_their_bytes(sandbox: Sandbox) -> None:
 
 
 def _check_rotation(model: ModelledCluster, partitions: list[NamedPartition]) -> None:
-    """A session whose responses have room for one batch serves its partitions in turn."""
+    """A session whose responses have space for one batch serves its partitions in turn."""
     request = model.fetch([position(partition, 0) for partition in partitions], max_bytes=1, session_epoch=0).request
     for epoch, partition in enumerate(partitions * 2, 1):
         response = model.client.check(request, ANY, BY_NAME)

@@ -132,7 +132,7 @@ def test_a_large_batch_is_compressed_again_in_turns(codec: int, level: int | Non
     assert results(client.take()) == [(0, 0)]
     stored = fetch(client, "t", 0).records
     assert parse(stored).compression == codec
-    assert [one.value for one in records(stored)] == values
+    assert [record.value for record in records(stored)] == values
 
 
 @pytest.mark.parametrize("codec", [GZIP, SNAPPY, LZ4, ZSTD])

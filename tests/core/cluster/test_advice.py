@@ -18,29 +18,31 @@ def warned(lab: Lab, text: str) -> list[dict[str, Any]]:
 
 
 def test_brokers_name_a_topic_with_too_few_replicas_once_and_until_it_is_mended() -> None:
-    town = with_dedicated_controller(3, {}, {})
+    cluster = with_dedicated_controller(3, {}, {})
     placed = (CreatableReplicaAssignment(partition_index=0, broker_ids=(2,)),)
     topic = CreatableTopic(name=OFFSETS_TOPIC, num_partitions=-1, replication_factor=-1, assignments=placed)
-    town.request(2, CreateTopicsRequest(topics=(topic,)))
+    cluster.request(2, CreateTopicsRequest(topics=(topic,)))
     moved = ReassignableTopic(name=OFFSETS_TOPIC, partitions=(ReassignablePartition(replicas=(2, 3, 4)),))
-    town.run(1_000)
-    advice = town.labs[3].node.broker.metadata.advice
+    cluster.run(1_000)
+    advice = cluster.labs[3].node.broker.metadata.advice
     assert advice.shortfalls == [(OFFSETS_TOPIC, 1, 3)]
 
-    town.request(2, AlterPartitionReassignmentsRequest(topics=(moved,)))
-    town.run(2_000)
+    cluster.request(2, AlterPartitionReassignmentsRequest(topics=(moved,)))
+    cluster.run(2_000)
     run = f"odradek topic alter {OFFSETS_TOPIC} --replicas 3"
-    assert warned(town.labs[3], TOO_FEW_REPLICAS) == [{"topic": OFFSETS_TOPIC, "replicas": 1, "wanted": 3, "run": run}]
-    assert (advice.shortfalls, warned(town.labs[1], TOO_FEW_REPLICAS)) == ([], [])
+    assert warned(cluster.labs[3], TOO_FEW_REPLICAS) == [
+        {"topic": OFFSETS_TOPIC, "replicas": 1, "wanted": 3, "run": run}
+    ]
+    assert (advice.shortfalls, warned(cluster.labs[1], TOO_FEW_REPLICAS)) == ([], [])
 
 
 def test_settings_in_the_file_of_the_wrong_role_are_named() -> None:
     both = {"delete.topic.enable": "false", "auto.leader.rebalance.enable": "True", "offsets.topic.num.partitions": "7"}
-    town = with_dedicated_controller(2, both, both | {"min.insync.replicas": "2", "durability": "replicated"})
-    assert warned(town.labs[1], NOT_READ) == [{"name": "offsets.topic.num.partitions", "read_by": "brokers"}]
-    assert warned(town.labs[2], NOT_READ) == [{"name": "delete.topic.enable", "read_by": "controllers"}]
+    cluster = with_dedicated_controller(2, both, both | {"min.insync.replicas": "2", "durability": "replicated"})
+    assert warned(cluster.labs[1], NOT_READ) == [{"name": "offsets.topic.num.partitions", "read_by": "brokers"}]
+    assert warned(cluster.labs[2], NOT_READ) == [{"name": "delete.topic.enable", "read_by": "controllers"}]
     run = "odradek broker alter --defaults -c min.insync.replicas=2"
-    assert warned(town.labs[2], WEAKENED) == [{"name": "min.insync.replicas", "in_force": "1", "run": run}]
+    assert warned(cluster.labs[2], WEAKENED) == [{"name": "min.insync.replicas", "in_force": "1", "run": run}]
 
 
 def test_a_total_is_named_before_it_is_full_and_groups_still_get_their_topic() -> None:

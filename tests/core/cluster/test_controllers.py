@@ -12,10 +12,10 @@ from tests.support.lab_cluster import LabCluster
 
 
 @pytest.fixture(scope="module")
-def town() -> LabCluster:
-    town = LabCluster(3)
-    assert town.run(10_000, lambda: town.ready)
-    return town
+def cluster() -> LabCluster:
+    cluster = LabCluster(3)
+    assert cluster.run(10_000, lambda: cluster.ready)
+    return cluster
 
 
 class Listening:
@@ -25,15 +25,15 @@ class Listening:
         self.heard: list[Any] = []
         self.asking = False
 
-    def ask(self, town: LabCluster, node: int) -> None:
+    def ask(self, cluster: LabCluster, node: int) -> None:
         def ask(now: Now, out: Out) -> None:
             self.asking = True
-            town.labs[node].node.broker.controllers.send_request(
+            cluster.labs[node].node.broker.controllers.send_request(
                 UnregisterBrokerRequest(broker_id=9), 1_000, self, now, out
             )
             self.asking = False
 
-        town.labs[node].act(ask)
+        cluster.labs[node].act(ask)
 
     def on_response(self, body: Any, now: Now, out: Out) -> None:
         assert not self.asking
@@ -45,22 +45,22 @@ class Listening:
 
 
 @pytest.mark.parametrize("decides", [True, False])
-def test_the_controller_answers_its_own_node_like_any_other(town: LabCluster, decides: bool) -> None:
-    node = next(node for node in town.labs if (node == town.controller) is decides)
+def test_the_controller_answers_its_own_node_like_any_other(cluster: LabCluster, decides: bool) -> None:
+    node = next(node for node in cluster.labs if (node == cluster.controller) is decides)
     listening = Listening()
-    listening.ask(town, node)
-    assert town.run(1_000, lambda: listening.heard)
+    listening.ask(cluster, node)
+    assert cluster.run(1_000, lambda: listening.heard)
     assert isinstance(listening.heard[0], UnregisterBrokerResponse)
     assert "9" in (listening.heard[0].error_message or "")
 
 
 def test_without_a_known_controller_no_request_is_sent() -> None:
-    town = LabCluster(3)
-    assert town.run(10_000, lambda: town.ready)
-    last = next(node for node in town.labs if node != town.controller)
-    for node in [node for node in town.labs if node != last]:
-        town.kill(node)
-    town.run(5_000)
+    cluster = LabCluster(3)
+    assert cluster.run(10_000, lambda: cluster.ready)
+    last = next(node for node in cluster.labs if node != cluster.controller)
+    for node in [node for node in cluster.labs if node != last]:
+        cluster.kill(node)
+    cluster.run(5_000)
     listening = Listening()
-    listening.ask(town, last)
+    listening.ask(cluster, last)
     assert listening.heard == [RequestFailure.UNREACHABLE]

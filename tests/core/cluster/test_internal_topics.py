@@ -60,12 +60,12 @@ FEW = {"offsets.topic.num.partitions": "2", "transaction.state.log.num.partition
 def test_the_broker_that_is_asked_decides_the_topics_that_it_creates(
     count: int, controller: dict, broker: dict, shapes: list, min_isr: str
 ) -> None:
-    town = with_dedicated_controller(count, controller, broker)
+    cluster = with_dedicated_controller(count, controller, broker)
     for key_type in (0, 1):
-        town.request(2, coordinating("x", 6, key_type))
-    town.request(2, MetadataRequest(topics=(MetadataRequestTopic(name="events"),), allow_auto_topic_creation=True))
+        cluster.request(2, coordinating("x", 6, key_type))
+    cluster.request(2, MetadataRequest(topics=(MetadataRequestTopic(name="events"),), allow_auto_topic_creation=True))
 
-    image = town.labs[1].node.broker.metadata.image
+    image = cluster.labs[1].node.broker.metadata.image
     made = [image.topics[name].partitions for name in (OFFSETS, STATE, "events")]
     assert [(len(one), len(one[0].replicas)) for one in made] == shapes
     assert image.settings(TOPIC_RESOURCE, STATE)["min.insync.replicas"] == min_isr
@@ -74,10 +74,10 @@ def test_the_broker_that_is_asked_decides_the_topics_that_it_creates(
 
 
 def test_settings_that_are_reset_follow_the_replicas_of_the_topic_and_not_the_controllers_default() -> None:
-    town = with_dedicated_controller(3, {}, FEW)
-    town.request(2, coordinating("x", 6, 1))
+    cluster = with_dedicated_controller(3, {}, FEW)
+    cluster.request(2, coordinating("x", 6, 1))
     reset = AlterConfigsRequest(
         resources=(AlterConfigsRequestAlterConfigsResource(resource_type=TOPIC_RESOURCE, resource_name=STATE),)
     )
-    assert town.request(2, reset).responses[0].error_code == 0
-    assert town.labs[1].node.broker.metadata.image.settings(TOPIC_RESOURCE, STATE)["min.insync.replicas"] == "2"
+    assert cluster.request(2, reset).responses[0].error_code == 0
+    assert cluster.labs[1].node.broker.metadata.image.settings(TOPIC_RESOURCE, STATE)["min.insync.replicas"] == "2"

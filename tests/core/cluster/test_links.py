@@ -165,7 +165,7 @@ def test_a_request_is_sent_once_the_versions_are_known_and_its_answer_comes_back
     asked = bench.ask()
     conn = bench.accept()
     assert bench.peers[conn].dial == Dial(conn, "there", 1)
-    assert [one.api_key for one in bench.peers[conn].requests] == [GREETING]
+    assert [request.api_key for request in bench.peers[conn].requests] == [GREETING]
 
     bench.answer(conn)
     request = bench.peers[conn].requests[0]

@@ -23,26 +23,26 @@ class Listening:
         self.heard.append(why)
 
 
-def asked(town: LabCluster, node: int) -> Any:
+def asked(cluster: LabCluster, node: int) -> Any:
     """The answer that the first node gets from another."""
     listening = Listening()
-    lab = town.labs[1]
+    lab = cluster.labs[1]
     neighbour = Neighbour(lab.node.broker, NodeId(node), "test")
     lab.act(lambda now, out: neighbour.send_request(MetadataRequest(), 1_000, listening, now, out))
-    assert town.run(2_000, lambda: listening.heard)
+    assert cluster.run(2_000, lambda: listening.heard)
     return listening.heard[0]
 
 
 def test_another_broker_answers_where_it_is_registered() -> None:
-    town = LabCluster(2)
-    assert town.run(10_000, lambda: town.ready)
-    assert isinstance(asked(town, 2), MetadataResponse)
-    where = Neighbour(town.labs[1].node.broker, NodeId(2), "test").address
+    cluster = LabCluster(2)
+    assert cluster.run(10_000, lambda: cluster.ready)
+    assert isinstance(asked(cluster, 2), MetadataResponse)
+    where = Neighbour(cluster.labs[1].node.broker, NodeId(2), "test").address
     assert where is not None
     assert where.port == BROKERS + 2
 
 
 def test_one_that_is_not_registered_cannot_be_reached() -> None:
-    town = LabCluster(2)
-    assert town.run(10_000, lambda: town.ready)
-    assert asked(town, 7) is RequestFailure.UNREACHABLE
+    cluster = LabCluster(2)
+    assert cluster.run(10_000, lambda: cluster.ready)
+    assert asked(cluster, 7) is RequestFailure.UNREACHABLE

@@ -52,10 +52,10 @@ def test_many_requests_that_wait_for_one_block_all_get_different_ids() -> None:
     lab.hold = lambda effect: isinstance(effect, ef.Sync)
     for one in clients:
         one.send(REQUEST, 5)
-    assert sum(one.responses_waiting() for one in clients) == 0
+    assert sum(client.responses_waiting() for client in clients) == 0
     lab.hold = lambda effect: False
     lab.release()
-    assert len({one.take().producer_id for one in clients}) == 5
+    assert len({client.take().producer_id for client in clients}) == 5
 
 
 def test_all_waiting_requests_are_refused_on_a_full_disk_and_can_be_retried() -> None:
@@ -76,13 +76,13 @@ def test_all_waiting_requests_are_refused_on_a_full_disk_and_can_be_retried() ->
 def test_without_a_controller_a_request_gets_the_error_that_all_clients_retry() -> None:
     """kafka-python looks for a transactional coordinator after COORDINATOR_NOT_AVAILABLE, by a request without a name:
     that ends its connection, again and again, and it never writes."""
-    town = LabCluster(3)
-    assert town.run(10_000, lambda: town.ready)
-    town.kill(1)
-    town.kill(2)
+    cluster = LabCluster(3)
+    assert cluster.run(10_000, lambda: cluster.ready)
+    cluster.kill(1)
+    cluster.kill(2)
 
-    assert town.request(3, REQUEST, 5).error_code == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
+    assert cluster.request(3, REQUEST, 5).error_code == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
 
-    town.up(1)
-    assert town.run(20_000, lambda: town.controller)
-    assert town.request(3, REQUEST, 5).producer_id >= 0
+    cluster.up(1)
+    assert cluster.run(20_000, lambda: cluster.controller)
+    assert cluster.request(3, REQUEST, 5).producer_id >= 0

@@ -186,7 +186,7 @@ def test_it_registers_with_the_addresses_that_it_advertises() -> None:
         advertised_listeners="PLAINTEXT://a:3,INSIDE://b:4",
         listener_security_protocol_map="PLAINTEXT:PLAINTEXT,INSIDE:PLAINTEXT",
     )
-    ends = [(one.name, one.host, one.port) for one in desk.membership.request.listeners]
+    ends = [(listener.name, listener.host, listener.port) for listener in desk.membership.request.listeners]
     assert ends == [("PLAINTEXT", "a", 3), ("INSIDE", "b", 4)]
 
 

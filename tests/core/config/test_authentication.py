@@ -43,6 +43,6 @@ def test_described_settings_have_no_secret():
 
     answer = log_in(lab.connect()).request(DescribeConfigsRequest(resources=(wanted,), include_synonyms=True))
 
-    assert {one.name for one in answer.results[0].configs if one.is_sensitive} >= texts.keys()
+    assert {config.name for config in answer.results[0].configs if config.is_sensitive} >= texts.keys()
     assert "canary" not in repr(answer)
     assert "alice-secret" not in repr(answer)

@@ -18,7 +18,7 @@ OWN = f"listener.name.plaintext.{RATE}"
 def test_connections_beyond_the_rate_are_served_late_and_in_order(name):
     lab, _ = booted(config={name: "2"})
     clients = [lab.connect() for _ in range(19 + 4)]
-    late = [one.conn for one in clients[19:]]
+    late = [client.conn for client in clients[19:]]
     for served in range(5):
         assert lab.paused == set(late[served:])
         lab.sleep(500)
@@ -33,9 +33,11 @@ def test_the_rate_changes_while_connections_wait(name):
     clients = [lab.connect() for _ in range(50)]
     clients[1].close()
     lab.sleep(1_000)
-    assert lab.paused - {clients[1].conn} == {one.conn for one in clients[3:]}
+    assert lab.paused - {clients[1].conn} == {client.conn for client in clients[3:]}
     asked = DescribeConfigsResource(resource_type=4, resource_name="0", configuration_keys=(name,))
-    assert [one.value for one in admin.request(DescribeConfigsRequest(resources=(asked,))).results[0].configs] == ["0"]
+    assert [
+        config.value for config in admin.request(DescribeConfigsRequest(resources=(asked,))).results[0].configs
+    ] == ["0"]
 
     assert alter(admin, 4, "0", **{name: None}).error_code == 0
     lab.sleep(1_000)
@@ -62,11 +64,11 @@ def test_the_quota_of_an_address_counts_after_the_wait():
 
 
 def test_the_quorum_does_not_wait_for_the_rate_of_the_node():
-    town = LabCluster(3, max_connection_creation_rate="0")
-    assert town.run(20_000, lambda: town.ready)
-    lab = town.labs[1]
-    assert not {town.client(1, True).conn for _ in range(20)} & lab.paused
-    assert {town.client(1).conn for _ in range(20)} & lab.paused
+    cluster = LabCluster(3, max_connection_creation_rate="0")
+    assert cluster.run(20_000, lambda: cluster.ready)
+    lab = cluster.labs[1]
+    assert not {cluster.client(1, True).conn for _ in range(20)} & lab.paused
+    assert {cluster.client(1).conn for _ in range(20)} & lab.paused
 
 
 @pytest.mark.parametrize("name", [RATE, OWN])

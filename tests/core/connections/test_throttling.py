@@ -96,15 +96,15 @@ def test_connections_over_the_rate_of_an_address_wait_or_are_closed():
 
 
 def test_mutations_are_counted_once_for_the_cluster():
-    town = LabCluster()
-    assert town.run(20_000, lambda: town.ready)
-    town.request(1, limiting({"user": None}, controller_mutation_rate=0.5))
-    assert town.request(1, creation("bad name", 50)).throttle_time_ms == 0
-    first = town.request(1, creation("a", 20))
+    cluster = LabCluster()
+    assert cluster.run(20_000, lambda: cluster.ready)
+    cluster.request(1, limiting({"user": None}, controller_mutation_rate=0.5))
+    assert cluster.request(1, creation("bad name", 50)).throttle_time_ms == 0
+    first = cluster.request(1, creation("a", 20))
     assert (codes(first), first.throttle_time_ms) == (set(), 29_000)
     for node in (1, 2, 3):
-        assert codes(town.request(node, creation("b"))) == codes(town.request(node, deletion("a"))) == {89}
-        assert town.labs[node].paused
-    assert codes(town.request(2, creation("old"), 5)) == set()
-    town.run(32_000)
-    assert codes(town.request(3, deletion("a"))) == set()
+        assert codes(cluster.request(node, creation("b"))) == codes(cluster.request(node, deletion("a"))) == {89}
+        assert cluster.labs[node].paused
+    assert codes(cluster.request(2, creation("old"), 5)) == set()
+    cluster.run(32_000)
+    assert codes(cluster.request(3, deletion("a"))) == set()

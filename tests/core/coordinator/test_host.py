@@ -319,4 +319,4 @@ def test_a_request_for_many_large_groups_is_served_in_slices(what: str) -> None:
     lab.sleep(10)
     answer = client.take()
     parts = answer.results if what == "delete" else answer.groups
-    assert [(one.group_id, one.error_code) for one in parts] == [(group, 0) for group in groups]
+    assert [(part.group_id, part.error_code) for part in parts] == [(group, 0) for group in groups]

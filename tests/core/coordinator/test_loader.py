@@ -23,7 +23,7 @@ def commit_all(client: Client, group: str, partitions: int, offset: int) -> None
     request = committing(group, "t", offset)
     parts = [OffsetCommitRequestPartition(partition_index=at, committed_offset=offset) for at in range(partitions)]
     request.topics[0].partitions = tuple(parts)
-    assert not any(one.error_code for one in client.request(request, 9).topics[0].partitions)
+    assert not any(partition.error_code for partition in client.request(request, 9).topics[0].partitions)
 
 
 def states(lab: Lab) -> list[object]:

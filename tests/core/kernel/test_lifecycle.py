@@ -88,45 +88,45 @@ def test_a_killed_node_has_lost_nothing_while_the_system_runs_on() -> None:
 
 
 def test_a_node_that_is_stopped_while_it_waits_for_the_others_has_stopped_cleanly() -> None:
-    town = LabCluster(3)
-    assert town.run(10_000, lambda: town.ready)
-    for node in list(town.labs):
-        town.stop(node)
-    assert town.run(6_000, lambda: all(lab.halted == "" for lab in town.labs.values()))
-    for node in list(town.labs):
-        town.kill(node)
-    alone = town.up(1)
-    assert not town.run(5_000, lambda: alone.noted("ready"))
+    cluster = LabCluster(3)
+    assert cluster.run(10_000, lambda: cluster.ready)
+    for node in list(cluster.labs):
+        cluster.stop(node)
+    assert cluster.run(6_000, lambda: all(lab.halted == "" for lab in cluster.labs.values()))
+    for node in list(cluster.labs):
+        cluster.kill(node)
+    alone = cluster.up(1)
+    assert not cluster.run(5_000, lambda: alone.noted("ready"))
     assert alone.node.stage is Stage.JOINING
-    town.stop(1)
+    cluster.stop(1)
     assert alone.halted == ""
-    town.kill(1)
+    cluster.kill(1)
 
     for node in (1, 2, 3):
-        town.up(node)
-    assert town.run(10_000, lambda: town.ready)
+        cluster.up(node)
+    assert cluster.run(10_000, lambda: cluster.ready)
 
-    notes = [note for lab in town.labs.values() for note in lab.notes if note.text == "ready"]
+    notes = [note for lab in cluster.labs.values() for note in lab.notes if note.text == "ready"]
     assert [note.fields["clean"] for note in notes] == [True, True, True]
 
 
 def test_a_node_that_crashed_and_is_stopped_before_it_registers_has_not_stopped_cleanly() -> None:
     """Else it would claim that its logs are whole, and could be elected without what the crash took (specs/Elr.tla)."""
-    town = LabCluster(3)
-    assert town.run(10_000, lambda: town.ready)
-    for node in list(town.labs):
-        town.kill(node)
-    alone = town.up(1)
-    assert not town.run(5_000, lambda: alone.noted("ready"))
-    town.stop(1)
+    cluster = LabCluster(3)
+    assert cluster.run(10_000, lambda: cluster.ready)
+    for node in list(cluster.labs):
+        cluster.kill(node)
+    alone = cluster.up(1)
+    assert not cluster.run(5_000, lambda: alone.noted("ready"))
+    cluster.stop(1)
     assert alone.halted == ""
-    town.kill(1)
+    cluster.kill(1)
 
     for node in (1, 2, 3):
-        town.up(node)
-    assert town.run(20_000, lambda: town.ready)
+        cluster.up(node)
+    assert cluster.run(20_000, lambda: cluster.ready)
 
-    notes = [note for lab in town.labs.values() for note in lab.notes if note.text == "ready"]
+    notes = [note for lab in cluster.labs.values() for note in lab.notes if note.text == "ready"]
     assert [note.fields["clean"] for note in notes] == [False, False, False]
 
 
@@ -139,25 +139,25 @@ def logs(lab: Lab) -> set[str]:
 
 
 def test_what_is_left_of_a_topic_that_was_deleted_while_a_node_was_away_goes() -> None:
-    town = LabCluster(3)
-    assert town.run(10_000, lambda: town.ready)
+    cluster = LabCluster(3)
+    assert cluster.run(10_000, lambda: cluster.ready)
     request = creation("t")
     request.topics[0].replication_factor = 3
-    town.request(1, request)
-    leader = town.labs[1].node.broker.metadata.image.topics["t"].partitions[0].leader
-    produce_to = town.client(leader)
+    cluster.request(1, request)
+    leader = cluster.labs[1].node.broker.metadata.image.topics["t"].partitions[0].leader
+    produce_to = cluster.client(leader)
     produce_to.send(creation("unused"))
-    away = next(node for node in town.labs if node not in (leader, town.controller))
-    files = town.files[away]
-    town.run(1_000)
-    town.kill(away)
-    files[f"{town.labs[leader].node.broker.topics['t'].id.hex()}-0/{0:020d}.log"] = bytearray()
-    town.request(leader, deletion("t"))
+    away = next(node for node in cluster.labs if node not in (leader, cluster.controller))
+    files = cluster.files[away]
+    cluster.run(1_000)
+    cluster.kill(away)
+    files[f"{cluster.labs[leader].node.broker.topics['t'].id.hex()}-0/{0:020d}.log"] = bytearray()
+    cluster.request(leader, deletion("t"))
 
-    lab = town.up(away)
+    lab = cluster.up(away)
 
-    assert town.run(20_000, lambda: lab.node.broker.ready)
-    assert town.run(120_000, lambda: not logs(lab))
+    assert cluster.run(20_000, lambda: lab.node.broker.ready)
+    assert cluster.run(120_000, lambda: not logs(lab))
 
 
 @pytest.mark.parametrize("clean", [True, False])

@@ -80,7 +80,7 @@ def test_a_node_by_itself_is_the_whole_quorum_and_others_may_join_it() -> None:
 def test_the_voters_that_the_settings_name_are_static_and_have_no_directories() -> None:
     config = parse_broker(THREE | VOTERS)
     history = first_voters(config, own_voter(config, DIRECTORY))
-    assert [(one.key.id, one.endpoints[0].host, any(one.key.directory)) for one in history.current.voters] == [
+    assert [(voter.key.id, voter.endpoints[0].host, any(voter.key.directory)) for voter in history.current.voters] == [
         (1, "a", False),
         (2, "b", False),
     ]

@@ -9,7 +9,7 @@ def with_old_files() -> tuple[Compacted, dict[str, bytearray]]:
     topic = Compacted(segment_ms="1")
     for text in ("a=1", "a=2", "a=3", "b=1"):
         topic.write(text).wait(5)
-    old = {one.file: topic.lab.files[one.file] for one in topic.log.segments[:-1]}
+    old = {segment.file: topic.lab.files[segment.file] for segment in topic.log.segments[:-1]}
     topic.wait().lab.files.update(old)
     assert (len(old), len(topic.log.segments)) == (3, 2)
     return topic, old

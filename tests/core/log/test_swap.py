@@ -49,10 +49,12 @@ def check(world: World, written: list[bytes], must: int) -> None:
         part, offset = world.read("t", offset)
         data += part
     check_all(data)
-    found = {one.key: one.offset for at, _ in scan(data) for one in records(data[at:]) if one.offset >= log.start}
+    found = {
+        record.key: record.offset for at, _ in scan(data) for record in records(data[at:]) if record.offset >= log.start
+    }
     assert found == {key: offset for offset, key in enumerate(written) if offset >= log.start}
     copies = [name for name in world.disk.names() if name.count(".") == 2 and name.endswith(".log")]
-    assert copies == [one.file for one in log.segments if one.revision]
+    assert copies == [segment.file for segment in log.segments if segment.revision]
 
 
 @pytest.mark.extended

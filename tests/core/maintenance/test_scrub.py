@@ -121,23 +121,23 @@ def test_a_damaged_state_file_reads_as_no_state() -> None:
 
 @pytest.mark.parametrize("leads", [False, True])
 def test_a_damaged_replica_is_copied_again(leads: bool) -> None:
-    town = LabCluster(3, log_scrub_interval_ms="5000")
-    assert town.run(10_000, lambda: town.ready)
+    cluster = LabCluster(3, log_scrub_interval_ms="5000")
+    assert cluster.run(10_000, lambda: cluster.ready)
     request = creation("t", segment_bytes="1024")
     request.topics[0].replication_factor = 3
-    town.request(1, request)
-    topics = town.labs[1].node.broker.metadata.image.topics
+    cluster.request(1, request)
+    topics = cluster.labs[1].node.broker.metadata.image.topics
     leader = topics["t"].partitions[0].leader
     for _ in range(10):
-        assert produced(town.request(leader, production("t", batch(bytes(200))), 12)).error_code == 0
-    lab = town.labs[leader if leads else leader % 3 + 1]
+        assert produced(cluster.request(leader, production("t", batch(bytes(200))), 12)).error_code == 0
+    lab = cluster.labs[leader if leads else leader % 3 + 1]
     (replica,) = lab.node.broker.replicas.by_log.values()
     file = replica.log.segments[0].file
     intact = bytes(lab.files[file])
 
     lab.files[file][100] ^= 1
 
-    assert town.run(60_000, lambda: lab.files.get(file) == intact and len(topics["t"].partitions[0].isr) == 3)
+    assert cluster.run(60_000, lambda: lab.files.get(file) == intact and len(topics["t"].partitions[0].isr) == 3)
     assert lab.noted(COPIED)
 
 

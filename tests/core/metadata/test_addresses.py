@@ -3,7 +3,7 @@
 import pytest
 
 from odradek.core.wire.quorum import AddRaftVoterRequest, AddRaftVoterRequestListener
-from tests.support import lab_cluster as towns
+from tests.support import lab_cluster as clusters
 from tests.support.exchanges import creation
 from tests.support.lab_cluster import LabCluster
 from tests.support.logins import PLAIN_USERS
@@ -32,26 +32,28 @@ def test_the_quorum_decides_after_each_restart(dynamic, monkeypatch):
             return found | {"controller.quorum.bootstrap.servers": ",".join(quorum if "SAFE" in names else quorum[:1])}
         return found | {"controller.quorum.voters": ",".join(f"{n}@{one}" for n, one in enumerate(quorum, 1))}
 
-    monkeypatch.setattr(towns, "settings", settings)
-    town = LabCluster(4, roles={4: "broker"}, dynamic=dynamic)
-    assert town.run(20_000, lambda: town.ready)
+    monkeypatch.setattr(clusters, "settings", settings)
+    cluster = LabCluster(4, roles={4: "broker"}, dynamic=dynamic)
+    assert cluster.run(20_000, lambda: cluster.ready)
     for node in (2, 3) if dynamic else ():
         end = AddRaftVoterRequestListener(name="CONTROLLER", host="127.0.0.1", port=9190 + node)
         key = {"voter_id": node, "voter_directory_id": b"directory of %3d" % node}
-        assert not town.request(
+        assert not cluster.request(
             1, AddRaftVoterRequest(cluster_id="town", timeout_ms=5000, listeners=(end,), **key)
         ).error_code
-    for lab in town.labs.values():
+    for lab in cluster.labs.values():
         lab.act(lambda now, out, lab=lab: lab.node.broker.metadata._snapshot(now, out))  # With the old addresses.
 
     for step, chosen in enumerate((["CONTROLLER", "SAFE"], ["SAFE", "CONTROLLER"], ["SAFE"])):
         names[:] = chosen
         for node in (1, 2, 3, 4):
-            town.kill(node)
-            assert town.run(20_000, lambda: town.controller)
-            town.up(node)
-            assert town.run(20_000, lambda: town.ready)
-            town.run(8000)  # A voter tells its new addresses after six seconds.
-            assert town.request(node, creation(f"t{step}{node}")).topics[0].error_code == 0
+            cluster.kill(node)
+            assert cluster.run(20_000, lambda: cluster.controller)
+            cluster.up(node)
+            assert cluster.run(20_000, lambda: cluster.ready)
+            cluster.run(8000)  # A voter tells its new addresses after six seconds.
+            assert cluster.request(node, creation(f"t{step}{node}")).topics[0].error_code == 0
             wrong = ("login failed", "cannot log in to another node")
-            assert not [(step, node, n, one) for n, lab in town.labs.items() for one in lab.notes if one.text in wrong]
+            assert not [
+                (step, node, n, note) for n, lab in cluster.labs.items() for note in lab.notes if note.text in wrong
+            ]

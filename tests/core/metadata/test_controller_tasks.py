@@ -20,15 +20,15 @@ class Court:
     """Three nodes; `chair` is the active controller, `others` are not."""
 
     def __init__(self, **config: str) -> None:
-        self.town = LabCluster(3, **config)
-        assert self.town.run(10_000, lambda: self.town.ready)
-        self.town.run(HEARTBEAT_MS)
-        self.chair = self.town.controller
-        self.others = [node for node in self.town.labs if node != self.chair]
+        self.cluster = LabCluster(3, **config)
+        assert self.cluster.run(10_000, lambda: self.cluster.ready)
+        self.cluster.run(HEARTBEAT_MS)
+        self.chair = self.cluster.controller
+        self.others = [node for node in self.cluster.labs if node != self.chair]
 
     @property
     def lab(self) -> Lab:
-        return self.town.labs[self.chair]
+        return self.cluster.labs[self.chair]
 
     @property
     def metadata(self) -> MetadataLog:
@@ -45,17 +45,17 @@ class Court:
         request = creation("t")
         request.topics[0].replication_factor = 3
         request.timeout_ms = ms
-        client = self.town.client(self.chair)
+        client = self.cluster.client(self.chair)
         client.send(request)
         return client
 
     def deafen(self, node: int) -> None:
         """Messages to this node do not arrive."""
-        self.town.cut.add((node, self.chair))
+        self.cluster.cut.add((node, self.chair))
 
     def freeze(self, node: int) -> Lab:
         """The process does nothing, but its connections stay open."""
-        return self.town.labs.pop(node)
+        return self.cluster.labs.pop(node)
 
 
 @pytest.fixture
@@ -68,17 +68,17 @@ def court() -> Court:
 
 def test_a_broker_that_is_silent_for_a_session_is_fenced(court: Court) -> None:
     court.freeze(court.others[0])
-    assert not court.town.run(SESSION_MS - HEARTBEAT_MS, court.fenced)
-    assert court.town.run(HEARTBEAT_MS, court.fenced)
+    assert not court.cluster.run(SESSION_MS - HEARTBEAT_MS, court.fenced)
+    assert court.cluster.run(HEARTBEAT_MS, court.fenced)
     assert court.fenced() == court.others[:1]
 
 
 def test_a_broker_that_was_fenced_by_mistake_returns_with_its_next_heartbeat(court: Court) -> None:
     node = court.others[0]
     lab = court.freeze(node)
-    assert court.town.run(2 * SESSION_MS, court.fenced)
-    court.town.labs[node] = lab
-    assert court.town.run(1_000, lambda: not court.fenced())
+    assert court.cluster.run(2 * SESSION_MS, court.fenced)
+    court.cluster.labs[node] = lab
+    assert court.cluster.run(1_000, lambda: not court.fenced())
     assert not lab.noted("this broker is no longer registered, and registers again")
 
 
@@ -88,22 +88,22 @@ def no_room(effect: ef.Effect) -> str | None:
 
 def test_a_broker_that_could_not_be_fenced_on_a_full_disk_is_fenced_later(court: Court) -> None:
     court.lab.fail = no_room
-    court.town.kill(court.others[0])
-    court.town.run(1_000)
+    court.cluster.kill(court.others[0])
+    court.cluster.run(1_000)
     assert court.lab.noted("broker fenced, it sent no heartbeat in time")
     assert court.fenced() == []
     court.lab.fail = lambda effect: None
-    assert court.town.run(3 * SESSION_MS, court.fenced)
+    assert court.cluster.run(3 * SESSION_MS, court.fenced)
 
 
 def test_a_controller_that_cannot_write_now_fences_later(court: Court) -> None:
     committer = court.lab.node.store.committer
     committer.refusal = "not now"
-    court.town.kill(court.others[0])
-    court.town.run(1_000)
+    court.cluster.kill(court.others[0])
+    court.cluster.run(1_000)
     assert court.lab.noted("the controller cannot write")
     committer.refusal = ""
-    assert court.town.run(2 * SESSION_MS, court.fenced)
+    assert court.cluster.run(2 * SESSION_MS, court.fenced)
 
 
 # What brokers know ---------------------------------------------------------------------------------------------------
@@ -111,16 +111,16 @@ def test_a_controller_that_cannot_write_now_fences_later(court: Court) -> None:
 
 def test_a_topic_is_there_when_every_live_broker_knows_it(court: Court) -> None:
     client = court.create()
-    assert court.town.run(1_000, client.responses_waiting)
-    assert all("t" in lab.node.broker.topics for lab in court.town.labs.values())
+    assert court.cluster.run(1_000, client.responses_waiting)
+    assert all("t" in lab.node.broker.topics for lab in court.cluster.labs.values())
     assert not court.lab.noted("not every broker knows the metadata yet")
 
 
 def test_a_request_waits_for_a_deaf_broker_no_longer_than_its_timeout(court: Court) -> None:
     court.deafen(court.others[0])
     client = court.create(ms=1_500)
-    assert not court.town.run(1_499, client.responses_waiting)
-    assert court.town.run(2, client.responses_waiting)
+    assert not court.cluster.run(1_499, client.responses_waiting)
+    assert court.cluster.run(2, client.responses_waiting)
     assert client.take().topics[0].error_code == 0
     assert court.lab.noted("not every broker knows the metadata yet")
 
@@ -128,7 +128,7 @@ def test_a_request_waits_for_a_deaf_broker_no_longer_than_its_timeout(court: Cou
 def test_what_is_committed_is_told_so_when_the_controller_goes_before_all_know_it(court: Court) -> None:
     court.deafen(court.others[0])
     client = court.create(ms=1_500)
-    court.town.run(500)
+    court.cluster.run(500)
     assert client.responses_waiting() == 0
     raft = court.metadata.raft
     assert raft is not None
@@ -145,18 +145,18 @@ def led_by(court: Court, *nodes: int) -> Callable[[], Any]:
 
 def test_the_preferred_leader_leads_again_when_it_has_caught_up() -> None:
     court = Court(leader_imbalance_check_interval_seconds="30")
-    assert court.town.run(1_000, court.create().responses_waiting)
+    assert court.cluster.run(1_000, court.create().responses_waiting)
     first = court.partition().replicas[0]
     if first == court.chair:
         raft = court.metadata.raft
         assert raft is not None
         court.lab.act(lambda now, out: raft.resign(raft.epoch, now, out))
-        assert court.town.run(5_000, lambda: court.town.controller not in (0, first))
-        court.chair = court.town.controller
-    court.town.kill(first)
-    assert court.town.run(SESSION_MS, led_by(court, *court.town.labs))
-    court.town.up(first)
-    assert court.town.run(SESSION_MS, lambda: len(court.partition().isr) == 3)
+        assert court.cluster.run(5_000, lambda: court.cluster.controller not in (0, first))
+        court.chair = court.cluster.controller
+    court.cluster.kill(first)
+    assert court.cluster.run(SESSION_MS, led_by(court, *court.cluster.labs))
+    court.cluster.up(first)
+    assert court.cluster.run(SESSION_MS, lambda: len(court.partition().isr) == 3)
     assert not led_by(court, first)()
-    assert court.town.run(31_000, led_by(court, first))
+    assert court.cluster.run(31_000, led_by(court, first))
     assert court.lab.noted("leaders elected")

@@ -34,61 +34,61 @@ def told(lab: Lab, *texts: str) -> list[tuple[str, Any]]:
 
 
 def test_a_node_of_three_notes_once_that_no_other_answers_and_when_one_does() -> None:
-    town = LabCluster(3)
+    cluster = LabCluster(3)
     for node in (1, 2, 3):
-        town.kill(node)
-    lab = town.up(1)
-    town.run(WARN_AFTER_MS - 1)
+        cluster.kill(node)
+    lab = cluster.up(1)
+    cluster.run(WARN_AFTER_MS - 1)
     assert told(lab, NO_LEADER, HAS_LEADER) == []
-    town.run(10 * WARN_AFTER_MS)
+    cluster.run(10 * WARN_AFTER_MS)
     assert told(lab, NO_LEADER, HAS_LEADER) == [(NO_LEADER, "127.0.0.1:9192,127.0.0.1:9193")]
-    town.up(2)
-    assert town.run(WARN_AFTER_MS, lambda: lab.node.broker.ready)
+    cluster.up(2)
+    assert cluster.run(WARN_AFTER_MS, lambda: lab.node.broker.ready)
     assert [text for text, _ in told(lab, NO_LEADER, HAS_LEADER)] == [NO_LEADER, HAS_LEADER]
 
 
 def test_a_short_election_is_not_noted() -> None:
-    town = LabCluster(3)
-    assert town.run(10_000, lambda: all(lab.node.broker.ready for lab in town.labs.values()))
-    leader = next(node for node, lab in town.labs.items() if lab.node.broker.metadata.controller is not None)
-    town.kill(leader)
-    town.run(10 * WARN_AFTER_MS)
-    assert [told(lab, NO_LEADER, HAS_LEADER) for lab in town.labs.values()] == [[], []]
+    cluster = LabCluster(3)
+    assert cluster.run(10_000, lambda: all(lab.node.broker.ready for lab in cluster.labs.values()))
+    leader = next(node for node, lab in cluster.labs.items() if lab.node.broker.metadata.controller is not None)
+    cluster.kill(leader)
+    cluster.run(10 * WARN_AFTER_MS)
+    assert [told(lab, NO_LEADER, HAS_LEADER) for lab in cluster.labs.values()] == [[], []]
 
 
 def test_the_last_running_node_of_three_notes_that_there_is_no_leader() -> None:
-    town = LabCluster(3)
-    assert town.run(10_000, lambda: all(lab.node.broker.ready for lab in town.labs.values()))
-    left = next(node for node, lab in town.labs.items() if lab.node.broker.metadata.controller is None)
+    cluster = LabCluster(3)
+    assert cluster.run(10_000, lambda: all(lab.node.broker.ready for lab in cluster.labs.values()))
+    left = next(node for node, lab in cluster.labs.items() if lab.node.broker.metadata.controller is None)
     for node in (1, 2, 3):
         if node != left:
-            town.kill(node)
-    town.run(10 * WARN_AFTER_MS)
-    assert [text for text, _ in told(town.labs[left], NO_LEADER, HAS_LEADER)] == [NO_LEADER]
+            cluster.kill(node)
+    cluster.run(10 * WARN_AFTER_MS)
+    assert [text for text, _ in told(cluster.labs[left], NO_LEADER, HAS_LEADER)] == [NO_LEADER]
 
 
 def test_a_node_that_stops_alone_does_not_note_a_new_leader() -> None:
-    town = LabCluster(3)
+    cluster = LabCluster(3)
     for node in (1, 2, 3):
-        town.kill(node)
-    lab = town.up(1)
-    town.run(2 * WARN_AFTER_MS)
-    town.stop(1)
+        cluster.kill(node)
+    lab = cluster.up(1)
+    cluster.run(2 * WARN_AFTER_MS)
+    cluster.stop(1)
     assert lab.halted == ""
     assert [text for text, _ in told(lab, NO_LEADER, HAS_LEADER)] == [NO_LEADER]
 
 
 @pytest.mark.extended
 def test_a_node_of_another_cluster_notes_that_once_for_each_controller() -> None:
-    town = LabCluster(3)
-    town.kill(3)
+    cluster = LabCluster(3)
+    cluster.kill(3)
     config = settings(3, dict.fromkeys((1, 2, 3), BOTH), dynamic=False)
-    town.labs[3] = stranger = Lab(config=config, identity=Identity("another", b"directory of a stranger"))
-    stranger._set(town.mono)
+    cluster.labs[3] = stranger = Lab(config=config, identity=Identity("another", b"directory of a stranger"))
+    stranger._set(cluster.mono)
     stranger.feed(Started(""))
-    town.run(10 * WARN_AFTER_MS)
+    cluster.run(10 * WARN_AFTER_MS)
     assert sorted(told(stranger, FOREIGN)) == [(FOREIGN, "127.0.0.1:9191"), (FOREIGN, "127.0.0.1:9192")]
-    assert len(told(town.labs[1], FOREIGN)) <= 1
+    assert len(told(cluster.labs[1], FOREIGN)) <= 1
 
 
 def test_it_is_noted_when_a_controller_accepts_the_cluster_id_later() -> None:

@@ -249,40 +249,42 @@ def stores(file: Callable[[str], Any]) -> Callable[[ef.Effect], str | None]:
 
 
 def test_a_voter_that_cannot_store_its_vote_gives_none_until_the_disk_has_room(small: None) -> None:
-    town = LabCluster(3)
-    assert town.run(10_000, lambda: town.ready)
-    town.kill(town.controller)
-    for lab in town.labs.values():
+    cluster = LabCluster(3)
+    assert cluster.run(10_000, lambda: cluster.ready)
+    cluster.kill(cluster.controller)
+    for lab in cluster.labs.values():
         lab.fail = stores(lambda file: file == ELECTION_FILE)
-    assert not town.run(10_000, lambda: town.controller)
-    assert {lab.halted for lab in town.labs.values()} == {None}
-    for lab in town.labs.values():
+    assert not cluster.run(10_000, lambda: cluster.controller)
+    assert {lab.halted for lab in cluster.labs.values()} == {None}
+    for lab in cluster.labs.values():
         lab.fail = lambda effect: None
-    assert town.run(20_000, lambda: town.controller)
+    assert cluster.run(20_000, lambda: cluster.controller)
 
 
 def test_a_vote_that_cannot_be_stored_ends_the_directory() -> None:
-    town = LabCluster(3)
-    assert town.run(10_000, lambda: town.ready)
-    town.kill(town.controller)
-    for lab in town.labs.values():
+    cluster = LabCluster(3)
+    assert cluster.run(10_000, lambda: cluster.ready)
+    cluster.kill(cluster.controller)
+    for lab in cluster.labs.values():
         lab.fail = lambda effect: "EIO" if isinstance(effect, ef.Replace) else None
-    assert town.run(10_000, lambda: any("data directory failed" in (lab.halted or "") for lab in town.labs.values()))
+    assert cluster.run(
+        10_000, lambda: any("data directory failed" in (lab.halted or "") for lab in cluster.labs.values())
+    )
 
 
 def test_a_fetched_snapshot_that_finds_no_room_is_fetched_again(small: None) -> None:
-    town = LabCluster(3)
-    assert town.run(10_000, lambda: town.ready)
-    late = next(node for node in town.labs if node != town.controller)
-    town.kill(late)
+    cluster = LabCluster(3)
+    assert cluster.run(10_000, lambda: cluster.ready)
+    late = next(node for node in cluster.labs if node != cluster.controller)
+    cluster.kill(late)
     for number in range(20):
-        assert town.request(town.controller, creation(f"t{number}")).topics[0].error_code == 0
-    lab = town.up(late)
+        assert cluster.request(cluster.controller, creation(f"t{number}")).topics[0].error_code == 0
+    lab = cluster.up(late)
     lab.fail = stores(snapshot_in)
-    assert not town.run(5_000, lambda: lab.noted("ready"))
+    assert not cluster.run(5_000, lambda: lab.noted("ready"))
     assert lab.noted("fetched snapshot not installed")
     lab.fail = lambda effect: None
-    assert town.run(20_000, lambda: len(lab.node.broker.metadata.image.topics) == 20)
+    assert cluster.run(20_000, lambda: len(lab.node.broker.metadata.image.topics) == 20)
 
 
 # A node that stops keeps its log as the clean-shutdown marker says ---------------------------------------------------
@@ -292,69 +294,69 @@ def writes_marker(effect: ef.Effect) -> bool:
     return isinstance(effect, ef.Replace) and effect.file == MARKER
 
 
-def stops_meanwhile(town: LabCluster, node: int, then: Callable[[], Any]) -> None:
+def stops_meanwhile(cluster: LabCluster, node: int, then: Callable[[], Any]) -> None:
     """Ask a node to stop; `then` happens while its marker is being written.  Another process begins on its files."""
-    lab = town.labs[node]
+    lab = cluster.labs[node]
     lab.hold = writes_marker
-    town.stop(node)
-    assert town.run(10_000, lambda: lab.held)
+    cluster.stop(node)
+    assert cluster.run(10_000, lambda: lab.held)
     then()
     lab.release()
     assert lab.halted == ""
-    town.kill(node)
-    town.up(node)
+    cluster.kill(node)
+    cluster.up(node)
 
 
 def test_a_log_that_is_disowned_while_the_node_stops_is_cut_by_the_next_process() -> None:
-    town = LabCluster(3)
-    assert town.run(10_000, lambda: town.ready)
-    old = town.controller
-    others = [node for node in town.labs if node != old]
-    town.cut |= {pair for one in others for pair in ((old, one), (one, old))}
-    town.disconnect(old)
-    log = town.labs[old].node.broker.metadata.log
-    assert town.run(10_000, lambda: any(town.labs[one].node.broker.metadata.controller for one in others))
-    assert log.end > town.labs[old].node.broker.metadata.raft.high_watermark
+    cluster = LabCluster(3)
+    assert cluster.run(10_000, lambda: cluster.ready)
+    old = cluster.controller
+    others = [node for node in cluster.labs if node != old]
+    cluster.cut |= {pair for one in others for pair in ((old, one), (one, old))}
+    cluster.disconnect(old)
+    log = cluster.labs[old].node.broker.metadata.log
+    assert cluster.run(10_000, lambda: any(cluster.labs[one].node.broker.metadata.controller for one in others))
+    assert log.end > cluster.labs[old].node.broker.metadata.raft.high_watermark
 
     def heal() -> None:
-        town.cut.clear()
-        town.run(3_000)
+        cluster.cut.clear()
+        cluster.run(3_000)
 
-    stops_meanwhile(town, old, heal)
+    stops_meanwhile(cluster, old, heal)
 
-    assert town.run(20_000, lambda: town.ready)
+    assert cluster.run(20_000, lambda: cluster.ready)
 
 
 def test_a_snapshot_that_comes_while_the_node_stops_is_taken_up_by_the_next_process(small: None) -> None:
-    town = LabCluster(3)
-    assert town.run(10_000, lambda: town.ready)
-    late = next(node for node in town.labs if node != town.controller)
-    town.kill(late)
+    cluster = LabCluster(3)
+    assert cluster.run(10_000, lambda: cluster.ready)
+    late = next(node for node in cluster.labs if node != cluster.controller)
+    cluster.kill(late)
     for number in range(20):
-        assert town.request(town.controller, creation(f"t{number}")).topics[0].error_code == 0
-    lab = town.up(late)
+        assert cluster.request(cluster.controller, creation(f"t{number}")).topics[0].error_code == 0
+    lab = cluster.up(late)
     lab.hold = takes_snapshot
-    assert town.run(10_000, lambda: lab.held)
+    assert cluster.run(10_000, lambda: lab.held)
     snapshot, lab.held = lab.held, []
 
-    stops_meanwhile(town, late, lambda: lab.feed(*snapshot))
+    stops_meanwhile(cluster, late, lambda: lab.feed(*snapshot))
 
-    assert town.run(20_000, lambda: len(town.labs[late].node.broker.metadata.image.topics) == 20)
+    assert cluster.run(20_000, lambda: len(cluster.labs[late].node.broker.metadata.image.topics) == 20)
 
 
 def test_a_snapshot_that_was_fetched_twice_is_taken_up_once(small: None) -> None:
     """Seed 7430018 of three nodes: the leader changed while the first was being written."""
-    town = LabCluster(3)
-    assert town.run(10_000, lambda: town.ready)
-    late = next(node for node in town.labs if node != town.controller)
-    town.kill(late)
+    cluster = LabCluster(3)
+    assert cluster.run(10_000, lambda: cluster.ready)
+    late = next(node for node in cluster.labs if node != cluster.controller)
+    cluster.kill(late)
     for number in range(20):
-        assert town.request(town.controller, creation(f"t{number}")).topics[0].error_code == 0
-    lab = town.up(late)
+        assert cluster.request(cluster.controller, creation(f"t{number}")).topics[0].error_code == 0
+    lab = cluster.up(late)
     lab.hold = takes_snapshot
-    assert town.run(10_000, lambda: lab.held)
+    assert cluster.run(10_000, lambda: lab.held)
     (stored,), lab.held, lab.hold = lab.held, [], lambda effect: False
 
     lab.feed(stored, stored)
 
-    assert town.run(20_000, lambda: len(lab.node.broker.metadata.image.topics) == 20)
+    assert cluster.run(20_000, lambda: len(lab.node.broker.metadata.image.topics) == 20)

@@ -9,11 +9,11 @@ from tests.support.readings import readings
 TOPIC = "kafka_server_brokertopicmetrics"
 
 
-def test_requests_are_counted_by_api_and_version_and_fetches_also_by_sender(town: LabCluster, leader: int) -> None:
+def test_requests_are_counted_by_api_and_version_and_fetches_also_by_sender(cluster: LabCluster, leader: int) -> None:
     data = batch(b"a")
-    town.request(leader, production("t", data), 9)
-    town.request(leader, fetching("t", (0, 0)), 12)
-    found = readings(town.labs[leader], TABLES)
+    cluster.request(leader, production("t", data), 9)
+    cluster.request(leader, fetching("t", (0, 0)), 12)
+    found = readings(cluster.labs[leader], TABLES)
     requests = {key.partition("{request=")[2][:-1]: value for key, value in found.items() if "{request=" in key}
     assert (requests["Produce,version=9"], requests["Fetch,version=12"], requests["FetchConsumer,version=12"]) == (
         1,
@@ -23,10 +23,10 @@ def test_requests_are_counted_by_api_and_version_and_fetches_also_by_sender(town
     assert requests["FetchFollower,version=18"] == requests["Fetch,version=18"] > 4
 
 
-def test_bytes_of_replicas_are_kept_apart_from_those_of_clients(town: LabCluster, leader: int) -> None:
+def test_bytes_of_replicas_are_kept_apart_from_those_of_clients(cluster: LabCluster, leader: int) -> None:
     data = batch(b"a")
-    town.request(leader, production("t", data), 9)
-    copied = {node: readings(lab, TABLES) for node, lab in town.labs.items()}
+    cluster.request(leader, production("t", data), 9)
+    copied = {node: readings(lab, TABLES) for node, lab in cluster.labs.items()}
     assert copied[leader][f"{TOPIC}_replicationbytesout_total"] == 2 * len(data)
     for node, found in copied.items():
         is_leader = node == leader

@@ -55,24 +55,24 @@ def test_each_note_is_a_counter() -> None:
     assert found["odradek_recoveries_total"] == found["odradek_notes_total{text=recovering after an unclean stop}"] == 1
 
 
-def test_an_unclean_election_is_reported_and_counted_once_in_the_cluster(town: LabCluster) -> None:
-    last, first = [node for node in town.labs if node != town.controller]
+def test_an_unclean_election_is_reported_and_counted_once_in_the_cluster(cluster: LabCluster) -> None:
+    last, first = [node for node in cluster.labs if node != cluster.controller]
     assignment = CreatableReplicaAssignment(partition_index=0, broker_ids=(first, last))
     settings = {"unclean.leader.election.enable": "true", "min.insync.replicas": "1"}
     configs = tuple(CreatableTopicConfig(name=name, value=value) for name, value in settings.items())
     topic = CreatableTopic(
         name="u", num_partitions=-1, replication_factor=-1, assignments=(assignment,), configs=configs
     )
-    town.request(town.controller, CreateTopicsRequest(topics=(topic,), timeout_ms=5000))
-    town.kill(last)
-    town.run(15_000)
-    assert produced(town.request(first, production("u", batch(b"a")), 9)).error_code == 0
-    town.kill(first)
-    town.up(last)
-    town.run(20_000)
+    cluster.request(cluster.controller, CreateTopicsRequest(topics=(topic,), timeout_ms=5000))
+    cluster.kill(last)
+    cluster.run(15_000)
+    assert produced(cluster.request(first, production("u", batch(b"a")), 9)).error_code == 0
+    cluster.kill(first)
+    cluster.up(last)
+    cluster.run(20_000)
 
     name = "kafka_controller_controllerstats_uncleanleaderelections_total"
-    assert {node: readings(lab, TABLES)[name] for node, lab in town.labs.items()} == {town.controller: 1, last: 0}
+    assert {node: readings(lab, TABLES)[name] for node, lab in cluster.labs.items()} == {cluster.controller: 1, last: 0}
 
 
 def test_figures_read_notes_that_the_core_leaves() -> None:

@@ -23,18 +23,18 @@ def test_every_step_of_a_life_has_figures_and_a_reason_unless_the_node_serves() 
 
 
 def test_without_a_quorum_a_broker_stays_ready_and_a_controller_does_not() -> None:
-    town = LabCluster(3, roles={1: "controller", 2: "controller", 3: "broker"})
-    assert town.run(20_000, lambda: not any(why_not_ready(lab.node) for lab in town.labs.values()))
-    town.kill(1)
-    town.run(10_000)
-    assert [why_not_ready(town.labs[node].node) for node in (2, 3)] == ["no controller leads the cluster", ""]
+    cluster = LabCluster(3, roles={1: "controller", 2: "controller", 3: "broker"})
+    assert cluster.run(20_000, lambda: not any(why_not_ready(lab.node) for lab in cluster.labs.values()))
+    cluster.kill(1)
+    cluster.run(10_000)
+    assert [why_not_ready(cluster.labs[node].node) for node in (2, 3)] == ["no controller leads the cluster", ""]
 
 
-def test_a_broker_is_not_ready_while_it_knows_that_it_is_fenced(town: LabCluster) -> None:
-    lab = next(lab for node, lab in town.labs.items() if node != town.controller)
+def test_a_broker_is_not_ready_while_it_knows_that_it_is_fenced(cluster: LabCluster) -> None:
+    lab = next(lab for node, lab in cluster.labs.items() if node != cluster.controller)
     reasons = []
     lab.fail = lambda effect: reasons.append(why_not_ready(lab.node))  # Called for every effect; none fails.
     lab.node.broker.timers.cancel(lab.node.life._broker_registration)  # It misses its heartbeats.
-    town.run(15_000)
+    cluster.run(15_000)
     assert "the controller has fenced this broker" in reasons
     assert why_not_ready(lab.node) == ""

@@ -23,29 +23,29 @@ def test_a_log_has_its_size_and_its_offsets() -> None:
     assert found[f"{MANAGER}partitioncount"] == found[f"{MANAGER}leadercount"] == 2
 
 
-def test_a_partition_without_some_of_its_replicas_shows_it(town: LabCluster, leader: int) -> None:
+def test_a_partition_without_some_of_its_replicas_shows_it(cluster: LabCluster, leader: int) -> None:
     def partition() -> dict[str, int]:
-        found = readings(town.labs[leader], TABLES)
+        found = readings(cluster.labs[leader], TABLES)
         names = ("replicascount", "underreplicated", "underminisr", "atminisr")
         sums = {name: found[f"{MANAGER}{name}"] for name in ("underreplicatedpartitions", "underminisrpartitioncount")}
         return {name: found[f"kafka_cluster_partition_{name}{{topic=t,partition=0}}"] for name in names} | sums
 
     whole = {"replicascount": 3, "underreplicated": 0, "underminisr": 0, "atminisr": 1}
     assert partition() == whole | {"underreplicatedpartitions": 0, "underminisrpartitioncount": 0}
-    town.kill(next(node for node in town.labs if node not in (leader, town.controller)))
-    town.run(30_000)
+    cluster.kill(next(node for node in cluster.labs if node not in (leader, cluster.controller)))
+    cluster.run(30_000)
     short = {"replicascount": 3, "underreplicated": 1, "underminisr": 1, "atminisr": 0}
     assert partition() == short | {"underreplicatedpartitions": 1, "underminisrpartitioncount": 1}
 
 
-def test_a_replica_that_follows_has_a_log_and_no_in_sync_replicas(town: LabCluster, leader: int) -> None:
-    found = readings(next(lab for node, lab in town.labs.items() if node != leader), TABLES)
+def test_a_replica_that_follows_has_a_log_and_no_in_sync_replicas(cluster: LabCluster, leader: int) -> None:
+    found = readings(next(lab for node, lab in cluster.labs.items() if node != leader), TABLES)
     assert [key for key in found if "topic=t" in key and "partition_" in key] == []
     assert (found["kafka_log_log_logendoffset{topic=t,partition=0}"], found[f"{MANAGER}partitioncount"]) == (0, 1)
 
 
-def test_a_follower_lags_by_the_committed_records_that_it_lacks(town: LabCluster, leader: int) -> None:
-    lab = next(lab for node, lab in town.labs.items() if node != leader)
+def test_a_follower_lags_by_the_committed_records_that_it_lacks(cluster: LabCluster, leader: int) -> None:
+    lab = next(lab for node, lab in cluster.labs.items() if node != leader)
     lag = "kafka_server_replicafetchermanager_maxlag{clientId=Replica}"
     assert readings(lab, TABLES)[lag] == 0
     for replica in lab.node.broker.replicas.by_partition.values():
@@ -63,21 +63,21 @@ def test_a_damaged_log_is_counted() -> None:
     assert (found["odradek_quarantined_logs"], found[f"{MANAGER}offlinereplicacount"]) == (1, 1)
 
 
-def test_a_replica_that_leaves_the_isr_and_returns_is_counted_once_each_way(town: LabCluster, leader: int) -> None:
+def test_a_replica_that_leaves_the_isr_and_returns_is_counted_once_each_way(cluster: LabCluster, leader: int) -> None:
     def changes() -> tuple[int, int]:
-        town.run(15_000)
-        found = readings(town.labs[leader], TABLES)
+        cluster.run(15_000)
+        found = readings(cluster.labs[leader], TABLES)
         return found[f"{MANAGER}isrshrinks_total"], found[f"{MANAGER}isrexpands_total"]
 
-    other = next(node for node in town.labs if node not in (leader, town.controller))
-    town.kill(other)
+    other = next(node for node in cluster.labs if node not in (leader, cluster.controller))
+    cluster.kill(other)
     assert changes() == (1, 0)
-    town.up(other)
+    cluster.up(other)
     assert changes() == (1, 1)
 
 
 def test_a_node_that_is_only_a_controller_is_not_counted_as_a_broker() -> None:
     """Dashboards count the series of `leadercount` to count brokers."""
-    town = LabCluster(2, roles={1: "controller", 2: "broker"})
-    town.run(5000)
-    assert [node for node, lab in town.labs.items() if f"{MANAGER}leadercount" in readings(lab, TABLES)] == [2]
+    cluster = LabCluster(2, roles={1: "controller", 2: "broker"})
+    cluster.run(5000)
+    assert [node for node, lab in cluster.labs.items() if f"{MANAGER}leadercount" in readings(lab, TABLES)] == [2]

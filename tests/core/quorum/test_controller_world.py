@@ -69,7 +69,7 @@ def any_process_joins(patch: Patch) -> None:
     check = in_sync._check_eligible
 
     def unchecked(image: Any, states: Any) -> None:
-        check(image, [type(one)(broker_id=one.broker_id, broker_epoch=in_sync.ANY_EPOCH) for one in states])
+        check(image, [type(state)(broker_id=state.broker_id, broker_epoch=in_sync.ANY_EPOCH) for state in states])
 
     patch.setattr(in_sync, "_check_eligible", unchecked)
 

@@ -70,7 +70,7 @@ def test_a_controller_can_say_the_levels_again(cluster: Any) -> None:
 
 
 def test_a_level_is_raised_once_every_broker_knows_it(cluster: Any) -> None:
-    assert [one.feature for one in update(cluster, ("f", 3), ("g", 1)).results] == ["f", "g"]
+    assert [result.feature for result in update(cluster, ("f", 3), ("g", 1)).results] == ["f", "g"]
     update(cluster, ("f", 4), validate_only=True)
     assert cluster.image.features == {"f": 3, "g": 1}
     with pytest.raises(Refused, match="Broker 0 supports levels 1 to 4"):
@@ -105,7 +105,7 @@ def test_a_tool_may_name_features_that_need_no_change(cluster: Any, kind: int) -
     """`kafka-features` names all that it knows: those that this release does not have at level 0, "not used"."""
     update(cluster, ("f", 4))
     reply = update(cluster, ("f", 4), ("x", 0), ("quorum", 1), kind=kind)
-    assert [(one.feature, one.error_code) for one in reply.results] == [("f", 0), ("x", 0), ("quorum", 0)]
+    assert [(result.feature, result.error_code) for result in reply.results] == [("f", 0), ("x", 0), ("quorum", 0)]
     assert cluster.image.features == {"f": 4}
 
 
@@ -129,7 +129,7 @@ def test_a_controller_that_may_lead_later_must_know_a_level_too(cluster: Any) ->
     for record in cluster.image.records():
         copy.apply(record)
     assert copy.controllers == cluster.image.controllers == cluster.image.copy().controllers
-    assert [one.features for one in copy.controllers.values()] == [(("f", 3, 4),)]
+    assert [controller.features for controller in copy.controllers.values()] == [(("f", 3, 4),)]
 
 
 def test_a_node_that_is_down_keeps_a_level_from_being_raised(cluster: Any) -> None:

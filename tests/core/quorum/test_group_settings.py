@@ -11,7 +11,7 @@ GROUP = 32
 def described(scene):
     resource = DescribeConfigsResource(resource_type=GROUP, resource_name="g", configuration_keys=None)
     result = scene.client.request(DescribeConfigsRequest(resources=(resource,))).results[0]
-    return {one.name: (one.value, one.config_source) for one in result.configs}
+    return {config.name: (config.value, config.config_source) for config in result.configs}
 
 
 @pytest.mark.parametrize(

@@ -23,7 +23,9 @@ def elect(cluster: Any, kind: int, *wanted: tuple[str, int] | None) -> Any:
     topics = tuple(TopicPartitions(topic=one[0], partitions=(one[1],)) for one in wanted if one is not None)
     request = ElectLeadersRequest(election_type=kind, topic_partitions=topics if wanted else None)
     results = cluster.commit(cluster.controller.elect_leaders(request)).replica_election_results
-    return [(one.topic, part.partition_id, part.error_code) for one in results for part in one.partition_result]
+    return [
+        (result.topic, part.partition_id, part.error_code) for result in results for part in result.partition_result
+    ]
 
 
 def test_an_unclean_election_on_request_may_lose_records(three: Any) -> None:

@@ -71,7 +71,7 @@ def shown(cluster: Any, kind: int, name: str, *keys: str) -> dict[str, Any]:
     wanted = wire.DescribeConfigsResource(resource_type=kind, resource_name=name, configuration_keys=keys or None)
     (result,) = cluster.controller.describe_configs([wanted], synonyms=True, documentation=True)
     assert result.error_code == 0, result.error_message
-    return {one.name: one for one in result.configs}
+    return {config.name: config for config in result.configs}
 
 
 # Changing a topic's --------------------------------------------------------------------------------------------------
@@ -147,7 +147,7 @@ def test_one_bad_setting_leaves_the_whole_resource_as_it_was(cluster: Any) -> No
 def test_a_change_that_is_not_committed_leaves_the_settings_as_they_were(cluster: Any) -> None:
     codes(cluster, change(TOPIC_TYPE, "t", op("retention.ms", "1")))
     decision = cluster.controller.incremental_alter_configs([change(TOPIC_TYPE, "t", op("retention.ms", "2"))])
-    assert [(one.name, one.value) for one in decision.records] == [("retention.ms", "2")]
+    assert [(record.name, record.value) for record in decision.records] == [("retention.ms", "2")]
     assert cluster.image.settings(TOPIC_TYPE, "t") == {"retention.ms": "1"}
 
 
@@ -250,11 +250,11 @@ def test_all_settings_of_a_topic_are_shown_with_their_defaults_and_words(cluster
     cluster.image.features[level.FEATURE] = level.NEWEST
     entries = shown(cluster, TOPIC_TYPE, "t")
     assert sorted(entries) == sorted([*TOPIC, DEAD_LETTER_TARGET.name])
-    for one in entries.values():
-        assert one.value is not None
-        assert one.documentation
-        assert one.config_type == ACCEPTED[one.name].type
-        assert one.read_only == (one.name == "durability")
+    for entry in entries.values():
+        assert entry.value is not None
+        assert entry.documentation
+        assert entry.config_type == ACCEPTED[entry.name].type
+        assert entry.read_only == (entry.name == "durability")
 
 
 def test_all_settings_of_the_broker_are_shown(cluster: Any) -> None:
@@ -275,12 +275,12 @@ def test_synonyms_begin_with_the_setting_that_has_the_topics_unit(cluster_of: Ca
     for name in (*none, "leader.replication.throttled.replicas"):
         assert entries[name].synonyms == (), name
     assert (entries["segment.ms"].value, entries["segment.ms"].config_source) == ("3600000", 5)
-    assert [(one.name, one.value, one.source) for one in entries["segment.bytes"].synonyms] == [
+    assert [(synonym.name, synonym.value, synonym.source) for synonym in entries["segment.bytes"].synonyms] == [
         ("log.segment.bytes", "1073741824", 5)
     ]
     codes(cluster, change(TOPIC_TYPE, "t", op("compression.type", "zstd")))
     compression = shown(cluster, TOPIC_TYPE, "t", "compression.type")["compression.type"]
-    assert [(one.value, one.source) for one in compression.synonyms] == [("zstd", 1), ("producer", 5)]
+    assert [(synonym.value, synonym.source) for synonym in compression.synonyms] == [("zstd", 1), ("producer", 5)]
 
 
 def test_a_value_that_comes_in_another_unit_is_shown_in_the_topics_own(cluster_of: Callable[..., Any]) -> None:
@@ -296,8 +296,8 @@ def test_only_the_names_that_are_asked_for_are_shown(cluster: Any) -> None:
 
 def test_synonyms_and_words_are_shown_only_when_asked_for(cluster: Any) -> None:
     wanted = wire.DescribeConfigsResource(resource_type=TOPIC_TYPE, resource_name="t", configuration_keys=None)
-    for one in cluster.controller.describe_configs([wanted])[0].configs:
-        assert (one.synonyms, one.documentation) == ((), None)
+    for config in cluster.controller.describe_configs([wanted])[0].configs:
+        assert (config.synonyms, config.documentation) == ((), None)
 
 
 @pytest.mark.parametrize(
@@ -387,9 +387,9 @@ def test_a_tool_can_write_back_all_that_it_read(cluster: Any, reached: int, kind
     cluster.image.features[level.FEATURE] = reached
     entries = [one for one in shown(cluster, kind, name).values() if not one.read_only and one.value is not None]
     operations = [
-        op(one.name, one.value)
-        for one in entries
-        if kind == TOPIC_TYPE or one.name not in ("durability", "min.insync.replicas")
+        op(entry.name, entry.value)
+        for entry in entries
+        if kind == TOPIC_TYPE or entry.name not in ("durability", "min.insync.replicas")
     ]
     assert len(operations) > 30
     assert changed(cluster, change(kind, name, *operations)) == [(ErrorCode.NONE, None)]
@@ -433,7 +433,7 @@ def test_no_change_of_settings_stores_what_is_no_valid_value(data: Any, cluster_
 def test_an_internal_setting_that_is_set_has_its_default_as_a_synonym(cluster: Any) -> None:
     name = "group.consumer.assignor.offload.enable"
     assert codes(cluster, change(BROKER_TYPE, "", op(name, "false"))) == [ErrorCode.NONE]
-    assert [one.value for one in shown(cluster, BROKER_TYPE, "0")[name].synonyms] == ["false", "true"]
+    assert [synonym.value for synonym in shown(cluster, BROKER_TYPE, "0")[name].synonyms] == ["false", "true"]
 
 
 def test_a_null_value_is_refused_before_a_missing_topic(cluster: Any) -> None:

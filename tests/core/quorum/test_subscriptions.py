@@ -10,12 +10,12 @@ from tests.support.pushing import subscribe
 
 def listed(client, version=0):
     request = ListConfigResourcesRequest(resource_types=(16,) if version else ())
-    return [one.resource_name for one in client.request(request, version).config_resources]
+    return [resource.resource_name for resource in client.request(request, version).config_resources]
 
 
 def described(client, name):
     request = DescribeConfigsRequest(resources=(DescribeConfigsResource(resource_type=16, resource_name=name),))
-    return {one.name: (one.value, one.config_source) for one in client.request(request).results[0].configs}
+    return {config.name: (config.value, config.config_source) for config in client.request(request).results[0].configs}
 
 
 def test_a_subscription_is_listed_and_described_after_a_restart_until_its_last_setting_is_deleted():

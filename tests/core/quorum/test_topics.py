@@ -52,7 +52,10 @@ def outcome(cluster: Any, *wanted: CreatableTopic) -> tuple[ErrorCode, str | Non
 def test_the_answer_shows_all_settings_and_where_they_come_from(cluster: Any) -> None:
     cluster.image.features[level.FEATURE] = level.NEWEST
     (result,) = cluster.commit(cluster.controller.create_topics([topic(retention_ms="7")]))
-    shown = {one.name: (one.value, one.config_source, one.read_only, one.is_sensitive) for one in result.configs}
+    shown = {
+        config.name: (config.value, config.config_source, config.read_only, config.is_sensitive)
+        for config in result.configs
+    }
     assert sorted(shown) == sorted([*TOPIC, DEAD_LETTER_TARGET.name])
     assert shown["retention.ms"] == ("7", 1, False, False)
     assert shown["segment.bytes"] == ("1073741824", 5, False, False)
@@ -130,7 +133,7 @@ def test_a_request_and_the_cluster_hold_a_bounded_number_of_partitions(cluster_o
     assert outcome(cluster, topic(partitions=4))[0] is ErrorCode.POLICY_VIOLATION
     assert outcome(cluster, topic(partitions=2**31 - 1))[0] is ErrorCode.POLICY_VIOLATION
     results = cluster.commit(cluster.controller.create_topics([topic("a", 2), topic("b", 2), topic("c", 1)]))
-    assert [one.error_code for one in results] == [0, ErrorCode.POLICY_VIOLATION, 0]
+    assert [result.error_code for result in results] == [0, ErrorCode.POLICY_VIOLATION, 0]
     assert outcome(cluster, topic("d", 3))[0] is ErrorCode.POLICY_VIOLATION
     assert cluster.commit(cluster.controller.create_topics([topic("d", 2)]))[0].error_code == 0
     assert cluster.image.partition_count == 5
@@ -158,7 +161,7 @@ def test_a_topic_is_deleted_by_name_or_by_id(cluster: Any) -> None:
     results = cluster.commit(
         cluster.controller.delete_topics([DeleteTopicState(name="a"), DeleteTopicState(topic_id=second.topic_id)])
     )
-    assert [(one.name, one.error_code) for one in results] == [("a", 0), ("b", 0)]
+    assert [(result.name, result.error_code) for result in results] == [("a", 0), ("b", 0)]
     assert cluster.image.topics == {}
     assert cluster.image.configs == {}
     assert cluster.image.partition_count == 0
@@ -227,14 +230,14 @@ def test_new_partitions_can_be_assigned(cluster_of: Callable[..., Any]) -> None:
     cluster.commit(cluster.controller.create_topics([topic(partitions=1)]))
 
     def wanted(*replicas: tuple[int, ...]) -> CreatePartitionsTopic:
-        given = tuple(CreatePartitionsAssignment(broker_ids=one) for one in replicas)
+        given = tuple(CreatePartitionsAssignment(broker_ids=replica) for replica in replicas)
         return CreatePartitionsTopic(name="t", count=3, assignments=given)
 
     assert more(cluster, wanted((1,))) == [ErrorCode.INVALID_REPLICA_ASSIGNMENT]
     assert more(cluster, wanted((1,), (0, 1))) == [ErrorCode.INVALID_REPLICA_ASSIGNMENT]
     assert more(cluster, wanted((1,), (9,))) == [ErrorCode.INVALID_REPLICA_ASSIGNMENT]
     assert more(cluster, wanted((1,), (0,))) == [ErrorCode.NONE]
-    assert [one.leader for one in cluster.image.topics["t"].partitions[1:]] == [1, 0]
+    assert [partition.leader for partition in cluster.image.topics["t"].partitions[1:]] == [1, 0]
 
 
 def test_growth_is_bounded(cluster_of: Callable[..., Any]) -> None:

@@ -26,7 +26,7 @@ class Judged(World):
         super().__init__(durability, without)
         image = self.cluster.image
         terms = ElectionSettings(min_insync=2, unclean=False, synced=durability == "sync")
-        self.lives = {one.node: one.epoch for one in self.replicas}
+        self.lives = {replica.node: replica.epoch for replica in self.replicas}
         known = {node: Known(epoch, len(self.cluster.log)) for node, epoch in self.lives.items()}
         start = Start("t-0", terms, len(self.cluster.log), image, self.part(0), known)
         self.cases = (Decided(start, self.count), Eligible(start, self.count))
@@ -37,11 +37,13 @@ class Judged(World):
 
     def decide(self, what: str, deed: Any, *args: Any) -> Any:
         upto = len(self.cluster.log)
-        for one in self.replicas:
-            follows = not one.stopped or what == "stop"  # Here no broker stops before all have applied the metadata.
+        for replica in self.replicas:
+            follows = (
+                not replica.stopped or what == "stop"
+            )  # Here no broker stops before all have applied the metadata.
             if follows:
-                self.lives[one.node] = one.epoch
-            self.tell("learned", one.node, Known(self.lives[one.node], upto if follows else 0), upto)
+                self.lives[replica.node] = replica.epoch
+            self.tell("learned", replica.node, Known(self.lives[replica.node], upto if follows else 0), upto)
         done = super().decide(what, deed, *args)
         if self.cases and len(self.cluster.log) > upto:
             assert self.controller.labels

@@ -622,10 +622,10 @@ class World(Timed):
     def _wipe(self) -> None:
         """A disk is lost and replaced.  Never so many that no majority of the voters is left, in any set in force."""
         node = self._some()
-        leaders = [one.raft.role for one in self.nodes.values() if isinstance(one.raft.role, RaftLeader)]
+        leaders = [node.raft.role for node in self.nodes.values() if isinstance(node.raft.role, RaftLeader)]
         if any(leader.change is not None and leader.change.key.id == node.id for leader in leaders):
             return
-        sets = [one.raft.voters for one in self.nodes.values()]
+        sets = [node.raft.voters for node in self.nodes.values()]
         for voters in sets:
             alive = [v for v in voters.voters if self.nodes[v.key.id].disk.key == v.key and v.key.id != node.id]
             if len(alive) < voters.majority:

@@ -197,5 +197,5 @@ class Truth:
     def agrees(self, content: Content, high: Offset) -> bool:
         """Whether what a replica would let clients read is what they were told, as far as both go."""
         batches = content.batches
-        last = next((one for one in reversed(batches.values()) if one.next <= min(high, self.told_end)), None)
+        last = next((batch for batch in reversed(batches.values()) if batch.next <= min(high, self.told_end)), None)
         return last is None or self.told.get(last.base) == last

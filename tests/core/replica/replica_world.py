@@ -554,7 +554,16 @@ class World(Timed):
             replicas = [node.replicas.by_partition.get(at) for node in self.nodes.values()]
             if len(state.isr) < len(self.nodes) or None in replicas:
                 return False
-            if len({(one.log.end, one.high_watermark, one.epoch) for one in replicas if one is not None}) > 1:
+            if (
+                len(
+                    {
+                        (replica.log.end, replica.high_watermark, replica.epoch)
+                        for replica in replicas
+                        if replica is not None
+                    }
+                )
+                > 1
+            ):
                 return False
         return True
 
@@ -668,7 +677,7 @@ class World(Timed):
 
     def _may_lose(self, node: Node) -> bool:
         """Fewer than `min.insync.replicas` replicas may lack something that they promised."""
-        whole = [all(one.id in s.isr for s in self.controller.partitions.values()) for one in self.nodes.values()]
+        whole = [all(node.id in s.isr for s in self.controller.partitions.values()) for node in self.nodes.values()]
         for one, is_whole in zip(self.nodes.values(), whole, strict=True):
             if one.registered and is_whole:
                 one.lossy = False

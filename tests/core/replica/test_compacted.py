@@ -21,40 +21,41 @@ COPIED_AGAIN = "replica missed expired tombstones, it is copied again"
 
 class Replicated:
     def __init__(self, factor: int = 3, **settings: str) -> None:
-        self.town = town = LabCluster(3, log_cleaner_backoff_ms="500", replica_fetch_max_bytes="100")
-        assert town.run(10_000, lambda: town.ready)
+        self.cluster = cluster = LabCluster(3, log_cleaner_backoff_ms="500", replica_fetch_max_bytes="100")
+        assert cluster.run(10_000, lambda: cluster.ready)
         request = creation("t", **EAGER, **settings)
         request.topics[0].replication_factor = factor
-        assert town.request(1, request).topics[0].error_code == 0
+        assert cluster.request(1, request).topics[0].error_code == 0
 
     @property
     def state(self) -> Any:
-        return next(iter(self.town.labs.values())).node.broker.metadata.image.topics["t"].partitions[0]
+        return next(iter(self.cluster.labs.values())).node.broker.metadata.image.topics["t"].partitions[0]
 
     def write(self, *batches: str) -> None:
         for text in batches:
             assert (
-                produced(self.town.request(self.state.leader, production("t", bytes(keyed(text))), 12)).error_code == 0
+                produced(self.cluster.request(self.state.leader, production("t", bytes(keyed(text))), 12)).error_code
+                == 0
             )
-        self.town.run(3000)
+        self.cluster.run(3000)
 
     def kill(self, node: int) -> int:
-        self.town.kill(node)
-        assert self.town.run(60_000, lambda: node not in self.state.isr and self.town.controller)
+        self.cluster.kill(node)
+        assert self.cluster.run(60_000, lambda: node not in self.state.isr and self.cluster.controller)
         return node
 
     def bring_back(self, node: int) -> None:
-        self.town.up(node)
-        assert self.town.run(60_000, lambda: node in self.state.isr)
-        self.town.run(3000)
+        self.cluster.up(node)
+        assert self.cluster.run(60_000, lambda: node in self.state.isr)
+        self.cluster.run(3000)
 
     def move(self, *nodes: int) -> None:
         topic = ReassignableTopic(name="t", partitions=(ReassignablePartition(partition_index=0, replicas=nodes),))
-        self.town.request(nodes[0], AlterPartitionReassignmentsRequest(topics=(topic,)))
-        assert self.town.run(60_000, lambda: self.state.replicas == nodes)
+        self.cluster.request(nodes[0], AlterPartitionReassignmentsRequest(topics=(topic,)))
+        assert self.cluster.run(60_000, lambda: self.state.replicas == nodes)
 
     def read(self, node: int) -> str:
-        return read_through(self.town.client(node))
+        return read_through(self.cluster.client(node))
 
 
 def test_a_follower_that_was_away_goes_on_inside_a_filler() -> None:
@@ -64,7 +65,7 @@ def test_a_follower_that_was_away_goes_on_inside_a_filler() -> None:
     topic.write("a=2", "a=3", "b", LARGE)
     topic.bring_back(away)
     assert [topic.read(node) for node in (1, 2, 3)] == ["3:a=3 4:b"] * 3
-    assert not topic.town.labs[away].noted("log of a replica reset")
+    assert not topic.cluster.labs[away].noted("log of a replica reset")
 
 
 def test_a_deleted_key_does_not_return_with_a_follower_that_missed_the_tombstone() -> None:
@@ -76,7 +77,7 @@ def test_a_deleted_key_does_not_return_with_a_follower_that_missed_the_tombstone
     topic.bring_back(away)
     topic.move(away)
     assert topic.read(away) == "1:b=1 2:c=1"
-    assert [one.text for one in topic.town.labs[away].notes].count(COPIED_AGAIN) == 1
+    assert [note.text for note in topic.cluster.labs[away].notes].count(COPIED_AGAIN) == 1
 
 
 def test_a_new_replica_copies_a_purged_log_once_and_can_lead() -> None:
@@ -86,15 +87,15 @@ def test_a_new_replica_copies_a_purged_log_once_and_can_lead() -> None:
     topic.move(other)
     topic.write("b=2", LARGE)
     assert topic.read(other) == "2:c=1 5:b=2"
-    assert not topic.town.labs[other].noted(COPIED_AGAIN)
+    assert not topic.cluster.labs[other].noted(COPIED_AGAIN)
 
 
 def test_tombstones_wait_for_a_follower_that_began_with_an_empty_log() -> None:
     topic = Replicated(delete_retention_ms="100")
-    topic.town.run(1000)
+    topic.cluster.run(1000)
     away = topic.kill(topic.state.isr[-1])
     topic.write("a=1", "a", LARGE)
-    assert purge_end(topic.town.labs[topic.state.leader].node.broker.leader_of("t", 0)) == 0
+    assert purge_end(topic.cluster.labs[topic.state.leader].node.broker.leader_of("t", 0)) == 0
     assert topic.read(topic.state.leader) == "1:a"
     topic.bring_back(away)
     assert topic.read(topic.state.leader) == ""
@@ -106,7 +107,7 @@ def test_after_an_unclean_election_a_replica_gets_back_what_it_removed_for_lost_
     topic.write("b=1", "a=1 c=1")
     topic.kill(second)
     topic.write("a=2", LARGE)
-    topic.town.kill(first)
+    topic.cluster.kill(first)
     topic.bring_back(second)
     topic.bring_back(first)
     assert topic.read(first) == topic.read(second) == "0:b=1 1:a=1 2:c=1"
@@ -118,12 +119,12 @@ def test_a_copy_goes_on_beyond_the_high_watermark_of_a_leader_that_has_just_rest
     topic.write("b=1", "a=1")
     topic.kill(second)
     topic.write("c=1", "a", LARGE)
-    topic.town.request(first, altering(TOPIC, "t", min_insync_replicas="2"))
-    topic.town.kill(first)
-    topic.town.files[first].pop(WATERMARKS_FILE, None)
+    topic.cluster.request(first, altering(TOPIC, "t", min_insync_replicas="2"))
+    topic.cluster.kill(first)
+    topic.cluster.files[first].pop(WATERMARKS_FILE, None)
     topic.bring_back(first)
-    assert topic.town.run(20_000, lambda: topic.town.ready and topic.state.leader == first)
-    assert topic.town.labs[first].node.broker.leader_of("t", 0).high_watermark == 0
+    assert topic.cluster.run(20_000, lambda: topic.cluster.ready and topic.state.leader == first)
+    assert topic.cluster.labs[first].node.broker.leader_of("t", 0).high_watermark == 0
     topic.bring_back(second)
     assert topic.read(second) == "0:b=1 2:c=1"
 

@@ -60,7 +60,7 @@ class Pair:
         facts, self.world.facts = self.world.facts, []
         for fact in facts:
             if isinstance(fact, LogMoved | StartKept):
-                follower = next(one for one in self.followers.values() if one.log.name == fact.name)
+                follower = next(follower for follower in self.followers.values() if follower.log.name == fact.name)
                 self.fetcher.moved(follower, self.world.now, Out())
 
     def pass_time(self, ms: int) -> None:

@@ -138,7 +138,7 @@ def test_a_later_heartbeat_stands_in_for_replicas_out_of_sync_if_the_request_onl
     session.heard = asked.bench.now.mono
     asked.leadership.session_renewed(asked.bench.now, asked.bench.out)
     assert asked.told == [("reached", 1)] * suffices
-    notes = [one.text for one in asked.bench.out.effects if type(one) is Note]
+    notes = [effect.text for effect in asked.bench.out.effects if type(effect) is Note]
     assert ("leadership confirmed by the controller" in notes) == suffices
 
 

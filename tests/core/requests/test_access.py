@@ -37,7 +37,7 @@ def describing(**wanted):
 def test_an_invalid_acl_is_refused_alone_and_a_repeated_one_is_stored_once(wrong):
     lab, root, _ = secured()
     results = root.request(granting("READ TOPIC t", acl("READ TOPIC t", **wrong), "READ TOPIC t")).results
-    assert [one.error_code for one in results] == [0, 42, 0]
+    assert [result.error_code for result in results] == [0, 42, 0]
     assert list(lab.node.broker.access.acls) == [acl("READ TOPIC t")]
 
 
@@ -86,7 +86,7 @@ def test_quotas_are_found_by_their_components():
     def rates(*parts, strict=False):
         components = [ComponentData(entity_type=kind, match_type=how, match=name) for kind, how, name in parts]
         told = client.request(DescribeClientQuotasRequest(components=components, strict=strict))
-        return told.error_code or sorted(value.value for one in told.entries for value in one.values)
+        return told.error_code or sorted(value.value for entry in told.entries for value in entry.values)
 
     assert (rates(), rates(strict=True)) == ([1, 2, 3], [])
     assert (rates(("user", 0, "a")), rates(("user", 0, "a"), strict=True)) == ([1, 3], [1])

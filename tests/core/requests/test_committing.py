@@ -156,14 +156,14 @@ def test_a_fetch_that_does_not_wait_sees_a_commit_whose_marker_is_not_synced_yet
 @pytest.mark.parametrize("case", AFTER_A_COMMIT)
 def test_a_request_waits_for_a_marker_that_is_on_its_way_from_another_broker(case: str) -> None:
     request, version, is_right = AFTER_A_COMMIT[case]
-    town, producer = with_remote_leader()
-    leader = town.client(2)
+    cluster, producer = with_remote_leader()
+    leader = cluster.client(2)
     producer.write(b"a", at=leader)
     leader.send(request, version)
-    town.run(MARKER_WAIT_MS // 2)
+    cluster.run(MARKER_WAIT_MS // 2)
     assert leader.responses_waiting() == 0
 
     assert producer.end() == 0
 
-    assert town.run(5_000, leader.responses_waiting)
+    assert cluster.run(5_000, leader.responses_waiting)
     assert is_right(leader.take())

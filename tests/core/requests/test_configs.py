@@ -214,29 +214,29 @@ def test_the_durability_of_the_offsets_topic_cannot_be_weakened() -> None:
 
 def test_a_controller_shows_and_takes_settings_at_its_own_port() -> None:
     """As `kafka-configs --bootstrap-controller` asks for them (KIP-919)."""
-    town = LabCluster(3, roles={3: "controller"})
-    assert town.run(10_000, lambda: town.ready)
+    cluster = LabCluster(3, roles={3: "controller"})
+    assert cluster.run(10_000, lambda: cluster.ready)
     change = IncrementalAlterConfigsRequestAlterableConfig(name="log.retention.ms", value="7")
     resource = IncrementalAlterConfigsRequestAlterConfigsResource(
         resource_type=BROKER, resource_name="3", configs=(change,)
     )
     request = IncrementalAlterConfigsRequest(resources=(resource,))
-    assert town.request(town.controller, request, among_nodes=True).responses[0].error_code == 0
+    assert cluster.request(cluster.controller, request, among_nodes=True).responses[0].error_code == 0
 
     def value() -> str | None:
         wanted = DescribeConfigsResource(
             resource_type=BROKER, resource_name="3", configuration_keys=("log.retention.ms",)
         )
-        (told,) = town.request(3, DescribeConfigsRequest(resources=(wanted,)), among_nodes=True).results
+        (told,) = cluster.request(3, DescribeConfigsRequest(resources=(wanted,)), among_nodes=True).results
         return told.configs[0].value  # type: ignore[no-any-return]
 
-    assert town.run(5_000, lambda: value() == "7")
+    assert cluster.run(5_000, lambda: value() == "7")
 
 
 def resources(client: Client, version: int, *kinds: int) -> set[tuple[int, str]]:
     answer = client.request(ListConfigResourcesRequest(resource_types=kinds), version)
     assert answer.error_code == 0
-    return {(one.resource_type, one.resource_name) for one in answer.config_resources}
+    return {(resource.resource_type, resource.resource_name) for resource in answer.config_resources}
 
 
 def test_everything_that_can_have_settings_is_listed() -> None:

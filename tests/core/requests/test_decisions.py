@@ -44,48 +44,51 @@ def test_a_refusal_says_why() -> None:
 
 
 @pytest.fixture(scope="module")
-def town() -> LabCluster:
-    town = LabCluster(3)
-    assert town.run(10_000, lambda: town.ready)
-    return town
+def cluster() -> LabCluster:
+    cluster = LabCluster(3)
+    assert cluster.run(10_000, lambda: cluster.ready)
+    return cluster
 
 
-def test_a_node_that_is_not_the_controller_answers_not_controller_to_other_nodes(town: LabCluster) -> None:
-    other = next(node for node in town.labs if node != town.controller)
-    answer = town.request(other, UnregisterBrokerRequest(broker_id=7), among_nodes=True)
+def test_a_node_that_is_not_the_controller_answers_not_controller_to_other_nodes(cluster: LabCluster) -> None:
+    other = next(node for node in cluster.labs if node != cluster.controller)
+    answer = cluster.request(other, UnregisterBrokerRequest(broker_id=7), among_nodes=True)
     assert answer.error_code == ErrorCode.NOT_CONTROLLER
-    assert town.request(other, creation("t"), among_nodes=True).topics[0].error_code == ErrorCode.NOT_CONTROLLER
+    assert cluster.request(other, creation("t"), among_nodes=True).topics[0].error_code == ErrorCode.NOT_CONTROLLER
 
 
 def test_a_decision_that_found_no_room_is_answered_with_that() -> None:
-    town = LabCluster(1)
-    assert town.run(10_000, lambda: town.ready)
-    lab = town.labs[1]
+    cluster = LabCluster(1)
+    assert cluster.run(10_000, lambda: cluster.ready)
+    lab = cluster.labs[1]
     body = AllocateProducerIdsRequest(broker_id=1, broker_epoch=lab.node.broker.epoch)
     lab.fail = lambda effect: "ENOSPC" if isinstance(effect, ef.Append) and METADATA_LOG in effect.file else None
-    assert town.request(1, body, among_nodes=True).error_code == ErrorCode.KAFKA_STORAGE_ERROR
+    assert cluster.request(1, body, among_nodes=True).error_code == ErrorCode.KAFKA_STORAGE_ERROR
     lab.fail = lambda effect: None
-    assert town.request(1, body, among_nodes=True).error_code == 0
+    assert cluster.request(1, body, among_nodes=True).error_code == 0
 
 
 def test_a_refusal_need_not_be_known_everywhere() -> None:
-    town = LabCluster(3)
-    assert town.run(10_000, lambda: town.ready)
-    town.request(town.controller, creation("t"))
-    deaf = next(node for node in town.labs if node != town.controller)
-    town.cut.add((deaf, town.controller))
-    assert town.request(town.controller, creation("t"), ms=100).topics[0].error_code == ErrorCode.TOPIC_ALREADY_EXISTS
+    cluster = LabCluster(3)
+    assert cluster.run(10_000, lambda: cluster.ready)
+    cluster.request(cluster.controller, creation("t"))
+    deaf = next(node for node in cluster.labs if node != cluster.controller)
+    cluster.cut.add((deaf, cluster.controller))
+    assert (
+        cluster.request(cluster.controller, creation("t"), ms=100).topics[0].error_code
+        == ErrorCode.TOPIC_ALREADY_EXISTS
+    )
 
 
 def test_a_change_of_settings_waits_a_second_at_most_for_a_broker_that_does_not_know() -> None:
-    town = LabCluster(3)
-    assert town.run(10_000, lambda: town.ready)
-    town.request(town.controller, creation("t"))
-    deaf = next(node for node in town.labs if node != town.controller)
-    client = town.client(town.controller)
-    town.cut = {(deaf, town.controller), (town.controller, deaf)}
+    cluster = LabCluster(3)
+    assert cluster.run(10_000, lambda: cluster.ready)
+    cluster.request(cluster.controller, creation("t"))
+    deaf = next(node for node in cluster.labs if node != cluster.controller)
+    client = cluster.client(cluster.controller)
+    cluster.cut = {(deaf, cluster.controller), (cluster.controller, deaf)}
     client.send(altering(TOPIC, "t", retention_ms="7"))
-    town.run(SPREAD_MS // 2)
+    cluster.run(SPREAD_MS // 2)
     assert client.responses_waiting() == 0
-    town.run(SPREAD_MS)
+    cluster.run(SPREAD_MS)
     assert client.take().responses[0].error_code == 0

@@ -61,11 +61,11 @@ def entry(operation, resource, **more):
 
 @pytest.mark.parametrize(("key", "at_controller"), [one for one in EVERY if one[0] not in (17, 36, 38, 41)])
 def test_a_request_is_denied_exactly_without_its_rights(key, at_controller):
-    town = LabCluster(2, roles={2: "broker"}, **SETTINGS, offsets_topic_replication_factor="1")
-    assert town.run(20_000, lambda: town.ready)
-    town.kill(2)
-    town.run(20_000)
-    root = town.client(1)
+    cluster = LabCluster(2, roles={2: "broker"}, **SETTINGS, offsets_topic_replication_factor="1")
+    assert cluster.run(20_000, lambda: cluster.ready)
+    cluster.kill(2)
+    cluster.run(20_000)
+    root = cluster.client(1)
     find(root, "x")
     topics = root.lab.node.broker.topics
 
@@ -78,9 +78,9 @@ def test_a_request_is_denied_exactly_without_its_rights(key, at_controller):
             values["topic_id"] = bytes(16)
         if "name" in values:
             values["name"] += str(len(topics))
-        user = as_user(town.client(1, at_controller))
+        user = as_user(cluster.client(1, at_controller))
         user.send(filled(APIS[key].request, version, **values), version)
-        assert town.run(70_000, user.responses_waiting)
+        assert cluster.run(70_000, user.responses_waiting)
         told = user.take()
         return {31} if (key, version) in CODELESS and not told.results else codes(told) & DENIALS
 
@@ -170,29 +170,29 @@ def test_a_client_that_sends_too_many_bytes_of_records_is_delayed(key):
 
 @pytest.mark.parametrize("key", [key for key, api in CLIENT_APIS.items() if isinstance(api.quota, PartitionQuota)])
 def test_changed_partitions_are_charged_and_then_rejected_until_the_quota_allows_more(key):
-    town = LabCluster(1)
-    assert town.run(20_000, lambda: town.ready)
+    cluster = LabCluster(1)
+    assert cluster.run(20_000, lambda: cluster.ready)
     names = ("a", "b")
     if APIS[key].name in ("DeleteTopics", "CreatePartitions", "RestoreTopics"):
         for name in names:
-            assert not codes(town.request(1, creation(name, 20)))
+            assert not codes(cluster.request(1, creation(name, 20)))
     if APIS[key].name == "RestoreTopics":
         for name in names:
-            town.request(1, deletion(name))
-    assert not codes(town.request(1, limiting({"user": None}, controller_mutation_rate=1)))
+            cluster.request(1, deletion(name))
+    assert not codes(cluster.request(1, limiting({"user": None}, controller_mutation_rate=1)))
     topic = {"num_partitions": 20, "count": 40, "replication_factor": 1, "assignments": (), "configs": ()}
     if APIS[key].name == "CreatePartitions":
         topic["assignments"] = None
     mirror = {"owner": b"o" * 16, "partitions": ()}
     first, second = (filled(APIS[key].request, versions(key)[-1], name=name, **topic, **mirror) for name in names)
     if APIS[key].name == "RestoreTopics":
-        first, second = (restoring(town, name, position) for position, name in enumerate(names))
+        first, second = (restoring(cluster, name, position) for position, name in enumerate(names))
 
-    response = town.request(1, first)
+    response = cluster.request(1, first)
     assert (codes(response), response.throttle_time_ms) == (set(), 9_000)
-    assert codes(town.request(1, second)) == {ErrorCode.THROTTLING_QUOTA_EXCEEDED}
-    town.run(10_000)
-    assert codes(town.request(1, second)) == set()
+    assert codes(cluster.request(1, second)) == {ErrorCode.THROTTLING_QUOTA_EXCEEDED}
+    cluster.run(10_000)
+    assert codes(cluster.request(1, second)) == set()
 
 
 @pytest.mark.parametrize(
@@ -205,12 +205,12 @@ def test_changed_partitions_are_charged_and_then_rejected_until_the_quota_allows
 )
 def test_a_request_is_rejected_below_its_feature_level_and_stores_nothing(key, at_controller):
     needed = (CONTROLLER_APIS if at_controller else CLIENT_APIS)[key].level
-    town = LabCluster(1, limits=Limits(level_max=needed.level - 1))
-    assert town.run(20_000, lambda: town.ready)
-    metadata_log = town.labs[1].node.broker.metadata.log
+    cluster = LabCluster(1, limits=Limits(level_max=needed.level - 1))
+    assert cluster.run(20_000, lambda: cluster.ready)
+    metadata_log = cluster.labs[1].node.broker.metadata.log
     end = metadata_log.end
 
     for version in versions(key):
-        response = town.request(1, filled(APIS[key].request, version), version, among_nodes=at_controller)
+        response = cluster.request(1, filled(APIS[key].request, version), version, among_nodes=at_controller)
         assert codes(response) == {needed.code}, version
     assert metadata_log.end == end

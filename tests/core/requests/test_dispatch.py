@@ -227,7 +227,7 @@ def test_a_request_sees_what_those_before_it_on_its_connection_did() -> None:
     assert values(fetched(seen)) == [b"a"]
     assert end.topics[0].partitions[0].offset == 1
     assert configs.results[0].error_code == 0
-    assert [one.name for one in sizes.results[0].topics] == ["t"]
+    assert [topic.name for topic in sizes.results[0].topics] == ["t"]
 
 
 def test_records_behind_a_fetch_or_other_records_wait_for_neither() -> None:
@@ -262,7 +262,7 @@ def test_what_a_lost_client_asked_behind_something_else_is_forgotten() -> None:
     create(client, "old")
     client.send(fetching("old", (0, 0), wait_ms=1_000), 12)
     client.send(MetadataRequest(topics=None), 12)
-    (session,) = [one for one in lab.node.broker.sessions.values() if one.held]
+    (session,) = [session for session in lab.node.broker.sessions.values() if session.held]
     client.close()
     lab.sleep(2_000)
     assert (session.held, len(session.calls)) == ({}, 0)

@@ -23,20 +23,20 @@ EVERY = [(key, version) for key in sorted(DECIDED) for version in range(APIS[key
 
 
 @pytest.fixture(scope="module")
-def town() -> LabCluster:
-    town = LabCluster(3)
-    assert town.run(10_000, lambda: town.ready)
-    return town
+def cluster() -> LabCluster:
+    cluster = LabCluster(3)
+    assert cluster.run(10_000, lambda: cluster.ready)
+    return cluster
 
 
-def other(town: LabCluster) -> int:
+def other(cluster: LabCluster) -> int:
     """A node that is not the active controller."""
-    return next(node for node in town.labs if node != town.controller)
+    return next(node for node in cluster.labs if node != cluster.controller)
 
 
-def served_among_nodes(town: LabCluster) -> Any:
+def served_among_nodes(cluster: LabCluster) -> Any:
     """What the controller serves to other nodes."""
-    return town.labs[town.controller].node.broker.served[1]
+    return cluster.labs[cluster.controller].node.broker.served[1]
 
 
 def frame_of(body: Any, version: int, correlation_id: int = 7) -> bytes:
@@ -48,41 +48,41 @@ ANYONE = encode_versioned(DefaultPrincipalData(type="User", name="ANONYMOUS"), 0
 
 
 def enveloped(
-    town: LabCluster, node: int, data: bytes, principal: bytes | None = ANYONE, address: bytes = bytes(4)
+    cluster: LabCluster, node: int, data: bytes, principal: bytes | None = ANYONE, address: bytes = bytes(4)
 ) -> Any:
-    client = town.client(node, among_nodes=True)
+    client = cluster.client(node, among_nodes=True)
     client.send(EnvelopeRequest(request_data=data, request_principal=principal, client_host_address=address))
-    assert town.run(5_000, client.responses_waiting)
+    assert cluster.run(5_000, client.responses_waiting)
     return client.take()
 
 
-def asked_raw(town: LabCluster, node: int, frame: bytes) -> bytes:
+def asked_raw(cluster: LabCluster, node: int, frame: bytes) -> bytes:
     """The bytes of an answer."""
-    client = town.client(node)
+    client = cluster.client(node)
     client.raw(frame)
-    assert town.run(10_000, client.responses_waiting), client.is_closed
-    return town.labs[node].sent[client.conn].popleft()
+    assert cluster.run(10_000, client.responses_waiting), client.is_closed
+    return cluster.labs[node].sent[client.conn].popleft()
 
 
 @pytest.mark.parametrize(("key", "version"), EVERY)
 def test_every_node_gives_the_same_answer_byte_for_byte_in_every_version(
-    town: LabCluster, key: int, version: int
+    cluster: LabCluster, key: int, version: int
 ) -> None:
     frame = frame_of(APIS[key].request(), version)
-    assert asked_raw(town, other(town), frame) == asked_raw(town, town.controller, frame)
+    assert asked_raw(cluster, other(cluster), frame) == asked_raw(cluster, cluster.controller, frame)
 
 
-def test_a_client_of_an_old_version_deletes_topics_by_name_through_any_node(town: LabCluster) -> None:
-    node = other(town)
-    assert town.request(node, creation("old"), 2).topics[0].error_code == 0
-    answer = town.request(node, DeleteTopicsRequest(topic_names=("old",), timeout_ms=1000), 1)
-    assert [(one.name, one.error_code) for one in answer.responses] == [("old", 0)]
-    assert "old" not in [one.name for one in town.request(node, MetadataRequest(topics=None)).topics]
+def test_a_client_of_an_old_version_deletes_topics_by_name_through_any_node(cluster: LabCluster) -> None:
+    node = other(cluster)
+    assert cluster.request(node, creation("old"), 2).topics[0].error_code == 0
+    answer = cluster.request(node, DeleteTopicsRequest(topic_names=("old",), timeout_ms=1000), 1)
+    assert [(response.name, response.error_code) for response in answer.responses] == [("old", 0)]
+    assert "old" not in [topic.name for topic in cluster.request(node, MetadataRequest(topics=None)).topics]
 
 
-def test_the_controller_knows_which_client_sent_a_request(town: LabCluster, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_controller_knows_which_client_sent_a_request(cluster: LabCluster, monkeypatch: pytest.MonkeyPatch) -> None:
     calls: list[Call] = []
-    served = served_among_nodes(town)[19, 7]
+    served = served_among_nodes(cluster)[19, 7]
     known = served.handler
 
     def look(broker: Any, call: Call, now: Any, out: Any) -> None:
@@ -90,17 +90,17 @@ def test_the_controller_knows_which_client_sent_a_request(town: LabCluster, monk
         known(broker, call, now, out)
 
     monkeypatch.setattr(served, "handler", look)
-    client = town.client(other(town))
+    client = cluster.client(other(cluster))
     client.send(CreateTopicsRequest(), client_id="someone")
-    assert town.run(5_000, client.responses_waiting)
+    assert cluster.run(5_000, client.responses_waiting)
 
     (call,) = calls
     assert (call.client_id, call.session.peer[0]) == ("someone", "127.0.0.1")
     assert call.session.principal == "User:ANONYMOUS"
 
 
-def test_an_answer_comes_back_with_its_header(town: LabCluster) -> None:
-    answer = enveloped(town, town.controller, frame_of(creation("with header"), 7, 99))
+def test_an_answer_comes_back_with_its_header(cluster: LabCluster) -> None:
+    answer = enveloped(cluster, cluster.controller, frame_of(creation("with header"), 7, 99))
     correlation_id, body = decode_response(19, 7, memoryview(answer.response_data))
     assert (correlation_id, body.topics[0].error_code) == (99, ErrorCode.INVALID_TOPIC_EXCEPTION)
 
@@ -116,93 +116,95 @@ def test_an_answer_comes_back_with_its_header(town: LabCluster) -> None:
     ],
     ids=["empty", "cut short", "unknown version", "not for the controller", "an envelope"],
 )
-def test_what_may_not_be_in_an_envelope_is_refused(town: LabCluster, data: bytes, code: ErrorCode) -> None:
-    assert enveloped(town, town.controller, data).error_code == code
+def test_what_may_not_be_in_an_envelope_is_refused(cluster: LabCluster, data: bytes, code: ErrorCode) -> None:
+    assert enveloped(cluster, cluster.controller, data).error_code == code
 
 
-def test_envelopes_are_served_to_nodes_only(town: LabCluster) -> None:
+def test_envelopes_are_served_to_nodes_only(cluster: LabCluster) -> None:
     served = [
-        one.api_key
-        for one in town.request(1, ApiVersionsRequest(client_software_name="a", client_software_version="1")).api_keys
+        api.api_key
+        for api in cluster.request(
+            1, ApiVersionsRequest(client_software_name="a", client_software_version="1")
+        ).api_keys
     ]
     assert 58 not in served
-    client = town.client(1)
+    client = cluster.client(1)
     client.send(EnvelopeRequest())
     assert client.is_closed
 
 
 def test_a_request_outlives_the_controller_that_had_it() -> None:
-    town = LabCluster(3)
-    assert town.run(10_000, lambda: town.ready)
-    first, node = town.controller, other(town)
-    client = town.client(node)
-    town.cut.add((first, node))  # It gets the request, and its answer goes nowhere.
+    cluster = LabCluster(3)
+    assert cluster.run(10_000, lambda: cluster.ready)
+    first, node = cluster.controller, other(cluster)
+    client = cluster.client(node)
+    cluster.cut.add((first, node))  # It gets the request, and its answer goes nowhere.
     client.send(creation("t"))
-    town.run(50)
+    cluster.run(50)
     assert not client.responses_waiting()
-    town.kill(first)
+    cluster.kill(first)
 
-    assert town.run(60_000, client.responses_waiting)
+    assert cluster.run(60_000, client.responses_waiting)
 
     assert client.take().topics[0].error_code in (0, ErrorCode.TOPIC_ALREADY_EXISTS)
-    assert town.labs[node].noted("request to the controller lost")
+    assert cluster.labs[node].noted("request to the controller lost")
 
 
 def test_a_request_outlives_the_lead_of_the_very_node_it_came_to() -> None:
-    town = LabCluster(3)
-    assert town.run(10_000, lambda: town.ready)
-    first = town.controller
-    metadata = town.labs[first].node.broker.metadata
-    others = [node for node in town.labs if node != first]
-    town.cut |= {pair for node in others for pair in ((first, node), (node, first))}
-    client = town.client(first)
+    cluster = LabCluster(3)
+    assert cluster.run(10_000, lambda: cluster.ready)
+    first = cluster.controller
+    metadata = cluster.labs[first].node.broker.metadata
+    others = [node for node in cluster.labs if node != first]
+    cluster.cut |= {pair for node in others for pair in ((first, node), (node, first))}
+    client = cluster.client(first)
     client.send(creation("t"))
-    assert town.run(60_000, lambda: metadata.controller is None)
+    assert cluster.run(60_000, lambda: metadata.controller is None)
     assert not client.responses_waiting()
-    town.cut.clear()
+    cluster.cut.clear()
 
-    assert town.run(60_000, client.responses_waiting)
+    assert cluster.run(60_000, client.responses_waiting)
 
     assert client.take().topics[0].error_code == 0
-    assert town.labs[first].noted("request to the controller lost")
+    assert cluster.labs[first].noted("request to the controller lost")
 
 
 def test_a_lost_request_is_retried_after_growing_pauses_and_noted_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    town = LabCluster(3)
-    assert town.run(10_000, lambda: town.ready)
-    node = other(town)
-    lab = town.labs[node]
+    cluster = LabCluster(3)
+    assert cluster.run(10_000, lambda: cluster.ready)
+    node = other(cluster)
+    lab = cluster.labs[node]
     links, tries = lab.node.broker.links, []
     ask = links.send_request
     monkeypatch.setattr(links, "send_request", lambda lane, *more: (tries.append(lane), ask(lane, *more)))
-    town.cut |= {(node, one) for one in town.labs}
-    town.client(node).send(creation("t"))
-    town.run(3_000)
+    cluster.cut |= {(node, lab) for lab in cluster.labs}
+    cluster.client(node).send(creation("t"))
+    cluster.run(3_000)
     assert 3 < tries.count(LANE) < 12
     assert len([note for note in lab.notes if note.text == "request to the controller lost"]) == 1
 
 
 def test_a_client_is_cut_off_when_the_controller_cannot_read_what_it_asks(monkeypatch: pytest.MonkeyPatch) -> None:
     """Its next connection learns what is served then."""
-    town = LabCluster(3)
-    assert town.run(10_000, lambda: town.ready)
-    monkeypatch.delitem(served_among_nodes(town), (19, 6))
-    client = town.client(other(town))
+    cluster = LabCluster(3)
+    assert cluster.run(10_000, lambda: cluster.ready)
+    monkeypatch.delitem(served_among_nodes(cluster), (19, 6))
+    client = cluster.client(other(cluster))
     client.send(creation("t"), 6)
-    town.run(1_000)
+    cluster.run(1_000)
     assert client.is_closed and not client.responses_waiting()
 
 
 @pytest.fixture
 def leaderless() -> LabCluster:
     """The controller of three nodes, after the others stopped: there is no active controller."""
-    town = LabCluster(3)
-    assert town.run(10_000, lambda: town.ready)
-    last = town.controller
-    for node in [node for node in town.labs if node != last]:
-        town.kill(node)
-    town.run(5_000)
-    return town
+    cluster = LabCluster(3)
+    assert cluster.run(10_000, lambda: cluster.ready)
+    last = cluster.controller
+    for node in [node for node in cluster.labs if node != last]:
+        cluster.kill(node)
+    cluster.run(5_000)
+    return cluster
 
 
 def test_a_call_that_waited_too_long_for_a_controller_is_refused(leaderless: LabCluster) -> None:

@@ -43,7 +43,7 @@ from tests.support.lab import Client, Lab
 
 
 def advertised(client: Client) -> dict[int, tuple[int, int]]:
-    return {one.api_key: (one.min_version, one.max_version) for one in client.request(ApiVersionsRequest(), 0).api_keys}
+    return {api.api_key: (api.min_version, api.max_version) for api in client.request(ApiVersionsRequest(), 0).api_keys}
 
 
 def bench(**settings: str) -> tuple[Lab, Client]:

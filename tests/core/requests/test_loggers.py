@@ -15,7 +15,7 @@ def levels(client: Client, node: int = 0) -> dict[str, str] | int:
     """The loggers, or the error code."""
     resource = DescribeConfigsResource(resource_type=BROKER_LOGGER, resource_name=str(node), configuration_keys=None)
     (result,) = client.request(DescribeConfigsRequest(resources=(resource,))).results
-    return result.error_code or {one.name: one.value for one in result.configs}
+    return result.error_code or {config.name: config.value for config in result.configs}
 
 
 def test_a_level_holds_until_the_next_start() -> None:
@@ -50,19 +50,19 @@ def test_a_change_that_is_only_validated_repeated_or_mixed_with_others_is_not_ma
     repeated.resources *= 2
     mixed.resources += altering(2, "t", retention_ms="5").resources
 
-    assert [one.error_code for one in client.request(validated).responses] == [0]
-    assert [one.error_code for one in client.request(repeated).responses] == [ErrorCode.INVALID_REQUEST]
-    assert [one.error_message for one in client.request(mixed).responses] == [LOGGERS_APART, None]
+    assert [response.error_code for response in client.request(validated).responses] == [0]
+    assert [response.error_code for response in client.request(repeated).responses] == [ErrorCode.INVALID_REQUEST]
+    assert [response.error_message for response in client.request(mixed).responses] == [LOGGERS_APART, None]
     assert levels(client) == {"root": "WARN"}
 
 
 @pytest.mark.parametrize("among_nodes", [False, True])
 def test_a_node_changes_its_own_level_without_a_controller(among_nodes: bool) -> None:
-    town = LabCluster(2)
-    assert town.run(10_000, lambda: town.ready)
-    town.kill(gone := town.controller)
-    (node,) = town.labs
-    client = town.client(node, among_nodes)
+    cluster = LabCluster(2)
+    assert cluster.run(10_000, lambda: cluster.ready)
+    cluster.kill(gone := cluster.controller)
+    (node,) = cluster.labs
+    client = cluster.client(node, among_nodes)
 
     assert client.request(altering(BROKER_LOGGER, str(node), root="DEBUG")).responses[0].error_code == 0
     assert (levels(client, node), levels(client, gone)) == ({"root": "DEBUG"}, ErrorCode.INVALID_REQUEST)

@@ -194,11 +194,11 @@ def test_the_offsets_topic_survives_a_restart() -> None:
 
 
 def test_clients_retry_while_a_broker_for_the_first_coordinator_is_stopped() -> None:
-    town = LabCluster()
-    assert town.run(20_000, lambda: town.ready)
-    town.request(1, creation("t", 3))
-    town.stop(3)
+    cluster = LabCluster()
+    assert cluster.run(20_000, lambda: cluster.ready)
+    cluster.request(1, creation("t", 3))
+    cluster.stop(3)
     for _ in range(3):
-        town.run(2 * TOO_FEW_MS)
-        told = town.request(1, coordinating("g", 3), 3)
+        cluster.run(2 * TOO_FEW_MS)
+        told = cluster.request(1, coordinating("g", 3), 3)
         assert (told.error_code, "stopped" in told.error_message) == (ErrorCode.COORDINATOR_NOT_AVAILABLE, True)

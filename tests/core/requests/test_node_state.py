@@ -32,7 +32,7 @@ def test_a_node_reports_its_quorum_its_disk_and_its_newest_certificates():
 def test_the_state_is_not_among_the_settings():
     _, client = booted()
     for request in (asking(), asking(NODE_STATE, "log.retention.ms")):
-        assert NODE_STATE not in [one.name for one in client.request(request).results[0].configs]
+        assert NODE_STATE not in [config.name for config in client.request(request).results[0].configs]
 
 
 def test_it_needs_a_right_on_the_cluster():

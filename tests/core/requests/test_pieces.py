@@ -46,17 +46,17 @@ def test_many_topics_are_created_a_piece_in_each_turn_and_one_that_is_named_twic
         counts.append(len(lab.node.broker.topics))
 
     assert max(after - before for before, after in zip([0, *counts], counts, strict=False)) <= 250
-    told = [(one.name, one.error_code) for one in client.take().topics]
+    told = [(topic.name, topic.error_code) for topic in client.take().topics]
     assert told == [("t0", ErrorCode.INVALID_REQUEST)] + [(name, 0) for name in NAMES[1:]]
     assert (lab.node.broker.backlog.bytes, lab.node.broker.parked) == (0, {})
 
 
 def test_pieces_are_forwarded_to_the_controller() -> None:
-    town = LabCluster()
-    assert town.run(20_000, lambda: town.ready)
-    other = next(node for node, lab in town.labs.items() if lab.node.broker.metadata.controller is None)
+    cluster = LabCluster()
+    assert cluster.run(20_000, lambda: cluster.ready)
+    other = next(node for node, lab in cluster.labs.items() if lab.node.broker.metadata.controller is None)
 
-    told = town.request(other, creating(NAMES[:300])).topics
+    told = cluster.request(other, creating(NAMES[:300])).topics
 
     assert [(one.name, one.error_code) for one in told] == [(name, 0) for name in NAMES[:300]]
 
@@ -89,7 +89,7 @@ def test_a_topic_with_very_many_partitions_is_split() -> None:
     ).topics
 
     assert [len(topic.partitions) for topic in told] == [2_500, 2_500, 1_000]
-    assert [one.partition for topic in told for one in topic.partitions] == list(range(6_000))
+    assert [partition.partition for topic in told for partition in topic.partitions] == list(range(6_000))
 
 
 def test_a_flood_of_short_requests_takes_turns() -> None:
@@ -142,5 +142,5 @@ def test_many_quotas_are_set_a_piece_in_each_turn_and_an_entity_that_is_named_tw
 
     assert max(after - before for before, after in pairwise(counts)) <= 500
     assert counts[-1] == 1_199
-    told = [(one.entity[1].entity_name, one.error_code) for one in client.take().entries]
+    told = [(entry.entity[1].entity_name, entry.error_code) for entry in client.take().entries]
     assert told == [("u0", ErrorCode.INVALID_REQUEST)] * 2 + [(f"u{n}", 0) for n in range(1, 1_200)]

@@ -164,7 +164,7 @@ def lived(seed, taken, short):
         crowd.lab.hold = lambda effect: False
         crowd.lab.release()
     logs = [crowd.broker.leader_of("t", index).log for index in (0, 1)]
-    stored = [(crowd.lab.files[one.file], one.written) for log in logs for one in log.segments]
+    stored = [(crowd.lab.files[segment.file], segment.written) for log in logs for segment in log.segments]
     return crowd.lab.sent, stored, len(crowd.broker.parked), crowd.broker.backlog.bytes
 
 

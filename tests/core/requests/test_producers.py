@@ -65,17 +65,17 @@ def test_a_full_disk_denies_new_blocks_with_an_error_that_is_tried_again() -> No
 
 
 def test_followers_describe_producers_too() -> None:
-    town = LabCluster(3)
-    assert town.run(10_000, lambda: town.ready)
+    cluster = LabCluster(3)
+    assert cluster.run(10_000, lambda: cluster.ready)
     request = creation("t")
     request.topics[0].replication_factor = 3
-    assert town.request(1, request).topics[0].error_code == 0
-    leader = town.labs[1].node.broker.metadata.image.topics["t"].partitions[0].leader
+    assert cluster.request(1, request).topics[0].error_code == 0
+    leader = cluster.labs[1].node.broker.metadata.image.topics["t"].partitions[0].leader
     data = batch(b"a", producer_id=7, producer_epoch=0, base_sequence=0)
-    assert produced(town.request(leader, production("t", data), 12)).error_code == 0
+    assert produced(cluster.request(leader, production("t", data), 12)).error_code == 0
 
     asked = DescribeProducersRequest(topics=(TopicRequest(name="t", partition_indexes=(0,)),))
-    told = [town.request(node, asked).topics[0].partitions[0].active_producers for node in town.labs]
+    told = [cluster.request(node, asked).topics[0].partitions[0].active_producers for node in cluster.labs]
 
     assert [[one.producer_id for one in active] for active in told] == [[7]] * 3
 

@@ -32,7 +32,7 @@ def renew(client, token):
 @pytest.mark.parametrize(("version", "mechanism"), [(1, SCRAM), (3, "SCRAM-SHA-512")])
 def test_a_token_logs_in_as_its_owner_also_after_a_restart(version, mechanism):
     client, token = created(version=version)
-    assert [one.hmac for one in client.request(ALL, version).tokens] == [token.hmac]
+    assert [token.hmac for token in client.request(ALL, version).tokens] == [token.hmac]
     files = client.lab.stop()
     assert principal(using(guarded(files=files), token, mechanism)) == "User:alice"
     assert not any(token.hmac in data for data in files.values())

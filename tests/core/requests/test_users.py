@@ -14,12 +14,14 @@ from tests.support.logins import SCRAM, USERS, guarded, log_in
 def alter(client, *upsertions, deleted=()):
     deletions = tuple(w.ScramCredentialDeletion(name=name, mechanism=code) for name, code in deleted)
     answer = client.request(w.AlterUserScramCredentialsRequest(upsertions=upsertions, deletions=deletions))
-    return [one.error_code for one in answer.results]
+    return [result.error_code for result in answer.results]
 
 
 def described(client, *names):
     answer = client.request(w.DescribeUserScramCredentialsRequest(users=tuple(w.UserName(name=one) for one in names)))
-    return {one.user: one.error_code or [it.iterations for it in one.credential_infos] for one in answer.results}
+    return {
+        result.user: result.error_code or [it.iterations for it in result.credential_infos] for result in answer.results
+    }
 
 
 def admin(**more):

@@ -33,21 +33,21 @@ def test_every_version_tells_everything_that_is_served(version: int) -> None:
     _, client = booted()
     answer = ask(client, version)
     assert answer.error_code == 0
-    assert [one.api_key for one in answer.api_keys] == sorted(CLIENT_APIS.keys() - {71, 72})
+    assert [api.api_key for api in answer.api_keys] == sorted(CLIENT_APIS.keys() - {71, 72})
 
 
 def test_what_is_advertised_is_served_and_declared() -> None:
     _, client = booted()
-    for one in ask(client, 4).api_keys:
-        low, high = served_range(one.api_key)
-        assert one.max_version == high <= APIS[one.api_key].highest
-        assert one.min_version == (0 if one.api_key == 0 else low)
+    for api in ask(client, 4).api_keys:
+        low, high = served_range(api.api_key)
+        assert api.max_version == high <= APIS[api.api_key].highest
+        assert api.min_version == (0 if api.api_key == 0 else low)
 
 
 def test_the_levels_of_features_are_told_the_quorums_own_too() -> None:
     _, client = booted()
     answer = ask(client, 4)
-    levels = {one.name: one.max_version_level for one in answer.finalized_features}
+    levels = {feature.name: feature.max_version_level for feature in answer.finalized_features}
     assert levels == {
         "group.version": 1,
         "share.version": 2,
@@ -58,25 +58,26 @@ def test_the_levels_of_features_are_told_the_quorums_own_too() -> None:
         "metadata.version": 25,
         level.FEATURE: level.NEWEST,
     }
-    assert set(levels) == {one.name for one in answer.supported_features}
+    assert set(levels) == {feature.name for feature in answer.supported_features}
 
 
 def test_what_is_passed_on_is_advertised_as_the_controller_has_it() -> None:
     """It may be older in the middle of a rolling upgrade."""
-    town = LabCluster(3)
-    assert town.run(10_000, lambda: town.ready)
-    other = next(node for node in town.labs if node != town.controller)
-    where = town.labs[other].node.broker.metadata.controller_address
-    link = town.labs[other].node.broker.links.links[LinkKey(LANE, where.host, where.port)]
+    cluster = LabCluster(3)
+    assert cluster.run(10_000, lambda: cluster.ready)
+    other = next(node for node in cluster.labs if node != cluster.controller)
+    where = cluster.labs[other].node.broker.metadata.controller_address
+    link = cluster.labs[other].node.broker.links.links[LinkKey(LANE, where.host, where.port)]
     del link.ranges[57]
     link.ranges |= {1: (4, 5), 19: (3, 6)}
 
     told = {
-        one.api_key: (one.min_version, one.max_version) for one in town.request(other, ApiVersionsRequest(), 0).api_keys
+        api.api_key: (api.min_version, api.max_version)
+        for api in cluster.request(other, ApiVersionsRequest(), 0).api_keys
     }
     assert (told[1][1], told[19]) == (served_range(1)[1], (3, 6))
     assert sorted(CLIENT_APIS) == sorted([*told, 57, 71, 72])
-    among = town.request(other, ApiVersionsRequest(), 0, among_nodes=True).api_keys
+    among = cluster.request(other, ApiVersionsRequest(), 0, among_nodes=True).api_keys
     assert {one.api_key: one.max_version for one in among}[19] == served_range(19)[1]
 
 
@@ -88,7 +89,7 @@ def test_an_unknown_version_is_answered_in_the_shape_of_version_0(version: int) 
     frame = lab.sent[client.conn].popleft()
     correlation, body = decode_response(18, 0, memoryview(frame)[4:])
     assert (correlation, body.error_code) == (7, ErrorCode.UNSUPPORTED_VERSION)
-    assert [(one.api_key, one.min_version, one.max_version) for one in body.api_keys] == [(18, 0, 5)]
+    assert [(api.api_key, api.min_version, api.max_version) for api in body.api_keys] == [(18, 0, 5)]
     assert not client.is_closed
     assert ask(client, 0).error_code == 0
 

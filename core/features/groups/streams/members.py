@@ -84,7 +84,7 @@ def _placement(metadata: StreamsGroupMemberMetadataValue) -> tuple[Any, ...]:
 
 def settle_shutdown(group: StreamsGroup) -> None:
     """Clear a member's request to shut down the whole application, once only static members that have left temporarily
-    remain. Otherwise those would be told to shut down again if they restarted before their sessions expire."""
+    remain. Otherwise those would have to shut down again if they restarted before their sessions expire."""
     if group.shutdown_by is not None and all(member.epoch == epochs.PAUSED for member in group.members.values()):
         group.shutdown_by = None
 

@@ -101,7 +101,7 @@ def test_a_member_leaves_in_every_version(version: int) -> None:
     sync(client, 3, joined)
     answer = leave(client, joined.member_id, version)
     assert answer.error_code == 0
-    assert [one.error_code for one in answer.members] == ([0] if version >= 3 else [])
+    assert [member.error_code for member in answer.members] == ([0] if version >= 3 else [])
     assert beat(client, joined) == ErrorCode.UNKNOWN_MEMBER_ID
 
 

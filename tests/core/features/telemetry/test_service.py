@@ -95,7 +95,7 @@ def test_series_instances_and_the_fields_of_a_push_are_bounded(monkeypatch):
 
 def test_the_apis_are_advertised_with_a_page_for_metrics_or_with_a_subscription():
     def advertised(client):
-        return {one.api_key for one in client.request(ApiVersionsRequest(), 2).api_keys} & {71, 72}
+        return {api.api_key for api in client.request(ApiVersionsRequest(), 2).api_keys} & {71, 72}
 
     _, client = booted()
     assert not advertised(client)

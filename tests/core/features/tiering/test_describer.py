@@ -75,30 +75,30 @@ def test_with_interval_0_nothing_is_described():
 
 
 def test_other_brokers_take_over_and_clear_away_what_the_first_one_left():
-    town = LabCluster(own=dict.fromkeys((1, 2, 3), STORE | DESCRIBING))
-    assert town.run(20_000, lambda: town.ready)
+    cluster = LabCluster(own=dict.fromkeys((1, 2, 3), STORE | DESCRIBING))
+    assert cluster.run(20_000, lambda: cluster.ready)
     request = creation("t", cleanup_policy="compact")
     request.topics[0].replication_factor = 3
-    town.request(1, request)
+    cluster.request(1, request)
 
     def write(word):
-        town.run(15_000)
-        leader = next(node for node, lab in town.labs.items() if lab.node.broker.local_leader("t", 0))
-        assert produced(town.request(leader, production("t", bytes(keyed(word))), 12)).error_code == 0
-        town.run(4 * ROUND_MS)
+        cluster.run(15_000)
+        leader = next(node for node, lab in cluster.labs.items() if lab.node.broker.local_leader("t", 0))
+        assert produced(cluster.request(leader, production("t", bytes(keyed(word))), 12)).error_code == 0
+        cluster.run(4 * ROUND_MS)
         return leader
 
     leader = write("a=1")
-    town.kill(leader)
+    cluster.kill(leader)
     write("b=2")
-    assert saved(town.objects) == "0:a=1 1:b=2"
-    assert len(names(town.objects, "copy")) == 1
+    assert saved(cluster.objects) == "0:a=1 1:b=2"
+    assert len(names(cluster.objects, "copy")) == 1
 
-    town.up(leader)
-    town.run(15_000)
-    town.kill(1)
-    town.run(15_000)
-    town.request(2, deletion("t"))
-    town.run(4 * ROUND_MS)
-    assert (lost(town.objects).image.topics, names(town.objects, "log")) == ({}, [])
-    assert len(names(town.objects, "cluster")) == 1
+    cluster.up(leader)
+    cluster.run(15_000)
+    cluster.kill(1)
+    cluster.run(15_000)
+    cluster.request(2, deletion("t"))
+    cluster.run(4 * ROUND_MS)
+    assert (lost(cluster.objects).image.topics, names(cluster.objects, "log")) == ({}, [])
+    assert len(names(cluster.objects, "cluster")) == 1

@@ -64,61 +64,63 @@ def test_the_janitor_keeps_older_manifests_if_the_newest_is_lost():
 
 
 def test_followers_keep_what_their_leader_has_uploaded_to_another_bucket():
-    town = TieredCluster()
-    old, followers = town.leader, town.followers
-    town.labs[old].objects = elsewhere = Objects()
-    town.fill(30)
-    assert [town.log(node).start for node in (old, *followers)] == [25, 0, 0]
-    assert [finding.nodes for finding in findings(*(town.labs[node] for node in followers))] == [[n] for n in followers]
+    cluster = TieredCluster()
+    old, followers = cluster.leader, cluster.followers
+    cluster.labs[old].objects = elsewhere = Objects()
+    cluster.fill(30)
+    assert [cluster.log(node).start for node in (old, *followers)] == [25, 0, 0]
+    assert [finding.nodes for finding in findings(*(cluster.labs[node] for node in followers))] == [
+        [n] for n in followers
+    ]
 
-    town.kill(old)
-    assert town.run(60_000, lambda: town.leader in followers)
-    assert town.read(town.leader) == list(map(value, range(30)))
-    town.objects.update(elsewhere)
-    town.run(3 * CHECK_MS)
-    assert [town.log(node).start for node in followers] == [25, 25]
+    cluster.kill(old)
+    assert cluster.run(60_000, lambda: cluster.leader in followers)
+    assert cluster.read(cluster.leader) == list(map(value, range(30)))
+    cluster.objects.update(elsewhere)
+    cluster.run(3 * CHECK_MS)
+    assert [cluster.log(node).start for node in followers] == [25, 25]
 
 
 @pytest.mark.parametrize("is_elected", [False, True])
 def test_a_short_log_is_emptied_only_after_its_records_were_read_from_the_bucket(is_elected):
-    town = TieredCluster(replicas=2, unclean_leader_election_enable="true")
-    old, (short,) = town.leader, town.followers
-    town.fill(3)
-    town.kill(short)
-    town.fill(30)
+    cluster = TieredCluster(replicas=2, unclean_leader_election_enable="true")
+    old, (short,) = cluster.leader, cluster.followers
+    cluster.fill(3)
+    cluster.kill(short)
+    cluster.fill(30)
     if is_elected:
-        town.kill(old)
-    town.up(short).objects = Objects()
-    assert town.run(400_000, lambda: town.state.leader == (short if is_elected else old))
-    town.run(10 * CHECK_MS)
-    assert (town.log(short).start, town.log(short).end, town.leader) == (0, 3, 0 if is_elected else old)
-    assert "bucket-unconfirmed" in [finding.kind.name for finding in findings(town.labs[short])]
+        cluster.kill(old)
+    cluster.up(short).objects = Objects()
+    assert cluster.run(400_000, lambda: cluster.state.leader == (short if is_elected else old))
+    cluster.run(10 * CHECK_MS)
+    assert (cluster.log(short).start, cluster.log(short).end, cluster.leader) == (0, 3, 0 if is_elected else old)
+    assert "bucket-unconfirmed" in [finding.kind.name for finding in findings(cluster.labs[short])]
 
-    town.labs[short].objects = town.objects
-    town.run(10 * CHECK_MS)
-    assert (town.log(short).start, town.leader) == (30, short if is_elected else old)
-    assert town.read(short)[:30] == list(map(value, range(30)))
+    cluster.labs[short].objects = cluster.objects
+    cluster.run(10 * CHECK_MS)
+    assert (cluster.log(short).start, cluster.leader) == (30, short if is_elected else old)
+    assert cluster.read(short)[:30] == list(map(value, range(30)))
 
 
 @pytest.mark.parametrize("restarts", [False, True])
 def test_a_damaged_log_is_emptied_only_after_its_records_were_read_from_the_bucket(restarts):
-    town = TieredCluster(replicas=2, local_retention_bytes="2000")
-    (node,) = town.followers
-    town.fill(32)
-    log = town.log(node)
+    cluster = TieredCluster(replicas=2, local_retention_bytes="2000")
+    (node,) = cluster.followers
+    cluster.fill(32)
+    log = cluster.log(node)
     first, files = log.start, [segment.file for segment in log.segments]
     assert 0 < first < log.tier.end
-    town.labs[node].objects = Objects()
-    town.labs[node].act(lambda now, out: log.quarantine("a test has damaged it", out))
-    town.run(2 * CHECK_MS)
+    cluster.labs[node].objects = Objects()
+    cluster.labs[node].act(lambda now, out: log.quarantine("a test has damaged it", out))
+    cluster.run(2 * CHECK_MS)
     if restarts:
-        town.up(node).objects = Objects()
-    town.run(20 * CHECK_MS)
-    assert town.log(node).quarantined
-    assert set(files) <= set(town.labs[node].files)
-    kept = [finding for finding in findings(town.labs[node]) if finding.kind.name == "bucket-unconfirmed"]
+        cluster.up(node).objects = Objects()
+    cluster.run(20 * CHECK_MS)
+    assert cluster.log(node).quarantined
+    assert set(files) <= set(cluster.labs[node].files)
+    kept = [finding for finding in findings(cluster.labs[node]) if finding.kind.name == "bucket-unconfirmed"]
     assert f"t:0 offsets {first} to 29" in kept[0].text
 
-    town.labs[node].objects = town.objects
-    town.settle()
-    assert town.read(node) == list(map(value, range(32)))
+    cluster.labs[node].objects = cluster.objects
+    cluster.settle()
+    assert cluster.read(node) == list(map(value, range(32)))

@@ -67,7 +67,7 @@ def test_a_fetch_of_many_uploaded_partitions_keeps_its_limit():
     lab.sleep(2 * CHECK_MS)
     for _ in range(3):
         asked = fetching("t", *[(index, 0) for index in range(10)], wait_ms=100, max_bytes=1000)
-        sizes = [len(one.records) for one in waited(lab, client, asked, 12).responses[0].partitions]
+        sizes = [len(partition.records) for partition in waited(lab, client, asked, 12).responses[0].partitions]
         assert 0 < sum(sizes) <= 1000
         lab.sleep(10)
 
@@ -85,7 +85,9 @@ def test_uploads_stop_at_an_open_transaction_and_its_abort_is_read_from_the_stor
     assert log_of(lab).start > 30
     for offset, aborted in ((0, []), (7, [(9, 7)]), (20, [(9, 7)]), (35, [])):
         data = read(lab, client, offset, isolation=1)
-        assert [(one.producer_id, one.first_offset) for one in data.aborted_transactions] == aborted
+        assert [
+            (transaction.producer_id, transaction.first_offset) for transaction in data.aborted_transactions
+        ] == aborted
 
 
 def test_a_share_group_gets_uploaded_records_once_without_the_aborted_ones_and_its_dead_letters_have_copies():
@@ -127,7 +129,7 @@ def test_a_missing_object_does_not_starve_the_other_partitions_of_a_share_sessio
 
     answers = [waited(lab, member.client, member.fetching(max_wait_ms=500)) for _ in range(2)]
 
-    assert [it for one in answers for it in delivered(one.responses[0].partitions[1])] == [b"v"]
+    assert [it for response in answers for it in delivered(response.responses[0].partitions[1])] == [b"v"]
 
 
 def mirrored():

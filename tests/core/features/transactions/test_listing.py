@@ -37,7 +37,7 @@ def test_a_step_reads_less_than_two_slices_however_many_requests_wait(shards: in
         lab.mono += 1
         lab.feed(ev.Woke())
     for client in clients:
-        assert sorted(one.transactional_id for one in client.take().transaction_states) == sorted([*NAMES, "x"])
+        assert sorted(state.transactional_id for state in client.take().transaction_states) == sorted([*NAMES, "x"])
 
 
 def test_an_id_that_changes_during_the_listing_is_listed_once() -> None:
@@ -49,7 +49,7 @@ def test_an_id_that_changes_during_the_listing_is_listed_once() -> None:
     for name in (NAMES[0], NAMES[-1]):
         assert Transactor(p.client, name).init() == 0
     lab.sleep(1)
-    assert sorted(one.transactional_id for one in client.take().transaction_states) == sorted([*NAMES, "x"])
+    assert sorted(state.transactional_id for state in client.take().transaction_states) == sorted([*NAMES, "x"])
 
 
 def test_a_shard_that_is_loaded_again_meanwhile_makes_the_client_ask_again() -> None:

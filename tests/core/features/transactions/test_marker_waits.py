@@ -16,22 +16,22 @@ def offset_in(reader: Client) -> int:
 
 def apart(v2: bool = False) -> tuple[LabCluster, Transactor]:
     """Node 1 coordinates a transaction with the offset 5 of a group that node 2 coordinates."""
-    town = LabCluster()
-    assert town.run(20_000, lambda: town.ready)
-    create_assigned(town, {TRANSACTIONS_TOPIC: (1, 3), OFFSETS_TOPIC: (2, 3), "t": (3,)})
-    p = Transactor(town.client(1), "x", v2, town)
-    assert (p.init(), p.offset(5, at=town.client(2))) == (0, 0)
-    return town, p
+    cluster = LabCluster()
+    assert cluster.run(20_000, lambda: cluster.ready)
+    create_assigned(cluster, {TRANSACTIONS_TOPIC: (1, 3), OFFSETS_TOPIC: (2, 3), "t": (3,)})
+    p = Transactor(cluster.client(1), "x", v2, cluster)
+    assert (p.init(), p.offset(5, at=cluster.client(2))) == (0, 0)
+    return cluster, p
 
 
 @pytest.mark.parametrize("v2", [False, True])
 def test_an_offset_fetch_waits_for_a_marker_from_another_node(v2: bool) -> None:
-    town, p = apart(v2)
-    town.cut.add((1, 2))
+    cluster, p = apart(v2)
+    cluster.cut.add((1, 2))
     assert p.end() == 0
-    reader = town.client(2)
+    reader = cluster.client(2)
     reader.send(offset_fetching("g", "t"), 9)
-    assert not town.run(20, reader.responses_waiting)
-    town.cut.clear()
-    assert town.run(COMMIT_WAIT_MS - 21, reader.responses_waiting)
+    assert not cluster.run(20, reader.responses_waiting)
+    cluster.cut.clear()
+    assert cluster.run(COMMIT_WAIT_MS - 21, reader.responses_waiting)
     assert offset_in(reader) == 5

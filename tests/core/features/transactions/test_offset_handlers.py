@@ -110,7 +110,7 @@ def test_the_last_written_offset_that_took_effect_wins_through_restatements(seed
             assert p.offset(offset, index) == 0
             offered[p][index] = offset
         assert [committed(p.client, "g", "t", at).committed_offset for at in (0, 1)] == expected
-    assert all(one.hosts[0].history.since.start > 0 for one in lab.node.broker.coordinators.values())
+    assert all(coordinator.hosts[0].history.since.start > 0 for coordinator in lab.node.broker.coordinators.values())
 
 
 def test_version_6_names_topics_by_id_and_an_unknown_group_by_its_own_code() -> None:
@@ -122,7 +122,7 @@ def test_version_6_names_topics_by_id_and_an_unknown_group_by_its_own_code() -> 
         request, _ = p.committing(5, **member)
         parts = request.topics[0].partitions
         request.topics = tuple(TxnOffsetCommitRequestTopic(topic_id=one, partitions=parts) for one in ids)
-        return [(bytes(one.topic_id), one.partitions[0].error_code) for one in p.request(request, 6).topics]
+        return [(bytes(topic.topic_id), topic.partitions[0].error_code) for topic in p.request(request, 6).topics]
 
     assert commit(known, generation_id=3) == [(known, E.GROUP_ID_NOT_FOUND)]
     assert p.offset(5, generation_id=3) == E.ILLEGAL_GENERATION

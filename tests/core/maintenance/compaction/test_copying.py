@@ -61,14 +61,14 @@ def test_a_tombstone_that_expired_at_the_leader_outlives_the_value_by_a_pass() -
 def test_a_replaced_tombstone_does_not_count_as_purged() -> None:
     log = Passes([keyed("a b=1", delete_horizon=5), keyed("a=2")])
     log.run()
-    assert [one.has_delete_horizon for one in log.headers] == [False, False]
+    assert [header.has_delete_horizon for header in log.headers] == [False, False]
 
 
 def test_a_live_producer_keeps_the_headers_that_recognise_its_retries() -> None:
     log = Passes([keyed("a=1", producer_id=7, producer_epoch=0, base_sequence=n) for n in range(8)], [keyed("a=2")])
     before = replayed(log)
     log.run(producers=before.table.encode(0))
-    assert [one.count for one in log.headers] == [0] * 6 + [1]
+    assert [header.count for header in log.headers] == [0] * 6 + [1]
     assert replayed(log).by_id == before.by_id
     log.run()
     assert len(log.headers) == 2

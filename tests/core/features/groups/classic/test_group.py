@@ -13,8 +13,8 @@ def member(name: str, *protocols: str, instance: str | None = None) -> GroupMemb
 
 def group(*members: GroupMember) -> Group:
     made = Group("g", 0, 8, CoordinatorMemory(1 << 20))
-    for one in members:
-        made.add(one, "consumer")
+    for member in members:
+        made.add(member, "consumer")
     return made
 
 

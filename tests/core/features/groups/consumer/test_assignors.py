@@ -34,17 +34,19 @@ def test_every_partition_goes_to_one_subscriber_in_balance_and_stays_there(name)
         racks = rng.choice([None, lambda _: tuple(sorted(rng.sample("xyz", rng.randint(0, 2))))])
         topics, members = shapes(racks, **{it: rng.randint(1, 9) for it in "abcd"}), []
         for _ in range(5):
-            members = [one for one in members if rng.random() < 0.8]
+            members = [member for member in members if rng.random() < 0.8]
             members += fresh(rng.choice(["abcd", rng.sample("abcde", 2)]), racks=rng.choice("xyz"))
             members = after(members, targets := ASSIGNORS[name](members, topics))
 
-            wanted = [it for it in topics.values() if any(it.name in one.topics for one in members)]
+            wanted = [it for it in topics.values() if any(it.name in member.topics for member in members)]
             assert sorted(chain(*targets)) == [(it.id, at) for it in wanted for at in range(it.partitions)]
-            for one in members:
-                for topic_id, _ in one.target:
+            for member in members:
+                for topic_id, _ in member.target:
                     rivals = [it for it in members if topic_id.decode() in it.topics]
-                    loads = [sum(name == "uniform" or at == topic_id for at, _ in it.target) for it in (one, *rivals)]
-                    assert one in rivals and loads[0] - min(loads) < 2
+                    loads = [
+                        sum(name == "uniform" or at == topic_id for at, _ in it.target) for it in (member, *rivals)
+                    ]
+                    assert member in rivals and loads[0] - min(loads) < 2
             assert moved(members, ASSIGNORS[name](members, topics)) == 0
 
 
@@ -65,7 +67,7 @@ def test_members_that_join_one_by_one_get_partitions_with_a_replica_in_their_rac
         members += fresh("t", racks=rack)
         members = after(members, ASSIGNORS[name](members, topics))
 
-    assert [[one.rack in racks(at) for _, at in one.target] for one in members] == [[True] * 4] * 3
+    assert [[member.rack in racks(at) for _, at in member.target] for member in members] == [[True] * 4] * 3
 
 
 def test_range_begins_with_kafkas_ranges_and_keeps_topics_co_partitioned():

@@ -64,43 +64,43 @@ class Travelling:
     """A `Scene` in a cluster of three nodes.  Each request takes a new connection to the coordinator."""
 
     def __init__(self):
-        self.town, self.client = ready_cluster(3, **consumers.SETTINGS), self
-        self.names = {bytes(self.town.request(1, creation("t", 4)).topics[0].topic_id): "t"}
-        self.town.request(1, coordinating("g", 4))
-        self.town.run(1_000)
+        self.cluster, self.client = ready_cluster(3, **consumers.SETTINGS), self
+        self.names = {bytes(self.cluster.request(1, creation("t", 4)).topics[0].topic_id): "t"}
+        self.cluster.request(1, coordinating("g", 4))
+        self.cluster.run(1_000)
 
     @property
     def node(self):
-        return next(node for node, lab in self.town.labs.items() if GROUPS.of(lab.node.broker).hosts)
+        return next(node for node, lab in self.cluster.labs.items() if GROUPS.of(lab.node.broker).hosts)
 
     def request(self, body, version):
-        return self.town.request(self.node, body, version)
+        return self.cluster.request(self.node, body, version)
 
     def elect_another(self):
         node = self.node
-        self.town.stop(node)
-        assert self.town.run(30_000, lambda: self.town.labs[node].halted is not None)
-        self.town.kill(node)
-        self.town.run(1_000)
+        self.cluster.stop(node)
+        assert self.cluster.run(30_000, lambda: self.cluster.labs[node].halted is not None)
+        self.cluster.kill(node)
+        self.cluster.run(1_000)
 
 
 def test_a_heartbeat_from_before_a_fail_over_and_back_frees_no_partition():
     scene = Travelling()
-    town, home = scene.town, scene.node
-    first, second, old = Consumer(scene, "a"), Consumer(scene, "b"), town.client(home)
+    cluster, home = scene.cluster, scene.node
+    first, second, old = Consumer(scene, "a"), Consumer(scene, "b"), cluster.client(home)
     delayed = first.heartbeat_request()
-    town.cut = {pair for node in town.labs for pair in ((home, node), (node, home))}
-    town.run(20_000)
-    town.cut.clear()
-    town.disconnect(home)
-    town.run(10_000)
+    cluster.cut = {pair for node in cluster.labs for pair in ((home, node), (node, home))}
+    cluster.run(20_000)
+    cluster.cut.clear()
+    cluster.disconnect(home)
+    cluster.run(10_000)
     assert scene.node != home
     assert first.beat() == second.beat() == ErrorCode.NONE
     scene.elect_another()
     assert scene.node == home
 
     old.send(delayed, 1)
-    town.run(100)
+    cluster.run(100)
     second.poll()
 
     assert (first.numbers, second.numbers) == ([0, 1, 2, 3], [])

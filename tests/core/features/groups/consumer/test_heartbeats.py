@@ -114,7 +114,7 @@ def test_any_heartbeat_is_answered_and_leaves_the_group_as_its_rows_say(seed):
         group, again = scene.group, ConsumerGroup("g", 1)
         for key, data in scene.shard.ledger.records["g"].items():
             apply_record(again, key, data)
-        held = [place for one in group.members.values() for place in (*one.assigned, *one.revoking)]
+        held = [place for member in group.members.values() for place in (*member.assigned, *member.revoking)]
         assert sorted(held) == sorted(group.owners)
         assert DURABLE(group) == DURABLE(again)
         assert all(Timer(SESSION, "g", member_id) in scene.shard.timers for member_id in group.members)

@@ -14,7 +14,7 @@ from tests.support.exchanges import commit, committed
 def classic_pair(scene, **more):
     members = [ClassicConsumer(scene, **more), ClassicConsumer(scene, **more)]
     scene.settle(*members, rounds=8)
-    assert [len(one.owned) for one in members] == [2, 2]
+    assert [len(member.owned) for member in members] == [2, 2]
     return members
 
 

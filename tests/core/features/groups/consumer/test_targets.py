@@ -10,7 +10,10 @@ def test_members_that_join_within_the_assignment_interval_share_one_assignment()
     scene.lab.sleep(1_000)
     scene.settle(*members)
 
-    assert ([len(one.owned) for one in members], scene.history_texts().count(events.GENERATION)) == ([1, 1, 1, 1], 2)
+    assert ([len(member.owned) for member in members], scene.history_texts().count(events.GENERATION)) == (
+        [1, 1, 1, 1],
+        2,
+    )
 
 
 def test_an_empty_group_has_equal_epochs_and_a_restart_begins_no_epoch():

@@ -58,16 +58,16 @@ def test_a_delete_horizon_is_cleared_so_that_followers_keep_their_logs():
 def test_a_follower_that_cuts_an_uncommitted_filler_keeps_its_log():
     mirror = ScriptedMirror(3)
     mirror.append(0, source_batch(0, 1))
-    town, old = mirror.cluster, mirror.leader
-    state = town.labs[old].node.broker.local_leader("copy", 0)
+    cluster, old = mirror.cluster, mirror.leader
+    state = cluster.labs[old].node.broker.local_leader("copy", 0)
     behind, ahead = [node for node in state.replicas if node != old]
-    town.cut.add((old, behind))
+    cluster.cut.add((old, behind))
     assert mirror.append(2, source_batch(9), timeout_ms=100).error_code == ErrorCode.REQUEST_TIMED_OUT
     assert (mirror.log(behind).end, mirror.log(ahead).end) == (2, 10)
-    town.kill(old)
+    cluster.kill(old)
     assert mirror.leader == behind
-    assert town.run(5_000, lambda: town.labs[ahead].noted("log of a replica cut"))
-    assert not town.labs[ahead].noted("log of a replica reset")
+    assert cluster.run(5_000, lambda: cluster.labs[ahead].noted("log of a replica cut"))
+    assert not cluster.labs[ahead].noted("log of a replica reset")
     assert (mirror.log(ahead).start, mirror.log(ahead).end) == (0, 2)
 
 

@@ -19,7 +19,7 @@ def new_producer(mirror):
 def aborted(mirror):
     data = mirror.fetch(0, isolation=1)
     assert data.last_stable_offset == data.high_watermark
-    return [(one.producer_id, one.first_offset) for one in data.aborted_transactions]
+    return [(transaction.producer_id, transaction.first_offset) for transaction in data.aborted_transactions]
 
 
 def test_a_promotion_aborts_what_is_open_with_the_copied_epochs_and_opens_the_topic():
@@ -70,12 +70,12 @@ def test_the_cluster_completes_a_promotion_whose_leader_crashes(after_ms):
     own = new_producer(mirror)
     mirror.attach()
     mirror.append(0, *[in_transaction(n, producer=own + n) for n in range(50)])
-    town, old = mirror.cluster, mirror.leader
-    town.client(old).send(w.AlterMirrorsRequest(topics=(w.MirrorChange(name=TOPIC, operation=w.PROMOTE),)))
-    assert town.run(1000, lambda: mirror.log(old).mirrored[0] == ErrorCode.LEADER_NOT_AVAILABLE)
-    town.run(after_ms)
-    town.kill(old)
-    assert town.run(60_000, lambda: not any(mirror.log(node).mirrored for node in town.labs))
+    cluster, old = mirror.cluster, mirror.leader
+    cluster.client(old).send(w.AlterMirrorsRequest(topics=(w.MirrorChange(name=TOPIC, operation=w.PROMOTE),)))
+    assert cluster.run(1000, lambda: mirror.log(old).mirrored[0] == ErrorCode.LEADER_NOT_AVAILABLE)
+    cluster.run(after_ms)
+    cluster.kill(old)
+    assert cluster.run(60_000, lambda: not any(mirror.log(node).mirrored for node in cluster.labs))
     assert len(aborted(mirror)) == 50
     mine = mirror.produce(batch(b"mine", producer_id=own, producer_epoch=0, base_sequence=0))
     assert (mine.error_code, mine.base_offset) == (0, mirror.log().end - 1)
@@ -84,14 +84,14 @@ def test_the_cluster_completes_a_promotion_whose_leader_crashes(after_ms):
 def test_a_log_is_not_sealed_while_a_replica_in_sync_may_have_more_batches():
     mirror = ScriptedMirror(3, replica_lag_time_max_ms="5000")
     mirror.append(0, source_batch(0))
-    town, leader = mirror.cluster, mirror.leader
-    silent = next(node for node in mirror.followers if node != town.controller)
-    town.cut |= {(silent, node) for node in town.labs}
+    cluster, leader = mirror.cluster, mirror.leader
+    silent = next(node for node in mirror.followers if node != cluster.controller)
+    cluster.cut |= {(silent, node) for node in cluster.labs}
     mirror.request(w.AlterMirrorsRequest(topics=(w.MirrorChange(name=TOPIC, operation=w.PROMOTE),)), leader)
-    town.run(1000)
+    cluster.run(1000)
     assert mirror.described().state == w.PROMOTING
     assert mirror.produce(batch(b"early")).error_code == ErrorCode.LEADER_NOT_AVAILABLE
-    assert town.run(30_000, lambda: not mirror.log(leader).mirrored)
+    assert cluster.run(30_000, lambda: not mirror.log(leader).mirrored)
 
 
 def test_an_operator_cannot_end_a_copied_transaction():

@@ -21,10 +21,10 @@ from tests.support.two_clusters import TwoClusters, contents, ready_cluster
 
 @pytest.fixture
 def two():
-    towns = TwoClusters(ready_cluster(boot_id="one boot"))
-    create(towns.old, "t", 2, retention_ms="-1")
-    write(towns, b"a", b"b")
-    return towns
+    clusters = TwoClusters(ready_cluster(boot_id="one boot"))
+    create(clusters.old, "t", 2, retention_ms="-1")
+    write(clusters, b"a", b"b")
+    return clusters
 
 
 def write(two, *values, name="t", index=0):

@@ -12,13 +12,13 @@ from tests.support.two_clusters import TwoClusters, ready_cluster
 
 @pytest.fixture
 def two():
-    towns = TwoClusters(*(ready_cluster(group_initial_rebalance_delay_ms="0") for _ in "ab"))
-    create(towns.old, "t", 2, retention_ms="-1")
-    produce(towns.old, "t", batch(b"a", b"b"))
-    exchanges.find(towns.old, "g")
-    towns.mirror(groups=NameChoice(excluded=["*"]))
-    towns.catch_up()
-    return towns
+    clusters = TwoClusters(*(ready_cluster(group_initial_rebalance_delay_ms="0") for _ in "ab"))
+    create(clusters.old, "t", 2, retention_ms="-1")
+    produce(clusters.old, "t", batch(b"a", b"b"))
+    exchanges.find(clusters.old, "g")
+    clusters.mirror(groups=NameChoice(excluded=["*"]))
+    clusters.catch_up()
+    return clusters
 
 
 def is_open(two, name="t"):
@@ -42,8 +42,8 @@ def test_a_planned_promotion_copies_the_groups_opens_the_topics_and_ends_the_mir
 def test_a_group_with_members_on_both_sides_is_named_and_keeps_its_offsets(two):
     exchanges.find(two.new, "g")
     two.run(500)
-    for town, offset in ((two.source, 2), (two.target, 1)):
-        client = town.client(1)
+    for cluster, offset in ((two.source, 2), (two.target, 1)):
+        client = cluster.client(1)
         member, generation = exchanges.join_alone(client, "g")
         assert exchanges.commit(client, "g", "t", offset, generation=generation, member=member) == 0
 

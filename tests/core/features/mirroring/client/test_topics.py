@@ -13,10 +13,10 @@ def tiered_source(**target_settings):
     return two
 
 
-def values(town, count):
+def values(cluster, count):
     found = []
     while len(found) < count:
-        records = fetched_records(fetched(town.request(1, fetching("t", (0, len(found)), wait_ms=500), 12)))
+        records = fetched_records(fetched(cluster.request(1, fetching("t", (0, len(found)), wait_ms=500), 12)))
         assert records
         found += [record.value for record in records]
     return found
