@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from odradek.sim.testing.stage import Launch
 from odradek.sim.testing.traced.probe import why_impossible
 from odradek.sim.testing.virtual.escapes import trusted
-from odradek.sim.testing.virtual.programs import PYTHON, is_python
+from odradek.sim.testing.virtual.programs import PYTHON
 from odradek.sim.testing.virtual.threads import SimulatedProcess
 
 PYTHON_VARIABLES: Final = {"PYTHONUNBUFFERED": "1", "PYTHONDONTWRITEBYTECODE": "1"}
@@ -45,11 +45,24 @@ def command_for(process: SimulatedProcess, words: list[str], launch: Launch) -> 
     if os.path.dirname(program) == os.path.dirname(sys.executable):  # It finds the modules that the scenario finds.
         folders = [folder for folder in sys.path if not folder.startswith(_python_libraries())]
         environment["PYTHONPATH"] = os.pathsep.join(filter(None, [environment.get("PYTHONPATH"), *folders]))
-    if not os.access(program, os.X_OK) and is_python(words, directory):
-        return Command([sys.executable, program, *words[1:]], environment, directory)
-    if not os.access(program, os.X_OK):
-        raise PermissionError(f"the command {words[0]!r} is not executable: use `chmod +x`, or name its interpreter")
-    return Command([program, *words[1:]], environment, directory)
+    return Command([*_with_interpreter(program), *words[1:]], environment, directory)
+
+
+def _with_interpreter(program: str) -> list[str]:
+    """Return the words that start a program. A Python script runs with the simulator's interpreter, unless it is
+    executable and names the path of another one."""
+    with open(program, "rb") as file:
+        first_line = file.readline(256)
+    is_executable = os.access(program, os.X_OK)
+    if first_line.startswith(b"#!"):
+        has_crlf = first_line.endswith(b"\r\n")
+        if b"python" in first_line and (has_crlf or not is_executable or b"/env " in first_line):
+            return [sys.executable, program]
+        if has_crlf:
+            raise ValueError(f"the script {program} has CRLF line endings, with which Linux cannot start it: use LF")
+    if not is_executable:
+        raise PermissionError(f"{program} is not executable: use `chmod +x`, or name its interpreter")
+    return [program]
 
 
 def _python_libraries() -> tuple[str, ...]:

@@ -5,9 +5,12 @@ import signal
 from typing import Final
 
 from odradek.sim.testing.virtual.escapes import PYTHON
+from odradek.sim.testing.virtual.threads import SECOND
 from odradek.sim.testing.virtual.watching import COLOUR_CODE
 
 KEPT_BYTES: Final = 16_384
+RELATED_NS: Final = 5 * SECOND
+"""Output after such a silence replaces the earlier output, which concerned an error that the program has survived."""
 PYTHON_TRACEBACK: Final = "Traceback (most recent call last):\n"
 PYTHON_FRAME: Final = re.compile(r'File "(.+)", line (\d+)')
 ERROR_LINE: Final = re.compile(
@@ -21,9 +24,12 @@ class ErrorOutput:
 
     def __init__(self) -> None:
         self._bytes = b""
+        self._written_at = 0
 
-    def add(self, data: bytes) -> None:
-        self._bytes = (self._bytes + data)[-KEPT_BYTES:]
+    def add(self, data: bytes, now: int) -> None:
+        earlier = self._bytes if now - self._written_at < RELATED_NS else b""
+        self._bytes = (earlier + data)[-KEPT_BYTES:]
+        self._written_at = now
 
     def describe(self, exit_code: int) -> str:
         """Return one line on a failure. A negative `exit_code` is the signal that has ended the program."""

@@ -23,11 +23,10 @@ from odradek.sim.testing.traced.channels import Channels
 from odradek.sim.testing.traced.commands import Command
 from odradek.sim.testing.traced.endings import ErrorOutput
 from odradek.sim.testing.traced.loading import HEAP_ADDRESS, prepare_program
-from odradek.sim.testing.traced.memory import NOW, READ_NS, READS_LEFT, WALL_OFFSET
+from odradek.sim.testing.traced.memory import NOW, WALL_OFFSET
 from odradek.sim.testing.traced.ptrace import CALL_BEGINS, EXECUTED, BadAddress, Memory, ProcessTree, ThreadEnded
 from odradek.sim.testing.traced.threads import (
     ANY_FILE,
-    BUSY_TURNS_MAX,
     ERESTARTSYS,
     LOCAL_FILES,
     NEVER,
@@ -47,10 +46,6 @@ from odradek.sim.testing.virtual.watching import Watcher
 FIRST_ID: Final = 5_000_000
 """Simulated ids of processes and threads lie above all real ones, so neither can be mistaken for the other."""
 THREADS_MAX: Final = 2000
-STOPS_PER_TURN: Final = 100
-CLOCK_READS_PER_TURN: Final = 5000
-SPINNING_DIVISOR: Final = 20
-"""The turns of a thread that spins are shorter by this factor."""
 AHEAD_NS_MAX: Final = MS
 """Reading the clock takes time, so a life gets ahead of the world. With this lead it waits for the world."""
 PR_SET_CHILD_SUBREAPER: Final = 36
@@ -92,7 +87,6 @@ class TracedLife:
         self._actions: list[Callable[[], object]] = []
         self._due = NEVER
         """The time of the world at which the life runs next."""
-        self._stops_left = 0
         self._exit_code: int | None = None
         self._log: int | None = None
         self.world.soon(partial(self._start, command))  # The world's thread must start it, in order to trace it.
@@ -223,6 +217,7 @@ class TracedLife:
             self.network.escapes.record(f"{self.name} could not be traced any further: {error}")
             return
         finally:
+            self.network.escapes.traced_caller = None
             self._watcher.end_turn()
         if self._exit_code is not None:
             self.simulated.end()
@@ -249,10 +244,8 @@ class TracedLife:
         return min([thread.deadline for thread in self._waiting.values()], default=NEVER)
 
     def _give_turn(self, thread: Thread) -> None:
-        divisor = SPINNING_DIVISOR if thread.busy_turns > BUSY_TURNS_MAX else 1
-        self._stops_left = STOPS_PER_TURN // divisor
-        thread.clock[READS_LEFT] = CLOCK_READS_PER_TURN // divisor
-        thread.clock[NOW] += READ_NS
+        self.network.escapes.traced_caller = thread
+        thread.begin_turn()
         try:
             thread.deadline, thread.keys = next(thread.steps)
         except ThreadEnded as ended:
@@ -280,8 +273,8 @@ class TracedLife:
                 self._executed(thread)
                 continue
             thread.load_registers()
-            self._stops_left -= 1
-            if self._stops_left < 0:
+            thread.stops_left -= 1
+            if thread.stops_left < 0 or thread.file_calls_left < 0:
                 yield thread.give_way()
             if stop != CALL_BEGINS:
                 signal_number = self._signal_to_deliver(thread, stop)

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Final
 from odradek.core.types import MS
 from odradek.sim.testing.traced.calls.table import CONDITIONS, HANDLERS
 from odradek.sim.testing.traced.loading import HEAP_ADDRESS
-from odradek.sim.testing.traced.memory import NOW, WALL_OFFSET
+from odradek.sim.testing.traced.memory import NOW, READ_NS, READS_LEFT, WALL_OFFSET
 from odradek.sim.testing.traced.ptrace import Memory, Tracee, read_file
 from odradek.sim.testing.virtual.threads import SECOND
 
@@ -42,6 +42,13 @@ LOCAL_FILES: Final = "local files"
 SIGNALS: Final = "signals"
 """The key that changes when a signal is sent, or a process starts a program or ends."""
 
+STOPS_PER_TURN: Final = 100
+CLOCK_READS_PER_TURN: Final = 5000
+SPINNING_DIVISOR: Final = 20
+"""The turns of a thread that spins are shorter by this factor."""
+FILE_CALLS_PER_TURN: Final = 5000
+FILE_CALLS_NS: Final = 100 * MS
+"""The delay of a thread that has used up `FILE_CALLS_PER_TURN`."""
 SHORT_WAIT_NS: Final = 100_000
 """A thread whose waits are shorter than this still counts as busy."""
 BUSY_TURNS_MAX: Final = 20
@@ -123,6 +130,9 @@ class Thread(Tracee):
         """The blocked signals during a call that has its own mask, such as `ppoll`."""
         self.id_address = 0
         """The futex that is cleared when the thread ends, and for which `pthread_join` waits."""
+        self.stops_left = 0
+        self.file_calls_left = 0
+        """What remains of the budgets of its turn. When one is used up, it must let other threads run."""
         self.busy_turns = 0
         """How many turns in a row it has ended without a real wait."""
         self.idle_timeouts = 0
@@ -138,9 +148,12 @@ class Thread(Tracee):
             return f"the thread {name!r} of {program}"
         return "a thread that has ended"
 
+    def describe(self, what: str) -> str:
+        return f"{self.life.name} {what}, in {self}"
+
     def escape(self, what: str) -> None:
         """End the run, because this thread has done something that cannot be simulated."""
-        self.life.network.escapes.record(f"{self.life.name} {what}, in {self}")
+        self.life.network.escapes.record(self.describe(what))
 
     # Files -------------------------------------------------------------------------------------------------------
 
@@ -199,8 +212,24 @@ class Thread(Tracee):
         self.idle_timeouts += 1
         return deadline + min(MS << min(self.idle_timeouts - 1, 10), DELAY_NS_MAX) - MS
 
+    def begin_turn(self) -> None:
+        divisor = SPINNING_DIVISOR if self.busy_turns > BUSY_TURNS_MAX else 1
+        self.stops_left = STOPS_PER_TURN // divisor
+        self.file_calls_left = FILE_CALLS_PER_TURN
+        self.clock[READS_LEFT] = CLOCK_READS_PER_TURN // divisor
+        self.clock[NOW] += READ_NS
+
+    def count_file_call(self) -> None:
+        """Charge the present stop, which opens, reads or closes a plain file, to a budget of its own. The number of
+        such calls depends on caches like `__pycache__`, and should not decide when a turn ends."""
+        self.stops_left += 1
+        self.file_calls_left -= 1
+        self.busy_turns = 0
+
     def give_way(self) -> Wait:
         """Return the wait with which a busy thread lets others run. The delay of one that spins grows."""
+        if self.file_calls_left < 0:
+            return self.clock[NOW] + FILE_CALLS_NS, ()
         self.busy_turns += 1
         if self.busy_turns <= BUSY_TURNS_MAX:
             return self.clock[NOW] + YIELD_NS, ()

@@ -14,9 +14,9 @@ from typing import Final
 
 from odradek.sim.testing.traced.ptrace import Tracee, read_file
 from odradek.sim.testing.traced.threads import Thread
-from odradek.sim.testing.virtual import escapes
 from odradek.sim.testing.virtual.threads import WATCH_S, real_lock, scheduler, start_real_thread
 
+STUCK_S_MAX: Final = 20.0
 STATE_FIELD: Final = 0
 TIME_FIELDS: Final = slice(11, 13)
 """The positions of the user time and the system time in /proc/ID/stat, counted after the thread's name."""
@@ -49,12 +49,12 @@ def _watch() -> None:
             if processor_s_before is not None:
                 stuck_s += WATCH_S if sleeps else processor_s - processor_s_before
             processor_s_before = processor_s
-            if stuck_s >= escapes.HELD_S_MAX:
+            if stuck_s >= STUCK_S_MAX:
                 _end(thread, sleeps)
 
 
 def _end(thread: Thread, sleeps: bool) -> None:
-    duration = f"for {escapes.HELD_S_MAX:g} real seconds"
+    duration = f"for {STUCK_S_MAX:g} real seconds"
     if sleeps:
         thread.escape(f"was blocked {duration} in the system call {thread.call_name}, outside of simulated time")
     else:

@@ -10,7 +10,7 @@ import traceback
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from types import FrameType
-from typing import Any, Final
+from typing import Any, Final, Protocol
 
 from odradek.sim.testing.virtual.threads import Scheduler, SimulatedThread, scheduler
 
@@ -36,6 +36,11 @@ class Escaped(BaseException):
     `Exception`, so that a retry loop does not catch it."""
 
 
+class Caller(Protocol):
+    def describe(self, what: str) -> str:
+        """Return a sentence that says which process and thread did this."""
+
+
 class Escapes:
     """This class watches one run for escapes: uses of real sockets, processes or threads by the simulated
     application."""
@@ -44,6 +49,8 @@ class Escapes:
         self.found = ""
         """The description of the first escape."""
         self.warnings: dict[str, None] = {}
+        self.traced_caller: Caller | None = None
+        """The thread of a traced program whose turn it is."""
         self._warned_at: set[str] = set()
         self._free_descriptor = 0
         sys.addaudithook(self._audit)
@@ -57,6 +64,8 @@ class Escapes:
     def describe(self, what: str, frame: FrameType | None = None) -> str:
         """Return a sentence that says which process did this, and at which line."""
         active = Scheduler.active
+        if self.traced_caller is not None:
+            return self.traced_caller.describe(what)
         who = active.current.process.name if active and active.current else "the application"
         return f"{who} {what}, at {application_line(frame)}"
 

@@ -327,6 +327,12 @@ class SimulatedSocket:
         if how != socket.SHUT_RD and isinstance(peer, SimulatedSocket):
             peer._peer_shut_down(self._bytes_sent)
 
+    def let_server_close(self) -> None:
+        """End a connection to a server that cannot notice `shutdown`, as a real one would at the end of the stream."""
+        conn = self._conn
+        if conn is not None and not self._is_server and not isinstance(conn.pipes[True].to, SimulatedSocket | None):
+            conn.close(by_server=False)
+
     def close(self) -> None:
         self._close_pending = True
         if self._io_refs == 0:

@@ -6,8 +6,9 @@ A service sees the real files, except those that describe the machine (machine.p
 import fcntl
 import os
 import re
+import stat
 from collections.abc import Callable
-from errno import EACCES, EAGAIN, ENOENT
+from errno import EACCES, EAGAIN, ENOENT, ENXIO
 from termios import FIONBIO, FIONREAD
 from typing import Final
 
@@ -37,7 +38,7 @@ def open_file(thread: Thread, address: Word, flags: int, mode: int) -> Outcome:
 
 @handles("openat")
 def openat(thread: Thread, directory: int, address: Word, flags: int, mode: int) -> Outcome:
-    thread.busy_turns = 0
+    thread.count_file_call()
     path = thread.memory.read(address, PATH_BYTES_MAX).partition(b"\0")[0]
     is_read_only = flags & os.O_ACCMODE == os.O_RDONLY
     start = f"/proc/{thread.tid}/cwd" if directory == AT_FDCWD else f"/proc/{thread.tid}/fd/{directory}"
@@ -45,6 +46,8 @@ def openat(thread: Thread, directory: int, address: Word, flags: int, mode: int)
     if is_read_only and (bundle := thread.life.network.authority.substitute(absolute)):
         return thread.call("openat", directory, os.fsencode(bundle), flags, mode)
     if not path.startswith((b"/proc/", b"/sys/", b"/etc/", b"/dev/")):
+        if not flags & (os.O_NONBLOCK | os.O_RDWR | os.O_PATH) and (inode := _inode_of_named_pipe(absolute)):
+            return _open_named_pipe(thread, inode, directory, address, flags)
         if not is_read_only:
             _warn_of_shared_file(thread, absolute)
         return None
@@ -63,6 +66,25 @@ def openat(thread: Thread, directory: int, address: Word, flags: int, mode: int)
     return None
 
 
+def _inode_of_named_pipe(path: str) -> int | None:
+    try:
+        status = os.stat(path)
+    except OSError:
+        return None
+    return status.st_ino if stat.S_ISFIFO(status.st_mode) else None
+
+
+def _open_named_pipe(thread: Thread, inode: int, directory: int, address: int, flags: int) -> Waiting:
+    """A writer waits until the pipe has a reader. A reader goes on at once, and waits for a writer when it reads."""
+    while (descriptor := thread.call("openat", directory, address, flags | os.O_NONBLOCK)) == -ENXIO:
+        if thread.is_interrupted():
+            return -ERESTARTSYS
+        yield thread.clock[NOW] + LOCK_RETRY_NS, (inode,)
+    thread.call("fcntl", descriptor, fcntl.F_SETFL, flags)
+    thread.life.file_changed(inode)
+    return descriptor
+
+
 def _warn_of_shared_file(thread: Thread, path: str) -> None:
     name = os.path.realpath(path)
     if not name.startswith(os.path.realpath(thread.life.simulated.home)):
@@ -73,7 +95,9 @@ def _warn_of_shared_file(thread: Thread, path: str) -> None:
 def close(thread: Thread, descriptor: int) -> Outcome:
     file = thread.file(descriptor)
     thread.process.files.pop(descriptor, None)
-    if file.kind is not Kind.PLAIN:
+    if file.kind is Kind.PLAIN:
+        thread.count_file_call()
+    else:
         thread.life.file_changed(file.key)
     if file.channel is None:
         return None

@@ -27,7 +27,7 @@ HARMLESS: Final = """
     fremovexattr dup pipe pipe2 socketpair eventfd eventfd2 signalfd signalfd4 epoll_create epoll_create1 memfd_create
     inotify_init inotify_init1 set_robust_list get_robust_list getuid geteuid getgid getegid getgroups getresuid
     getresgid setuid setgid setreuid setregid setresuid setresgid setfsuid setfsgid setgroups capget capset getrlimit
-    setrlimit sched_get_priority_min sched_get_priority_max shmget shmat shmdt shmctl personality
+    setrlimit sched_get_priority_min sched_get_priority_max shmat shmdt shmctl personality
 """
 """The calls that the kernel performs without a stop, because they neither wait nor wake a thread."""
 

@@ -10,6 +10,7 @@ from typing import Final
 from odradek.sim.testing.traced.calls.table import Word, handles
 from odradek.sim.testing.traced.loading import HEAP_ADDRESS, HEAP_BYTES
 from odradek.sim.testing.traced.memory import NOW
+from odradek.sim.testing.traced.ptrace import libc
 from odradek.sim.testing.traced.threads import Thread
 from odradek.sim.testing.virtual.clocks import BOOT_NS, WALL_NS
 from odradek.sim.testing.virtual.threads import SECOND
@@ -20,6 +21,9 @@ RANDOM_BYTES_MAX: Final = 1 << 25
 NAME_BYTES: Final = 65
 """The size of each field of `utsname`."""
 USAGE_BYTES: Final = 144
+IPC_PRIVATE: Final = 0
+IPC_CREATE_NEW: Final = 0o3000
+IPC_RMID: Final = 0
 TICK_NS: Final = SECOND // 100
 MEMORY_INFO: Final = {"MemTotal": MEMORY_BYTES, "MemFree": FREE_BYTES, "MemAvailable": FREE_BYTES} | dict.fromkeys(
     ("Buffers", "Cached", "Active", "Inactive", "Shmem", "SwapTotal", "SwapFree"), 0
@@ -74,6 +78,15 @@ def brk(thread: Thread, end: Word) -> int:
     if thread.process.heap_end < end <= HEAP_ADDRESS + HEAP_BYTES:
         thread.process.heap_end = end
     return thread.process.heap_end
+
+
+@handles("shmget")
+def shmget(thread: Thread, key: int, size: Word, flags: int) -> int:
+    """System V memory outlasts its processes, so a segment that a life has created is removed when the life ends."""
+    segment = thread.call("shmget")
+    if segment >= 0 and (key == IPC_PRIVATE or flags & IPC_CREATE_NEW == IPC_CREATE_NEW):
+        thread.life.simulated.at_exit(lambda: libc.shmctl(segment, IPC_RMID, None))
+    return segment
 
 
 @handles("sched_getaffinity")

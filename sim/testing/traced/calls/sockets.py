@@ -12,6 +12,7 @@ from _socket import AF_INET, AF_INET6, AF_UNIX, SOCK_DGRAM, SOCK_STREAM, SOL_SOC
 from select import POLLIN
 from typing import Final
 
+from odradek.core.types import MS
 from odradek.sim.testing.traced.calls.polling import until_ready
 from odradek.sim.testing.traced.calls.table import MayWait, Outcome, Word, handles
 from odradek.sim.testing.traced.channels import NETLINK, Channel, Socket, Stream
@@ -21,6 +22,8 @@ from odradek.sim.testing.virtual.network import Endpoint
 from odradek.sim.testing.virtual.sockets import SimulatedSocket, State
 
 TYPE_MASK: Final = 15
+LAST_RESPONSE_NS: Final = 100 * MS
+"""The time for which a broker or a database can still respond to a client that has shut down its sending."""
 MAPPED_PREFIX: Final = bytes(10) + b"\xff\xff"
 """How an IPv6 socket shows an IPv4 address."""
 OPTION_BYTES_MAX: Final = 256
@@ -131,8 +134,9 @@ def _connect_unix(thread: Thread, name: bytes) -> int | None:
 def bind(thread: Thread, descriptor: int, address: Word, length: int) -> Outcome:
     socket = _socket_of(thread, descriptor)
     if socket is None:
-        thread.life.unix_addresses.add(_unix_address(thread, address, length))
-        return None
+        if (result := thread.call("bind")) == 0:
+            thread.life.unix_addresses.add(_unix_address(thread, address, length))
+        return result
     if local := read_address(thread, address):
         is_exclusive = isinstance(socket, Stream) and (SOL_SOCKET, _socket.SO_REUSEPORT) not in socket.options
         if is_exclusive and any(other.family == socket.family for other in _listeners(thread, local.port)):
@@ -204,6 +208,8 @@ def shutdown(thread: Thread, descriptor: int, how: int) -> Outcome:
     else:
         socket.has_shut_down |= how != _socket.SHUT_RD
         socket.simulated.shutdown(how)
+        if socket.has_shut_down:
+            thread.life.world.after(LAST_RESPONSE_NS, "", socket.simulated.let_server_close)
     return 0
 
 

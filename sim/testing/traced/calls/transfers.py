@@ -141,7 +141,7 @@ def _may_block(thread: Thread, transfer: Transfer) -> bool:
 def _read(thread: Thread, transfer: Transfer) -> Outcome:
     file = thread.file(transfer.descriptor)
     if file.kind is Kind.PLAIN:
-        thread.busy_turns = 0  # A thread that reads files is working, not spinning.
+        thread.count_file_call()
         return None
     if file.kind is Kind.RANDOM:
         size = max(0, min(transfer.size, TRANSFER_BYTES_MAX))
@@ -213,7 +213,7 @@ def _write(thread: Thread, transfer: Transfer) -> Outcome:
     if file.channel is not None:
         return _send(thread, file.channel, transfer)
     if transfer.descriptor == STANDARD_ERROR:
-        thread.life.error_output.add(_gather(thread, transfer.buffers, KEPT_BYTES))
+        thread.life.error_output.add(_gather(thread, transfer.buffers, KEPT_BYTES), thread.life.world.now)
     if file.kind in (Kind.PLAIN, Kind.RANDOM):
         return None
     if transfer.peer:  # A datagram for a named Unix socket, such as that of syslog, would leave the simulation.
