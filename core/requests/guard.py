@@ -24,7 +24,7 @@ from odradek.core.security.authorizer import right
 from odradek.core.security.rights import Need, Without
 from odradek.core.types import NO_EPOCH, NO_OFFSET, NO_TOPIC_ID, Now
 from odradek.core.wire.keys import ApiKey
-from odradek.core.wire.refusal import Answered, add_refused, entries, lists_of, refusal
+from odradek.core.wire.refusal import ListPair, add_refused, entries, lists_of, refusal
 from odradek.core.wire.registry import APIS
 
 PRODUCE: Final = int(ApiKey.PRODUCE)
@@ -124,7 +124,7 @@ def _entries(need: Need, broker: Broker, call: Call, out: Out) -> Any:
     body = call.body
     list_fields = _list_of(call)
     entries_by_code: dict[int, list[Any]] = {}
-    precedence = Precedence(broker, call, getattr(body, list_fields.asked))
+    precedence = Precedence(broker, call, getattr(body, list_fields.request_list))
     for entry in precedence.entries:
         code = 0
         if need.when is None or need.when.holds(body, entry):
@@ -148,15 +148,15 @@ def _entries(need: Need, broker: Broker, call: Call, out: Out) -> Any:
     if need.without is Without.ALL_ENTRIES:
         entries_by_code[ErrorCode.OPERATION_NOT_ATTEMPTED], allowed = allowed, []
 
-    setattr(body, list_fields.asked, tuple(allowed))
+    setattr(body, list_fields.request_list, tuple(allowed))
     call.response_hooks += (partial(_add_denied, need, list_fields, entries_by_code),)
     return None if allowed else APIS[call.api_key].response()
 
 
-_LISTS: Final[dict[tuple[int, int], Answered]] = {}
+_LISTS: Final[dict[tuple[int, int], ListPair]] = {}
 
 
-def _list_of(call: Call) -> Answered:
+def _list_of(call: Call) -> ListPair:
     key = (call.api_key, call.version)
     if key not in _LISTS:
         (_LISTS[key],) = lists_of(call.body, call.version)
@@ -164,7 +164,7 @@ def _list_of(call: Call) -> Answered:
 
 
 def _add_denied(
-    need: Need, list_fields: Answered, denied: dict[int, list[Any]], call: Call, response: Any, out: Out
+    need: Need, list_fields: ListPair, denied: dict[int, list[Any]], call: Call, response: Any, out: Out
 ) -> None:
     for code, denied_entries in denied.items():
         add_refused(

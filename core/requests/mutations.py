@@ -19,7 +19,7 @@ from odradek.core.requests.declaration import PartitionQuota
 from odradek.core.requests.forward import DecidedSession, EnvelopeSession
 from odradek.core.security.quota import MUTATION_RATE
 from odradek.core.types import Now
-from odradek.core.wire.refusal import Answered, add_refused, lists_of
+from odradek.core.wire.refusal import ListPair, add_refused, lists_of
 
 EXCEEDED: Final = f"The quota {MUTATION_RATE} is used up: try again after the throttle time."
 
@@ -41,7 +41,7 @@ def _charge(broker: Broker, call: Call, quota: PartitionQuota, allowance: Allowa
     (list_fields,) = lists_of(call.body, call.version)
     served, refused = [], []
     charged: dict[str, int] = {}
-    for entry in getattr(call.body, list_fields.asked):
+    for entry in getattr(call.body, list_fields.request_list):
         name, count = changed_partitions(broker, quota, entry)
         if count and allowance.paid_until > now.mono and call.version >= quota.rejects_since:
             refused.append(entry)
@@ -51,7 +51,7 @@ def _charge(broker: Broker, call: Call, quota: PartitionQuota, allowance: Allowa
             allowance.charge(count, now.mono)
             charged[name] = charged.get(name, 0) + count
     call.body = copy(call.body)  # The request may be forwarded later, if this node does not stay the controller.
-    setattr(call.body, list_fields.asked, tuple(served))
+    setattr(call.body, list_fields.request_list, tuple(served))
     call.response_hooks += (partial(_settle, allowance, list_fields, charged, refused),)
 
 
@@ -101,7 +101,7 @@ def _if_valid(broker: Broker, count: int) -> int:
 
 def _settle(
     allowance: Allowance,
-    list_fields: Answered,
+    list_fields: ListPair,
     charged: dict[str, int],
     refused: list[Any],
     call: Call,
@@ -109,7 +109,9 @@ def _settle(
     out: Out,
 ) -> None:
     """Refund the topics that failed, and add the throttled topics and the throttle time to the response."""
-    failed = sum(charged.pop(result.name, 0) for result in getattr(response, list_fields.told) if result.error_code)
+    failed = sum(
+        charged.pop(result.name, 0) for result in getattr(response, list_fields.response_list) if result.error_code
+    )
     allowance.paid_until -= int(failed * allowance.price)
     add_refused(response, list_fields, refused, call.version, ErrorCode.THROTTLING_QUOTA_EXCEEDED, EXCEEDED)
     response.throttle_time_ms = delay_ms(allowance.paid_until, call.received)

@@ -29,7 +29,7 @@ from odradek.core.security.quota import entity_of
 from odradek.core.types import Now
 from odradek.core.wire.frames import decode_response, payload
 from odradek.core.wire.keys import ApiKey
-from odradek.core.wire.refusal import Answered, lists_of, refusal
+from odradek.core.wire.refusal import ListPair, lists_of, refusal
 
 PIECE_WORK: Final = 7_500
 """A long request is split into short ones, called pieces. This is the most work that one piece may take, in units of
@@ -47,7 +47,7 @@ def in_pieces(api: Api, entry_work: int, handler: Handler) -> Handler:
     return partial(_serve, api, entry_work, handler)
 
 
-_LISTS: Final[dict[tuple[int, int], list[Answered]]] = {}
+_LISTS: Final[dict[tuple[int, int], list[ListPair]]] = {}
 
 
 def _serve(declared: Api, entry_work: int, handler: Handler, broker: Broker, call: Call, now: Now, out: Out) -> None:
@@ -63,9 +63,9 @@ def _serve(declared: Api, entry_work: int, handler: Handler, broker: Broker, cal
         handler(broker, call, now, out)
         return
     list_fields = _LISTS[api][0]
-    entries = getattr(call.body, list_fields.asked)
+    entries = getattr(call.body, list_fields.request_list)
     inner = list_fields.inner
-    count = len(entries) if inner is None else sum([1 + len(getattr(entry, inner.asked)) for entry in entries])
+    count = len(entries) if inner is None else sum([1 + len(getattr(entry, inner.request_list)) for entry in entries])
     work = count * entry_work
     turns.begin(now)
     if work <= PIECE_WORK and turns.left > 0:
@@ -106,7 +106,7 @@ class PiecewiseCall:
         api: Api,
         entry_work: int,
         handler: Handler,
-        list_fields: Answered,
+        list_fields: ListPair,
         split: bool,
     ) -> None:
         self.broker = broker
@@ -121,7 +121,7 @@ class PiecewiseCall:
         waits for the scheduler, and is then served whole."""
         self.entries: deque[list[Any]] | None = None
         """The entries that are not served yet, grouped by the resource that they name. None before the grouping."""
-        self.spliced = SplicedResponse(call, list_fields.told)
+        self.spliced = SplicedResponse(call, list_fields.response_list)
         self.piece: Call | None = None
         """The short request, cut from the client's long one, that the handler is serving now; None if there is none."""
         self.last: Any = None
@@ -141,7 +141,7 @@ class PiecewiseCall:
             return True
         if self.entries is None:
             self.entries = _grouped(
-                getattr(call.body, self.list_fields.asked), self.list_fields, call.api_key, self.entry_work
+                getattr(call.body, self.list_fields.request_list), self.list_fields, call.api_key, self.entry_work
             )
             broker.scheduler.left -= len(self.entries)
             return False
@@ -151,7 +151,7 @@ class PiecewiseCall:
             return True
         broker.scheduler.left -= PIECE_WORK
         body = copy(call.body)
-        setattr(body, self.list_fields.asked, self._next_entries(self.entries))
+        setattr(body, self.list_fields.request_list, self._next_entries(self.entries))
         piece = Call(
             PieceSession(self), call.api_key, call.version, call.correlation_id, call.client_id, body, 0, now.mono
         )
@@ -173,7 +173,7 @@ class PiecewiseCall:
 
     def _weight(self, entry: Any) -> int:
         if self.list_fields.inner is not None:
-            return 1 + len(getattr(entry, self.list_fields.inner.asked))
+            return 1 + len(getattr(entry, self.list_fields.inner.request_list))
         quota = self.api.quota
         if not isinstance(quota, PartitionQuota):
             return 1
@@ -229,12 +229,12 @@ class PieceSession(Session):
         self.whole.call.session.close(out)
 
 
-def _grouped(entries: Sequence[Any], list_fields: Answered, key: int, entry_work: int) -> deque[list[Any]]:
+def _grouped(entries: Sequence[Any], list_fields: ListPair, key: int, entry_work: int) -> deque[list[Any]]:
     """Group the entries of a long request by the resource that they name, so that a group is never split between the
     short requests (pieces) that the handler gets. A group keeps at most two entries, which is enough for the handler to
     reject duplicates. A topic with more partitions than fit into one piece becomes several entries."""
     if list_fields.inner is not None:
-        field, inner_max = list_fields.inner.asked, PIECE_WORK // entry_work
+        field, inner_max = list_fields.inner.request_list, PIECE_WORK // entry_work
         parts: deque[list[Any]] = deque()
         if key == ApiKey.DESCRIBE_PRODUCERS:
             # As in its handler: a partition that is named many times makes the response no larger.

@@ -14,75 +14,75 @@ from odradek.core.wire.registry import APIS
 from odradek.core.wire.schema import Field, shape
 
 
-class Answered(NamedTuple):
+class ListPair(NamedTuple):
     """This pairs a list of a request with the list of the response that has one entry for each of its entries."""
 
-    asked: str
+    request_list: str
     """The dotted path of the list in the request."""
-    told: str
+    response_list: str
     """The name of the list in the response."""
     keys: str
     """The fields that are copied from a request's entry to the response's entry to identify it, separated by spaces.
     Each is `name`, or `request_name>response_name` if the names differ. A request entry that is a plain value, such as
     a group id, is copied into the first field named."""
-    inner: "Answered | None" = None
+    inner: "ListPair | None" = None
     """The pairing of a list inside each entry, such as the partitions of a topic."""
 
 
-_PARTITIONS: Final = Answered("partitions", "partitions", "partition_index")
-_INDEXES: Final = Answered("partition_indexes", "partitions", "partition_index")
-_TOPICS: Final = (Answered("topics", "topics", "name", _PARTITIONS),)
+_PARTITIONS: Final = ListPair("partitions", "partitions", "partition_index")
+_INDEXES: Final = ListPair("partition_indexes", "partitions", "partition_index")
+_TOPICS: Final = (ListPair("topics", "topics", "name", _PARTITIONS),)
 _RESOURCE: Final = "resource_type resource_name"
-_ADDED: Final = _PARTITIONS._replace(told="results_by_partition")
-_ELECTED: Final = Answered("partitions", "partition_result", "partition_id")
-_PRODUCED: Final = Answered("partition_data", "partition_responses", "index")
-_GROUP_IDS: Final = (Answered("group_ids", "groups", "group_id"),)
-_SHARE_PARTITIONS: Final = (Answered("topics", "results", "topic_id", _PARTITIONS._replace(keys="partition")),)
+_ADDED: Final = _PARTITIONS._replace(response_list="results_by_partition")
+_ELECTED: Final = ListPair("partitions", "partition_result", "partition_id")
+_PRODUCED: Final = ListPair("partition_data", "partition_responses", "index")
+_GROUP_IDS: Final = (ListPair("group_ids", "groups", "group_id"),)
+_SHARE_PARTITIONS: Final = (ListPair("topics", "results", "topic_id", _PARTITIONS._replace(keys="partition")),)
 
-LISTS: Final[dict[int, tuple[Answered, ...]]] = {
-    ApiKey.PRODUCE: (Answered("topic_data", "responses", "name topic_id", _PRODUCED),),
+LISTS: Final[dict[int, tuple[ListPair, ...]]] = {
+    ApiKey.PRODUCE: (ListPair("topic_data", "responses", "name topic_id", _PRODUCED),),
     ApiKey.FETCH: (
-        Answered("topics", "responses", "topic topic_id", _PARTITIONS._replace(keys="partition>partition_index")),
+        ListPair("topics", "responses", "topic topic_id", _PARTITIONS._replace(keys="partition>partition_index")),
     ),
     ApiKey.LIST_OFFSETS: _TOPICS,
-    ApiKey.METADATA: (Answered("topics", "topics", "name topic_id"),),
-    ApiKey.OFFSET_COMMIT: (Answered("topics", "topics", "name topic_id", _PARTITIONS),),
-    ApiKey.OFFSET_FETCH: (Answered("topics", "topics", "name", _INDEXES), Answered("groups", "groups", "group_id")),
-    ApiKey.FIND_COORDINATOR: (Answered("coordinator_keys", "coordinators", "key"),),
-    ApiKey.DESCRIBE_GROUPS: (Answered("groups", "groups", "group_id"),),
-    ApiKey.CREATE_TOPICS: (Answered("topics", "topics", "name"),),
+    ApiKey.METADATA: (ListPair("topics", "topics", "name topic_id"),),
+    ApiKey.OFFSET_COMMIT: (ListPair("topics", "topics", "name topic_id", _PARTITIONS),),
+    ApiKey.OFFSET_FETCH: (ListPair("topics", "topics", "name", _INDEXES), ListPair("groups", "groups", "group_id")),
+    ApiKey.FIND_COORDINATOR: (ListPair("coordinator_keys", "coordinators", "key"),),
+    ApiKey.DESCRIBE_GROUPS: (ListPair("groups", "groups", "group_id"),),
+    ApiKey.CREATE_TOPICS: (ListPair("topics", "topics", "name"),),
     ApiKey.DELETE_TOPICS: (
-        Answered("topics", "responses", "name topic_id"),
-        Answered("topic_names", "responses", "name"),
+        ListPair("topics", "responses", "name topic_id"),
+        ListPair("topic_names", "responses", "name"),
     ),
     ApiKey.DELETE_RECORDS: _TOPICS,
-    ApiKey.OFFSET_FOR_LEADER_EPOCH: (Answered("topics", "topics", "topic", _PARTITIONS._replace(keys="partition")),),
-    ApiKey.ADD_PARTITIONS_TO_TXN: (Answered("v3_and_below_topics", "results_by_topic_v3_and_below", "name", _ADDED),),
+    ApiKey.OFFSET_FOR_LEADER_EPOCH: (ListPair("topics", "topics", "topic", _PARTITIONS._replace(keys="partition")),),
+    ApiKey.ADD_PARTITIONS_TO_TXN: (ListPair("v3_and_below_topics", "results_by_topic_v3_and_below", "name", _ADDED),),
     ApiKey.WRITE_TXN_MARKERS: (
-        Answered("markers", "markers", "producer_id", Answered("topics", "topics", "name", _INDEXES)),
+        ListPair("markers", "markers", "producer_id", ListPair("topics", "topics", "name", _INDEXES)),
     ),
-    ApiKey.TXN_OFFSET_COMMIT: (Answered("topics", "topics", "name topic_id", _PARTITIONS),),
-    ApiKey.CREATE_ACLS: (Answered("creations", "results", ""),),
-    ApiKey.DELETE_ACLS: (Answered("filters", "filter_results", ""),),
-    ApiKey.DESCRIBE_CONFIGS: (Answered("resources", "results", _RESOURCE),),
-    ApiKey.ALTER_CONFIGS: (Answered("resources", "responses", _RESOURCE),),
-    ApiKey.ALTER_REPLICA_LOG_DIRS: (Answered("dirs.topics", "results", "name>topic_name", _PARTITIONS),),
-    ApiKey.CREATE_PARTITIONS: (Answered("topics", "results", "name"),),
-    ApiKey.DELETE_GROUPS: (Answered("groups_names", "results", "group_id"),),
-    ApiKey.ELECT_LEADERS: (Answered("topic_partitions", "replica_election_results", "topic", _ELECTED),),
-    ApiKey.INCREMENTAL_ALTER_CONFIGS: (Answered("resources", "responses", _RESOURCE),),
-    ApiKey.ALTER_PARTITION_REASSIGNMENTS: (Answered("topics", "responses", "name", _PARTITIONS),),
+    ApiKey.TXN_OFFSET_COMMIT: (ListPair("topics", "topics", "name topic_id", _PARTITIONS),),
+    ApiKey.CREATE_ACLS: (ListPair("creations", "results", ""),),
+    ApiKey.DELETE_ACLS: (ListPair("filters", "filter_results", ""),),
+    ApiKey.DESCRIBE_CONFIGS: (ListPair("resources", "results", _RESOURCE),),
+    ApiKey.ALTER_CONFIGS: (ListPair("resources", "responses", _RESOURCE),),
+    ApiKey.ALTER_REPLICA_LOG_DIRS: (ListPair("dirs.topics", "results", "name>topic_name", _PARTITIONS),),
+    ApiKey.CREATE_PARTITIONS: (ListPair("topics", "results", "name"),),
+    ApiKey.DELETE_GROUPS: (ListPair("groups_names", "results", "group_id"),),
+    ApiKey.ELECT_LEADERS: (ListPair("topic_partitions", "replica_election_results", "topic", _ELECTED),),
+    ApiKey.INCREMENTAL_ALTER_CONFIGS: (ListPair("resources", "responses", _RESOURCE),),
+    ApiKey.ALTER_PARTITION_REASSIGNMENTS: (ListPair("topics", "responses", "name", _PARTITIONS),),
     ApiKey.OFFSET_DELETE: _TOPICS,
     ApiKey.ALTER_CLIENT_QUOTAS: (
-        Answered("entries", "entries", "", Answered("entity", "entity", "entity_type entity_name")),
+        ListPair("entries", "entries", "", ListPair("entity", "entity", "entity_type entity_name")),
     ),
-    ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS: (Answered("users", "results", "name>user"),),
+    ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS: (ListPair("users", "results", "name>user"),),
     ApiKey.ALTER_USER_SCRAM_CREDENTIALS: (
-        Answered("deletions", "results", "name>user"),
-        Answered("upsertions", "results", "name>user"),
+        ListPair("deletions", "results", "name>user"),
+        ListPair("upsertions", "results", "name>user"),
     ),
-    ApiKey.DESCRIBE_PRODUCERS: (Answered("topics", "topics", "name", _INDEXES),),
-    ApiKey.DESCRIBE_TRANSACTIONS: (Answered("transactional_ids", "transaction_states", "transactional_id"),),
+    ApiKey.DESCRIBE_PRODUCERS: (ListPair("topics", "topics", "name", _INDEXES),),
+    ApiKey.DESCRIBE_TRANSACTIONS: (ListPair("transactional_ids", "transaction_states", "transactional_id"),),
     ApiKey.CONSUMER_GROUP_DESCRIBE: _GROUP_IDS,
     ApiKey.SHARE_GROUP_DESCRIBE: _GROUP_IDS,
     ApiKey.STREAMS_GROUP_DESCRIBE: _GROUP_IDS,
@@ -91,14 +91,14 @@ LISTS: Final[dict[int, tuple[Answered, ...]]] = {
     ApiKey.WRITE_SHARE_GROUP_STATE: _SHARE_PARTITIONS,
     ApiKey.DELETE_SHARE_GROUP_STATE: _SHARE_PARTITIONS,
     ApiKey.READ_SHARE_GROUP_STATE_SUMMARY: _SHARE_PARTITIONS,
-    ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS: (Answered("groups", "groups", "group_id"),),
-    ApiKey.ALTER_SHARE_GROUP_OFFSETS: (Answered("topics", "responses", "topic_name", _PARTITIONS),),
-    ApiKey.DELETE_SHARE_GROUP_OFFSETS: (Answered("topics", "responses", "topic_name"),),
-    ApiKey.DESCRIBE_TOPIC_PARTITIONS: (Answered("topics", "topics", "name"),),
-    ApiKey.ALTER_MIRRORS: (Answered("topics", "topics", "name"),),
-    ApiKey.RESTORE_TOPICS: (Answered("topics", "topics", "name"),),
+    ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS: (ListPair("groups", "groups", "group_id"),),
+    ApiKey.ALTER_SHARE_GROUP_OFFSETS: (ListPair("topics", "responses", "topic_name", _PARTITIONS),),
+    ApiKey.DELETE_SHARE_GROUP_OFFSETS: (ListPair("topics", "responses", "topic_name"),),
+    ApiKey.DESCRIBE_TOPIC_PARTITIONS: (ListPair("topics", "topics", "name"),),
+    ApiKey.ALTER_MIRRORS: (ListPair("topics", "topics", "name"),),
+    ApiKey.RESTORE_TOPICS: (ListPair("topics", "topics", "name"),),
     ApiKey.APPEND_MIRRORS: _TOPICS,
-    ApiKey.DESCRIBE_SHARE_WAITS: (Answered("topics", "topics", "name", _INDEXES),),
+    ApiKey.DESCRIBE_SHARE_WAITS: (ListPair("topics", "topics", "name", _INDEXES),),
 }
 """The lists of each API that are answered entry by entry.  The responses of the other APIs have one error code at
 their top.  This is a property of the messages, so clients and the simulator use it too."""
@@ -117,14 +117,16 @@ def refusal(request: Any, version: int, code: int, message: str | None = None) -
     kind = APIS[request.__wire__.key].response
     response = kind(**_blank_values(kind, version, code, message))
     for list_pair in lists_of(request, version):
-        add_refused(response, list_pair, entries(request, list_pair.asked), version, code, message)
+        add_refused(response, list_pair, entries(request, list_pair.request_list), version, code, message)
     return response
 
 
-def lists_of(request: Any, version: int) -> list[Answered]:
+def lists_of(request: Any, version: int) -> list[ListPair]:
     """Return the lists in this version of a request for which the response has one result per entry."""
     lists = LISTS.get(request.__wire__.key, ())
-    return [list_pair for list_pair in lists if _field(request, list_pair.asked.partition(".")[0]).carried(version)]
+    return [
+        list_pair for list_pair in lists if _field(request, list_pair.request_list.partition(".")[0]).carried(version)
+    ]
 
 
 def entries(message: Any, path: str) -> list[Any]:
@@ -136,17 +138,17 @@ def entries(message: Any, path: str) -> list[Any]:
 
 
 def add_refused(
-    response: Any, list_pair: Answered, request_entries: Iterable[Any], version: int, code: int, message: str | None
+    response: Any, list_pair: ListPair, request_entries: Iterable[Any], version: int, code: int, message: str | None
 ) -> None:
     """Append to a response an error result for each of the given entries of the request."""
     refusals = map(_refuser(response, list_pair, version, code, message), request_entries)
-    setattr(response, list_pair.told, (*getattr(response, list_pair.told), *refusals))
+    setattr(response, list_pair.response_list, (*getattr(response, list_pair.response_list), *refusals))
 
 
-def _refuser(holder: Any, mapping: Answered, version: int, code: int, message: str | None) -> Callable[[Any], Any]:
+def _refuser(holder: Any, mapping: ListPair, version: int, code: int, message: str | None) -> Callable[[Any], Any]:
     """Return a function that builds the error entry of the response for an entry of the request. The schema is read
     once, however long the lists are."""
-    kind, inner = _field(holder, mapping.told).of, mapping.inner
+    kind, inner = _field(holder, mapping.response_list).of, mapping.inner
     targets = [(key.partition(">")[0], _field(kind, key.rpartition(">")[2])) for key in mapping.keys.split()]
     keys = [(source, target.name, target.is_nullable(version)) for source, target in targets]
     values = _blank_values(kind, version, code, message)
@@ -159,7 +161,9 @@ def _refuser(holder: Any, mapping: Answered, version: int, code: int, message: s
             if value is not None or nullable:
                 setattr(result, name, value)
         if nested is not None:
-            setattr(result, nested[0].told, tuple(map(nested[1], getattr(entry, nested[0].asked) or ())))
+            setattr(
+                result, nested[0].response_list, tuple(map(nested[1], getattr(entry, nested[0].request_list) or ()))
+            )
         return result
 
     return refuse

@@ -17,7 +17,7 @@ from odradek.core.wire.commits import (
     OffsetFetchResponsePartitions,
     OffsetFetchResponseTopics,
 )
-from odradek.core.wire.refusal import Answered, add_refused, entries, lists_of, refusal
+from odradek.core.wire.refusal import ListPair, add_refused, entries, lists_of, refusal
 from odradek.io.faults.fault import WITH_PARTITIONS, WITH_TOPICS, Fault
 
 PRODUCE, FETCH, METADATA, OFFSET_FETCH, OFFSET_DELETE = 0, 1, 3, 9, 47
@@ -59,7 +59,7 @@ def reject(broker: Broker, call: Call, fault: Fault, out: Out) -> bool:
     affected, rest = _split_entries(broker, body, layout, fault)
     if not affected:  # It names no topic, so no entry can carry the error.
         return True
-    setattr(body, layout.asked, tuple(rest))
+    setattr(body, layout.request_list, tuple(rest))
     if call.api_key == FETCH:
         body.max_wait_ms = 0
     call.response_hooks += (partial(_add_rejected, layout, affected, code),)
@@ -100,11 +100,11 @@ def _group_refused(group: OffsetFetchRequestGroup, code: ErrorCode) -> OffsetFet
     return OffsetFetchResponseGroup(group_id=group.group_id, topics=topics)
 
 
-def _split_entries(broker: Broker, body: Any, layout: Answered, fault: Fault) -> tuple[list[Any], list[Any]]:
+def _split_entries(broker: Broker, body: Any, layout: ListPair, fault: Fault) -> tuple[list[Any], list[Any]]:
     """Split the topic entries of a request into those that the fault applies to, and the others."""
     affected: list[Any] = []
     rest: list[Any] = []
-    for entry in entries(body, layout.asked):
+    for entry in entries(body, layout.request_list):
         if fault.topic not in (None, _name(broker, entry)):
             rest.append(entry)
         elif fault.partition is None or layout.inner is None:
@@ -113,14 +113,14 @@ def _split_entries(broker: Broker, body: Any, layout: Answered, fault: Fault) ->
             inner = layout.inner
             field = inner.keys.partition(">")[0]
             for side in (affected, rest):
-                partitions = entries(entry, inner.asked)
+                partitions = entries(entry, inner.request_list)
                 if partitions := [
                     partition
                     for partition in partitions
                     if (getattr(partition, field, partition) == fault.partition) == (side is affected)
                 ]:
                     side.append(copy(entry))
-                    setattr(side[-1], inner.asked, tuple(partitions))
+                    setattr(side[-1], inner.request_list, tuple(partitions))
     return affected, rest
 
 
@@ -131,16 +131,16 @@ def _name(broker: Broker, entry: Any) -> str:
     return by_id.name if by_id else str(getattr(entry, "name", None) or getattr(entry, "topic", ""))
 
 
-def _add_rejected(layout: Answered, affected: list[Any], code: ErrorCode, call: Call, response: Any, out: Out) -> None:
+def _add_rejected(layout: ListPair, affected: list[Any], code: ErrorCode, call: Call, response: Any, out: Out) -> None:
     """Add the rejected entries to the response, and merge entries of the same topic: clients expect each topic once."""
     add_refused(response, layout, affected, call.version, code, MESSAGE)
     if layout.inner is None:
         return
-    inner = layout.inner.told
+    inner = layout.inner.response_list
     topics: dict[object, Any] = {}
-    for entry in getattr(response, layout.told):
+    for entry in getattr(response, layout.response_list):
         name, *ids = (getattr(entry, key) for key in layout.keys.split())
         first = topics.setdefault(ids[0] if ids and any(ids[0]) else name, entry)
         if first is not entry:
             setattr(first, inner, (*getattr(first, inner), *getattr(entry, inner)))
-    setattr(response, layout.told, tuple(topics.values()))
+    setattr(response, layout.response_list, tuple(topics.values()))

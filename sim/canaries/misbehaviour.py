@@ -62,7 +62,7 @@ BEAT: Final = "request.generation_id != group.generation:\n        raise Refused
 MISBEHAVIOUR_CANARIES: Final = (
     _stranger("A1", "one API has no guard", RIGHTS, GUARD, "    if not needs:", "    if not needs or api.key == 46:"),
     _stranger("A2", "a denied entry is served too", "RefusalChangesNothing", GUARD,
-              "    setattr(body, list_fields.asked, tuple(allowed))\n", "    allowed = True\n"),
+              "    setattr(body, list_fields.request_list, tuple(allowed))\n", "    allowed = True\n"),
     _no_reader("A3", "only the first right of an API is checked", RIGHTS, GUARD,
                "    for need in needs:", "    for need in needs[:1]:"),
     _no_node("A4", "Fetch and DescribeCluster have no guard", RIGHTS, GUARD,

@@ -48,7 +48,7 @@ class SharePartitionsFeature(Feature["Shares"]):
     def totals(self, broker: Broker) -> Iterable[Total]:
         shares = self.if_loaded(broker)
         if shares is not None:
-            used = max(shares.memory_budget.used, shares.coordinator_room.used)
+            used = max(shares.memory_budget.used, shares.coordinator_memory.used)
             yield total_of("limits.shares.bytes", used, broker.limits)
 
 

@@ -58,7 +58,7 @@ class Shares:
         "_settings_for",
         "acknowledged",
         "broker",
-        "coordinator_room",
+        "coordinator_memory",
         "delivered",
         "expired",
         "labels",
@@ -85,7 +85,7 @@ class Shares:
         kind = ShardKind(SHARE_STATE_TOPIC, txn_shard_of, self._shard, CHECKPOINT_KEY)
         self.shards: ShardHosts[ShareShard] = ShardHosts(broker, kind, Random(0))
         """The share coordinators on this node."""
-        self.coordinator_room = CoordinatorMemory(self.memory_budget.bytes_max)
+        self.coordinator_memory = CoordinatorMemory(self.memory_budget.bytes_max)
         """The memory budget of the share coordinators."""
         self.peers = SharePeers(broker)
         self.persister = SharePersister(self.peers)
@@ -112,7 +112,7 @@ class Shares:
         self._settings_for = broker.config
 
     def _shard(self, leader: Leader, rng: Random) -> ShareShard:
-        return ShareShard(self.coordinator_room, self._is_deleted)
+        return ShareShard(self.coordinator_memory, self._is_deleted)
 
     def _is_deleted(self, topic_id: TopicId) -> bool:
         metadata = self.broker.metadata

@@ -322,8 +322,8 @@ class Verification(ComparingMachine):
                 self.differences = (yield from self.compare(names)) if names else []
                 may_pass = any(map(_next_round_removes, self.differences))
                 self.ended = not may_pass or self.now.mono - began >= ROUND_WAIT_MS * MS
-            except RetriableMirrorError as setback:
+            except RetriableMirrorError as retriable_error:
                 self.target.try_next_broker()
                 self.ended = self.now.mono - began >= timeout_ms * MS
-                self.failure = str(setback) if self.ended else ""
+                self.failure = str(retriable_error) if self.ended else ""
             yield RETRY_MS

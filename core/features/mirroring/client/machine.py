@@ -80,8 +80,8 @@ class Mirror(MirrorState):
                 continue
             try:
                 self.set_warnings("groups", (yield from self._copy_groups()))
-            except RetriableMirrorError as setback:
-                self.set_warnings("groups", [f"the offsets of groups are not copied: {setback}"])
+            except RetriableMirrorError as retriable_error:
+                self.set_warnings("groups", [f"the offsets of groups are not copied: {retriable_error}"])
             yield self.plan.interval_ms
 
     def _copy_groups(self) -> Script[list[str]]:

@@ -102,8 +102,8 @@ class Promotion(ComparingMachine):
                 try:
                     yield from step()
                     break
-                except RetriableMirrorError as setback:
-                    self.waits_for = str(setback)
+                except RetriableMirrorError as retriable_error:
+                    self.waits_for = str(retriable_error)
                     self.target.try_next_broker()
                     self.failure = self.waits_for if self.now.mono >= by else ""
                     yield RETRY_MS
@@ -300,5 +300,5 @@ class Promotion(ComparingMachine):
                 partition for partition, log in logs.items() if log.high_watermark > observation.ends[partition]
             ]
             yield from self._write_groups(observation.ends)
-        except RetriableMirrorError as setback:
-            self.warnings.append(f"the last check after the promotion failed: {setback}")
+        except RetriableMirrorError as retriable_error:
+            self.warnings.append(f"the last check after the promotion failed: {retriable_error}")

@@ -116,8 +116,8 @@ class TopicFollower:
                     pause_ms = RETRY_MS_FIRST
                 state.set_warnings(LANE, self._warnings)
                 state.set_warnings("setback", ())
-            except RetriableMirrorError as setback:
-                state.set_warnings("setback", [str(setback)])
+            except RetriableMirrorError as retriable_error:
+                state.set_warnings("setback", [str(retriable_error)])
                 pause_ms = min(pause_ms, RETRY_MS)
             if any(not topic.copies or topic.settings_at is None for topic in state.topics.values()):
                 pause_ms = min(pause_ms, RETRY_MS)

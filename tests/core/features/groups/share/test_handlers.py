@@ -93,7 +93,7 @@ def test_a_deleted_group_begins_anew_even_beside_an_old_session():
     assert deleted(client) == 0
 
     assert described(client).error_code == ErrorCode.GROUP_ID_NOT_FOUND
-    assert SHARE_PARTITIONS.of(lab.node.broker).coordinator_room.used == 0
+    assert SHARE_PARTITIONS.of(lab.node.broker).coordinator_memory.used == 0
     assert Sharer(lab, a.topic_id, "b").join().take() == [(0, 1, 1)]
 
 
@@ -102,7 +102,7 @@ def test_the_state_of_a_deleted_topic_is_deleted():
     erase_topic(client, "t")
     a.beat()
     lab.sleep(300_000)
-    assert (a.assigned, SHARE_PARTITIONS.of(lab.node.broker).coordinator_room.used) == ({}, 0)
+    assert (a.assigned, SHARE_PARTITIONS.of(lab.node.broker).coordinator_memory.used) == ({}, 0)
 
 
 @pytest.mark.parametrize(
