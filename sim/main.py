@@ -4,6 +4,7 @@ Exit codes: 0 success, 1 the node crashed, 2 a rule was violated, 3 the run neve
 """
 
 import argparse
+import re
 import secrets
 import sys
 import tempfile
@@ -14,13 +15,14 @@ from typing import Final, NoReturn
 
 from attrs import evolve
 
-from odradek.sim.canaries import hunt
+from odradek.sim.canaries import CANARIES, hunt
 from odradek.sim.canaries.relapses import review
 from odradek.sim.plans.draw import SAFETY_MS, command_options, draw_deaths, draw_plan
 from odradek.sim.plans.plan import Plan, described, from_json, to_json
 from odradek.sim.plans.shrink import shrunk
 from odradek.sim.report.box import box, summary
 from odradek.sim.report.corpus import Corpus
+from odradek.sim.report.discovery import measure_discovery
 from odradek.sim.report.explain import explained
 from odradek.sim.report.fleet import collect_seldom, fleet
 from odradek.sim.report.mutation import measure, target_of
@@ -195,7 +197,9 @@ def add_replay_options(command: Parser) -> None:
 
 
 def add_canaries_options(command: Parser) -> None:
-    command.add_argument("--only", default="", metavar="ID", help="one canary")
+    command.add_argument("--only", default="", metavar="ID", help="one canary; with --plain, a regular expression")
+    help_text = "measure how soon plain random seeds find each bug, within this processor time for each"
+    command.add_argument("--plain", type=count, metavar="SECONDS", help=help_text)
     add_workload_option(command, "only the canaries of these workloads")
     command.add_argument(
         "--seeds", type=count, default=5, metavar="N", help="hunts for each, from seeds of their own (5)"
@@ -446,7 +450,18 @@ def twice_seed(options: argparse.Namespace) -> int:
 
 
 def canaries_all(options: argparse.Namespace) -> int:
-    return hunt(options.only, options.seeds, options.record, options.workload or ())
+    if not options.plain:
+        return hunt(options.only, options.seeds, options.record, options.workload or ())
+    if options.record or options.workload:
+        refuse("--plain runs the seeds as they are drawn: leave out --record and --workload")
+    try:
+        bugs = [canary for canary in CANARIES if canary.rules and re.fullmatch(options.only or ".*", canary.id)]
+    except re.error as error:
+        refuse(f"--only {options.only!r} is no regular expression: {error}")
+    if not bugs:
+        refuse(f"no planted bug matches {options.only!r}")
+    measure_discovery(bugs, options.plain)
+    return OK
 
 
 def review_files(options: argparse.Namespace) -> int:

@@ -61,12 +61,12 @@ from odradek.sim.plans.plan import ClientPlan, Plan
 from odradek.sim.workloads.table import WORKLOADS
 from odradek.sim.world import Step, Violation, World
 from odradek.sim.world.canon import canonical_text
-from odradek.sim.world.cues import CUES, Cues
-from odradek.sim.world.faults import AFTER_NOTE, Faults
+from odradek.sim.world.faults import Faults
 from odradek.sim.world.formatting import format_disks
 from odradek.sim.world.host import Host, describe
 from odradek.sim.world.net import Net
 from odradek.sim.world.settled import lagging, unsettled
+from odradek.sim.world.windows import RoleChanges, Traffic
 
 OK, CRASH, WRONG, STUCK = 0, 1, 2, 3
 ACTIONS_MAX = 6_000_000
@@ -162,8 +162,7 @@ class Run:
             self.watch.others.append(LastFrame(self.faults.give_up))
         self.watch.others.append(Early(world, plan, self.watch.marks, self.model.deletions))
         self.watch.others.append(Late(self.watch))
-        if any(fault.options.get(AFTER_NOTE, "").startswith(CUES) for fault in plan.faults):
-            self.watch.others.append(Cues(self.faults.noted))
+        self._watch_windows()
         self._expectations()
         self.waits = Waits(world, list(self.model.partitions), plan.next_ack_ms, lambda: not self._unsettled())
         if plan.next_ack_ms:
@@ -190,6 +189,12 @@ class Run:
         """Each of these functions returns processes of the history whose operations cannot be judged in this run."""
         for name in plan.workloads:
             WORKLOADS[name].attach(self)
+
+    def _watch_windows(self) -> None:
+        """Report the windows that open to the faults that wait for them."""
+        self.watch.others.append(RoleChanges(self.faults.opened))
+        if self.faults.needs_traffic:
+            self.watch.others.append(Traffic(self.faults.opened))
 
     def _follow_faults(self) -> None:
         """Notify the checks of nodes and clients of power cuts, damage, and the loss of a coordinator's state."""

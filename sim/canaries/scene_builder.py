@@ -8,7 +8,8 @@ import attrs
 
 from odradek.sim.plans.draw import draw_fixed
 from odradek.sim.plans.plan import ClientPlan, FaultPlan, Options, TopicPlan, configured
-from odradek.sim.world.faults import AFTER_NOTE, AFTER_US, BEYOND, ON_NOTER
+from odradek.sim.world.aiming import AFTER_US
+from odradek.sim.world.faults import AFTER_NOTE, BEYOND, ON_NOTER
 from odradek.sim.world.randomness import stream
 
 CRASH: Final[Options] = {"down_ms": 300, "pending": False, "lag_us": 0, "mood": 0}

@@ -27,6 +27,9 @@ from odradek.sim.checkers.reports import REPORTED, Reports
 from odradek.sim.world import Violation, World
 from odradek.sim.world.host import AMONG_NODES, Host, Watcher
 
+RECOVERIES = "recoveries checked"
+"""The counter of the processes that have loaded their disks and begun to serve."""
+
 GROUPS_EVERY = 23
 """Steps between two checks of rebalances."""
 
@@ -86,7 +89,7 @@ class Watch:
             if not marks.served and node.stage is Stage.SERVING:
                 marks.served = True
                 self.recoveries[host.name].serves(node, host.disk)
-                self.world.count("recoveries checked")
+                self.world.count(RECOVERIES)
             check_step(node, marks, effects, self.beyond, self.lossy)
             self._loads(node, marks)
             marks.lags.stepped(host, node.store, marks.changes)

@@ -27,7 +27,7 @@ from odradek.sim.clients.history import History
 from odradek.sim.clients.metadata_cache import MetadataCache
 from odradek.sim.plans.plan import PORT, QUORUM_PORT, ClientPlan
 from odradek.sim.world import Violation, World
-from odradek.sim.world.net import Conn, Net
+from odradek.sim.world.net import CONNECT_TIMEOUT_MS, Conn, Net
 from odradek.sim.world.randomness import between
 
 FINAL_OPS: Final = 15
@@ -183,7 +183,11 @@ class Client:
             self._resume(conn is not None)
 
         port = QUORUM_PORT if self.plan.options.get("direct") else PORT
-        self.net.dial(self.name, to, port, channel, dialled)
+        self.net.dial(self.name, to, port, channel, dialled, self._limited(CONNECT_TIMEOUT_MS))
+
+    def _limited(self, timeout_ms: int) -> int:
+        """Apply the option `timeout_ms_max`, with which a client retries soon for as long as the faults last."""
+        return timeout_ms if self.final else min(timeout_ms, int(self.plan.options.get("timeout_ms_max", timeout_ms)))
 
     def disconnect_all(self) -> None:
         """Close all connections."""
@@ -211,7 +215,7 @@ class Client:
             self._later(1, lambda: self.responses)
             return
         timeout_ms = max(operation.timeout_ms, SETTLED_TIMEOUT_MS) if self.settled else operation.timeout_ms
-        self._waiting_operation, self._expires = self.operation_number, self.world.now + timeout_ms * MS
+        self._waiting_operation, self._expires = self.operation_number, self.world.now + self._limited(timeout_ms) * MS
         self._arm()
 
     def _arm(self) -> None:

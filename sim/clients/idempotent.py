@@ -119,7 +119,7 @@ class IdempotentProducer:
             left = unacked
             if left:
                 client.world.count("batches sent again", len(left))
-                yield Sleep(between(client.rng, 50, 500))
+                yield Sleep(between(client.rng, 50, client.plan.options.get("backoff_ms_max", 500)))
                 if self.gives_up and not client.final and client.rng.random() < self.gives_up:
                     self.stale = [*self.stale, *left][-STALE_MAX:]
                     return End.GIVEN_UP

@@ -25,13 +25,15 @@ from odradek.sim.plans.plan import Plan, from_json, to_json
 from odradek.sim.plans.vary import varied
 from odradek.sim.run import Outcome
 from odradek.sim.workloads.walkthroughs import NOTE_PREFIX, PLAYED, without_walkthroughs
+from odradek.sim.world.aiming import PAIR
 
 INDEX: Final = "index.json"
 NOTE, STATE = "note: ", "state: "
 FACTOR: Final = 8
 """Each power of this number that a count reaches is a signal of its own."""
-IGNORED_PREFIXES: Final = (NOTE_PREFIX, PLAYED, "ms ")
-"""Notes and counters with these prefixes are no signals: they come from scripted tests, or measure durations."""
+IGNORED_PREFIXES: Final = (NOTE_PREFIX, PLAYED, "ms ", PAIR)
+"""Notes and counters with these prefixes are no signals: they come from scripted tests, measure durations, or are so
+many that each seems rare."""
 
 
 @attrs.define(kw_only=True)

@@ -19,11 +19,13 @@ from odradek.sim.plans.plan import REPLICAS_MAX, Plan
 from odradek.sim.report.account import account_lines
 from odradek.sim.report.box import box, commit
 from odradek.sim.report.corpus import Corpus
+from odradek.sim.report.exploration import exploration_lines
 from odradek.sim.report.marks import marks
 from odradek.sim.report.reached import unreached
 from odradek.sim.run import OK, Outcome, perform
 from odradek.sim.workloads.walkthroughs import NOTE_PREFIX
 from odradek.sim.world import TOOK_EFFECT
+from odradek.sim.world.aiming import PAIR
 
 STANDARD_OPS, STANDARD_FAULTS, STANDARD_MS = 1000, 30, 60_000
 
@@ -146,11 +148,12 @@ def table(results: list[SeedResult], jobs: int, nodes: int, wall_s: float) -> li
     lines = [f"{name:<22} {text}" for name, text in rows]
     lines += [f"{'':<22} {share}" for share in shares(tallies, nodes)]
     lines.append(f"{'never met':<22} {'; '.join(unreached(tallies, nodes)) or 'nothing'}")
+    reached = total([result.outcome.notes for result in results])
+    lines += ["", *exploration_lines(tallies, reached, cpu_h * 60)]
     for section in filter(None, (account_lines(tallies), compared_time.report(tallies))):
         lines += ["", *section]
     lines.append("\nwhat happened, over all seeds")
-    lines += [f"{count:>10,} {what}" for what, count in sorted(tallies.items())]
-    reached = total([result.outcome.notes for result in results])
+    lines += [f"{count:>10,} {what}" for what, count in sorted(tallies.items()) if not what.startswith(PAIR)]
     known = marks()
     missed = sorted(text for text in known if text not in reached and NOTE_PREFIX + text not in reached)
     if scripted := sum(text not in reached for text in known) - len(missed):

@@ -40,6 +40,8 @@ SECONDS_GROWN, SECONDS_SPARE = 6, 20
 WALKTHROUGHS_PER_TRY: Final = 10
 
 FOUND, CHANGED, SAME, NO_CASE, UNREACHED = FATES = ("found", "lives", "same steps", "no case", "not reached")
+RANDOM, SCRIPTED = "random runs", "scripted tests"
+"""The two ways of finding a mutant. Each is tried for itself, and has its own score."""
 ROW: Final = "{:<24} {:>8} {:>6} {:>6} {:>11} {:>8} {:>12}  {}"
 
 
@@ -177,13 +179,14 @@ def result_of(mutant: Mutant, baselines: Sequence[Baseline], quick: bool = False
     for run in baselines:
         most = LINES_GROWN * run.lines[mutant.module].total() + LINES_SPARE
         seconds_max = SECONDS_GROWN * run.seconds + SECONDS_SPARE
+        where = "".join(f"the walkthrough {name} with " for name in names_in(run.plan)) + f"seed {run.plan.seed}"
         try:
             with probing(mutant.module, source, most=most, lines=not quick), _processor_limit(seconds_max):
                 outcome = _run(run.plan, quick)
         except (AssertionError, Violation) as error:  # The mutant has broken the set-up of the run, or its end.
-            return FOUND, f"{error!r:.60} in seed {run.plan.seed}"
+            return FOUND, f"{error!r:.60} in {where}"
         if outcome.code != OK:
-            return FOUND, f"{outcome.rule} in seed {run.plan.seed}"
+            return FOUND, f"{outcome.rule} in {where}"
         if outcome.digest != run.outcome.digest:
             changed.append(run)
     seeds = dict.fromkeys(compared.plan.seed for compared in changed or baselines)
@@ -226,19 +229,35 @@ def measure(
     )
 
     results = {}
+    scores = dict.fromkeys(sorted(map(_way_of, baselines)), 0)
     with workers(jobs, fresh=True) as pool:  # A mutant may leave wrong values in the caches of its process.
         saved = SavedResults(pool, folder)
         trials = {
-            mutant: saved.submit((mutant, [run.plan for run in some], quick), partial(result_of, mutant, some, quick))
+            (mutant, way): saved.submit(
+                (mutant, [run.plan for run in part], quick), partial(result_of, mutant, part, quick)
+            )
             for mutant, some in selected.items()
+            for way in scores
+            if (part := [run for run in some if _way_of(run) == way])
         }
         for mutant in sample:
-            results[mutant], evidence = trials[mutant].result() if mutant in trials else (untried(mutant, missed), "")
+            by_way = {way: trials[mutant, way].result() for way in scores if (mutant, way) in trials}
+            for way, (fate, _) in by_way.items():
+                scores[way] += fate == FOUND
+            results[mutant] = min([untried(mutant, missed), *(fate for fate, _ in by_way.values())], key=FATES.index)
+            evidence = "; ".join(text for fate, text in by_way.values() if fate == results[mutant])
             change = f"{mutant.old[:70]}  ->  {mutant.new[-70:]}"
             line = f"{results[mutant]:<11} {_file(mutant.module)}:{mutant.line}  {change}  {evidence}"
             print(line.rstrip(), flush=True)
+    print()
+    for way in (RANDOM, SCRIPTED):
+        print(f"{way} found {scores[way]} of {len(sample)}" if way in scores else f"{way} were not tried")
     _print_summary(targets, results, None if quick else missed)
     return max(finished.outcome.code for finished in runs)
+
+
+def _way_of(run: Baseline) -> str:
+    return SCRIPTED if names_in(run.plan) else RANDOM
 
 
 def _print_summary(

@@ -10,7 +10,8 @@ from typing import Final
 import attrs
 
 from odradek.sim.plans.plan import FaultPlan, Plan
-from odradek.sim.world.faults import AFTER_NOTE, AFTER_US, KINDS, ON_NOTER
+from odradek.sim.world.aiming import AFTER_US
+from odradek.sim.world.faults import AFTER_NOTE, KINDS, ON_NOTER
 from odradek.sim.world.randomness import between, chosen
 
 NOTES: Final = (

@@ -26,7 +26,8 @@ from odradek.sim.clients.history import History
 from odradek.sim.clients.moving import Move
 from odradek.sim.plans.plan import PORT, QUORUM_PORT, ClientPlan, FaultPlan, Life, NodePlan, Plan, TopicPlan
 from odradek.sim.world import Violation
-from odradek.sim.world.faults import AFTER_NOTE, AFTER_US, KINDS, ON_NOTER, Faults
+from odradek.sim.world.aiming import AFTER_US
+from odradek.sim.world.faults import AFTER_NOTE, KINDS, ON_NOTER, Faults
 from odradek.sim.world.host import AMONG_NODES, Host
 from odradek.sim.world.randomness import between, chosen
 from odradek.sim.world.worker import SimulatedWorker

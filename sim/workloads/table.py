@@ -21,6 +21,7 @@ from odradek.sim.workloads import (
     compaction,
     controllers,
     crowd,
+    dense,
     fast_ending,
     insync,
     logins,
@@ -72,7 +73,7 @@ class Workload(NamedTuple):
     attach: Callable[["Run"], None] = lambda run: None
     """Adds programs and checkers to a run of such a plan, before any node starts."""
     share: float = 0.35
-    """The share of seeds that draw the workload, among those whose plans it fits."""
+    """The share of seeds that draw the workload, among those that are not dense and whose plans it fits."""
     fits: Callable[[Plan], bool] = lambda plan: True
     """Returns whether the workload can be added to a plan."""
     is_first: bool = False
@@ -80,6 +81,13 @@ class Workload(NamedTuple):
     others: Callable[[Plan, set[str]], set[str]] = lambda plan, wanted: wanted
     """Returns the workloads that the extended plan goes on with, given those that are wanted so far."""
 
+
+SHARES_IF_DENSE: Final = {
+    **{"dense": 1.0, "fast-ending": 1.0, "transactions": 0.25, "zombies": 0.2, "controllers": 0.15},
+    **{"compaction": 0.1, "tiering": 0.1, "crowd": 0.05, "mixed": 0.05, "shares": 0.05, "walkthroughs": 0.0},
+}
+"""The workloads that fit a dense plan, each with the share of the dense seeds that draw it. The others take most of
+their steps after the faults, or need a cluster that is quiet for a while."""
 
 WORKLOADS: Final[dict[str, Workload]] = {
     "access": Workload(access.extend, access.attach),
@@ -97,6 +105,9 @@ WORKLOADS: Final[dict[str, Workload]] = {
     "compaction": Workload(compaction.extend, compaction.attach),
     "controllers": Workload(controllers.extend, fits=controllers.fits),
     "crowd": Workload(crowd.extend, crowd.attach, share=0.2),
+    "dense": Workload(
+        dense.extend, share=0.8, is_first=True, others=lambda plan, wanted: wanted & SHARES_IF_DENSE.keys()
+    ),
     "fast-ending": Workload(fast_ending.extend, fast_ending.attach, share=0.85),
     "insync": Workload(insync.extend, insync.attach, share=0.25, fits=insync.fits),
     "logins": Workload(logins.extend, logins.attach, share=0.25),
@@ -139,9 +150,7 @@ def extended(plan: Plan, names: Iterable[str]) -> Plan:
     wanted = set(names)
     if DRAWN in wanted:
         wanted.remove(DRAWN)
-        wanted |= {
-            name for name, workload in WORKLOADS.items() if stream(plan.seed, "draws", name).random() < workload.share
-        }
+        wanted |= _drawn(plan.seed, wanted)
     for name in sorted(WORKLOADS, key=lambda name: (not WORKLOADS[name].is_first, name)):
         if name not in wanted or not WORKLOADS[name].fits(plan):
             continue
@@ -149,6 +158,16 @@ def extended(plan: Plan, names: Iterable[str]) -> Plan:
         plan = attrs.evolve(plan, workloads=(*plan.workloads, name))
         wanted = WORKLOADS[name].others(plan, wanted)
     return plan
+
+
+def _drawn(seed: str, named: set[str]) -> set[str]:
+    """Draw the workloads of a seed. It is not dense if a workload in `named` would then be left out."""
+    draws = {name: stream(seed, "draws", name).random() for name in WORKLOADS}
+    shares = {name: workload.share for name, workload in WORKLOADS.items()}
+    draws_dense = draws[dense.NAME] < shares.pop(dense.NAME) and named <= SHARES_IF_DENSE.keys()
+    if draws_dense or dense.NAME in named:
+        shares = SHARES_IF_DENSE
+    return {name for name, share in shares.items() if draws[name] < share}
 
 
 def known(names: Iterable[str]) -> tuple[str, ...]:

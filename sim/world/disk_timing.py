@@ -98,6 +98,9 @@ class TimedDisk:
         """While the disk hangs until `resume`: the jobs that are overdue, in their order."""
         self._suspends_only_syncs = False
         self.on_pending: Callable[[], None] | None = None
+        self.before_submit: Callable[[DiskEffect], None] | None = None
+        """A callback that sees each effect before its latency is drawn, and may call `hold_next`."""
+        self._hold_ns = 0
         self.slowest: Instant = 0
         """The longest that an effect of this process has taken, or will take."""
 
@@ -108,6 +111,8 @@ class TimedDisk:
         if type(effect) is HardLink:
             self._link(effect)
             return
+        if self.before_submit is not None:
+            self.before_submit(effect)
         lane = self.lanes[getattr(effect, "file", "")]
         now = self.world.now
         self.numbers += 1
@@ -132,6 +137,10 @@ class TimedDisk:
         if self.on_pending is not None and isinstance(effect, Append):
             watcher, self.on_pending = self.on_pending, None
             watcher()
+
+    def hold_next(self, ns: int) -> None:
+        """Make the next effect take this much longer. Only the effects that must follow it wait too."""
+        self._hold_ns = ns
 
     def _link(self, effect: HardLink) -> None:
         """Perform a link at once, as the contract demands. The new name lacks the appends that are still pending."""
@@ -159,6 +168,8 @@ class TimedDisk:
         if now < self.hung_until:
             ns += self.hung_until - now
             self.world.took_effect("hang")
+        ns += self._hold_ns
+        self._hold_ns = 0
         return ns
 
     # Completing --------------------------------------------------------------------------------------------------

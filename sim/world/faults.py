@@ -15,11 +15,13 @@ import attrs
 from odradek.core.types import MS, FileName, Instant
 from odradek.sim.plans.plan import FaultPlan, Options, Plan
 from odradek.sim.world import World, damage
+from odradek.sim.world.aiming import AFTER_US, HOLD, TARGET, Aiming
 from odradek.sim.world.bucket import BUCKET_FAULTS
 from odradek.sim.world.host import Host
 from odradek.sim.world.net import Net
 from odradek.sim.world.randomness import between, chosen
 from odradek.sim.world.settled import is_fully_replicated, quorum_survives_wipe, unsettled
+from odradek.sim.world.windows import REQUEST, SERVING, Window
 
 REFUSALS_MAX: Final = 6
 
@@ -36,11 +38,14 @@ WIPE_MS: Final = WIPE_TRIES * WIPE_EVERY_MS
 """A wipe that has not happened this long after its planned time is abandoned."""
 
 AFTER_NOTE: Final = "after_note"
-AFTER_US: Final = "after_us"
 ON_NOTER: Final = "on_noter"
 """The options of an aimed fault. From its planned time on, the fault waits until any node emits the note or cue (see
-`cues`) in `AFTER_NOTE`, and then for `AFTER_US` microseconds. If `ON_NOTER` is true, it strikes the node that emitted
+`CUES`) in `AFTER_NOTE`, and then for `AFTER_US` microseconds. If `ON_NOTER` is true, it strikes the node that emitted
 the note instead of the planned node."""
+
+CUES: Final = {REQUEST: "sends ", SERVING: "receives "}
+"""A cue, such as "sends AlterPartition", lets a fault wait for one API as it waits for a note. These are the prefixes
+of the cues, by their group of windows."""
 
 
 class Kind(NamedTuple):
@@ -101,9 +106,23 @@ class Faults:
         for host in hosts.values():
             host.on_halt = partial(self._halted, host)
             host.on_note = partial(self.noted, host)
+        self.aiming = Aiming(world, hosts, plan, self._strike)
         for fault in plan.faults:
+            if TARGET in fault.options:
+                continue
             act = self._aim if AFTER_NOTE in fault.options else self._strike
             world.at(fault.at_ms * MS, "fault", partial(act, fault))
+
+    @property
+    def needs_traffic(self) -> bool:
+        """Whether a fault of the plan may wait for a window that `windows.Traffic` reports."""
+        return self.aiming.has_faults or any(AFTER_NOTE in fault.options for fault in self.plan.faults)
+
+    def opened(self, window: Window) -> None:
+        """Trigger the faults that wait for this window."""
+        self.aiming.opened(window)
+        if self.aimed and window.group in CUES:
+            self.noted(window.host, CUES[window.group] + window.name)
 
     def _aim(self, fault: FaultPlan) -> None:
         self.aimed.setdefault(fault.options[AFTER_NOTE], []).append(fault)
@@ -257,7 +276,8 @@ class Faults:
                 self.world.interrupt()
                 self.world.count("nodes that refused to serve beyond the budget")
                 return
-        self.world.after(between(self.rng, 50, 2000) * MS, "fault", lambda: self.up(host))
+        down_ms_max = 400 if self.aiming.has_faults else 2000  # The next aimed fault waits for this node.
+        self.world.after(between(self.rng, 50, down_ms_max) * MS, "fault", lambda: self.up(host))
 
     def give_up(self) -> None:
         """End the run: a node has lost records by damage, and cannot know it."""
@@ -291,8 +311,9 @@ class Faults:
             self.world.after((100 if self.plan.short_ending else 2500) * MS, "fault", partial(self.up, host))
 
     def part(self, host: Host, others: list[str], options: Options, kind: str) -> None:
-        """Cut one node off from others, in one or both directions, unless the last partition was too recent."""
-        if self.world.now < self.partitioned_until + STABLE_MS * MS:
+        """Cut one node off from others, in one or both directions. Without the option `overlaps`, nothing happens
+        if the last partition was too recent."""
+        if self.world.now < self.partitioned_until + STABLE_MS * MS and not options.get("overlaps"):
             self.world.count("partitions that came too soon")
             return
         ms, direction = int(options["ms"]), options["way"]
@@ -490,6 +511,7 @@ KINDS: Final[dict[str, Kind]] = {
     "flip_read": Kind(2, True, _none, _armed("flip_read")),
     "misdirect": Kind(2, True, _none, lambda f, host, options: f.misdirect(host, options)),
     "stale_read": Kind(2, True, _none, _armed("stale_read")),
+    HOLD: Kind(0, False, _during(100, 5000), lambda f, host, options: None),  # `Aiming` applies it, in its window.
     **{kind: Kind(0, False, _draw_bucket_fault, partial(_apply_bucket_fault, kind)) for kind in BUCKET_FAULTS},
 }
 

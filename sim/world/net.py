@@ -97,6 +97,10 @@ class Pipe:
         self.held += 1
         self.overdue_since = self.overdue_since or now
 
+    def delay(self, ns: int) -> None:
+        """Deliver nothing for this long. The other direction and the other connections go on."""
+        self.not_before = max(self.not_before, self.conn.net.world.now + ns)
+
     def deliver(self) -> None:
         """Deliver the oldest piece in flight. That need not be the piece for which the timer was set, because bytes
         must arrive in order."""

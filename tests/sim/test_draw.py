@@ -11,11 +11,12 @@ from odradek.sim.run import OK, perform
 from odradek.sim.workloads.aimed import NOTES
 from odradek.sim.workloads.table import DRAWN, WORKLOADS, extended
 from odradek.sim.world import TOOK_EFFECT
-from odradek.sim.world.faults import AFTER_NOTE, AFTER_US, ON_NOTER
+from odradek.sim.world.aiming import AFTER_US
+from odradek.sim.world.faults import AFTER_NOTE, ON_NOTER
 
 
 def test_every_workload_is_drawn_by_some_seeds_and_left_out_by_others():
-    drawn = [draw_plan(str(seed), nodes=3, workloads=(DRAWN,)).workloads for seed in range(120)]
+    drawn = [draw_plan(str(seed), nodes=3, workloads=(DRAWN,)).workloads for seed in range(600)]
 
     assert all(0 < sum(name in names for names in drawn) < len(drawn) for name in WORKLOADS.keys() - {"walkthroughs"})
 

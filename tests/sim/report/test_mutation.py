@@ -130,6 +130,7 @@ def test_the_report_has_a_row_for_each_place_and_the_lines_that_are_missed(capsy
 
     told = capsys.readouterr().out
     assert told.splitlines()[-1].split()[:2] == ["log/retention.py", "1"]
+    assert f"random runs found {told.splitlines()[-1].split()[2]} of 1\nscripted tests were not tried\n" in told
     assert "\n  core/log/retention.py: " in told
 
 

@@ -1,0 +1,124 @@
+"""This module decides when and where a fault strikes that follows the state of the cluster.
+
+Such a fault has the option `TARGET`. These faults strike one after the other, in the order of the plan and not before
+their planned times. Each may first wait for the cluster to settle, because faults in a cluster that is down find
+nothing. A fault that does not wait meets the recovery from its predecessor. Then the fault is *armed*, and waits for a
+window of its group (see `windows`).
+
+A node opens some windows a hundred times a second, and others once in a run. So the chance that a fault takes a window
+grows with the time since a window of that name last opened. All frequent names are then struck equally often, and a
+rare name is struck on one of its first occasions.
+
+Invariant: all choices come from one random stream of the world, so the plan alone determines them.
+"""
+
+from collections import deque
+from collections.abc import Callable
+from functools import partial
+from typing import Final
+
+import attrs
+
+from odradek.core.types import MS, Instant
+from odradek.sim.plans.plan import FaultPlan, Plan
+from odradek.sim.world import TOOK_EFFECT, World
+from odradek.sim.world.host import Host
+from odradek.sim.world.roles import host_with_role
+from odradek.sim.world.settled import unsettled
+from odradek.sim.world.windows import Window
+
+TARGET: Final = "target"
+"""The option that selects the node: one of `roles.ROLES`, `OPENER` or `PEER`. If no node fits, the fault strikes the
+node that the plan names."""
+OPENER: Final = "opener"
+"""The node on which the window has opened."""
+PEER: Final = "peer"
+"""The node at the other end of the window's message."""
+PARTITION: Final = "partition"
+"""The option that selects the partition to which a role refers."""
+SETTLE_MS: Final = "settle_ms"
+"""The option with the longest time for which the fault waits until all replicas are in sync."""
+WINDOW: Final = "window"
+"""The option with the group of windows that the fault waits for. If it is empty, the fault does not wait."""
+AFTER_US: Final = "after_us"
+"""The option with the time between the trigger of a fault and its strike."""
+
+HOLD: Final = "hold"
+"""The kind of fault that delays the one message or disk effect of its window by the option `ms`."""
+
+RARE_MS: Final = 2000
+"""A window is taken with the chance of the time since the last one of its name, divided by this."""
+CHANCE_MAX: Final = 0.4
+"""Rare windows come in bursts, as in an election. This bound lets a fault pass the first ones of a burst."""
+PAIR: Final = "fault in a window: "
+"""The prefix of the counters for the pairs of window and fault."""
+
+WAIT_MS_MAX: Final = 400
+"""A fault that has not taken a window within this time strikes without one."""
+POLL_MS: Final = 50
+
+
+class Aiming:
+    """This class times the aimed faults of a plan. It calls `strike` with each, once it has chosen the node."""
+
+    def __init__(self, world: World, hosts: dict[str, Host], plan: Plan, strike: Callable[[FaultPlan], None]) -> None:
+        self._world = world
+        self._hosts = hosts
+        self._strike = strike
+        self._rng = world.stream("aiming")
+        self._end: Instant = plan.safety_ms * MS
+        self._remaining = deque(fault for fault in plan.faults if TARGET in fault.options)
+        self.has_faults = bool(self._remaining)
+        self._armed: FaultPlan | None = None
+        """The fault that waits for a window."""
+        self._last_opened: dict[tuple[str, str], Instant] = {}
+        """By group and name: when such a window last opened."""
+        self._schedule_next()
+
+    def opened(self, window: Window) -> None:
+        """Decide whether the armed fault takes this window."""
+        key = (window.group, window.name)
+        quiet_ns = self._world.now - self._last_opened.get(key, -RARE_MS * MS)
+        self._last_opened[key] = self._world.now
+        if self._armed is None or self._armed.options[WINDOW] != window.group:
+            return
+        if self._rng.random() < min(CHANCE_MAX, quiet_ns / (RARE_MS * MS)):
+            self._trigger(self._armed, window)
+
+    def _schedule_next(self) -> None:
+        if self._remaining:
+            fault = self._remaining.popleft()
+            self._world.at(fault.at_ms * MS, "fault", partial(self._arm, fault, fault.options[SETTLE_MS]))
+
+    def _arm(self, fault: FaultPlan, settle_ms: int) -> None:
+        if settle_ms > 0 and unsettled(self._hosts.values(), ()):
+            self._world.after(POLL_MS * MS, "fault", partial(self._arm, fault, settle_ms - POLL_MS))
+            return
+        self._armed = fault
+        wait_ms = WAIT_MS_MAX if fault.options[WINDOW] else 0
+        self._world.after(wait_ms * MS, "fault", partial(self._trigger, fault, None))
+
+    def _trigger(self, fault: FaultPlan, window: Window | None) -> None:
+        if self._armed is not fault or self._world.now >= self._end:
+            return
+        self._armed = None
+        if window is not None:
+            self._world.count(f"{PAIR}{fault.kind} at {window.group} {window.name}")
+            if fault.kind == HOLD and window.hold is not None:
+                window.hold(min(fault.options["ms"] * MS, self._end - self._world.now))
+                self._world.count(TOOK_EFFECT + HOLD)
+        self._world.after(fault.options[AFTER_US] * 1000, "fault", partial(self._strike_victim, fault, window))
+
+    def _strike_victim(self, fault: FaultPlan, window: Window | None) -> None:
+        victim = self._victim(fault, window) or self._hosts[fault.on]
+        options = fault.options | {WINDOW: "" if window is None else f"{window.group} {window.name}"}
+        self._strike(attrs.evolve(fault, on=victim.name, options=options))
+        self._schedule_next()
+
+    def _victim(self, fault: FaultPlan, window: Window | None) -> Host | None:
+        target = fault.options[TARGET]
+        if target not in (OPENER, PEER):
+            return host_with_role(self._hosts.values(), target, fault.options[PARTITION])
+        if window is None:
+            return None
+        return self._hosts.get(window.peer, window.host) if target == PEER else window.host
