@@ -8,18 +8,21 @@ constraints counts as distinct once, and an initial state has depth 1. A state t
 but not expanded.
 """
 
+import gc
 import time
 from collections.abc import Callable, Iterable, Iterator
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from attrs import define, field
 
+from odradek.specs.checker.memo import Predicates, ValuePool, is_true
 from odradek.specs.checker.refusal import Refusal
 from odradek.specs.checker.spec import Spec, State
 from odradek.specs.checker.symmetry import Symmetry
-from odradek.specs.tla.program import PYTHON_ERRORS
 from odradek.specs.tla.syntax import SpecError
 from odradek.specs.tla.values import EvalError
+
+ALLOCATIONS_PER_COLLECTION: Final = 200_000
 
 
 class Found(NamedTuple):
@@ -41,6 +44,8 @@ class Result:
     seconds: float = 0.0
     complete: bool = False
     """Whether every reachable state was visited."""
+    unexpanded: int = 0
+    """How many distinct states had not had their successors visited when the search reached its time limit."""
     found: Found | None = None
     """The counterexample, or None if everything held."""
     unchecked: list[str] = field(factory=list)
@@ -50,19 +55,29 @@ class Result:
 
 
 class Checker:
-    """A checker runs one search. It gives up after `states_max` distinct states, unless that is None."""
+    """A checker runs one search. It gives up after `states_max` distinct states or `seconds_max`, if they are given."""
 
-    def __init__(self, spec: Spec, states_max: int | None, progress: Callable[[Result], None] | None) -> None:
+    def __init__(
+        self,
+        spec: Spec,
+        states_max: int | None,
+        progress: Callable[[Result], None] | None,
+        seconds_max: float | None = None,
+    ) -> None:
         self.spec, self.states_max, self.progress = spec, states_max, progress
+        self.deadline = None if seconds_max is None else time.monotonic() + seconds_max
+        self.pool = ValuePool()
         self.result = Result()
         properties, self.result.unchecked = spec.action_properties()
         config = spec.config
         callable_of = spec.program.callable
-        judged = [(name, spec.operator(name)) for name in config.invariants]
-        judged += [(p.name, p.operator) for p in properties if p.kind == "always"]
-        self.invariants = [(name, operator, callable_of(operator)) for name, operator in judged]
+        self.invariants = [(name, spec.operator(name)) for name in config.invariants]
+        self.invariants += [(p.name, p.operator) for p in properties if p.kind == "always"]
+        self.state_predicates = Predicates(spec, [operator for _, operator in self.invariants])
         self.first = [p for p in properties if p.kind == "first"]
         self.pairs = [(p, callable_of(p.operator)) for p in properties if p.kind == "step"]
+        self.step_predicates = Predicates(spec, [spec.named(p.boxed.args[0], p.name) for p in properties if p.boxed])
+        """The action A of each property [][A]_v in `pairs`. It usually reads fewer variables than v does."""
         self.constraints = [spec.check(name) for name in config.constraints]
         self.action_constraints = [spec.check(name) for name in config.action_constraints]
         self.witnesses = {name: spec.check(name) for name in config.witnesses}
@@ -89,9 +104,13 @@ class Checker:
 
     def run(self, search: Callable[[], None] | None = None) -> Result:
         start = time.monotonic()
+        # The garbage collector would walk all visited states again and again, and none of them is garbage.
+        thresholds = gc.get_threshold()
+        gc.set_threshold(ALLOCATIONS_PER_COLLECTION)
         try:
             (search or self.search)()
         finally:
+            gc.set_threshold(*thresholds)
             self.result.seconds = time.monotonic() - start
             self.result.distinct = len(self.parents)
         return self.result
@@ -101,7 +120,7 @@ class Checker:
             self.result.found = Found("ASSUME", (), assumption)
             return
         level: list[State] = []
-        for state in self.spec.initial():
+        for state in map(self.pool.share, self.spec.initial()):
             self.result.generated += 1
             if self.new(state, None, level) and not self.invariants_hold(state):
                 return
@@ -117,7 +136,10 @@ class Checker:
         while level:
             self.result.depth += 1
             following: list[State] = []
-            for state in level:
+            for expanded, state in enumerate(level):
+                if self.deadline is not None and time.monotonic() >= self.deadline:
+                    self.result.unexpanded = len(level) - expanded + len(following)
+                    return
                 if not self.expand(state, following):
                     return
             level = following
@@ -138,6 +160,7 @@ class Checker:
         if self.states_max is not None:
             self.states_max += len(known.parents)
         self.witnesses = {}
+        self.pool = known.pool
         self.parents, self.outside = dict(known.parents), dict(known.outside)
         return self.run(lambda: self.search_more([state for state, _ in known.parents.values()], part))
 
@@ -158,6 +181,9 @@ class Checker:
             return self.stopped("deadlock", state)
         self.result.generated += len(successors)
         for after in successors:
+            if after == state:
+                continue
+            after = self.pool.share(after, state)
             if self.new(after, state, following) and not self.invariants_hold(after):
                 return False
             if self.pairs and not self.pair_holds(state, after):
@@ -199,12 +225,8 @@ class Checker:
     # -- judgement
 
     def invariants_hold(self, state: State) -> bool:
-        for name, operator, function in self.invariants:
-            try:
-                if function(state, None):
-                    continue
-            except PYTHON_ERRORS:
-                pass
+        for index in self.state_predicates.failing(state):
+            name, operator = self.invariants[index]
             return self.stopped(name, state, self.spec.explainer.why(operator, (), state, None))
         return True
 
@@ -215,12 +237,10 @@ class Checker:
         return True
 
     def pair_holds(self, state: State, after: State) -> bool:
-        for prop, function in self.pairs:
-            try:
-                if function(state, after):
-                    continue
-            except PYTHON_ERRORS:
-                pass
+        for index in self.step_predicates.failing(state, after):
+            prop, function = self.pairs[index]
+            if is_true(function, state, after):
+                continue
             why = self.spec.explainer.why(prop.operator, (), state, after)
             self.result.found = Found(prop.name, (*self.path(state), after), why)
             return False
@@ -251,8 +271,13 @@ def error_text(error: Exception) -> str:
     return "\n".join([str(error), *getattr(error, "__notes__", [])])
 
 
-def check(spec: Spec, states_max: int | None = None, progress: Callable[[Result], None] | None = None) -> Result:
+def check(
+    spec: Spec,
+    states_max: int | None = None,
+    progress: Callable[[Result], None] | None = None,
+    seconds_max: float | None = None,
+) -> Result:
     """Visits every reachable state.  Raises SpecError when the configuration names what the module lacks."""
     if spec.init is None or spec.next is None:
         raise SpecError(spec.modules.root.module.at, "the configuration names no Init and Next that the module defines")
-    return Checker(spec, states_max, progress).run()
+    return Checker(spec, states_max, progress, seconds_max).run()

@@ -268,19 +268,25 @@ class Spec:
 
     def reads(self, name: str) -> tuple[int, ...]:
         """Indices of the variables that the value of a definition may depend on."""
+        return self.variables_of(self.operator(name))
+
+    def variables_of(self, operator: Operator) -> tuple[int, ...]:
         indices: dict[int, None] = {}
-        operator = self.operator(name)
-        self.read_in(operator.definition, operator.home, indices, {})
+        self.read_in(operator.definition, operator.home, indices, set())
         return tuple(sorted(indices))
 
-    def read_in(self, definition: tla.Definition, scope: Scope, found: dict[int, None], seen: dict[int, None]) -> None:
-        if id(definition) in seen:
+    def read_in(
+        self, definition: tla.Definition, scope: Scope, found: dict[int, None], seen: set[tuple[tla.Definition, Scope]]
+    ) -> None:
+        if (definition, scope) in seen:
             return
-        seen[id(definition)] = None
+        seen.add((definition, scope))
         nodes = [definition.body, *[bound.set for bound in definition.bounds]]
         while nodes:
             node = nodes.pop()
             nodes += [part.expr for part in tla.parts(node)]
+            if isinstance(node, tla.Builtin | tla.Operator) and node.op in scope.names:
+                node = tla.Name(at=node.at, name=node.op)  # The module defines this symbol itself.
             if not isinstance(node, tla.Name):
                 continue
             try:
@@ -305,7 +311,7 @@ class Spec:
             for part in self.conjuncts(self.operator(name).definition.body):
                 boxed = self.box(part)
                 if boxed is not None:
-                    checkable.append(Property(name, self.step_or_stutter(boxed, name), "step"))
+                    checkable.append(Property(name, self.step_or_stutter(boxed, name), "step", boxed))
                 elif isinstance(part, tla.Temporal) and part.op == "always" and not contains_temporal(part.args[0]):
                     checkable.append(Property(name, self.named(part.args[0], name), "always"))
                 elif not contains_temporal(part):
@@ -371,10 +377,12 @@ class Property:
     """This is one conjunct of a PROPERTY. The kind "step" is checked on pairs of states, "always" on every state, and
     "first" on initial states."""
 
-    __slots__ = ("kind", "name", "operator")
+    __slots__ = ("boxed", "kind", "name", "operator")
 
-    def __init__(self, name: str, operator: Operator, kind: str) -> None:
+    def __init__(self, name: str, operator: Operator, kind: str, boxed: tla.Temporal | None = None) -> None:
         self.name, self.operator, self.kind = name, operator, kind
+        self.boxed = boxed
+        """The formula [A]_v of a property of the kind "step"."""
 
 
 def contains_temporal(node: Expr) -> bool:

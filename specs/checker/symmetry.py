@@ -6,8 +6,14 @@ The permutations come from the SYMMETRY definition of a configuration.
 Invariant: two states that a permutation of the group maps onto each other have the same smallest image.
 """
 
+from functools import lru_cache, partial
+from typing import Final
+
 from odradek.specs.tla.sets import LazySet
 from odradek.specs.tla.values import EvalError, Fn, Value, function, items_of, rank, show
+
+RENAMED_MAX: Final = 20_000
+"""The most images that are remembered for one permutation."""
 
 
 class Symmetry:
@@ -18,13 +24,14 @@ class Symmetry:
         for table in tables:
             if any(not hasattr(value, "name") for value in table):
                 raise EvalError(f"SYMMETRY must permute model values, not {show(next(iter(table)))}")
-        self.tables = [table for table in closed(tables) if table]
+        self.renamings = [lru_cache(RENAMED_MAX)(partial(renamed, table=table)) for table in closed(tables) if table]
+        """For each permutation, the function that applies it to the value of one variable."""
 
     def smallest(self, state: Value) -> Value:
         """Returns the representative of all states that are symmetric to this one: the image with the least hash."""
         best, least = state, hash(state)
-        for table in self.tables:
-            image = renamed(state, table)
+        for rename in self.renamings:
+            image = tuple(map(rename, state)) if type(state) is tuple else rename(state)
             code = hash(image)
             if code < least or (code == least and image != best and rank(image) < rank(best)):
                 best, least = image, code

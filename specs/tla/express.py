@@ -16,6 +16,7 @@ from typing import Final
 from odradek.specs.tla import syntax as tla
 from odradek.specs.tla.calls import SIMPLE, Calls, length_of
 from odradek.specs.tla.context import (
+    CompleteState,
     Context,
     Lazy,
     LazyOperator,
@@ -304,6 +305,8 @@ class Expressions(Calls):
             case Constant(value=constant):
                 return self.program.given(node.name, constant)
             case Substituted(home=home, expr=expr):
+                if isinstance(cx.now, CompleteState) and (cached := self.program.substitution(entity)):
+                    return f"{cached}({cx.now.whole()})"
                 return self.value(expr, cx._replace(scope=home, env={}))
             case Standard(entry=entry):
                 return self.standard(node, entry, cx)

@@ -13,9 +13,9 @@ from odradek.specs.tla import runtime
 from odradek.specs.tla import syntax as tla
 from odradek.specs.tla.context import CompleteState, Context
 from odradek.specs.tla.express import Expressions
-from odradek.specs.tla.facts import CONSTANT, Facts, names_used
+from odradek.specs.tla.facts import CONSTANT, STATE, Facts, names_used
 from odradek.specs.tla.resume import OVER_SEQUENCE
-from odradek.specs.tla.scope import Modules, Operator, Scope
+from odradek.specs.tla.scope import Modules, Operator, Scope, Substituted
 from odradek.specs.tla.syntax import Expr, SourceRange
 from odradek.specs.tla.values import EvalError, Value, boolean
 
@@ -49,6 +49,20 @@ def loops(node: Expr) -> bool:
     return any(loops(part.expr) for part in tla.parts(node))
 
 
+def for_last_two_states(function: Callable[..., Value]) -> Callable[[object], Value]:
+    """Cache a function of a state for the two states that were used last, which are those of the current step."""
+    newer: tuple[object, Value] = (object(), None)
+    older = newer
+
+    def cached(state: object) -> Value:
+        nonlocal newer, older
+        if newer[0] is not state:
+            newer, older = older if older[0] is state else (state, function(state, None)), newer
+        return newer[1]
+
+    return cached
+
+
 class Program:
     """A program is the compiled form of the specification that `modules` has loaded."""
 
@@ -60,6 +74,7 @@ class Program:
         self.namespace["mark"] = self.passed
         self.functions: dict[Operator, str] = {}
         self.constants: dict[Operator, str] = {}
+        self.substitutions: dict[Substituted, str] = {}
         self.hits: list[int] = []
         """For each coverage point in `marks` (an action or a disjunct of one): how often it was true."""
         self.namespace["hit"] = self.hits
@@ -138,6 +153,15 @@ class Program:
             recompute = f" last[:] = ({args}, {py}_worked_out(None, None, {args}))"
             head = [f"def {py}(s, t, {args}):", f" last = {py}_last", f" if {same}: return last[-1]"]
             self.run([*head, recompute, " return last[-1]"])
+
+    def substitution(self, entity: Substituted) -> str | None:
+        """Return the name of a cached function that computes an instance's variable from a state, or None if its
+        expression is cheap. The check of a refinement reads each such variable many times in one step."""
+        cx = Context(entity.home, {}, NOW, None)
+        if entity not in self.substitutions and loops(entity.expr) and self.facts.level(entity.expr, cx) == STATE:
+            cached = for_last_two_states(self.expression(entity.expr, cx, ()))
+            self.substitutions[entity] = self.given(self.expressions.fresh("substituted"), cached)
+        return self.substitutions.get(entity)
 
     def body(self, node: Expr, cx: Context, condition: bool, indent: int) -> list[str]:
         """Compiles the body of an operator to lines of Python. An outermost LET or IF becomes statements."""

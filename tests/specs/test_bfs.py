@@ -178,3 +178,16 @@ def test_a_witness_beyond_the_constraints_fails_the_check(spec_of):
     result = run(spec_of, body, "\\* witness: ToFive\nSPECIFICATION Spec\nCONSTRAINT Small")
 
     assert result.found.what == "witness ToFive"
+
+
+def test_an_invariant_is_evaluated_again_if_it_reads_a_variable_through_an_infix_operator(spec_of):
+    result = run(spec_of, f"{COUNTER}\na ++ b == a + b + x\nLow == 1 ++ 1 < 5", "CONSTRAINT Small\nINVARIANT Low")
+
+    assert result.found.path[-1] == (3,)
+
+
+def test_an_action_that_was_excused_by_its_subscript_is_judged_again_when_the_subscript_changes(spec_of):
+    body = "Init == x = 0 /\\ y = 0\nNext == x < 3 /\\ x' = x + 1 /\\ y' = x\nFrozen == [][FALSE]_y"
+    result = run(spec_of, body, "PROPERTY Frozen", variables=("x", "y"))
+
+    assert (result.found.what, result.found.path[-1]) == ("Frozen", (2, 1))
