@@ -6,10 +6,13 @@ Invariant: the exit code is 0 if everything held, 1 if something is violated, 2 
 import argparse
 import sys
 from collections.abc import Sequence
+from importlib.util import find_spec
 from pathlib import Path
 
-from odradek.specs.checker import bfs, mutate, show, trace
+from odradek.specs.checker import bfs, mutate, show, tlc, trace
+from odradek.specs.checker.config import read_config
 from odradek.specs.checker.spec import Spec
+from odradek.specs.tla.parse import parse_file
 from odradek.specs.tla.syntax import SpecError
 from odradek.specs.tla.values import EvalError
 
@@ -17,6 +20,8 @@ HELP = """\
 Check TLA+ modules without Java: a breadth-first model checker, and what holds simulated steps to a module.
 
   check   visit every state of a small configuration; print counts, or the shortest counterexample as a table
+  prove   prove the invariants of a module by induction, for sets of any size; needs the extra `specs`
+  tlc     check a configuration with TLC, which also checks liveness; needs Java and tla2tools.jar
   mutate  delete the guards of a module's actions one by one; each deletion must produce a counterexample
   trace   validate a file that the simulator wrote: is each step one that its module allows?
 
@@ -30,10 +35,18 @@ exit codes: 0 everything held (or the expected violation was found), 1 something
 examples:
   python -m odradek.specs check specs/LogStorage.tla
   python -m odradek.specs check specs/LogStorage.tla --config specs/LogStorage_cut.cfg --coverage
+  python -m odradek.specs prove --without HasMinIsr
+  python -m odradek.specs tlc specs/ElectionLiveness.tla --jar tla2tools.jar
   python -m odradek.specs mutate specs/LogStorage.tla --states 50000
   python -m odradek.specs trace f.ndjson
   TRACE=f.ndjson python -m odradek.specs check specs/LogStorageTrace.tla
 """
+
+
+def positive(text: str) -> float:
+    if not float(text) > 0:
+        raise argparse.ArgumentTypeError(f"{text} is not a positive number")
+    return float(text)
 
 
 def parser() -> argparse.ArgumentParser:
@@ -45,8 +58,19 @@ def parser() -> argparse.ArgumentParser:
     check.add_argument("module", type=Path, help="a .tla file")
     check.add_argument("--config", type=Path, action="append", help="a .cfg file; may be given more than once")
     check.add_argument("--states", type=int, help="give up after this many distinct states")
+    check.add_argument("--seconds", type=positive, help="stop after this time, and report how far the search came")
     check.add_argument("--coverage", action="store_true", help="print how often each action was taken")
     check.add_argument("--quiet", action="store_true", help="no progress on the terminal")
+
+    prove = commands.add_parser("prove", help="prove the invariants of a module by induction, with z3")
+    replication = Path(__file__).with_name("AbstractReplication.tla")
+    prove.add_argument("module", type=Path, nargs="?", default=replication, help=f"default: {replication.name}")
+    prove.add_argument("--without", metavar="GUARD", help="replace the definition of this name by TRUE")
+
+    with_tlc = commands.add_parser("tlc", help="check a configuration with TLC, including its liveness")
+    with_tlc.add_argument("module", type=Path, help="a .tla file")
+    with_tlc.add_argument("--config", type=Path, help="a .cfg file")
+    with_tlc.add_argument("--jar", type=Path, required=True, help="the file tla2tools.jar")
 
     mutate = commands.add_parser("mutate", help="delete each guard in turn; which are not needed?")
     mutate.add_argument("module", type=Path, help="a .tla file")
@@ -69,7 +93,11 @@ def main(argv: Sequence[str] | None = None) -> int:
             return run_mutate(args.module, args.config or mutate.configurations(args.module), args.states, args.only)
         if args.command == "trace":
             return run_trace(args.file, args.specs, args.config)
-        return run_check(args.module, args.config or [None], args.states, args.coverage, args.quiet)
+        if args.command == "prove":
+            return run_prove(args.module, args.without)
+        if args.command == "tlc":
+            return run_tlc(args.module, args.config or args.module.with_suffix(".cfg"), args.jar)
+        return run_check(args.module, args.config or [None], args.states, args.coverage, args.quiet, args.seconds)
     except (SpecError, EvalError, trace.TraceError) as error:
         print(bfs.error_text(error), file=sys.stderr)
         return 2
@@ -80,19 +108,33 @@ def main(argv: Sequence[str] | None = None) -> int:
         return 2
 
 
-def run_check(module: Path, configs: Sequence[Path | None], states: int | None, coverage: bool, quiet: bool) -> int:
+def run_check(
+    module: Path,
+    configs: Sequence[Path | None],
+    states: int | None,
+    coverage: bool,
+    quiet: bool,
+    seconds: float | None = None,
+) -> int:
     worst = 0
     for config in configs:
         if len(configs) > 1:
             print(f"{config}:")
-        worst = max(worst, check_one(module, config, states, coverage, quiet))
+        worst = max(worst, check_one(module, config, states, coverage, quiet, seconds))
     return worst
 
 
-def check_one(module: Path, config: Path | None, states: int | None, coverage: bool, quiet: bool) -> int:
+def check_one(
+    module: Path, config: Path | None, states: int | None, coverage: bool, quiet: bool, seconds: float | None = None
+) -> int:
     spec = Spec.load(module, config)
-    result = bfs.check(spec, states, None if quiet else progress)
+    result = bfs.check(spec, states, None if quiet else progress, seconds)
     print(show.counts(result))
+    if result.unexpanded:
+        print(
+            f"time limit reached: every behaviour of up to {result.depth - 1} steps was checked; "
+            f"{result.unexpanded:,} states are left to expand"
+        )
     for name in result.unchecked:
         print(f"{name}: a temporal property, which TLC alone can check")
     for name in spec.config.witnesses:
@@ -100,17 +142,48 @@ def check_one(module: Path, config: Path | None, states: int | None, coverage: b
         print(f"witness {name}: {'not reached' if depth is None else f'reached at depth {depth}'}")
     if coverage:
         print(show.coverage(spec))
-    expected = spec.config.expect
     if result.found is None:
-        if expected is not None:
-            print(f"{expected} should have been violated, and was not")
-        return 1 if expected is not None else 0
+        return exit_code(None, spec.config.expect)
     print(show.counterexample(spec, result.found))
-    if expected is not None:
-        as_expected = expected == result.found.what
-        print(f"\nexpected: a violation of {expected}: {'found' if as_expected else 'another one was found'}")
-        return 0 if as_expected else 1
-    return 1
+    return exit_code(result.found.what, spec.config.expect)
+
+
+def exit_code(violated: str | None, expected: str | None) -> int:
+    """Compare what a search has found with what its configuration expects, and print the result."""
+    if expected is not None and violated is None:
+        print(f"{expected} should have been violated, and was not")
+    elif expected is not None:
+        print(f"\nexpected: a violation of {expected}: {'found' if violated == expected else 'another one was found'}")
+    return 0 if violated == expected else 1
+
+
+def run_tlc(module: Path, config: Path, jar: Path) -> int:
+    return exit_code(tlc.check(jar, module, config, print), read_config(config).expect)
+
+
+def run_prove(path: Path, guard: str | None) -> int:
+    if find_spec("z3") is None:
+        raise SpecError("prove", "it needs z3-solver: pip install 'odradek[specs]'")
+    from odradek.specs.proof.induction import Proof, Verdict, without_guard  # noqa: PLC0415
+
+    module = parse_file(path)
+    if guard is not None:
+        module = without_guard(module, guard)
+    spec = Spec(module, (path.parent,), read_config(path.with_suffix(".cfg")))
+    proof = Proof(spec)
+    verdicts = []
+    for outcome in proof.outcomes():
+        if outcome.is_failure:
+            print(f'"{outcome.claim}" {outcome.verdict.value}')
+            if outcome.states:
+                print("", *show.table(spec, outcome.states, "not necessarily reachable"), sep="\n")
+            return 1
+        verdicts.append(outcome.verdict)
+    print(f"{verdicts.count(Verdict.PROVED)} obligations are proved")
+    print(f"{verdicts.count(Verdict.POSSIBLE)} examples show that Init, each action and each witness are possible")
+    print(f"the largest query took {proof.largest_work:,} of {proof.work_max:,} units of work")
+    print(f"proved for sets of any size: {', '.join(spec.config.invariants)}")
+    return 0
 
 
 def run_mutate(module: Path, configs: Sequence[Path], states: int, only: str | None) -> int:

@@ -29,17 +29,20 @@ def counterexample(spec: Spec, found: Found) -> str:
     if found.error is not None and not found.path:
         return found.error
     where = f"is violated in {len(found.path)} states" if found.path else "does not hold of the constants"
-    lines = [f"{found.what} {where}:", ""]
-    before: State | None = None
-    for number, state in enumerate(found.path, 1):
-        lines += [f"state {number}: {'initial' if before is None else witness(spec, before, state)}"]
-        lines += list(rows(spec, before, state))
-        before = state
+    lines = [f"{found.what} {where}:", "", *table(spec, found.path, "initial")]
     if found.why is not None:
         lines += ["", str(found.why)]
     if found.error is not None:
         lines += ["", found.error]
     return "\n".join(lines)
+
+
+def table(spec: Spec, path: tuple[State, ...], first_label: str) -> Iterator[str]:
+    before: State | None = None
+    for number, state in enumerate(path, 1):
+        yield f"state {number}: {first_label if before is None else witness(spec, before, state)}"
+        yield from rows(spec, before, state)
+        before = state
 
 
 def rows(spec: Spec, before: State | None, state: State) -> Iterator[str]:

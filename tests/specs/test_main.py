@@ -1,7 +1,11 @@
 """The command: what it prints, and its exit codes."""
 
+import itertools
+from types import SimpleNamespace
+
 import pytest
 
+from odradek.specs.checker import bfs
 from odradek.specs.checker.trace import header, line
 from odradek.specs.main import main
 
@@ -92,3 +96,12 @@ def test_help_teaches(capsys):
         main(["--help"])
     assert stopped.value.code == 0
     assert "exit codes" in capsys.readouterr().out
+
+
+def test_a_search_with_a_time_limit_reports_how_far_it_came(models, monkeypatch, capsys):
+    monkeypatch.setattr(bfs, "time", SimpleNamespace(monotonic=itertools.count().__next__))
+
+    assert main(["check", str(models / "DieHard.tla"), "--seconds", "5"]) == 0
+    out = capsys.readouterr().out
+    assert "6 distinct, depth 3; not all states visited" in out
+    assert "every behaviour of up to 2 steps was checked; 3 states are left to expand" in out

@@ -1,0 +1,337 @@
+------------------------- MODULE AbstractReplication -------------------------
+(* The replication of one partition, reduced to what the proof of CandidateCompleteness needs: every replica that may be
+   elected has every committed record on its disk.
+
+   `python -m odradek.specs prove` reads this file, and shows with z3 that the predicate Inductive holds initially, that
+   every action preserves it, and that it implies CandidateCompleteness.  The proof holds for any sets Replicas and
+   Records and any number of epochs.  ReplicationRefinement connects this module with PartitionReplication, whose head
+   describes the protocol.
+
+   Brokers learn of the controller's decisions late, so any number of deposed leaders may still append and commit.  Any
+   number of Fetch and AlterPartition requests may be in flight for any time, and any replica may crash at any time.
+
+   Assumptions.  Elections are clean (Decide).  A disk keeps what was synced (Crash), and only synced records are
+   reported (Fetch).  The controller never loses a decision.
+
+   Not modelled.  A log is a set of records here, without offsets.  That a comparison of offsets and leader epochs finds
+   the right sets for Fetch and Truncate is a part of the refinement, and not of the proof. *)
+EXTENDS Integers
+
+CONSTANTS Replicas, Records
+
+VARIABLES
+    elected,        \* controller: the set that contains the leader, or {}
+    epoch,          \* controller: the leader epoch
+    version,        \* controller: the partition epoch, which every decision raises
+    isr,            \* controller: the in-sync replicas
+    elr,            \* controller: the eligible replicas outside of the ISR (KIP-966)
+    requests,       \* in flight: <<v, r>> if an AlterPartition that is based on version v names r as a member
+    reported,       \* in flight or received: <<f, e, x>> if a Fetch of f in epoch e has reported record x as synced
+    restarted,      \* the replicas that have crashed, and have not registered again
+    seenEpoch,      \* the leader epoch that each replica knows, or 0 after a crash
+    leading,        \* the replicas that act as leaders, each in its seenEpoch
+    underMinIsr,    \* the leaders whose seenIsr is smaller than min.insync.replicas
+    seenVersion,    \* the version that a leader knows
+    seenIsr,        \* the ISR of that version
+    proposed,       \* the ISR that a leader has requested since, or {}
+    inherited,      \* the records that a leader had when its epoch began
+    belowHw,        \* the records below a leader's high watermark
+    log,            \* the records of each replica
+    synced,         \* the part of log that survives a crash
+    produced,       \* ghost: the records that any leader has appended
+    committed       \* ghost: the records that any leader has committed
+
+controller == <<elected, epoch, version, isr, elr>>
+view       == <<seenEpoch, leading, underMinIsr, seenVersion, seenIsr, inherited>>
+storage    == <<log, synced, produced>>
+vars       == <<controller, requests, reported, restarted, view, proposed, belowHw, storage, committed>>
+
+TypeOK ==
+    /\ elected \in SUBSET Replicas /\ isr \in SUBSET Replicas /\ elr \in SUBSET Replicas
+    /\ epoch \in Int /\ version \in Int
+    /\ requests \in SUBSET (Int \X Replicas)
+    /\ reported \in SUBSET (Replicas \X Int \X Records)
+    /\ restarted \in SUBSET Replicas /\ leading \in SUBSET Replicas /\ underMinIsr \in SUBSET Replicas
+    /\ seenEpoch \in [Replicas -> Int] /\ seenVersion \in [Replicas -> Int]
+    /\ seenIsr \in [Replicas -> SUBSET Replicas] /\ proposed \in [Replicas -> SUBSET Replicas]
+    /\ inherited \in [Replicas -> SUBSET Records] /\ belowHw \in [Replicas -> SUBSET Records]
+    /\ log \in [Replicas -> SUBSET Records] /\ synced \in [Replicas -> SUBSET Records]
+    /\ produced \in SUBSET Records /\ committed \in SUBSET Records
+
+Candidates   == isr \union elr
+Requested(v) == {r \in Replicas : <<v, r>> \in requests}
+Empty        == [r \in Replicas |-> {}]
+
+(* The records that the leader l may count as synced on r. *)
+Confirmed(l, r) == IF r = l THEN synced[l] ELSE {x \in Records : <<r, seenEpoch[l], x>> \in reported}
+
+Init ==
+    /\ \E l \in Replicas : elected = {l}
+    /\ epoch = 1 /\ version = 1 /\ isr = Replicas /\ elr = {}
+    /\ requests = {} /\ reported = {} /\ restarted = {}
+    /\ seenEpoch = [r \in Replicas |-> 1]
+    /\ leading = elected /\ underMinIsr = {}
+    /\ seenVersion = [r \in Replicas |-> IF r \in elected THEN 1 ELSE 0]
+    /\ seenIsr = [r \in Replicas |-> IF r \in elected THEN isr ELSE {}]
+    /\ proposed = Empty /\ inherited = Empty /\ belowHw = Empty /\ log = Empty /\ synced = Empty
+    /\ produced = {} /\ committed = {}
+
+-----------------------------------------------------------------------------
+(* The named guards.  Without any one of them, a candidate can lack a committed record: try `prove --without Name`. *)
+
+(* KIP-966: nothing is committed while the ISR is too small, because the eligible replicas would not get it. *)
+HasMinIsr(l) == l \notin underMinIsr
+
+(* KIP-497: the records S also wait for the members of a proposed ISR, which the controller may have accepted. *)
+ProposedIsrHas(l, S) == \A r \in proposed[l] : S \subseteq Confirmed(l, r)
+
+(* KAFKA-7128: a follower joins the ISR only with all that earlier leaders may have committed. *)
+ReachedEpochStart(l, f) == inherited[l] \subseteq Confirmed(l, f)
+
+-----------------------------------------------------------------------------
+(* The controller. *)
+
+(* The new ISR, the eligible replicas and the leader are chosen among the replicas in complete. *)
+Decide(complete) ==
+    /\ version' = version + 1
+    /\ isr' \in SUBSET complete
+    /\ elr' \in SUBSET (complete \ isr')
+    /\ elected' = {} \/ \E l \in isr' : elected' = {l}
+    /\ epoch' = epoch + 1 \/ (epoch' = epoch /\ elected' = elected)
+
+(* A broker is fenced or unfenced, or another leader is elected. *)
+ChangePartition ==
+    /\ Decide(Candidates)
+    /\ UNCHANGED <<requests, reported, restarted, view, proposed, belowHw, storage, committed>>
+
+(* The registration of a restarted broker ends its leadership. *)
+Register(r) ==
+    /\ r \in restarted
+    /\ restarted' = restarted \ {r}
+    /\ Decide(Candidates) \/ UNCHANGED controller
+    /\ r \notin elected'
+    /\ UNCHANGED <<requests, reported, view, proposed, belowHw, storage, committed>>
+
+(* Only a request that is based on the current version is accepted. *)
+AcceptIsr ==
+    /\ Requested(version) # {}
+    /\ Decide(Candidates \union Requested(version))
+    /\ isr' = Requested(version)
+    /\ requests' = requests \ ({version} \X Replicas)
+    /\ UNCHANGED <<reported, restarted, view, proposed, belowHw, storage, committed>>
+
+(* Any request may be refused.  Its sender then stops waiting for the members that it had proposed. *)
+RefuseIsr(v) ==
+    /\ Requested(v) # {}
+    /\ requests' = requests \ ({v} \X Replicas)
+    /\ proposed' = [r \in Replicas |-> IF seenVersion[r] = v THEN {} ELSE proposed[r]]
+    /\ UNCHANGED <<controller, reported, restarted, view, belowHw, storage, committed>>
+
+-----------------------------------------------------------------------------
+(* Changes of role. *)
+
+LeadsCurrentEpoch(l) == l \in leading /\ seenEpoch[l] = epoch
+
+(* The leader l reads the controller's state.  There are eligible replicas only while the ISR is too small; nothing else
+   about min.insync.replicas matters here. *)
+ReadsIsr(l) ==
+    /\ seenVersion' = [seenVersion EXCEPT ![l] = version]
+    /\ seenIsr' = [seenIsr EXCEPT ![l] = isr]
+    /\ proposed' = [proposed EXCEPT ![l] = {}]
+    /\ underMinIsr' = underMinIsr \union {l} \/ (elr = {} /\ underMinIsr' = underMinIsr \ {l})
+
+(* l begins to lead, with the records S below its high watermark. *)
+BecomeLeader(l, S) ==
+    /\ l \in elected \ restarted
+    /\ ~LeadsCurrentEpoch(l)
+    /\ leading' = leading \union {l}
+    /\ seenEpoch' = [seenEpoch EXCEPT ![l] = epoch]
+    /\ inherited' = [inherited EXCEPT ![l] = log[l]]
+    /\ belowHw' = [belowHw EXCEPT ![l] = S]
+    /\ ReadsIsr(l)
+    /\ UNCHANGED <<controller, requests, reported, restarted, storage, committed>>
+
+LearnIsr(l) ==
+    /\ LeadsCurrentEpoch(l)
+    /\ seenVersion[l] < version
+    /\ ReadsIsr(l)
+    /\ UNCHANGED <<controller, requests, reported, restarted, seenEpoch, leading, inherited, belowHw, storage, committed>>
+
+(* r knows the epoch e, and has none of a leader's state. *)
+StepsDown(r, e) ==
+    /\ seenEpoch' = [seenEpoch EXCEPT ![r] = e]
+    /\ leading' = leading \ {r}
+    /\ underMinIsr' = underMinIsr \ {r}
+    /\ seenVersion' = [seenVersion EXCEPT ![r] = 0]
+    /\ seenIsr' = [seenIsr EXCEPT ![r] = {}]
+    /\ proposed' = [proposed EXCEPT ![r] = {}]
+    /\ inherited' = [inherited EXCEPT ![r] = {}]
+    /\ belowHw' = [belowHw EXCEPT ![r] = {}]
+
+BecomeFollower(r) ==
+    /\ r \notin elected \union restarted
+    /\ StepsDown(r, epoch)
+    /\ UNCHANGED <<controller, requests, reported, restarted, storage, committed>>
+
+(* r crashes, and the records S are left. *)
+Crash(r, S) ==
+    /\ synced[r] \subseteq S
+    /\ restarted' = restarted \union {r}
+    /\ log' = [log EXCEPT ![r] = S]
+    /\ StepsDown(r, 0)
+    /\ UNCHANGED <<controller, requests, reported, synced, produced, committed>>
+
+-----------------------------------------------------------------------------
+(* Leaders and followers. *)
+
+Produce(l, x) ==
+    /\ produced' = produced \union {x}
+    /\ log' = [log EXCEPT ![l] = @ \union {x}]
+    /\ UNCHANGED <<controller, requests, reported, restarted, view, proposed, belowHw, synced, committed>>
+
+Flush(r, S) ==
+    /\ synced' = [synced EXCEPT ![r] = @ \union S]
+    /\ UNCHANGED <<controller, requests, reported, restarted, view, proposed, belowHw, log, produced, committed>>
+
+Commit(l, S) ==
+    /\ HasMinIsr(l)
+    /\ \A r \in seenIsr[l] : S \subseteq Confirmed(l, r)
+    /\ ProposedIsrHas(l, S)
+    /\ belowHw' = [belowHw EXCEPT ![l] = @ \union S]
+    /\ committed' = committed \union S
+    /\ UNCHANGED <<controller, requests, reported, restarted, view, proposed, storage>>
+
+ProposeIsr(l, members) ==
+    /\ proposed[l] = {}
+    /\ \A f \in members \ seenIsr[l] : belowHw[l] \subseteq Confirmed(l, f) /\ ReachedEpochStart(l, f)
+    /\ proposed' = [proposed EXCEPT ![l] = members]
+    /\ requests' = requests \union ({seenVersion[l]} \X members)
+    /\ UNCHANGED <<controller, reported, restarted, view, belowHw, storage, committed>>
+
+Fetch(f) ==
+    /\ reported' = reported \union ({f} \X {seenEpoch[f]} \X synced[f])
+    /\ UNCHANGED <<controller, requests, restarted, view, proposed, belowHw, storage, committed>>
+
+(* The unsynced records of a follower become S: it appends fetched records, or a full disk undoes its appends. *)
+Replicate(f, S) ==
+    /\ log' = [log EXCEPT ![f] = synced[f] \union S]
+    /\ UNCHANGED <<controller, requests, reported, restarted, view, proposed, belowHw, synced, produced, committed>>
+
+(* f removes the records S, which the leader of its epoch lacks. *)
+Truncate(f, S) ==
+    /\ \E l \in leading : seenEpoch[l] = seenEpoch[f] /\ S \intersect log[l] = {}
+    /\ log' = [log EXCEPT ![f] = @ \ S]
+    /\ synced' = [synced EXCEPT ![f] = @ \ S]
+    /\ UNCHANGED <<controller, requests, reported, restarted, view, proposed, belowHw, produced, committed>>
+
+Next ==
+    \/ ChangePartition
+    \/ AcceptIsr
+    \/ \E v \in 1 .. version : RefuseIsr(v)
+    \/ \E r \in Replicas :
+          \/ Register(r)
+          \/ BecomeFollower(r)
+          \/ \E S \in SUBSET log[r] : BecomeLeader(r, S) \/ Flush(r, S) \/ Crash(r, S)
+    \/ \E l \in leading :
+          \/ LearnIsr(l)
+          \/ \E x \in Records \ produced : Produce(l, x)
+          \/ \E S \in SUBSET log[l] : Commit(l, S)
+          \/ \E members \in SUBSET Replicas : ProposeIsr(l, members)
+    \/ \E f \in Replicas \ (leading \union restarted) :
+          \/ Fetch(f)
+          \/ \E S \in SUBSET produced : Replicate(f, S) \/ Truncate(f, S)
+
+Spec == Init /\ [][Next]_vars
+
+-----------------------------------------------------------------------------
+(* The theorem. *)
+
+CandidateCompleteness == \A r \in Candidates : committed \subseteq synced[r]
+
+-----------------------------------------------------------------------------
+(* The inductive invariant. *)
+
+(* The candidates, and the replicas that become candidates if the controller accepts the request in flight. *)
+Prospects == Candidates \union Requested(version)
+
+(* The replicas for which l waits until it learns a new version: no refusal can release it from them. *)
+Awaited(l) == seenIsr[l] \union (proposed[l] \ Requested(seenVersion[l]))
+
+(* r will never again follow a leader of an epoch before e. *)
+HasReached(r, e) == seenEpoch[r] = 0 \/ seenEpoch[r] >= e
+
+ControllerIsConsistent ==
+    /\ epoch >= 1 /\ version >= 1
+    /\ elected \subseteq isr
+    /\ \A a, b \in elected : a = b
+
+LogsAreProduced == \A r \in Replicas : synced[r] \subseteq log[r] /\ log[r] \subseteq produced
+
+ViewsAreConsistent ==
+    /\ \A r \in Replicas : seenEpoch[r] <= epoch /\ (r \in restarted => seenEpoch[r] = 0)
+    /\ \A l \in leading :
+          /\ seenEpoch[l] >= 1 /\ seenVersion[l] <= version
+          /\ l \in seenIsr[l]
+          /\ inherited[l] \union belowHw[l] \subseteq log[l]
+          /\ seenEpoch[l] = epoch => l \in elected
+          /\ seenVersion[l] = version => (seenEpoch[l] = epoch /\ seenIsr[l] = isr)
+
+OneLeaderPerEpoch == \A a, b \in leading : (seenEpoch[a] = seenEpoch[b] \/ seenVersion[a] = seenVersion[b]) => a = b
+
+(* A leader remembers its request for as long as the controller could accept it, unless it has crashed. *)
+RequestsAreRemembered ==
+    \A <<v, r>> \in requests :
+        /\ v <= version
+        /\ \A l \in leading : seenVersion[l] = v => proposed[l] = Requested(v)
+        /\ v = version => \A l \in elected \ restarted : l \in leading /\ seenVersion[l] = v
+
+(* A follower still has what it has reported in the current epoch, except for records that the leader lacks. *)
+ReportsAreTrue ==
+    \A <<f, e, x>> \in reported :
+        /\ e <= epoch /\ HasReached(f, e) /\ x \in produced
+        /\ (e = epoch /\ x \notin synced[f]) => \A l \in elected \ restarted : LeadsCurrentEpoch(l) /\ x \notin log[l]
+
+LeaderAwaitsCandidates == \A l \in leading \ underMinIsr : seenEpoch[l] = epoch => Candidates \subseteq Awaited(l)
+
+(* The deposed leader l may yet commit x: each awaited replica has confirmed x, or is still in the epoch of l. *)
+MayStillCommit(l, x) ==
+    /\ seenEpoch[l] < epoch
+    /\ x \in log[l] \/ x \notin produced
+    /\ \A r \in Awaited(l) : x \in Confirmed(l, r) \/ seenEpoch[r] = seenEpoch[l]
+
+(* Every later leader has inherited such a record.  Every prospect has it, or must confirm it before it is committed. *)
+LateCommitsAreSafe ==
+    \A l \in leading \ underMinIsr, x \in Records : MayStillCommit(l, x) =>
+        /\ \A later \in leading : seenEpoch[later] > seenEpoch[l] => x \in inherited[later]
+        /\ \A r \in Prospects :
+              \/ x \in synced[r] /\ HasReached(r, seenEpoch[l])
+              \/ r \in Awaited(l) /\ x \notin Confirmed(l, r)
+
+(* The current leader demands every committed record of a follower that joins the ISR. *)
+LeaderDemandsCommitted == \A l \in leading : seenEpoch[l] = epoch => committed \subseteq inherited[l] \union belowHw[l]
+
+(* A prospect has every committed record, and follows no leader that would make it truncate one. *)
+ProspectsKeepCommitted ==
+    \A r \in Prospects :
+        /\ committed \subseteq synced[r]
+        /\ \A l \in leading : seenEpoch[l] = seenEpoch[r] => committed \subseteq log[l]
+
+Inductive ==
+    /\ ControllerIsConsistent
+    /\ LogsAreProduced
+    /\ ViewsAreConsistent
+    /\ OneLeaderPerEpoch
+    /\ RequestsAreRemembered
+    /\ ReportsAreTrue
+    /\ LeaderAwaitsCandidates
+    /\ LateCommitsAreSafe
+    /\ LeaderDemandsCommitted
+    /\ ProspectsKeepCommitted
+
+-----------------------------------------------------------------------------
+(* The bounds of the model checker, which the proof does not read, and a witness. *)
+
+Bounded == version <= 2 /\ isr = Replicas /\ requests = {} /\ restarted = {} /\ \A r \in Replicas : seenEpoch[r] = 1
+
+DeposedLeaderCommits == committed' # committed /\ \E l \in leading : seenEpoch[l] < epoch /\ belowHw'[l] # belowHw[l]
+=============================================================================

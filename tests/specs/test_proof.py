@@ -1,0 +1,145 @@
+"""The proof of replication succeeds, needs its guards, and fails for modules that are wrong or vacuous."""
+
+import sys
+from pathlib import Path
+
+import pytest
+
+from odradek import specs
+from odradek.specs.checker import bfs
+from odradek.specs.checker.config import read_config
+from odradek.specs.checker.spec import Spec
+from odradek.specs.main import main
+from odradek.specs.proof.induction import WORK_MAX, Proof, Verdict, without_guard
+from odradek.specs.tla.parse import parse_file
+from odradek.specs.tla.values import ModelValue
+from tests.support.slices import sliced
+
+MODULE = Path(specs.__path__[0]) / "AbstractReplication.tla"
+R1, R2, X = ModelValue("r1"), ModelValue("r2"), ModelValue("x1")
+
+SHRINK = [("ChangePartition", ()), ("LearnIsr", (R1,))]
+COMMIT = [("Produce", (R1, X)), ("Flush", (R1, {X})), ("Commit", (R1, {X}))]
+REELECT = [("ChangePartition", ()), ("BecomeLeader", (R1, set()))]
+GROW = [("ProposeIsr", (R1, {R1, R2})), ("AcceptIsr", ())]
+
+LOSSES = {
+    "HasMinIsr": SHRINK + COMMIT,
+    "ProposedIsrHas": SHRINK + GROW + COMMIT,
+    "ReachedEpochStart": SHRINK + COMMIT + REELECT + GROW,
+}
+"""For each named guard: the actions after which, without it, a candidate can lack a committed record."""
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("seed", sliced(range(8), every=8))
+def test_every_candidate_has_every_committed_record(seed):
+    proof = Proof(Spec.load(MODULE), seed=seed)
+
+    verdicts = {outcome.claim: outcome.verdict for outcome in proof.outcomes()}
+
+    assert set(verdicts.values()) == {Verdict.PROVED, Verdict.POSSIBLE}, verdicts
+    assert verdicts["Inductive implies CandidateCompleteness"] is Verdict.PROVED
+    assert verdicts["DeposedLeaderCommits"] is Verdict.POSSIBLE
+    assert len(verdicts) == 161 + 17
+    assert proof.largest_work < WORK_MAX / 4
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(
+    ("guard", "action"), [("HasMinIsr", "Commit"), ("ProposedIsrHas", "Commit"), ("ReachedEpochStart", "ProposeIsr")]
+)
+def test_without_a_named_guard_the_proof_gives_a_counterexample(guard, action, capsys):
+    assert main(["prove", "--without", guard]) == 1
+
+    output = capsys.readouterr().out
+    assert "has a counterexample" in output
+    assert f"state 2: {action}(" in output
+
+
+def can_lose_a_record(module, labels):
+    spec = Spec(module, (), read_config(MODULE.with_suffix(".cfg")))
+    is_step = spec.check("Next")
+    states = {state for state in spec.initial() if spec.as_dict(state)["elected"] == {R1}}
+    for label in labels:
+        states = {after for state in states for after in spec.successors(state, *label) if is_step(state, after)}
+    return any(spec.holds("CandidateCompleteness", state) is not None for state in states)
+
+
+@pytest.mark.parametrize("guard", LOSSES)
+def test_without_a_named_guard_a_reachable_state_violates_the_theorem(guard):
+    module = parse_file(MODULE)
+
+    assert can_lose_a_record(without_guard(module, guard), LOSSES[guard])
+    assert not can_lose_a_record(module, LOSSES[guard])
+
+
+@pytest.mark.extended
+def test_the_model_checker_confirms_the_types_and_the_inductive_invariant():
+    spec = Spec.load(MODULE)
+    spec.config.invariants += ["TypeOK", "Inductive"]
+
+    result = bfs.check(spec)
+
+    assert (result.found, result.complete) == (None, True)
+
+
+LOCK = {
+    "TypeOK": r"holders \in SUBSET Nodes",
+    "Init": "holders = {}",
+    "Acquire(n)": r"holders = {} /\ holders' = holders \union {n}",
+    "Release(n)": r"holders' = holders \ {n}",
+    "Next": r"\E n \in Nodes : Acquire(n) \/ Release(n)",
+    "Exclusive": r"\A a, b \in holders : a = b",
+    "Inductive": "Exclusive",
+}
+UNGUARDED = {"Acquire(n)": r"holders' = holders \union {n}"}
+AT_MOST_TWO = {"Exclusive": r"\A a, b, c \in holders : a = b \/ b = c \/ a = c"}
+
+
+@pytest.fixture
+def lock_with(tmp_path):
+    def write(changes):
+        definitions = [f"{name} == {body}" for name, body in (LOCK | changes).items()]
+        lines = ["---- MODULE Lock ----", "CONSTANT Nodes", "VARIABLE holders", *definitions, "===="]
+        (tmp_path / "Lock.tla").write_text("\n".join(lines), "utf-8")
+        (tmp_path / "Lock.cfg").write_text("CONSTANT Nodes = {n1, n2} INVARIANT Exclusive", "utf-8")
+        return tmp_path / "Lock.tla"
+
+    return write
+
+
+@pytest.mark.parametrize(
+    ("changes", "code", "message"),
+    [
+        ({}, 0, "proved for sets of any size: Exclusive"),
+        ({"Init": "holders = Nodes"}, 1, '"Init implies Exclusive" has a counterexample'),
+        (UNGUARDED, 1, '"Acquire preserves Exclusive" has a counterexample'),
+        ({"Inductive": "TRUE"}, 1, '"Inductive implies Exclusive" has a counterexample'),
+        (UNGUARDED | AT_MOST_TWO, 1, '"Acquire preserves Exclusive" is not proved'),
+        ({"Init": "FALSE"}, 1, '"Init" has no example'),
+        ({"Release(n)": "UNCHANGED holders"}, 1, '"Release" has no example'),
+        ({"TypeOK": "TRUE"}, 2, "TypeOK must consist of"),
+    ],
+)
+def test_only_a_correct_module_is_proved(lock_with, changes, code, message, capsys):
+    assert main(["prove", str(lock_with(changes))]) == code
+    assert message in "".join(capsys.readouterr())
+
+
+def test_a_query_that_reaches_its_limit_proves_nothing(lock_with):
+    verdicts = {outcome.claim: outcome.verdict for outcome in Proof(Spec.load(lock_with({})), work_max=1).outcomes()}
+
+    assert verdicts["Acquire preserves Exclusive"] is Verdict.UNDECIDED
+
+
+def test_an_unknown_guard_is_refused(capsys):
+    assert main(["prove", "--without", "HasMinISR"]) == 2
+    assert "no guard HasMinISR" in capsys.readouterr().err
+
+
+def test_without_z3_the_command_names_the_extra(monkeypatch, capsys):
+    monkeypatch.setitem(sys.modules, "z3", None)
+
+    assert main(["prove"]) == 2
+    assert "odradek[specs]" in capsys.readouterr().err
