@@ -125,11 +125,13 @@ Mark(m, q) ==
         /\ open' = open \ {q}
         /\ UNCHANGED <<entry, granted, txns, term, bumped, strays>>
 
+SendMarker(q) == entry.state \in Prepared /\ Mark(TheMarker, q) /\ marked' = marked \union {q}
+
 Step ==
     \/ Continue \/ TakeOver \/ Finish \/ Failover
     \/ \E fault \in Faults \ {"failover"} : Fence(fault)
     \/ \E k \in DOMAIN txns : End(k, "commit") \/ End(k, "abort") \/ \E q \in Parts : Add(k, q) \/ Verify(k, q) \/ Produce(k, q)
-    \/ \E q \in entry.parts : entry.state \in Prepared /\ Mark(TheMarker, q) /\ marked' = marked \union {q}
+    \/ \E q \in entry.parts : SendMarker(q)
     \/ \E m \in strays : \E q \in m.parts : Mark(m, q) /\ UNCHANGED marked
 
 Protocol == Start /\ [][Step]_all

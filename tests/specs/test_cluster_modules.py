@@ -13,6 +13,7 @@ from odradek.specs.checker import bfs, mutate
 from odradek.specs.checker.config import read_config
 from odradek.specs.checker.spec import Spec
 from odradek.specs.tla.parse import parse_file
+from tests.specs.long import LONG, UNFINISHED, in_this_run
 
 HOME = Path(specs.__path__[0])
 
@@ -73,6 +74,11 @@ COUNTS = {
     "PartitionReplication_tier": (3480, 490, 17),
     "PartitionReplication_unclean": (54_437, 6274, 20),
     "PartitionReplication_wipe": (3294, 467, 17),
+    "ReplicationRefinement": (9980, 1192, 19),
+    "ReplicationRefinement_crash": (11_555, 1808, 18),
+    "ReplicationRefinement_elr": (29_372, 3580, 21),
+    "ReplicationRefinement_records": (10_234, 1242, 18),
+    "ReplicationRefinement_three": (8109, 585, 15),
     "RestoredReplica": (9874, 2126, 17),
     "RestoredReplica_alone": (9887, 1620, 15),
     "RestoredReplica_diverged": (3983, 830, 12),
@@ -80,9 +86,6 @@ COUNTS = {
     "RestoredVoter": (3478, 429, 10),
 }
 """States generated, distinct states, depth.  specs/README.md says which of them TLC has confirmed."""
-
-LONG = {"PartitionReplication_R3"}
-"""Too large for each commit: commands in specs/README.md."""
 
 GUARDS = [
     ("Controller", "Go", "\\A r \\in Live(Draft) : seen[r] >= HandOver(b)", "Controller_leave", "NobodyIsMissed"),
@@ -206,12 +209,12 @@ PLANTED = sorted(
     path.stem
     for module in MODULES
     for path in HOME.glob(f"{module}_*.cfg")
-    if read_config(path).expect is not None and path.stem not in LONG
+    if read_config(path).expect is not None and path.stem not in UNFINISHED
 )
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("config", sorted(COUNTS))
+@pytest.mark.parametrize("config", in_this_run(COUNTS))
 def test_a_configuration_of_the_cluster_holds_in_every_state(config):
     result = bfs.check(spec_of(config), None)
 
@@ -221,7 +224,7 @@ def test_a_configuration_of_the_cluster_holds_in_every_state(config):
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("config", PLANTED)
+@pytest.mark.parametrize("config", in_this_run(PLANTED))
 def test_a_planted_bug_is_found(config):
     spec = spec_of(config)
     result = bfs.check(spec, None)
@@ -233,7 +236,24 @@ def test_a_planted_bug_is_found(config):
 def test_every_configuration_of_the_cluster_is_checked_or_named_as_long():
     found = {path.stem for path in HOME.glob("*.cfg") if path.stem.partition("_")[0] in MODULES}
 
-    assert found == set(COUNTS) | set(PLANTED) | LONG
+    assert found == set(COUNTS) | set(PLANTED) | UNFINISHED
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("config", sorted([*LONG, *UNFINISHED]))
+def test_a_long_configuration_holds_in_its_first_states(config):
+    result = bfs.check(spec_of(config), 10)
+
+    assert result.found is None
+    assert result.distinct > 10
+
+
+def test_replication_has_a_configuration_in_the_shape_of_production():
+    constants = read_config(HOME / "PartitionReplication_large.cfg").constants
+
+    assert (len(constants["Replicas"]), constants["MinIsr"], constants["MaxRecords"]) == (3, 2, 2)
+    assert constants["MaxCrashes"] > 0
+    assert constants["Acts"] >= {"isr", "lag"}
 
 
 @pytest.mark.extended

@@ -9,6 +9,7 @@ from odradek import specs
 from odradek.specs.checker import bfs
 from odradek.specs.checker.mutate import Mutation, guards
 from odradek.specs.checker.spec import Spec
+from tests.specs.long import in_this_run
 
 HOME = Path(specs.__path__[0])
 
@@ -44,7 +45,7 @@ GUARDS = json.loads((Path(__file__).parent / "guards.json").read_text("utf-8"))
 MODULES = sorted({name.partition("_")[0] for name in COUNTS})
 
 
-@pytest.fixture(scope="module", params=sorted([*COUNTS, *UNCOUNTED]))
+@pytest.fixture(scope="module", params=in_this_run([*COUNTS, *UNCOUNTED]))
 def visited(request):
     """One configuration with all its states; one is kept at a time, they are large."""
     module = HOME / f"{request.param.partition('_')[0]}.tla"
