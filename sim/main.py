@@ -254,9 +254,10 @@ def add_service_options(command: Parser) -> None:
         add(name, action="append", default=[], required=required, metavar=metavar, help=f"+ {about}")
 
     add = command.add_argument_group("the service").add_argument
-    add("entry_point", metavar="ENTRY_POINT", help="a script, a module, module:function, or a quoted Python command")
+    about = "-- and a command in any language; or a Python script, a module, module:function, or a quoted command"
+    add("entry_point", nargs="+", metavar="ENTRY_POINT", help=about)
     add("--instances", type=count, default=2, metavar="N", help="processes of the service (2)")
-    repeated("--env", "NAME=VALUE", "an environment variable; {home} is an empty directory for each run")
+    repeated("--env", "NAME=VALUE", "a variable; {home} is a new directory, {ca} and {truststore} the TLS authority")
     add("--group", help="a consumer group that must commit all input (the groups that it uses)")
     repeated("--output", "TOPIC", "a topic that it must write (the topics that it writes)")
     add("--exactly-once", action="store_true", help="fail if an input has an effect twice")
@@ -272,21 +273,26 @@ def add_service_options(command: Parser) -> None:
     add("--partitions", type=count, default=3, metavar="N", help="partitions of each topic (3)")
     add = command.add_argument_group("what it connects to").add_argument
     repeated("--cluster-address", "HOST:PORT", "a further address of the cluster, besides localhost:9092")
+    repeated("--user", "NAME:PASSWORD", "a user of the cluster for SCRAM; PLAIN accepts any login")
     add("--postgres", metavar="URL", help="serve an empty PostgreSQL database at this URL")
     add("--schema", metavar="FILE", help="SQL that prepares that database")
-    add("--migrate", metavar="COMMAND", help="a Python command that runs first, such as 'alembic upgrade head'")
+    add("--migrate", metavar="COMMAND", help="a command that runs first, such as 'alembic upgrade head'")
     add("--redis", metavar="URL", help="serve an empty Redis at this URL")
     add("--registry", metavar="URL", help="serve a schema registry at this URL (with a schema, http://localhost:8081)")
     repeated("--http", "URL[=REPLY]", "answer the requests below this URL with BODY, @FILE or STATUS:BODY (200:{})")
     repeated("--refuse", "HOST:PORT", "an address at which nothing listens, such as that of a collector of traces")
     add = command.add_argument_group("the runs").add_argument
     add("--junit", metavar="FILE", help="write the results as JUnit XML")
-    add("--seeds", type=count, default=50, metavar="COUNT", help="run the seeds from 0 to COUNT - 1 (50)")
+    add("--seeds", type=count, metavar="COUNT", help="run the seeds from 0 to COUNT - 1 (50; with --real 3)")
     add("--seed", type=int, action="append", metavar="N", help="run only this seed; may be repeated")
     add("--faults", default="all", metavar="KIND[,KIND]", help="all, services, nodes, databases, none, or kinds (all)")
     add("--seconds", type=count, default=15, metavar="N", help="the working time over which input and faults come (15)")
     add("--nodes", type=count, default=3, metavar="N", help="nodes of the cluster (3)")
     add("--shrink", action="store_true", help="reduce the faults, records and time of a failing seed")
+    about = "the longest time for which the service holds back a write (65; with --real 10)"
+    add("--quiet-seconds", type=count, metavar="N", help=about)
+    add("--untraced", action="store_true", help="run Python inside the simulator's process: faster, but less faithful")
+    add("--real", action="store_true", help="run in real time on real nodes, for systems that cannot trace processes")
 
 
 def count(text: str) -> int:

@@ -21,14 +21,18 @@ from odradek.sim.testing.simulation import NODES_MAX, failure_report, search_in_
 from odradek.sim.testing.verdict import setup_problems
 from odradek.sim.testing.verdict.campaign import Campaign, Coverage, name_of_run
 from odradek.sim.testing.verdict.junit import Case, junit_xml
+from odradek.sim.testing.verdict.mechanism import entry_point_of, first_foreign_program, is_traced
 from odradek.sim.testing.verdict.model import ServiceTest
 from odradek.sim.testing.verdict.options import service_test
 
+SEEDS: Final = 50
+REAL_SEEDS: Final = 3
 FAILED: Final = 2
 NO_VERDICT: Final = 3
 """The exit code after a problem of the set-up, and if the effects of the service could not be checked."""
 LIMIT_S: Final = 7200.0
 """The simulated time that a run may take. Each of its faults may cost the service a timeout of minutes."""
+READS_OUTSIDE: Final = "the service reads something outside of the simulation, such as a file of an earlier run"
 VARIES: Final = "its effects differ between runs without faults, or do not depend on the input"
 
 
@@ -42,15 +46,39 @@ def run(options: argparse.Namespace) -> int:
     if setup.kinds and set(setup.kinds) <= set(OF_DATABASES) and not (test.postgres_url or test.redis_url):
         print(f"warning: no fault will strike: --faults {options.faults} needs --postgres or --redis", file=sys.stderr)
     _write_junit(options, [Case("verdict", result="error", text="The command was interrupted.")])
-    runs = [Run(seed, ()) for seed in options.seed or range(options.seeds)]
-    parcel = packed(partial(programs, test.entry_point, test.migration))
-    search = Search(parcel, setup, runs, options.shrink, Campaign(test, aims=not options.seed))
-    findings = search_in_child(search, partial(print, file=sys.stderr))
-    cases = [Case(name_of_run(passed, findings.summary), passed.processor_s) for passed in findings.passed]
+    runs = [Run(seed, ()) for seed in options.seed or range(options.seeds or (REAL_SEEDS if options.real else SEEDS))]
+    findings = _search(options, test, Search(packed(programs), setup, runs, options.shrink))
+    cases = [
+        Case(name_of_run(passed, findings.summary), passed.processor_s, digest=passed.digest)
+        for passed in findings.passed
+    ]
     code, text = _failed(options, findings, cases) if findings.failure else _passed(test, findings, cases)
     print(text)
     _write_junit(options, cases)
     return code
+
+
+def _search(options: argparse.Namespace, test: ServiceTest, search: Search) -> Findings:
+    """Perform the campaign with the mechanism that the options and this computer allow."""
+    show = partial(print, file=sys.stderr)
+    aims = not options.seed
+    foreign = first_foreign_program(test)
+    if options.real:
+        from odradek.sim.testing.relayed.runner import search_in_real_time  # noqa: PLC0415 - start-up time
+
+        return search_in_real_time(test, search, aims, show)
+    parcel = packed(partial(programs, test.entry_point, test.migration))
+    untraced = search._replace(parcel=parcel, strategy=Campaign(test, aims))
+    if not is_traced(test, foreign, options.untraced, show):
+        return search_in_child(untraced, show)
+    findings = search_in_child(search._replace(strategy=Campaign(test._replace(traced=True), aims)), show)
+    if findings.failure is None or findings.summary is not None or foreign:
+        return findings
+    # Some Python services work only untraced, such as one that has the only authority that it trusts in its code.
+    problem = setup_problems.report(findings.failure).partition("\n")[0]
+    show(f"warning: as a traced process, the service fails without a fault, so --untraced is tried: {problem}")
+    second = search_in_child(untraced, show)
+    return findings if second.summary is None else second
 
 
 def programs(*commands: str | None) -> tuple[str | None, ...]:
@@ -70,8 +98,13 @@ def _failed(options: argparse.Namespace, findings: Findings, cases: list[Case]) 
     note = "It has no faults." if coverage is None else ""
     if coverage is not None and failure.seed in coverage.aimed:
         note = f"It kills each instance at this moment: {coverage.aimed[failure.seed]}."
-    report = failure_report(findings, shlex.join(_without_seeds(options.words)) + " --seed", note=note)
-    page = write_timeline(name_of(options.entry_point), report, failure)
+    words: list[str] = options.words
+    end = words.index("--") if "--" in words else len(words)
+    command = shlex.join([*_without_seeds(words[:end]), "--seed"])
+    report = failure_report(
+        findings, command, real=options.real, note=note, tail=f" {shlex.join(words[end:])}".rstrip()
+    )
+    page = write_timeline(name_of(entry_point_of(options.entry_point)), report, failure)
     cases.append(Case(name, failure.processor_s, "failure", f"{report}\ntimeline: {page.as_uri()}"))
     return FAILED, cases[-1].text
 
@@ -96,6 +129,8 @@ def _passed(test: ServiceTest, findings: Findings, cases: list[Case]) -> tuple[i
         lines.append(f"killed at:   {', '.join(dict.fromkeys(aimed))}")
     for target, count in Counter(target for passed in runs for target in passed.result.duplicated).items():
         lines.append(f"duplicates:  {target}, in {count} of {len(runs)} runs; --exactly-once forbids them")
+    if coverage.unrepeatable_seed is not None:
+        lines.append(f"warning:     seed {coverage.unrepeatable_seed} does not repeat: {READS_OUTSIDE}")
     promises = ", ".join(GROUP_PROMISES)
     promises += ", no proven loss" if coverage.checked else "; only stalls and skips were checked"
     promises += ", nothing twice" * test.exactly_once
@@ -106,7 +141,7 @@ def _write_junit(options: argparse.Namespace, cases: list[Case]) -> None:
     if options.junit:
         try:
             Path(options.junit).parent.mkdir(parents=True, exist_ok=True)
-            Path(options.junit).write_text(junit_xml(name_of(options.entry_point), cases), "utf-8")
+            Path(options.junit).write_text(junit_xml(name_of(entry_point_of(options.entry_point)), cases), "utf-8")
         except OSError as error:
             raise ValueError(f"--junit {options.junit}: {error.strerror}") from None
 

@@ -1,6 +1,6 @@
 """This module implements `Stage` in real time, with a real cluster and real child processes.
 
-It serves clients that have threads in C, and services in any language. The caller passes the class
+It serves the services that cannot run on simulated time on this computer. The caller passes the class
 `odradek.io.testing.Cluster`. In real time a seed repeats the faults, but not the run.
 
 Invariant: when a run ends or its caller dies, every process of the run ends too.
@@ -27,13 +27,14 @@ from odradek.sim.testing.runs import CONFIG, Run, Scenario, Setup, failed
 from odradek.sim.testing.security.authority import Authority
 from odradek.sim.testing.security.gateway import Credentials
 from odradek.sim.testing.shipping import packed
-from odradek.sim.testing.stage import Launch, Program, cluster_variables
+from odradek.sim.testing.stage import Launch, Process, Program, cluster_variables
 from odradek.sim.testing.warden import Warden
 from odradek.sim.testing.world import World
 
 FAULTS: Final = ("kill", "stop", "pause", "node-kill", "node-stop", "node-pause")
 """The kinds of faults that can be injected into real processes. The other kinds need a simulated network or disk."""
 LIMIT_S: Final = 300.0
+"""The time that a scenario may take after its period of faults."""
 OUTPUT_BYTES_MAX: Final = 20_000
 
 
@@ -74,6 +75,7 @@ class ChildProcess:
                 cwd=launch.directory or None,
                 start_new_session=True,
             )
+        self.pid = self._process.pid
         self._warden = warden
         warden.watch(self._process.pid)
 
@@ -99,6 +101,8 @@ class ChildProcess:
 
     def _exit_code(self) -> int | None:
         if self._process.returncode is None and self._process.poll() is not None:
+            with suppress(ProcessLookupError, PermissionError):  # As in a container, its children end with it.
+                os.killpg(self.pid, signal.SIGKILL)
             self._warden.forget(self._process.pid)
         return self._process.returncode
 
@@ -125,7 +129,10 @@ class RealStage:
         self._warden = warden
         self._children: list[ChildProcess] = []
 
-    def start(self, service: str, life: str, program: Program, launch: Launch) -> ChildProcess:
+    def start(self, service: str, life: str, program: Program, launch: Launch) -> Process:
+        return self._start_child(life, program, launch, self._home / "output")
+
+    def _start_child(self, life: str, program: Program, launch: Launch, output: Path) -> ChildProcess:
         environment = cluster_variables(self.bootstrap_servers)
         if isinstance(program, list) and program[:2] == [sys.executable, "-m"]:
             environment["PYTHONPATH"] = os.pathsep.join(sys.path)  # It finds the module where the scenario would.
@@ -134,7 +141,7 @@ class RealStage:
             parcel = self._home / f"{stem_of(life)}.parcel"
             parcel.write_bytes(pickle.dumps(packed(program)))
             program = [sys.executable, "-P", "-m", "odradek.sim.testing", "service", str(parcel)]
-        self._children.append(ChildProcess(program, launch, self._home / "output", self._warden))
+        self._children.append(ChildProcess(program, launch, output, self._warden))
         return self._children[-1]
 
     def close(self) -> None:
@@ -191,22 +198,34 @@ class RealStage:
 
 
 def in_real_time(
-    scenario: Scenario, setup: Setup, run: Run, cluster: Callable[..., AbstractContextManager[RealCluster]]
+    scenario: Scenario,
+    setup: Setup,
+    run: Run,
+    cluster: Callable[..., AbstractContextManager[RealCluster]],
+    kind: type[RealStage] = RealStage,
 ) -> Run:
-    """Run the seed and the faults of `run` on a new cluster."""
+    """Run the seed and the faults of `run` on a new cluster, with a stage of this kind."""
     with (
         tempfile.TemporaryDirectory(prefix="odradek-scenario-") as home,
         Warden(home) as warden,
         cluster(setup.nodes, config=CONFIG | setup.config) as running,
         ThreadPoolExecutor(1) as operator,
-        closing(RealStage(running, Path(home), operator, warden)) as stage,
+        closing(kind(running, Path(home), operator, warden)) as stage,
     ):
         output = Path(home, "output")
         output.touch()
-        world = World(stage, run.seed, run.faults, setup.seconds, home)
+        world = World(stage, run.seed, run.faults, setup.seconds, home, run.records_max)
         try:
-            asyncio.run(asyncio.wait_for(world.play(scenario), setup.seconds + LIMIT_S))
+            asyncio.run(asyncio.wait_for(world.play(scenario), setup.seconds + setup.limit_s))
         except Exception as error:
             run = failed(run, error)
         output_tail = output.read_bytes()[-OUTPUT_BYTES_MAX:].decode(errors="replace")
-        return run._replace(events=tuple(stage.observed.events), output=output_tail, warnings=tuple(world.warnings))
+        return run._replace(
+            events=tuple(stage.observed.events),
+            output=output_tail,
+            warnings=tuple(world.warnings),
+            logs=stage.observed.logs if stage.sees_wire else {},
+            is_complete=stage.observed.is_complete,
+            records_produced=world.records_produced,
+            result=world.result,
+        )

@@ -255,7 +255,8 @@ def _incidents(events: Sequence[Event], is_explained: bool) -> list[str]:
 
     If nothing explains the failure, the lines also show the rebalances that could have made a service's state stale.
     """
-    incidents = [event for event in events if event.kind in (FAULT, CRASH, REFUSED, observed.WRITE_REFUSED)]
+    kinds = (FAULT, CRASH, REFUSED, observed.WRITE_REFUSED, observed.LOGIN_REFUSED)
+    incidents = [event for event in events if event.kind in kinds]
     for event in events:
         if event.kind == observed.DEFECT:
             incidents.append(event._replace(text=f"{event.text}. This is a defect of the library, not of your code"))

@@ -15,7 +15,7 @@ from collections.abc import Callable, Generator, Sequence
 from contextlib import closing, suppress
 from importlib import import_module
 from pathlib import Path
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, Protocol
 
 from odradek.core.wire.compile import compiled, decoder, encoder
 from odradek.sim.testing.librdkafka.watchdog import describe_death
@@ -58,8 +58,21 @@ class Findings(NamedTuple):
     """What a `Search.strategy` has found out besides."""
 
 
+class Runner(Protocol):
+    """A runner performs runs of a scenario."""
+
+    scenario: Scenario
+    can_repeat: bool
+    """Whether a second run of a seed should take the same steps."""
+
+    def results(self, runs: Sequence[Run]) -> Generator[Run, None, None]:
+        """Yield the results in the order of `runs`."""
+
+
 class Forks:
     """Runs a scenario in forks of this process, one on each core.  A core that becomes free gets the next run."""
+
+    can_repeat = True
 
     def __init__(self, scenario: Scenario, setup: Setup, home: Path) -> None:
         self.scenario = scenario
@@ -144,12 +157,12 @@ def _load(modules: list[str], decoders: Codecs, encoders: Codecs) -> None:
 
 
 def searched(
-    forks: Forks, search: Search, show: Callable[[str], object], ended: Callable[[int, Run], None] | None = None
+    runner: Runner, search: Search, show: Callable[[str], object], ended: Callable[[int, Run], None] | None = None
 ) -> Findings:
     """Run the seeds up to the first that fails, and that one again. `show` gets the progress of shrinking, and
     `ended` gets each run with its number."""
     passed = []
-    with closing(forks.results(search.runs)) as results:
+    with closing(runner.results(search.runs)) as results:
         for number, run in enumerate(results, 1):
             if ended is not None:
                 ended(number, run)
@@ -160,8 +173,8 @@ def searched(
             return Findings(passed)
     if run.rule in ("escape", "process"):
         return Findings(passed, run)
-    (repeated,) = forks.results([run.planned()])
-    shrunk = Shrinker(run, forks.results, show).shrunk() if search.shrink else None
+    (repeated,) = runner.results([run.planned()]) if runner.can_repeat else (run,)
+    shrunk = Shrinker(run, runner.results, show).shrunk() if search.shrink else None
     return Findings(passed, run, repeated._replace(events=(), logs={}), shrunk)
 
 

@@ -22,7 +22,7 @@ from typing import Final
 
 from odradek.sim.testing.faults import draw, kinds_named
 from odradek.sim.testing.kept import FOLDER, keep, kept_runs, stem_of
-from odradek.sim.testing.real_time import RealCluster, in_real_time
+from odradek.sim.testing.real_time import LIMIT_S, RealCluster, in_real_time
 from odradek.sim.testing.report import PROMISE_HEADLINES, explanation, headline, path_of
 from odradek.sim.testing.runs import CONFIG, Run, Scenario, Setup
 from odradek.sim.testing.search import PROGRESS_FILE, Findings, Search
@@ -89,7 +89,7 @@ def simulate(
         search = Search(parcel, setup, runs, shrink or getattr(seeds, "shrink", False))
         findings = search_in_child(search, getattr(seeds, "show_progress", partial(print, file=sys.stderr)))
     else:
-        findings = _in_turn(runs, lambda run: in_real_time(scenario, setup, run, real))
+        findings = _in_turn(runs, lambda run: in_real_time(scenario, setup._replace(limit_s=LIMIT_S), run, real))
     seen = [text for run in (*findings.passed, findings.repeated) if run is not None for text in run.warnings]
     for text in dict.fromkeys((*version_warnings, *seen)):
         warnings.warn(text, stacklevel=2)
@@ -193,9 +193,9 @@ def write_timeline(name: str, report: str, run: Run) -> Path:
     return page
 
 
-def failure_report(findings: Findings, command: str, *, real: bool = False, note: str = "") -> str:
-    """Return the report of a search that has failed. `command` repeats a seed that is appended to it, and `note` says
-    what is special about the run."""
+def failure_report(findings: Findings, command: str, *, real: bool = False, note: str = "", tail: str = "") -> str:
+    """Return the report of a search that has failed. `command`, the seed and `tail` together repeat the run, and
+    `note` says what is special about the run."""
     assert findings.failure is not None
     run = findings.shrunk or findings.failure
     position = f"seed {run.seed} failed, after {len(findings.passed)} that passed" + (f". {note}" if note else "")
@@ -214,5 +214,5 @@ def failure_report(findings: Findings, command: str, *, real: bool = False, note
         lines.append("In real time a seed repeats the faults, not the run.")
     elif findings.repeated is not None and findings.repeated.digest != findings.failure.digest:
         lines.append("A second run of this seed took other steps: the code reads something outside of the simulation.")
-    again = f"{command} {run.seed}" if command else f"simulate(…, [{run.seed}])"
+    again = f"{command} {run.seed}{tail}" if command else f"simulate(…, [{run.seed}])"
     return "\n".join([*lines, f"repeat:   {again}"])

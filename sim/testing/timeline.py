@@ -26,7 +26,14 @@ WORK: Final = (
     *(observed.DATABASE_COMMIT, observed.SEND, observed.STORED, observed.HTTP_CALL),
 )
 ROUTINE: Final = (*WORK, observed.STATEMENT, observed.JOIN_SENT, observed.JOIN_ENDED)
-ERRORS: Final = (observed.FAULT, observed.REFUSED, observed.WRITE_REFUSED, observed.DEFECT, observed.DATABASE_ROLLBACK)
+ERRORS: Final = (
+    observed.FAULT,
+    observed.REFUSED,
+    observed.WRITE_REFUSED,
+    observed.LOGIN_REFUSED,
+    observed.DEFECT,
+    observed.DATABASE_ROLLBACK,
+)
 DEADLY: Final = ("kill", "stop", "node-kill", "node-stop", "node-power", "node-outage", "db-restart")
 STYLE: Final = """
 :root{color-scheme:light dark;--page:light-dark(#f7f6f3,#131418);--card:light-dark(#fff,#1b1d23);

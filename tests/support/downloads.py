@@ -17,3 +17,4 @@ if __name__ == "__main__":
             print(jvm.jars(name), flush=True)
         print(seaweed.program(), flush=True)
         print(go_program.result())
+    print(go.built("invoicing"))

@@ -1,4 +1,4 @@
-"""This module builds the Go program in `tests/go/`, with the modules that its `go.mod` and `go.sum` pin."""
+"""This module builds the Go programs in `tests/go/`, with the modules that its `go.mod` and `go.sum` pin."""
 
 import re
 import subprocess
@@ -22,13 +22,15 @@ def why_no_go() -> str | None:
     return f"needs go {wanted} or newer on PATH" if probe.returncode else None
 
 
-def built() -> Path:
-    """Return the path of the program, and build it if necessary. Skips the test without a Go that is new enough."""
+def built(package: str = "") -> Path:
+    """Return the path of the program in the folder `package`, and build it if necessary. Skips the test without a Go
+    that is new enough."""
     if reason := why_no_go():
         unavailable(reason)
 
     def build(into: Path) -> None:
-        command = ["go", "build", "-C", MODULE, "-buildvcs=false", "-o", into / "worker"]
+        command = ["go", "build", "-C", MODULE / package, "-buildvcs=false", "-o", into / "worker"]
         run(command, BUILD_TIMEOUT_S)
 
-    return cached("go", [*sorted(MODULE.glob("*.go")), MODULE / "go.mod", MODULE / "go.sum"], build) / "worker"
+    sources = sorted((MODULE / package).glob("*.go"))
+    return cached("go", [*sources, MODULE / "go.mod", MODULE / "go.sum"], build) / "worker"

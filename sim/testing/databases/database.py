@@ -36,8 +36,6 @@ class Database:
     def __init__(self, url: str) -> None:
         if not isinstance(url, str):
             raise TypeError(f"the URL of a database is a string, not {url!r}")
-        if Scheduler.active is None:
-            raise RuntimeError("the world has databases only on simulated time: in real time, start your own server")
         parts = urlsplit(url)
         if parts.scheme.partition("+")[0] not in self.SCHEMES or not parts.hostname:
             example = f"{self.SCHEMES[0]}://user:password@host:{self.DEFAULT_PORT}/database"
@@ -52,6 +50,11 @@ class Database:
         """The server's name in the report."""
         if self.port != self.DEFAULT_PORT:
             self.name += f"-{self.port}"
+        self._check_address()
+
+    def _check_address(self) -> None:
+        if Scheduler.active is None:
+            raise RuntimeError("the world has databases only on simulated time: in real time, start your own server")
         if (self.name, self.port) in Network.active.net.listeners:
             raise ValueError(f"{self.host}:{self.port} is served already: give this database a URL with another host")
 
@@ -66,7 +69,7 @@ class Database:
     def _serve(self, make_engine: Callable[[], Engine], observed: Observed) -> None:
         """Start the server. The first server on a port is also at `localhost`."""
         network = Network.active
-        self._bridge = Bridge(self.name, in_world(make_engine), observed)
+        self._bridge = Bridge(self.name, in_world(lambda: _with_lockstep(make_engine())), observed)
         current().process.at_exit(self._bridge.stop)
         in_world(self._bridge.start)
         taken_ports = [port for (_, port), listener in network.net.listeners.items() if isinstance(listener, Bridge)]
@@ -128,6 +131,11 @@ class Database:
         link = self._bridge.connect(SCENARIO)
         link.arrived(None, request)
         return link
+
+
+def _with_lockstep(engine: Engine) -> Engine:
+    engine.directory.add_lockstep_library()
+    return engine
 
 
 def _checked_seconds(seconds: float) -> float:

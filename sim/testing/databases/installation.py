@@ -46,7 +46,7 @@ def find_redis() -> Path:
 
 def _find(names: list[str], what: str, advice: str, more_directories: list[str]) -> Path:
     if sys.platform != "linux":
-        raise ServerError(f"a database on simulated time needs Linux, and this is {sys.platform}: use a container")
+        raise ServerError(f"the database of a test needs Linux, and this is {sys.platform}: use a container")
     for name in names:
         if found := shutil.which(name, path=os.pathsep.join([*os.get_exec_path(), *more_directories])):
             return Path(found).absolute()
@@ -92,6 +92,7 @@ class ServerDirectory:
 
     def __init__(self, path: Path) -> None:
         path.mkdir(0o700)
+        self._run_home = str(path.parent)
         self._descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
         self.path = Path(f"/proc/self/fd/{self._descriptor}")
         """The path for this process and for the server, which inherits the descriptor. It is short enough for a Unix
@@ -100,11 +101,10 @@ class ServerDirectory:
         self._user = pwd.getpwnam(UNPRIVILEGED_USER) if os.geteuid() == 0 else None
         self.hand_over(path)
 
-    def add_lockstep_library(self, run_home: str) -> None:
+    def add_lockstep_library(self) -> None:
         """Copy the compiled `lockstep.c` to the path `lockstep_library`. That library is preloaded into the database
-        server to run it on simulated time. `run_home` is the directory of the current run. Raises ServerError if the
-        library cannot be compiled."""
-        shutil.copy(made_once(run_home, "lockstep.so", _compile_lockstep_library), self.lockstep_library)
+        server to run it on simulated time. Raises ServerError if the library cannot be compiled."""
+        shutil.copy(made_once(self._run_home, "lockstep.so", _compile_lockstep_library), self.lockstep_library)
         self.hand_over(self.lockstep_library)
 
     def hand_over(self, path: str | Path) -> None:
@@ -112,7 +112,9 @@ class ServerDirectory:
         if self._user is not None:
             os.chown(path, self._user.pw_uid, self._user.pw_gid)
 
-    def start(self, command: list[str], environment: dict[str, str], *descriptors: int) -> "subprocess.Popen[bytes]":
+    def start(
+        self, command: list[str], environment: dict[str, str], *descriptors: int, new_session: bool = False
+    ) -> "subprocess.Popen[bytes]":
         """Start a program as the server's user, with its output in the log. It inherits none of this process's
         environment variables: it gets only `environment`, a default PATH and TZ=UTC."""
         identity: dict[str, Any] = {}
@@ -127,6 +129,7 @@ class ServerDirectory:
                 cwd="/",
                 env={"PATH": os.defpath, "TZ": "UTC", **environment},
                 pass_fds=(self._descriptor, *descriptors),
+                start_new_session=new_session,
                 **identity,
             )
 

@@ -72,7 +72,6 @@ class PostgresEngine:
     def __init__(self, programs: Path, home: str, name: str) -> None:
         self._programs = programs
         self.directory = ServerDirectory(Path(home, f".server-{name}"))
-        self.directory.add_lockstep_library(home)
         self.socket_path = str(self.directory.path / ".s.PGSQL.5432")
         self._data = self.directory.path / "data"
         self._copy(made_once(home, "postgres", self._initialize) / "data", self._data)

@@ -65,7 +65,6 @@ class RedisEngine:
 
     def __init__(self, command: list[str], home: str, name: str) -> None:
         self.directory = ServerDirectory(Path(home, f".server-{name}"))
-        self.directory.add_lockstep_library(home)
         self.socket_path = str(self.directory.path / "socket")
         self._command = [*command, "--dir", str(self.directory.path), "--unixsocket", self.socket_path]
         self._appended_before_step = 0

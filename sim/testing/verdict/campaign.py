@@ -1,6 +1,6 @@
 """A campaign is all runs of one `sim service`: the references, a kill at each moment, and then the random seeds.
 
-It runs in the search process (`search.py`), so the service's libraries are imported once.
+On simulated time it runs in the search process (`search.py`), so the service's libraries are imported once.
 
 Invariant: the references do not depend on the chosen seeds, so `--seed` repeats a run with the same faults and checks.
 """
@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from odradek.sim.testing.faults import OF_DATABASES, Fault
 from odradek.sim.testing.observed import COMMIT
 from odradek.sim.testing.runs import Run
-from odradek.sim.testing.search import Findings, Forks, Search, searched
+from odradek.sim.testing.search import Findings, Runner, Search, searched
 from odradek.sim.testing.verdict.judge import Judge
 from odradek.sim.testing.verdict.model import Recording, References, ServiceTest
 from odradek.sim.testing.verdict.profile import Profile, aimed_kills, fitted_faults, groups_of, profile_of
@@ -36,6 +36,8 @@ class Coverage(NamedTuple):
     """The targets whose effects could not be compared."""
     aimed: dict[int, str]
     """The moment of each aimed kill, by the seed of its run."""
+    unrepeatable_seed: int | None = None
+    """A seed that has passed, and has taken other steps in a second run."""
 
 
 class Campaign:
@@ -46,11 +48,11 @@ class Campaign:
         self._aims = aims
         self._warned: set[str] = set()
 
-    def __call__(self, forks: Forks, search: Search, show: Callable[[str], object]) -> Findings:
+    def __call__(self, runner: Runner, search: Search, show: Callable[[str], object]) -> Findings:
         test = self._test
         if test.registry_url:
             registry_with(test.schemas)  # Every fork inherits the modules that this imports.
-        learned = self._learn(forks, show)
+        learned = self._learn(runner, show)
         if isinstance(learned, Run):
             return Findings([], learned)
         profile, judge = learned
@@ -65,8 +67,17 @@ class Campaign:
             self._warn(show, *run.warnings)
             show(f"[{number}/{len(runs)}] {name_of_run(run, coverage)}: {'FAILED' if run.failure else 'ok'}")
 
-        forks.scenario = partial(scenario, test, profile, judge)
-        return searched(forks, search._replace(runs=runs), show, show_result)._replace(summary=coverage)
+        runner.scenario = partial(scenario, test, profile, judge)
+        findings = searched(runner, search._replace(runs=runs), show, show_result)
+        if test.traced and not findings.failure and len(search.runs) > 1:
+            # A failed seed is always run twice. Of the others one is, since a real process can read real files.
+            first = findings.passed[-len(search.runs)]
+            (second,) = runner.results([first.planned()])
+            if second.failure:
+                findings = Findings(findings.passed, second, first)
+            elif second.digest != first.digest:
+                coverage = coverage._replace(unrepeatable_seed=first.seed)
+        return findings._replace(summary=coverage)
 
     def _faults_of(self, profile: Profile, kinds: tuple[str, ...], seed: int) -> tuple[Fault, ...]:
         """Draw the faults of a seed. Without a database, those of databases are left out: the result of a run lacks
@@ -75,14 +86,14 @@ class Campaign:
         faults = fitted_faults(profile, seed, kinds, self._test.seconds)
         return tuple(fault for fault in faults if has_database or fault.kind not in OF_DATABASES)
 
-    def _learn(self, forks: Forks, show: Callable[[str], object]) -> tuple[Profile, Judge] | Run:
+    def _learn(self, runner: Runner, show: Callable[[str], object]) -> tuple[Profile, Judge] | Run:
         """Perform the runs without faults. Returns what they show, or the first that has failed."""
         test = self._test
 
         def perform(profile: Profile, *references: Reference) -> list[Run]:
-            forks.scenario = partial(scenario, test, profile, None)
+            runner.scenario = partial(scenario, test, profile, None)
             planned = [Run(int(reference), (), start_s=START_S.get(reference, 0)) for reference in references]
-            return list(forks.results(planned))
+            return list(runner.results(planned))
 
         show("starting the service")
         (start,) = perform(Profile(), Reference.START)
@@ -95,18 +106,18 @@ class Campaign:
         if start.result.clients.starts_at_end:
             self._warn(show, LATEST + " The test gives the group offsets, as it has in production." * bool(groups))
         show("running it without faults")
-        runs = perform(Profile(groups), Reference.PLAIN)
+        runs = perform(Profile(groups, quiet_s=test.quiet_s), Reference.PLAIN)
         if not runs[0].failure:
             committing = {event.detail for event in runs[0].result.events if event.kind == COMMIT}
             groups = {group: partitions for group, partitions in groups.items() if group in committing}
             show("running it with other timing, and with fewer records")
-            runs += perform(profile_of([runs[0].result], groups), Reference.RETIMED, Reference.THINNED)
+            runs += perform(profile_of([runs[0].result], groups, test.quiet_s), Reference.RETIMED, Reference.THINNED)
         for run in runs:
             if run.failure:
                 return run
         self._warn(show, *runs[0].warnings)
         recordings: list[Recording] = [run.result for run in runs]
-        profile = profile_of(recordings, groups)
+        profile = profile_of(recordings, groups, test.quiet_s)
         if not groups:
             self._warn(show, "the service commits no offsets to a fixed group, so a stall shows only in its fetches")
         elif profile.lag_max:

@@ -16,6 +16,8 @@ class Case(NamedTuple):
     result: Literal["failure", "error", "skipped"] | None = None
     """None if it has passed."""
     text: str = ""
+    digest: str = ""
+    """The hash of the run's steps, by which two commands can be compared."""
 
 
 def junit_xml(service: str, cases: Sequence[Case]) -> str:
@@ -28,6 +30,9 @@ def junit_xml(service: str, cases: Sequence[Case]) -> str:
     for case in cases:
         element = ElementTree.SubElement(suite, "testcase", classname=service, name=case.name)
         element.set("time", f"{case.seconds:.3f}")
+        if case.digest:
+            properties = ElementTree.SubElement(element, "properties")
+            ElementTree.SubElement(properties, "property", name="digest", value=case.digest)
         if case.result is not None:
             ElementTree.SubElement(element, case.result, message=case.text.partition("\n")[0]).text = case.text
     ElementTree.indent(root)

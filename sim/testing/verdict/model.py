@@ -48,6 +48,8 @@ class ServiceTest(NamedTuple):
     """This is what the command line says about the service."""
 
     entry_point: str
+    traced: bool
+    """Whether Python commands run as traced processes. On simulated time, other commands always do."""
     topics: list[str]
     inputs: list[Input]
     """The records of all input topics, in the order in which they are written. Other data refers to them by index."""
@@ -56,10 +58,14 @@ class ServiceTest(NamedTuple):
     instances: int
     seconds: float
     """The working time of the service over which the inputs and the faults are spread."""
+    quiet_s: float
+    """The longest time for which the service may hold back an effect without a fault."""
     outputs: list[str]
     """The topics that the service must write."""
     exactly_once: bool
     environment: dict[str, str]
+    passwords: dict[str, str]
+    """The password of each SCRAM user."""
     cluster_addresses: list[str]
     refused_addresses: list[str]
     postgres_url: str | None

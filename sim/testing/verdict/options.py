@@ -12,9 +12,10 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from odradek.sim.testing.http_stand_in import address_of
-from odradek.sim.testing.services import program_of
 from odradek.sim.testing.verdict.fields import flattened
+from odradek.sim.testing.verdict.mechanism import entry_point_of
 from odradek.sim.testing.verdict.model import Input, Reply, Schema, ServiceTest
+from odradek.sim.testing.verdict.profile import QUIET_S_MAX
 from odradek.sim.testing.verdict.registry import registry_with
 from odradek.sim.testing.verdict.samples import PLACEHOLDER, numbered, read_file, read_text, samples_in
 from odradek.sim.testing.virtual.network import parse_endpoint
@@ -25,13 +26,18 @@ DEFAULT_REGISTRY: Final = "http://localhost:8081"
 SCHEMA_KINDS: Final = {".avsc": "AVRO", ".proto": "PROTOBUF", ".json": "JSON"}
 STATUS: Final = re.compile(r"([2-5]\d\d)(?::|$)")
 CHARS_SHOWN: Final = 70
+REAL_QUIET_S: Final = 10.0
+QUIET_OPTION_S_MAX: Final = 300
+"""A run with faults is taken for stalled after little more than this time."""
 
 
 def service_test(options: argparse.Namespace) -> ServiceTest:
     """Validate the options, and read the files that they name."""
-    for command in filter(None, (options.entry_point, options.migrate)):
-        program_of(command, ())
-    for address in (*options.cluster_address, *options.refuse):
+    entry_point = entry_point_of(options.entry_point)
+    if options.quiet_seconds and options.quiet_seconds > QUIET_OPTION_S_MAX:
+        raise ValueError(f"--quiet-seconds takes at most {QUIET_OPTION_S_MAX}, not {options.quiet_seconds}")
+    cluster_addresses = [address.strip() for addresses in options.cluster_address for address in addresses.split(",")]
+    for address in (*cluster_addresses, *options.refuse):
         parse_endpoint(address)
     if options.schema and not options.postgres:
         raise ValueError("--schema prepares the database of --postgres: give its URL")
@@ -49,17 +55,20 @@ def service_test(options: argparse.Namespace) -> ServiceTest:
     ):
         raise ValueError("--exactly-once needs records that differ: put {n} into the samples")
     return ServiceTest(
-        entry_point=options.entry_point,
+        entry_point=entry_point,
+        traced=False,
         topics=topics,
         inputs=list(_encoded(inputs, schemas)) if registry_url else inputs,
         group=options.group,
         partitions=options.partitions,
         instances=options.instances,
         seconds=options.seconds,
+        quiet_s=options.quiet_seconds or (REAL_QUIET_S if options.real else QUIET_S_MAX),
         outputs=options.output,
         exactly_once=options.exactly_once,
         environment=dict(_assignments("--env", options.env)),
-        cluster_addresses=options.cluster_address,
+        passwords=dict(map(_user, options.user)),
+        cluster_addresses=cluster_addresses,
         refused_addresses=options.refuse,
         postgres_url=options.postgres,
         sql=read_text(options.schema) if options.schema else "",
@@ -77,6 +86,13 @@ def _assignments(option: str, settings: list[str]) -> Iterator[tuple[str, str]]:
         if not (name and separator):
             raise ValueError(f"{option} takes NAME=VALUE, not {setting!r}")
         yield name, value
+
+
+def _user(setting: str) -> tuple[str, str]:
+    name, _, password = setting.partition(":")
+    if not (name and password):
+        raise ValueError(f"--user takes NAME:PASSWORD, not {setting!r}")
+    return name, password
 
 
 def _inputs(options: argparse.Namespace, topics: list[str]) -> list[Input]:

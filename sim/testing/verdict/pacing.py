@@ -16,7 +16,7 @@ from odradek.sim.testing.following import Location
 from odradek.sim.testing.observed import ACK, COMMIT_SENT, FAULT, SOURCE, Event, Partition, spans
 from odradek.sim.testing.services import Service
 from odradek.sim.testing.verdict.model import ServiceTest
-from odradek.sim.testing.verdict.profile import DELAYED_SENDS, EVERY_INSTANCE, QUIET_S_MAX, Profile, moment_of
+from odradek.sim.testing.verdict.profile import DELAYED_SENDS, EVERY_INSTANCE, Profile, moment_of
 from odradek.sim.testing.world import Controls, World, batches_of
 
 BURST_S: Final = 0.75
@@ -95,7 +95,7 @@ class Pacer:
         indexes = range(len(self._test.inputs))
         before_break = 2 * len(indexes) // 5
         await self._write_by_partition(indexes[:before_break])
-        await asyncio.sleep(QUIET_S_MAX)
+        await asyncio.sleep(self._test.quiet_s)
         await self._write_by_partition(indexes[before_break:])
         await self._finish()
 

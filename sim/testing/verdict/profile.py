@@ -31,7 +31,7 @@ METADATA_AGE_MS: Final = 300_000
 """Clients refresh their metadata this often by default. Some find a new leader only then."""
 TIMEOUT_MS_MAX: Final = 900_000
 QUIET_S_MAX: Final = 65.0
-"""The first reference waits this long for further writes, which covers a service that flushes once a minute."""
+"""The default of `ServiceTest.quiet_s` on simulated time. It covers a service that flushes once a minute."""
 
 
 class Profile(NamedTuple):
@@ -70,7 +70,7 @@ def groups_of(recording: Recording, topics: Sequence[str], partitions: int) -> d
     }
 
 
-def profile_of(recordings: Sequence[Recording], groups: dict[str, list[Partition]]) -> Profile:
+def profile_of(recordings: Sequence[Recording], groups: dict[str, list[Partition]], quiet_s_max: float) -> Profile:
     """Derive the profile from the references so far, of which the first is the plain one."""
     events = recordings[0].events
     clients = recordings[0].clients
@@ -89,7 +89,7 @@ def profile_of(recordings: Sequence[Recording], groups: dict[str, list[Partition
         groups=groups,
         session_ms=session_ms,
         patience_s=(longest_ms + session_ms) / 1000 + 30,
-        quiet_s=min(QUIET_S_MAX, 2 + 2 * max(_gaps(times)) / 1000),
+        quiet_s=min(quiet_s_max, 2 + 2 * max(_gaps(times)) / 1000),
         commit_interval_ms=int(median(_gaps(commits))),
         lag_max=max(largest_commit(recording.events) for recording in recordings) if leaves_lag else 0,
         moments=moments,

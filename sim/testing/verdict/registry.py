@@ -1,6 +1,6 @@
 """This module loads the schema registry for `sim service --registry`.
 
-This is the simulator's only import from `odradek.io`, and `.importlinter` declares it. The import is lazy, because the
+It imports from `odradek.io`, which `.importlinter` declares as an exception. The import is lazy, because the
 registry needs optional libraries.
 """
 

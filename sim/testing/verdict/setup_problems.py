@@ -17,6 +17,7 @@ ERROR_LINES: Final = (
 )
 """What a line of output that reports an error looks like, the most telling first. It only selects what is shown."""
 LOGGED_ERROR: Final = re.compile(r"^Traceback |^[Ee]rror\b|\bERROR\b|\w(Error|Exception)[:(]")
+MISSING_TOPIC: Final = "If it lacks a topic, name that with --output"
 READS_DATA: Final = re.compile(r"^sent |\bfrom\b(?! pg_)", re.IGNORECASE)
 """A command of Redis, or SQL that reads a table."""
 
@@ -24,8 +25,10 @@ READS_DATA: Final = re.compile(r"^sent |\bfrom\b(?! pg_)", re.IGNORECASE)
 def check_effects(test: ServiceTest, world: World, outcome: Outcome, events: list[Event], changed: set[str]) -> None:
     """Raise `PromiseBroken` if the plain reference shows that nothing can be tested. `changed` has the names of the
     databases whose data has changed."""
-    if all(service.crashes >= 2 if outcome.effects else service.crashes for service in world.services):
-        raise PromiseBroken(f"{SETUP}: the service crashes on the sample records, without any fault")
+    if all(service.crashes >= 2 if outcome.effects else service.crashes for service in world.services) or (
+        not outcome.effects and any(service.crashes >= 2 for service in world.services)
+    ):
+        raise PromiseBroken(f"{SETUP}: the service crashes on the sample records, without any fault. {MISSING_TOPIC}")
     for topic in test.outputs:
         if topic not in test.topics and all(target.name != topic for target in outcome.effects):
             text = f"the service wrote nothing to the topic {topic} for {len(test.inputs)} records, without any fault"
@@ -51,8 +54,8 @@ def check_effects(test: ServiceTest, world: World, outcome: Outcome, events: lis
 
 
 def own_error(events: Sequence[Event]) -> str:
-    """Return the first crash of the service, or else its first refused request or logged error, if it has one."""
-    errors = [event for event in events if event.kind == observed.CRASH]
+    """Return the first failed login or crash of the service, or else its first refused request or logged error."""
+    errors = [event for event in events if event.kind in (observed.LOGIN_REFUSED, observed.CRASH)]
     errors += [event for event in events if event.kind == observed.STATEMENT and event.tag == observed.FAILED]
     for pattern in ERROR_LINES:
         errors += [event for event in events if event.kind == observed.OUTPUT and pattern.search(event.text)]

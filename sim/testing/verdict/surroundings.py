@@ -14,8 +14,13 @@ from urllib.parse import parse_qsl, unquote
 
 from odradek.sim.testing.client import ScenarioClient
 from odradek.sim.testing.databases.database import QueryError
+from odradek.sim.testing.databases.postgres import Postgres
+from odradek.sim.testing.databases.redis import Redis
 from odradek.sim.testing.http_stand_in import READING_METHODS, HttpRequest, address_of, idempotency_key, route_of
-from odradek.sim.testing.observed import DATABASE_COMMIT, DELIVERY, SEND, Observed
+from odradek.sim.testing.observed import DATABASE_COMMIT, DELIVERY, SEND
+from odradek.sim.testing.relayed.databases import RealPostgres, RealRedis
+from odradek.sim.testing.relayed.stage import RelayedStage
+from odradek.sim.testing.stage import Stage
 from odradek.sim.testing.verdict.fields import Fields, flattened
 from odradek.sim.testing.verdict.model import SETUP, ServiceTest, Target
 from odradek.sim.testing.verdict.registry import registry_with
@@ -55,7 +60,7 @@ KEY_ID: Final = re.compile(r"(?<=:).*|[^:]*\d[^:]*", re.DOTALL)
 class Surroundings:
     """These are the topics, databases and web services of one run."""
 
-    def __init__(self, test: ServiceTest, world: World, client: ScenarioClient, observed: Observed) -> None:
+    def __init__(self, test: ServiceTest, world: World, client: ScenarioClient, stage: Stage) -> None:
         self.has_open_transaction = False
         """Whether an open transaction may have hidden records from the last call of `effects`."""
         self.changed_databases: set[str] = set()
@@ -63,15 +68,18 @@ class Surroundings:
         self._test = test
         self._world = world
         self._client = client
-        self._observed = observed
+        self._stage = stage
+        self._observed = stage.observed
         self._calls: dict[Target, dict[object, Fields]] = {}
         """The HTTP calls of each route, by their idempotency keys or else by their numbers."""
         self._initial_rows: dict[str, Counter[str]] = {}
         self._initial_keys: list[object] = []
-        self._postgres = world.postgres(test.postgres_url) if test.postgres_url else None
-        self._redis = world.redis(test.redis_url) if test.redis_url else None
+        self._postgres: Postgres | None = None
+        self._redis: Redis | None = None
         self._registry = registry_with(test.schemas) if test.registry_url else None
         world.expose_cluster(*test.cluster_addresses)
+        for user, password in test.passwords.items():
+            world.add_user(user, password)
         world.refuse_connections(*test.refused_addresses)
         if self._registry is not None and test.registry_url:
             world.serve_http(test.registry_url, self._registry)
@@ -79,7 +87,8 @@ class Surroundings:
             world.serve_http(address, partial(self._reply, address))
 
     async def prepare(self) -> None:
-        """Create the named topics, and run the SQL of `--schema`."""
+        """Start the databases, create the named topics, and run the SQL of `--schema`."""
+        await self._start_databases(self._test.postgres_url, self._test.redis_url)
         for topic in (*self._test.topics, *self._test.outputs):
             await self._world.create_topic(topic, self._test.partitions)
         if self._postgres is not None and self._test.sql:
@@ -87,6 +96,15 @@ class Surroundings:
                 await self._postgres.query(self._test.sql)
             except QueryError as error:
                 raise PromiseBroken(f"{SETUP}: PostgreSQL refuses the file of --schema: {error}") from None
+
+    async def _start_databases(self, postgres_url: str | None, redis_url: str | None) -> None:
+        if isinstance(self._stage, RelayedStage):
+            self._postgres = await self._stage.start_database(RealPostgres, postgres_url) if postgres_url else None
+            self._redis = await self._stage.start_database(RealRedis, redis_url) if redis_url else None
+            self._world.databases += filter(None, (self._postgres, self._redis))
+        else:
+            self._postgres = self._world.postgres(postgres_url) if postgres_url else None
+            self._redis = self._world.redis(redis_url) if redis_url else None
 
     async def note_initial_data(self) -> None:
         """Remember what the databases hold before the service starts, since that is no effect of the service."""

@@ -5,6 +5,7 @@ as soon as it has the effects of the references, or fails when the service's tim
 """
 
 import asyncio
+import re
 import time
 from collections import Counter
 from enum import IntEnum
@@ -29,9 +30,12 @@ JOIN_S: Final = 60.0
 STABLE_S: Final = 5.5
 """A group without a change for this long is stable: its members send a heartbeat at least every five seconds."""
 STARTS_MAX: Final = 4
+REFUSED_LOGINS_MAX: Final = 20
 ENDLESS_WRITES_S: Final = 240.0
 """A reference ends this long after its last progress in the input, even if the service keeps writing."""
 POLL_S_MAX: Final = 15.0
+PATH_NAME: Final = re.compile(r"\{(home|ca|truststore)\}")
+"""In the value of a variable, these stand for paths that differ from run to run."""
 
 
 class Reference(IntEnum):
@@ -72,7 +76,7 @@ class Trial:
         self._controls = world.take_controls()
         self._client = self._controls.client
         self._observed = self._controls.stage.observed
-        self._surroundings = Surroundings(test, world, self._client, self._observed)
+        self._surroundings = Surroundings(test, world, self._client, self._controls.stage)
         self._pacer = Pacer(test, profile, world, self._controls)
 
     async def record(self, reference: Reference) -> None:
@@ -122,7 +126,7 @@ class Trial:
     async def _start(self, name: str) -> None:
         """Prepare the surroundings, start the instances, and return when they fetch from every input partition."""
         test = self._test
-        environment = {key: value.replace("{home}", self._world.home) for key, value in test.environment.items()}
+        environment = {key: PATH_NAME.sub(self._path, value) for key, value in test.environment.items()}
         await self._surroundings.prepare()
         if test.migration:
             await self._migrate(test.migration, environment)
@@ -130,18 +134,25 @@ class Trial:
         for group, partitions in self._profile.groups.items():
             await self._client.commit(group, dict.fromkeys(partitions, 0))
         for _ in range(test.instances):
-            self._world.spawn(test.entry_point, name=name, env=environment).always_restarts = True
+            self._world.spawn(test.entry_point, name=name, env=environment, traced=test.traced).always_restarts = True
         deadline = time.monotonic() + START_S
         wanted = {(record.topic, record.partition) for record in test.inputs}
         while unread := sorted(wanted - self._observed.clients.positions.keys()):
             if all(service.lives >= STARTS_MAX for service in self._world.services):
                 verb = "crashes" if self._world.services[0].crashes else "exits"
                 raise PromiseBroken(f"{SETUP}: the service {verb} at every start")
+            if self._count(observed.LOGIN_REFUSED) >= REFUSED_LOGINS_MAX and not self._observed.clients.groups:
+                raise PromiseBroken(f"{SETUP}: the service cannot connect with its settings for TLS or SASL")
             if time.monotonic() >= deadline:
                 read = ", ".join(map(named, sorted(self._observed.clients.positions)[:6])) or "nothing"
                 text = f"the service has not fetched {named(unread[0])} after {START_S:g} s. It fetches {read}"
                 raise PromiseBroken(f"{SETUP}: {text}. Check --topic and --partitions")
             await asyncio.sleep(POLL_S)
+
+    def _path(self, name: re.Match[str]) -> str:
+        if name[1] == "home":
+            return self._world.home
+        return self._world.ca_file if name[1] == "ca" else self._world.trust_store
 
     async def _wait_for_stable_group(self) -> None:
         """Wait until all instances have joined. A rebalance would be a fault, and would show in the references."""
@@ -158,7 +169,8 @@ class Trial:
         return observed.JOIN_SENT in {event.who: event.kind for event in steps}.values()
 
     async def _migrate(self, command: str, environment: dict[str, str]) -> None:
-        process = self._controls.stage.start("migration", "migration#1", program_of(command, ()), Launch(environment))
+        launch = Launch(environment, traced=self._test.traced)
+        process = self._controls.stage.start("migration", "migration#1", program_of(command, ()), launch)
         deadline = time.monotonic() + START_S
         while (error := process.ending()) is None:
             if time.monotonic() >= deadline:
@@ -178,7 +190,8 @@ class Trial:
             lag = await self._lag()
             idle_s = progress.idle_s((lag, self._pacer.unfetched()))
             quiet_s = min(idle_s, writes.idle_s(self._count(*WRITES)))
-            if quiet_s >= (QUIET_S_MAX if lag else self._profile.quiet_s) or idle_s >= ENDLESS_WRITES_S:
+            enough_s = max(QUIET_S_MAX, self._test.quiet_s) if lag else self._profile.quiet_s
+            if quiet_s >= enough_s or idle_s >= max(ENDLESS_WRITES_S, 2 * enough_s):
                 return lag
             await asyncio.sleep(_poll_s(quiet_s))
 
@@ -203,7 +216,7 @@ class Trial:
                     is_hidden = self._surroundings.has_open_transaction
                     wait_s = (profile.patience_s if is_hidden else wait_s) if self._test.exactly_once else 0
                 elif only_kills and not self._surroundings.has_open_transaction:
-                    wait_s = max(STALL_S, profile.session_ms / 1000 + profile.quiet_s)
+                    wait_s = max(min(STALL_S, 2 * self._test.quiet_s), profile.session_ms / 1000 + profile.quiet_s)
                 else:
                     wait_s = profile.patience_s
                 if idle_s >= wait_s:

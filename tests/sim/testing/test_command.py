@@ -75,7 +75,8 @@ async def main():
 
 asyncio.run(main())
 """
-COMMAND = ["service", "billing.py", "--topic", "orders", "--records", "samples"]
+COMMAND = ["service", "billing.py", "--topic", "orders", "--records", "samples", "--untraced"]
+"""The verdict does not depend on the mechanism, so these tests use the fastest. `languages/` tests the others."""
 SMALL = ["--count", "20", "--seconds", "3", "--nodes", "1", "--instances", "1", "--faults", "kill", "--seeds", "1"]
 
 

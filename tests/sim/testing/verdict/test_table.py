@@ -20,6 +20,8 @@ pytestmark = pytest.mark.extended
 def test_the_verdict_is_right(kind, has_bug, faults, find_server):
     require(find_server)
 
-    is_right, output = verdict(kind, has_bug, f"--nodes 1 --instances 1 --count 20 --seeds 1 --faults {faults}".split())
+    options = f"--untraced --nodes 1 --instances 1 --count 20 --seeds 1 --faults {faults}"
+
+    is_right, output = verdict(kind, has_bug, options.split())
 
     assert is_right, output

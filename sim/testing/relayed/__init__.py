@@ -1,0 +1,1 @@
+"""`sim service --real`: real processes in real time, whose traffic passes through relays that observe it."""
