@@ -124,20 +124,22 @@ def unpack(data: Buffer, codec: int, cap: int, *, zstd_window_log_max: int = ZST
 
     Raises `Refused`: MESSAGE_TOO_LARGE beyond `cap`, INVALID_RECORD for data that the codec cannot read, and
     UNSUPPORTED_COMPRESSION_TYPE for an unknown codec or a zstd window above 2^zstd_window_log_max bytes.  A truncated
-    zstd frame gives the bytes that it holds, and the reader of the records then finds too few.
+    zstd frame gives the bytes that it holds: `framing` has the stricter rules for produced batches.
     """
     return finished(unpacking(data, codec, cap, zstd_window_log_max))
 
 
-def unpacking(data: Buffer, codec: int, cap: int, zstd_window_log_max: int = ZSTD_WINDOW_LOG_DEFAULT) -> Sliced[Buffer]:
+def unpacking(
+    data: Buffer, codec: int, cap: int, zstd_window_log_max: int = ZSTD_WINDOW_LOG_DEFAULT, produced: bool = False
+) -> Sliced[Buffer]:
     """Decompress like `unpack`, but as a generator that yields between slices of work, so that the node can serve other
-    requests meanwhile."""
+    requests meanwhile. The records of a `produced` batch must all be in the first gzip member."""
     if codec == NONE:
         if len(data) > cap:
             raise _too_large(cap)
         return data
     if codec == GZIP:
-        return (yield from _gunzip(data, cap))
+        return (yield from _gunzip(data, cap, produced))
     if codec == SNAPPY:
         return (yield from _unsnap(data, cap))
     if codec == LZ4:
@@ -228,16 +230,16 @@ def _too_fragmented(codec: int, why: str) -> Refused:
     return BeyondBounds(ErrorCode.INVALID_RECORD, f"the {CODEC_NAMES[codec]} data has too many parts: {why}")
 
 
-def _unreadable(codec: int, why: object) -> Refused:
+def unreadable(codec: int, why: object) -> Refused:
     return Refused(ErrorCode.INVALID_RECORD, f"the {CODEC_NAMES[codec]} data is malformed: {why}")
 
 
-def _gunzip(data: Buffer, cap: int) -> Sliced[bytearray]:
-    """Decompress consecutive gzip members, as Java's GZIPInputStream does."""
+def _gunzip(data: Buffer, cap: int, produced: bool) -> Sliced[bytearray]:
+    """Decompress consecutive gzip members and ignore zeros after them, as Java's GZIPInputStream does."""
     view = memoryview(data)
     out = _Output(cap, len(data))
     at = 0
-    for _ in range(GZIP_MEMBERS_MAX):
+    for number in range(GZIP_MEMBERS_MAX):
         member = zlib.decompressobj(31)
         while not member.eof:
             rest: Buffer = member.unconsumed_tail
@@ -247,15 +249,18 @@ def _gunzip(data: Buffer, cap: int) -> Sliced[bytearray]:
             try:
                 got = member.decompress(rest, out.next_read_size())
             except zlib.error as error:
-                raise _unreadable(GZIP, error) from None
+                raise unreadable(GZIP, error) from None
+            if got and number and produced:
+                raise unreadable(GZIP, "it has records after its first member, which librdkafka skips")
             out.put(got)
             yield 5 + len(got) // 200 + (len(rest) - len(member.unconsumed_tail) - len(member.unused_data)) // 50
             if not got and not member.eof and not member.unconsumed_tail and at >= len(view):
-                raise _unreadable(GZIP, "it ends early")
+                raise unreadable(GZIP, "it ends early")
         at -= len(member.unused_data)
-        if at >= len(view):
+        if at >= len(view) or (view[at] == 0 and bytes(view[at:]) == bytes(len(view) - at)):
             return out.take()
-    raise _too_fragmented(GZIP, f"more than {GZIP_MEMBERS_MAX} members")
+    why = f"more than {GZIP_MEMBERS_MAX} members"
+    raise unreadable(GZIP, why) if produced else _too_fragmented(GZIP, why)
 
 
 def _unlz4(data: Buffer, cap: int) -> Sliced[bytearray]:
@@ -274,15 +279,15 @@ def _unlz4(data: Buffer, cap: int) -> Sliced[bytearray]:
             piece = view[at : at + PIECE_BYTES]
             at += len(piece)
             if not piece:
-                raise _unreadable(LZ4, "it ends early")
+                raise unreadable(LZ4, "it ends early")
         try:
             got = frame.decompress(piece, max_length=out.next_read_size())
         except (RuntimeError, ValueError, EOFError) as error:
-            raise _unreadable(LZ4, error) from None
+            raise unreadable(LZ4, error) from None
         out.put(got)
         yield 10 + len(got) // 500 + len(piece) // 200
     if at - len(frame.unused_data or b"") != len(view):
-        raise _unreadable(LZ4, "there are bytes after the frame")
+        raise unreadable(LZ4, "there are bytes after the frame")
     return out.take()
 
 
@@ -295,7 +300,7 @@ def _unlz4_with_fallback(data: Buffer, cap: int) -> Sliced[bytearray]:
     except OverflowError:
         raise _too_large(cap) from None
     except ValueError as error:
-        raise _unreadable(LZ4, error) from None
+        raise unreadable(LZ4, error) from None
     return out.take()
 
 
@@ -370,7 +375,7 @@ def _unzstd(data: Buffer, cap: int, window_log_max: int) -> Sliced[bytearray]:
         if "too much memory" in str(error):
             message = f"the zstd window exceeds 2^{window_log_max} bytes, lower compression.zstd.level"
             raise BeyondBounds(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE, message) from None
-        raise _unreadable(ZSTD, error) from None
+        raise unreadable(ZSTD, error) from None
     raise _too_large(cap)
 
 
@@ -387,7 +392,7 @@ def _unsnap(data: Buffer, cap: int) -> Sliced[bytearray]:
             return out.take()
         at = len(XERIAL_HEAD)
         if at > len(view):
-            raise _unreadable(SNAPPY, "the xerial header ends early")
+            raise unreadable(SNAPPY, "the xerial header ends early")
         blocks = XERIAL_BLOCKS_FREE + len(view) // XERIAL_PACKED_BLOCK_BYTES_MIN
         while at < len(view):
             if blocks == 0:
@@ -400,13 +405,13 @@ def _unsnap(data: Buffer, cap: int) -> Sliced[bytearray]:
             size = _BLOCK_SIZE.unpack_from(view, at)[0] if at + 4 <= len(view) else -1
             at += 4
             if size <= 0 or size > len(view) - at:
-                raise _unreadable(SNAPPY, f"a block of {size} bytes with {max(0, len(view) - at)} left")
+                raise unreadable(SNAPPY, f"a block of {size} bytes with {max(0, len(view) - at)} left")
             before = out.size
             _unsnap_block(view[at : at + size], out, snappy.decompress_raw_into)
             yield 5 + (out.size - before) // 500
             at += size
     except DecompressionError as error:
-        raise _unreadable(SNAPPY, error) from None
+        raise unreadable(SNAPPY, error) from None
     return out.take()
 
 
@@ -415,16 +420,16 @@ def _unsnap_block(block: memoryview, out: _Output, decompress_into: Callable[[me
     must be within the output limit and SNAPPY_RATIO_MAX."""
     announced = _announced(block)
     if announced > len(block) * SNAPPY_RATIO_MAX:
-        raise _unreadable(SNAPPY, f"{len(block)} bytes announce an output of {announced}")
+        raise unreadable(SNAPPY, f"{len(block)} bytes announce an output of {announced}")
     out.reserve(announced)
     if announced == 0:
         if len(block) != 1:
-            raise _unreadable(SNAPPY, "an empty block contains data")
+            raise unreadable(SNAPPY, "an empty block contains data")
         return
     with memoryview(out.buffer)[out.size : out.size + announced] as free:
         got = decompress_into(block, free)
     if got != announced:
-        raise _unreadable(SNAPPY, f"{announced} bytes announced, {got} found")
+        raise unreadable(SNAPPY, f"{announced} bytes announced, {got} found")
     out.size += announced
 
 
@@ -435,7 +440,7 @@ def _announced(block: memoryview) -> int:
         length |= (byte & 0x7F) << (7 * index)
         if byte < 0x80:
             return length
-    raise _unreadable(SNAPPY, "it does not begin with a length")
+    raise unreadable(SNAPPY, "it does not begin with a length")
 
 
 def _snap(data: Buffer) -> bytes:

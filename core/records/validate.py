@@ -14,8 +14,9 @@ cannot be decompressed within the node's bounds is accepted unchecked, because i
 A client may retry CORRUPT_MESSAGE, because the bytes changed on the way.  INVALID_RECORD means that a retry is useless,
 because the client wrote the batch that way.
 
-Invariant: in a batch that `check` accepts, all header fields agree with each other and the CRC is right.  `check`
-does not write to the client's buffer.
+Invariant: in a batch that `check` accepts, all header fields agree with each other and the CRC is right.  If its
+records were walked, both Kafka's Java client and librdkafka can read them.  `check` does not
+write to the client's buffer.
 """
 
 from __future__ import annotations
@@ -51,6 +52,7 @@ from odradek.core.records.batch import (
 )
 from odradek.core.records.build import with_packed
 from odradek.core.records.fields import Prefixes, RecordCursor
+from odradek.core.records.framing import checking_frames
 from odradek.core.records.read import (
     DECOMPRESSED_BYTES_DEFAULT,
     HEADERS_DEFAULT,
@@ -192,7 +194,8 @@ def quick_check(records: Buffer, header: Header, rules: Rules, now_ms: WallMs, w
         work = walk.advance(work_max)
     except Refused:
         return UNDECIDED
-    return work if walk.done and header[7] + walk.delta_max == header[8] else UNDECIDED
+    has_usual_times = header[7] + walk.delta_max == header[8] and header[7] + walk.delta_min >= NO_TIMESTAMP
+    return work if walk.done and has_usual_times else UNDECIDED
 
 
 def accepting(records: Buffer, header: Header, rules: Rules, now_ms: WallMs) -> Sliced[Accepted]:
@@ -228,7 +231,7 @@ def check_header(records: Buffer, rules: Rules) -> Header:
     if given < HEADER_BYTES:
         _refuse_short(records)
     fields = header_fields(records)  # A plain tuple is unpacked faster than a named one.
-    base_offset, length, _, magic, crc, attributes, delta, base_time, max_time, producer_id, epoch, seq, count = fields
+    base_offset, length, _, magic, crc, attributes, delta, _, _, producer_id, epoch, seq, count = fields
     header = made(Header, fields)
     size = length + LENGTH_OVERHEAD
     if magic != MAGIC or size != given or length < LENGTH_MIN or base_offset != 0 or size > rules.max_message_bytes:
@@ -249,8 +252,6 @@ def check_header(records: Buffer, rules: Rules) -> Header:
         _refuse_beginning(records, codec)
     if (producer_id != NO_PRODUCER or attributes & TRANSACTIONAL_BIT) and producer_id | epoch | seq < 0:
         _check_producer(header)
-    if base_time < NO_TIMESTAMP or max_time < NO_TIMESTAMP:
-        raise Refused(ErrorCode.INVALID_TIMESTAMP, f"timestamps {base_time} and {max_time}, none may be below -1")
     return header
 
 
@@ -354,7 +355,9 @@ def walk_required(header: Header, rules: Rules, now_ms: WallMs) -> bool:
     if rules.timestamp_type != CREATE_TIME:
         return False
     base, latest = header[7], header[8]  # By index, which is faster: every small request runs through here.
-    return latest < base or latest > now_ms + rules.after_max_ms or rules.before_max_ms != NO_LIMIT_MS
+    if latest < base or latest < NO_TIMESTAMP:
+        return True
+    return latest > now_ms + rules.after_max_ms or rules.before_max_ms != NO_LIMIT_MS
 
 
 def _examining(
@@ -376,8 +379,11 @@ def _examining(
         )
     body: Buffer = memoryview(records)[HEADER_BYTES:]
     if codec := header.attributes & COMPRESSION_MASK:
+        yield from checking_frames(body, codec)
         try:
-            body = yield from compress.unpacking(body, codec, rules.decompressed_bytes_max, rules.zstd_window_log_max)
+            body = yield from compress.unpacking(
+                body, codec, rules.decompressed_bytes_max, rules.zstd_window_log_max, produced=True
+            )
         except compress.BeyondBounds as bound:
             if required:
                 raise
@@ -390,11 +396,12 @@ def _examining(
     suspect = rules.keys_required and walked.keyless > 0
     if rules.timestamp_type == CREATE_TIME:
         suspect = suspect or newest - now_ms > rules.after_max_ms or now_ms - oldest > rules.before_max_ms
-    if (required and oldest < NO_TIMESTAMP) or newest < NO_TIMESTAMP or newest > NO_LIMIT_MS:
+    if oldest < -NO_LIMIT_MS or newest > NO_LIMIT_MS:
         raise Refused(ErrorCode.INVALID_TIMESTAMP, f"invalid record timestamps, from {oldest} to {newest}")
     if suspect:
         yield from _refuse_records(body, header, rules, now_ms)
-    return body, newest if rules.timestamp_type == CREATE_TIME else header.max_timestamp, None
+    # As in Kafka, a batch whose records are all from before 1970 counts as one without a timestamp.
+    return body, max(newest, NO_TIMESTAMP) if rules.timestamp_type == CREATE_TIME else header.max_timestamp, None
 
 
 def _refuse_large(body: Buffer, count: int, bytes_max: int) -> Sliced[None]:

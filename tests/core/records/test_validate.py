@@ -138,8 +138,6 @@ WRONG: list[Wrong] = [
     ({"count": 0, "last_offset_delta": -1}, ErrorCode.INVALID_RECORD, "0 records"),
     ({"count": -3, "last_offset_delta": -4}, ErrorCode.INVALID_RECORD, "-3 records"),
     ({"count": 1 << 30, "last_offset_delta": (1 << 30) - 1}, ErrorCode.INVALID_RECORD, "cannot fit"),
-    ({"base_timestamp": -2}, ErrorCode.INVALID_TIMESTAMP, "-2"),
-    ({"max_timestamp": -2}, ErrorCode.INVALID_TIMESTAMP, "-2"),
     ({"producer_id": -2}, ErrorCode.INVALID_RECORD, "producer id -2"),
     ({"producer_id": 5}, ErrorCode.INVALID_RECORD, "producer 5 with epoch -1"),
     ({"producer_id": 5, "producer_epoch": 0}, ErrorCode.INVALID_RECORD, "sequence -1"),
