@@ -70,7 +70,7 @@ def look_up(query: SchemaQuery, get: Get) -> str:
     context = f":.{rule.context}:" if rule.context else ""
     parameters = f"?subject={context}" if context else ""
     number = query.schema_id if isinstance(query.schema_id, int) else _id_of_guid(query.schema_id, rule.context, get)
-    subjects = _document(get, f"/schemas/ids/{number}/subjects{parameters}", list) if number >= 0 else []
+    subjects = _subjects(number, parameters, get) if number >= 0 else []
     if rule.strategy == TOPIC_NAME:
         names = [f"{rule.topic}-{rule.part}"]
     elif not subjects:
@@ -80,11 +80,35 @@ def look_up(query: SchemaQuery, get: Get) -> str:
         names = record_names(schema.get("schemaType") or "AVRO", str(schema.get("schema")))
         if not names:
             return f"schema id {query.schema_id} has no record name, which {rule.strategy} needs"
-        if rule.strategy == TOPIC_RECORD_NAME:
-            names = [f"{rule.topic}-{name}" for name in names]
-    if set(map(str, subjects)).isdisjoint([context + name for name in names]):
-        return f"schema id {query.schema_id} is not registered under the subject {shown(context + names[0], 600)}"
+    prefix = f"{rule.topic}-" if rule.strategy == TOPIC_RECORD_NAME else ""
+    in_context = [subject.removeprefix(context) for subject in subjects if subject.startswith(context)]
+    if not _is_any_named(in_context, prefix, names, rule):
+        return (
+            f"schema id {query.schema_id} is not registered under the subject {shown(context + prefix + names[0], 600)}"
+        )
     return ""
+
+
+def _subjects(number: int, parameters: str, get: Get) -> list[str]:
+    """Return the subjects of a schema id. They are taken from its versions, because Karapace has no other route."""
+    versions = _document(get, f"/schemas/ids/{number}/versions{parameters}", list)
+    if not all(isinstance(version, dict) and "subject" in version for version in versions):
+        raise RegistryFailure("it lists a version without a subject")
+    return [str(version["subject"]) for version in versions]
+
+
+def _is_any_named(subjects: list[str], prefix: str, names: list[str], rule: SubjectRule) -> bool:
+    """Return whether one of the subjects is `prefix` with one of the names, or Apicurio's form of that.
+
+    Apicurio's serializers register `GROUP:ARTIFACT`. The group is the namespace of the record, or whatever the producer
+    has set, so any group counts. The artifact has the name of the record without its namespace.
+    """
+    expected = {prefix + name for name in names}
+    if not expected.isdisjoint(subjects):
+        return True
+    if rule.strategy != TOPIC_NAME:
+        expected |= {prefix + name.rpartition(".")[2] for name in names}
+    return any(subject.partition(":")[2] in expected for subject in subjects if not subject.startswith(":"))
 
 
 def _id_of_guid(guid: str, context: str, get: Get) -> int:

@@ -56,23 +56,40 @@ def test_every_id_and_guid_is_read_back_and_a_cut_one_is_no_id():
 
 
 SUBJECTS = {TOPIC_NAME: "t-value", RECORD_NAME: "shop.Order", TOPIC_RECORD_NAME: "t-shop.Order"}
+OF_APICURIO = {
+    "team:t-value": TOPIC_NAME,
+    "shop:Order": RECORD_NAME,
+    "team:Order": RECORD_NAME,
+    "shop:t-Order": TOPIC_RECORD_NAME,
+}
 
 
 @pytest.mark.parametrize("strategy", SUBJECTS)
-@pytest.mark.parametrize("subject", [*SUBJECTS.values(), "t-shop.Other", ":.other:t-value"])
+@pytest.mark.parametrize(
+    "subject", [*SUBJECTS.values(), *OF_APICURIO, "t-shop.Other", "team:u-value", "Order", ":.other:t-value"]
+)
 def test_each_strategy_accepts_only_its_own_subject(strategy, subject):
-    documents = {"/schemas/ids/7/subjects": [subject], "/schemas/ids/7": {"schema": NAMES[0][1]}}
+    documents = {"/schemas/ids/7/versions": [{"subject": subject}], "/schemas/ids/7": {"schema": NAMES[0][1]}}
     query = SchemaQuery(SubjectRule("t", "value", strategy, ""), 7)
 
     rejection = look_up(query, lambda path: (200, json.dumps(documents[path]).encode()))
 
     expected = SUBJECTS[strategy]
-    assert rejection == ("" if subject == expected else f"schema id 7 is not registered under the subject {expected}")
+    fits = subject == expected or OF_APICURIO.get(subject) == strategy
+    assert rejection == ("" if fits else f"schema id 7 is not registered under the subject {expected}")
 
 
 @pytest.mark.parametrize(
     "response",
-    [(404, b"<html>"), (404, b'{"error_code": 404}'), (200, b"{}"), (200, b'["t-val'), (302, b""), (401, b"[]")],
+    [
+        (404, b"<html>"),
+        (404, b'{"error_code": 404}'),
+        (200, b"{}"),
+        (200, b"[7]"),
+        (200, b'["t-val'),
+        (302, b""),
+        (401, b"[]"),
+    ],
 )
 def test_an_unclear_response_is_a_failure_and_no_rejection(response):
     with pytest.raises(RegistryFailure):
