@@ -13,7 +13,15 @@ from odradek.io.cli.restore_report import WITH_DAMAGE, damage_lines, damage_summ
 from odradek.io.cli.terminal import Parser, add_cluster_options, client, int_range, pair, run, warn
 from odradek.io.tools.backup.archive import read_manifest
 from odradek.io.tools.backup.keeping import keepable
-from odradek.io.tools.backup.restore import Choice, check_cluster, check_files, load, wanted, without_own_settings
+from odradek.io.tools.backup.restore import (
+    Choice,
+    check_cluster,
+    check_files,
+    dropped_dead_letters,
+    load,
+    wanted,
+    without_own_settings,
+)
 from odradek.io.tools.backup.rules import SavedRules, check_rules, write_rules
 
 
@@ -30,7 +38,9 @@ def restore(argv: list[str]) -> int:
         from odradek.io.cli import restore_bucket  # noqa: PLC0415 - start-up time
 
         return restore_bucket.restore(args, choice)
-    manifest = wanted(read_manifest(args.home), choice)
+    saved = read_manifest(args.home)
+    manifest = wanted(saved, choice)
+    warn(dropped_dead_letters(saved, manifest, choice))
     damage = DamageReport()
     with StatusLine(results=sys.stderr if args.output == "json" else None) as status:
         checked = check_files(args.home, manifest, damage, status)

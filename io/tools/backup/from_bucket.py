@@ -27,7 +27,7 @@ from odradek.io.tools.backup.archive import Manifest
 from odradek.io.tools.backup.bucket import Bucket
 from odradek.io.tools.backup.lost_cluster import LostCluster
 from odradek.io.tools.backup.placing import LogToPlace, NewTopic, id_of, place_topic
-from odradek.io.tools.backup.restore import Choice, check_cluster, restore_share_group, wanted
+from odradek.io.tools.backup.restore import Choice, check_cluster, dropped_dead_letters, restore_share_group, wanted
 from odradek.io.tools.backup.resumed import report_earlier_losses
 from odradek.io.tools.backup.rules import SavedRules, check_rules, write_rules
 from odradek.io.tools.health.examination import state_at
@@ -92,7 +92,10 @@ def planned(lost: LostCluster, choice: Choice, acls: bool, reporter: Reporter) -
     """Build the plan of a restore by reading everything from the bucket except the topics' records. Raises `Failed`."""
     reporter.show("reading the offsets of groups")
     is_whole = not (choice.topics or choice.prefix)
-    manifest, logs = wanted(lost.manifest(choice.groups, is_whole), choice), {}
+    saved = lost.manifest(choice.groups, is_whole)
+    manifest, logs = wanted(saved, choice), {}
+    for warning in dropped_dead_letters(saved, manifest, choice):
+        reporter.warn(warning)
     for name, topic in manifest.topics.items():
         reporter.show(f"reading the description of {name}")
         logs[name] = lost.logs(topic.folder, name)

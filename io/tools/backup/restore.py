@@ -18,6 +18,7 @@ from odradek.core.offline.restore.damage import DamageReport, PartitionDamage
 from odradek.core.records.read import Record
 from odradek.core.wire.schema import INT32_MAX
 from odradek.io.base.errors import Failed
+from odradek.io.base.text import shown
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.configs import GROUP, TOPIC, change_configs
 from odradek.io.client.admin.groups import commit
@@ -86,6 +87,16 @@ def wanted(manifest: Manifest, chosen: Choice) -> Manifest:
         if chosen.prefix + name in groups
     }
     return manifest._replace(topics=topics, groups=groups, shares=shares)
+
+
+def dropped_dead_letters(saved: Manifest, restored: Manifest, chosen: Choice) -> list[str]:
+    """Return a warning for each share group from whose settings `wanted` has removed the dead-letter topic."""
+    return [
+        f"the group {shown(chosen.prefix + name)} gets no dead-letter topic, because {shown(configs[DEAD_LETTERS])} "
+        f"belongs to the original group: set {DEAD_LETTERS} to give it one"
+        for name, configs in saved.shares.items()
+        if chosen.prefix and configs.get(DEAD_LETTERS) and chosen.prefix + name in restored.shares
+    ]
 
 
 def check_files(
