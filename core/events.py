@@ -36,6 +36,8 @@ class Opened(NamedTuple):
     """The host and port of this node's end of the socket."""
     subject: str | None = None
     """The subject of the client's certificate, which TLS has verified, in the form of RFC 2253."""
+    listener: str = ""
+    """The name of the listener that has accepted the connection. If it is empty, the port identifies the listener."""
 
 
 class Provided(NamedTuple):

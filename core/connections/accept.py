@@ -41,7 +41,7 @@ class Acceptor:
         limits = broker.limits
         session = Session(event.conn, event.peer, event.local, limits.requests_in_flight_per_conn, broker.backlog)
         session.opened = session.last_seen = now.mono
-        session.listener, is_controller_listener = broker.listener_at(event.local)
+        session.listener, is_controller_listener = broker.listener_at(event.local, event.listener)
         session.handlers = self._for_nodes if is_controller_listener else self._for_clients
         broker.sessions[event.conn] = session
         if broker.authenticator is not None:

@@ -35,7 +35,7 @@ class AcceptorServices(ImageServices, Protocol):
     authenticator: "Authenticator | None"
     """The node's authenticator, or None if the node uses none of TLS, SASL and delegation tokens."""
 
-    def listener_at(self, local: tuple[str, int]) -> tuple[str, bool]:
+    def listener_at(self, local: tuple[str, int], name: str) -> tuple[str, bool]:
         """The name of the listener with this address, and whether it is a listener of the controllers."""
 
     def unpark(self, call: Call) -> None:

@@ -310,11 +310,12 @@ class Broker:
         topic = self.topics.get(name) if name else self.topics_by_id.get(topic_id)
         return self.leader_by_key(key) if topic is None else self.replica_at(topic, index)
 
-    def listener_at(self, local: tuple[str, int]) -> tuple[str, bool]:
-        """The name of the listener with this address, and whether it is a listener of the controllers."""
+    def listener_at(self, local: tuple[str, int], name: str) -> tuple[str, bool]:
+        """The name of the listener with this address, and whether it is a listener of the controllers. If the driver
+        knows the `name`, it decides between listeners that have the same port on different hosts."""
         config = self.config
         for listener in (*config.listeners, *config.controller_listeners):
-            if listener.port == local[1]:
+            if listener.port == local[1] and name in ("", listener.name):
                 return listener.name, listener in config.controller_listeners
         return "", False
 

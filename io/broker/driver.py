@@ -147,13 +147,13 @@ class Hub:
         }
         """The function that performs each type of effect."""
 
-    def listen(self, sock: socket.socket, quorum: bool = False) -> None:
+    def listen(self, sock: socket.socket, quorum: bool = False, name: str = "") -> None:
         """Take ownership of a bound socket, which the hub will close.
 
         A client listener accepts connections once the node is ready. With `quorum`, the listener is for other nodes of
         the quorum, and accepts connections once the node joins the quorum.
         """
-        self.net.listeners.add(sock, quorum)
+        self.net.listeners.add(sock, quorum, name)
 
     async def run(self) -> str:
         """Run until the node halts; returns the reason, '' after a clean stop.  The hub cannot be used again."""

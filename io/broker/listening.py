@@ -33,12 +33,15 @@ class Listeners:
         """The sockets that accept connections, by file descriptor."""
         self.again: Instant = 0
         """When a pause in accepting ends; 0 if there is no pause."""
+        self.names: dict[socket.socket, str] = {}
+        """The name of the listener to which each socket belongs."""
         self._clients: list[socket.socket] = []
         self._quorum: list[socket.socket] = []
 
-    def add(self, sock: socket.socket, quorum: bool = False) -> None:
+    def add(self, sock: socket.socket, quorum: bool = False, name: str = "") -> None:
         """Take ownership of a bound socket. `quorum` marks a listener for other nodes of the quorum rather than for
         clients."""
+        self.names[sock] = name
         (self._quorum if quorum else self._clients).append(sock)
 
     def join(self) -> None:

@@ -41,9 +41,9 @@ OUT_OF_FILES = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
 Address = tuple[str, int]
 
 
-def bind(host: str, port: int, queues: bool = True) -> socket.socket:
-    """Create a non-blocking server socket, and bind it. An empty host means every address, and port 0 means any free
-    port. Raises OSError.
+def bind(host: str, port: int, queues: bool = True, ipv6_only: bool = False) -> socket.socket:
+    """Create a non-blocking server socket, and bind it. An empty host means every IPv4 address, and port 0 means any
+    free port. With `ipv6_only`, the host `::` leaves IPv4 to another socket. Raises OSError.
 
     If `queues` is true, the kernel queues clients that connect before the node can serve; otherwise it refuses them.
     Refusing is better if another node can serve them, because some clients wait as long for a connection to a starting
@@ -54,6 +54,8 @@ def bind(host: str, port: int, queues: bool = True) -> socket.socket:
     try:
         sock.setblocking(False)
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        if ipv6_only:
+            sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
         sock.bind((host, port))
         if queues:
             sock.listen(BACKLOG)
@@ -76,6 +78,7 @@ class Connection:
         "id",
         "inbox",
         "interest",
+        "listener",
         "outbox",
         "paused",
         "peer",
@@ -93,6 +96,8 @@ class Connection:
         with contextlib.suppress(OSError):  # macOS refuses this when the peer has closed; the next read shows that.
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.peer = peer
+        self.listener = ""
+        """The name of the listener that has accepted the connection."""
         self.receiver = receiver
         self.full = full
         """The limit on unsent response bytes: while the outbox holds more than this, no further requests are read from
@@ -204,6 +209,7 @@ class Network:
             self.hosts[host] = self.hosts.get(host, 0) + 1
             self.last_id += 1
             conn = Connection(ConnId(self.last_id), sock, (host, port), receiver, limits.send_pause_bytes)
+            conn.listener = self.listeners.names.get(listener, "")
             self._connected(conn, name, None, now)
 
     def _connected(self, conn: Connection, listener: str, dialled: str | None, now: Instant) -> None:
@@ -250,7 +256,7 @@ class Network:
         self.by_id[conn.id] = conn
         self.poller.register(sock.fileno(), READ)
         self._arm(conn, now)
-        self.events.append(Opened(conn.id, conn.peer, (str(local[0]), int(local[1])), subject))
+        self.events.append(Opened(conn.id, conn.peer, (str(local[0]), int(local[1])), subject, conn.listener))
 
     # Connecting --------------------------------------------------------------------------------------------------
 

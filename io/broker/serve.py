@@ -65,9 +65,12 @@ PARENT_LOOK_S = 0.5
 
 KAFKA_LINES = """
 [node {0}] Transitioning from RECOVERY to RUNNING.
-[node {0}] Kafka Server started
+[KafkaRaftServer nodeId={0}] Kafka Server started
 [KafkaServer id={0}] started"""
 """The log lines of Apache Kafka for which Testcontainers and scripts wait."""
+
+NamedSockets = dict[socket.socket, str]
+"""Bound sockets, each with the name of its listener."""
 
 GC_THRESHOLDS = (20_000, 50, 100)
 """The thresholds of the garbage collector. With the defaults, thousands of live objects would be checked every few
@@ -200,7 +203,8 @@ def serve(args: argparse.Namespace, create: Callable[[str, bool], None] | None =
     clients = [_bind(listener, config.alone) for listener in config.listeners]
     quorum = [_bind(listener, config.alone) for listener in config.controller_listeners]
     http = _bind_http(config.http_listener, [*clients, *quorum]) if config.http_listener else None
-    ipv6_sockets = _bind_ipv6_loopback(config.listeners, clients, config.alone, notes)
+    for_clients = _with_ipv6(config.listeners, clients, config.alone, notes)
+    for_quorum = _with_ipv6(config.controller_listeners, quorum, config.alone, notes)
     config = placed(config, clients, quorum)
     path = tempfile.mkdtemp(prefix="odradek-") if args.ephemeral else config.log_dirs[0]
     to_delete = path if args.ephemeral else None
@@ -223,7 +227,7 @@ def serve(args: argparse.Namespace, create: Callable[[str, bool], None] | None =
                 )
             if args.ready_json:
                 runner.json = _ready_json(config, clients, claim, http)
-            why = runner.run([*clients, *ipv6_sockets], quorum, owned=args.owned is not None, to_delete=to_delete)
+            why = runner.run(for_clients, for_quorum, owned=args.owned is not None, to_delete=to_delete)
             if runner.orphaned and args.owned:
                 to_delete = _directory_to_remove(args.owned, path)
         finally:
@@ -382,11 +386,9 @@ class _NodeRunner:
             self.tasks.append(systemd.run)
             self.report = systemd.report
 
-    def run(self, clients: list[socket.socket], quorum: list[socket.socket], owned: bool, to_delete: str | None) -> str:
-        for sock in clients:
-            self.hub.listen(sock)
-        for sock in quorum:
-            self.hub.listen(sock, quorum=True)
+    def run(self, clients: NamedSockets, quorum: NamedSockets, owned: bool, to_delete: str | None) -> str:
+        for sock, name in (clients | quorum).items():
+            self.hub.listen(sock, sock in quorum, name)
         return trio.run(self._run, owned, to_delete)
 
     async def _run(self, owned: bool, to_delete: str | None) -> str:
@@ -590,18 +592,20 @@ def _bind(listener: Listener, queues: bool, flag: str = "--listen") -> socket.so
         raise CannotStart(message) from None
 
 
-def _bind_ipv6_loopback(
+def _with_ipv6(
     listeners: Sequence[Listener], sockets: Sequence[socket.socket], alone: bool, notes: Notes
-) -> list[socket.socket]:
-    """Bind a second socket for each listener on `localhost`, on the same port of the IPv6 loopback address: many
-    systems try that address first."""
-    ipv6_sockets = []
+) -> NamedSockets:
+    """Return the sockets of these listeners, and a second one on the same port for each listener whose host stands for
+    IPv6 too: `localhost`, and the empty host. With a socket of their own, IPv4 clients keep their IPv4 addresses."""
+    named = {}
     for listener, sock in zip(listeners, sockets, strict=True):
+        named[sock] = listener.name
         port = sock.getsockname()[1]
-        if listener.host != LOCALHOST:
+        host = {LOCALHOST: LOOPBACKS[1], "": "::"}.get(listener.host)
+        if host is None or any(":" in other.host and other.port == port for other in listeners):
             continue
         try:
-            ipv6_sockets.append(bind(LOOPBACKS[1], port, queues=alone))
+            named[bind(host, port, queues=alone, ipv6_only=True)] = listener.name
         except OSError as error:
             if error.errno == errno.EADDRINUSE:  # Any other error: this machine has no IPv6.
                 notes.tell(
@@ -610,7 +614,7 @@ def _bind_ipv6_loopback(
                     level="warning",
                     port=port,
                 )
-    return ipv6_sockets
+    return named
 
 
 def _address(text: str, flag: str) -> str:
