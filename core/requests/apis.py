@@ -251,7 +251,7 @@ APIS: Final = (
         order=Order(overtakes=(ApiKey.PRODUCE, ApiKey.FETCH)), audit=CLIENT_TRAFFIC),
     Api(ApiKey.FETCH, replication.serve, Listeners.CLIENTS, THIS_NODE,
         rights=(
-            Need(Operation.CLUSTER_ACTION, ResourceType.CLUSTER, when=_BY_REPLICA,
+            Need(Operation.CLUSTER_ACTION, ResourceType.CLUSTER, when=_BY_REPLICA, until_response=True,
                  code=ErrorCode.TOPIC_AUTHORIZATION_FAILED),
             checked_by_handler(Operation.READ, ResourceType.TOPIC, "by a consumer"),
         ),
@@ -439,7 +439,7 @@ APIS: Final = (
 
     # Between the voters of the quorum.
     Api(ApiKey.FETCH, quorum.fetch, Listeners.CONTROLLERS, THIS_NODE,
-        rights=(on_cluster(Operation.CLUSTER_ACTION),),
+        rights=(Need(Operation.CLUSTER_ACTION, ResourceType.CLUSTER, until_response=True),),
         quota=BETWEEN_NODES, level=FIRST_RELEASE, work=CONSTANT_WORK, order=IN_ORDER, audit=NODE_TRAFFIC),
     Api(ApiKey.VOTE, quorum.vote, Listeners.CONTROLLERS, THIS_NODE,
         rights=(on_cluster(Operation.CLUSTER_ACTION),),

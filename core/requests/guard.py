@@ -26,6 +26,7 @@ from odradek.core.types import NO_EPOCH, NO_OFFSET, NO_TOPIC_ID, Now
 from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.refusal import ListPair, add_refused, entries, lists_of, refusal
 from odradek.core.wire.registry import APIS
+from odradek.core.wire.schema import shape
 
 PRODUCE: Final = int(ApiKey.PRODUCE)
 CLUSTER: Final = ResourceType.CLUSTER
@@ -114,6 +115,8 @@ def _request(need: Need, broker: Broker, call: Call, out: Out) -> Any:
     if need.when is not None and not need.when.holds(body, None):
         return None
     if broker.authorizer.admits(call, need.operation, need.resource, _name(need, broker, body), out):
+        if need.until_response:
+            call.response_hooks = (partial(_refuse_if_revoked, need, broker), *call.response_hooks)
         return None
     return refusal(body, call.version, need.error, _why(need))
 
@@ -177,6 +180,14 @@ def _add_denied(
 
 def _later(amend: Callable[..., None], need: Need, broker: Broker, call: Call, out: Out) -> None:
     call.response_hooks += (partial(amend, need, broker),)
+
+
+def _refuse_if_revoked(need: Need, broker: Broker, call: Call, response: Any, out: Out) -> None:
+    """Turn the response into a refusal if the client has lost the right while its request waited."""
+    if not broker.authorizer.admits(call, need.operation, need.resource, _name(need, broker, call.body), out):
+        refused = refusal(call.body, call.version, need.error, _why(need))
+        for field in shape(type(refused)).fields:
+            setattr(response, field.name, getattr(refused, field.name))
 
 
 def _hide(need: Need, broker: Broker, call: Call, response: Any, out: Out) -> None:

@@ -68,6 +68,9 @@ class Need(NamedTuple):
     """The error code for a denial; None for the usual code of the resource type, such as TOPIC_AUTHORIZATION_FAILED."""
     only_deny_counts: bool = False
     """Whether a client has this right on an entry without an ALLOW, as long as no DENY matches."""
+    until_response: bool = False
+    """Whether the client must still have the right when the response is sent. That is so for every request that waits
+    for data which does not exist yet. A change needs its right only when it arrives, because it is not undone."""
 
     @property
     def error(self) -> ErrorCode:
@@ -94,6 +97,10 @@ def on_cluster(operation: Operation) -> Need:
 def on_group(operation: Operation) -> Need:
     """A right on the request's `group_id`, without which the whole request is refused."""
     return Need(operation, ResourceType.GROUP, "group_id")
+
+
+WAITING_MEMBER: Final = Need(Operation.READ, ResourceType.GROUP, "group_id", until_response=True)
+"""The right of a member that waits for the subscriptions of other members, for its assignment, or for records."""
 
 
 def on_each_group(operation: Operation) -> Need:

@@ -28,6 +28,7 @@ from odradek.core.requests.declaration import (
 )
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.security.rights import (
+    WAITING_MEMBER,
     Need,
     Without,
     checked_by_handler,
@@ -191,10 +192,10 @@ APIS: Final = (
 
     # Classic groups.
     Api(ApiKey.JOIN_GROUP, Lazy(_join_group), Listeners.CLIENTS, THIS_NODE,
-        rights=(on_group(Operation.READ),),
+        rights=(WAITING_MEMBER,),
         quota=REQUEST_TIME, level=FIRST_RELEASE, work=_GROUP_SIZE, order=_MEMBERSHIP, audit=CLIENT_TRAFFIC),
     Api(ApiKey.SYNC_GROUP, Lazy(_sync_group), Listeners.CLIENTS, THIS_NODE,
-        rights=(on_group(Operation.READ),),
+        rights=(WAITING_MEMBER,),
         quota=REQUEST_TIME, level=FIRST_RELEASE, work=_GROUP_SIZE, order=_MEMBERSHIP, audit=CLIENT_TRAFFIC),
     Api(ApiKey.HEARTBEAT, Lazy(_heartbeat), Listeners.CLIENTS, THIS_NODE,
         rights=(on_group(Operation.READ),),

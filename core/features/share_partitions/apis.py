@@ -27,6 +27,7 @@ from odradek.core.requests.declaration import (
 )
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.security.rights import (
+    WAITING_MEMBER,
     Need,
     Without,
     checked_by_handler,
@@ -84,7 +85,7 @@ def _share_state() -> Handler:
 APIS: Final = (
     # Records.
     Api(ApiKey.SHARE_FETCH, Lazy(_share_fetch), Listeners.CLIENTS, THIS_NODE,
-        rights=(on_group(Operation.READ), checked_by_handler(Operation.READ, ResourceType.TOPIC)),
+        rights=(WAITING_MEMBER, checked_by_handler(Operation.READ, ResourceType.TOPIC)),
         quota=FETCHED_BYTES, level=_LEVEL, work=OWN_TURNS, order=IN_ORDER, audit=CLIENT_TRAFFIC),
     Api(ApiKey.SHARE_ACKNOWLEDGE, Lazy(_share_fetch), Listeners.CLIENTS, THIS_NODE,
         rights=(on_group(Operation.READ), checked_by_handler(Operation.READ, ResourceType.TOPIC)),

@@ -324,6 +324,8 @@ class ShareCall:
     def _collect(self, now: Now, out: Out) -> Instant | None:
         """Acquire records from the next page (portion of the session's partitions). Returns the time to wait until,
         which is now if there is more to do, or None if the response is to be sent."""
+        if not self.broker.authorizer.allows(self.call.session, Operation.READ, ResourceType.GROUP, self.session.group):
+            return None  # The response becomes a refusal (`Need.until_response`), so it must not lock records.
         page = self._next_page(now)
         if page is not None and self._serve(page, now, out):
             return None
@@ -367,7 +369,7 @@ class ShareCall:
         self.broker.scheduler.left -= LOOK_WORK * (1 + len(topic_partitions))
         offers, busy = self._offers(topic_partitions, now, out)
         takes = offers and (now.mono >= self.until or self.failed or len(self.pages) > 1 or self._has_enough(offers))
-        if takes and self._acquire(offers, busy, now, out):
+        if takes and self.call.body.max_bytes > 0 and self._acquire(offers, busy, now, out):
             return True
         self.holder = page if any(partition in busy for partition in offers) else None
         self.busy.pop(page, None)
