@@ -54,3 +54,30 @@ UNCLEAN_ELECTION: Final = "unclean leader election: acknowledged records may be 
 GROUP_REMOVED: Final = "group removed"
 TRANSACTION_TIMED_OUT: Final = "transaction timed out"
 TRANSACTIONAL_ID_EXPIRED: Final = "transactional id expired"
+
+# Warnings that can repeat without end
+ACCESS_DENIED: Final = "access denied"
+NODE_LOGIN_FAILED: Final = "cannot log in to another node"
+NODE_HANDSHAKE_FAILED: Final = "TLS handshake with another node failed"
+RECORDS_REJECTED: Final = "records of a producer rejected"
+REQUEST_NOT_SERVED: Final = "request not served, connection closed"
+REQUEST_MALFORMED: Final = "malformed request, connection closed"
+ISR_SHRUNK: Final = "the ISR of a partition has shrunk"
+EMPTIED_BY_RETENTION: Final = "retention has deleted all records of a partition"
+SHARE_LIMIT_REACHED: Final = "a share partition has reached a limit, and delivers no new records"
+
+SUBJECT_FIELDS: Final = {
+    LOGIN_FAILED: ("user", "peer", "listener", "why"),
+    HANDSHAKE_FAILED: ("peer", "listener", "why"),
+    ACCESS_DENIED: ("principal", "peer", "resource", "why"),
+    NODE_LOGIN_FAILED: ("peer", "listener", "why"),
+    NODE_HANDSHAKE_FAILED: ("peer", "listener", "why"),
+    RECORDS_REJECTED: ("client_id", "principal", "peer", "topic", "error"),
+    REQUEST_NOT_SERVED: ("client_id", "principal", "peer", "key"),
+    REQUEST_MALFORMED: ("client_id", "principal", "peer"),
+    ISR_SHRUNK: ("topic", "removed"),
+    EMPTIED_BY_RETENTION: ("topic",),
+    SHARE_LIMIT_REACHED: ("group", "topic", "partition", "limit"),
+}
+"""For each of these warnings, the fields that name its subject. A machine emits the note every time, and the log has it
+once a minute for each subject (`io/broker/warning_rate.py`)."""

@@ -24,12 +24,12 @@ from random import Random
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 from odradek.core.base.machine import Out
+from odradek.core.base.notes import NODE_LOGIN_FAILED
 from odradek.core.base.timers import Timers
 from odradek.core.configs import BrokerConfig
 from odradek.core.effects import Close, Dial, Send
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
-from odradek.core.security.repeats import Repeats
 from odradek.core.security.sasl.exchange import LoginFailed
 from odradek.core.types import MS, VERSION, ConnId, Instant, Now, made
 from odradek.core.wire.frames import API_VERSIONS, decode_response, encode_request
@@ -218,7 +218,6 @@ class Links:
         self._controller_listener = ""
         """The name of the first controller listener, which is the default listener for a request."""
         self._credentials: Mapping[str, OwnCredentials] = {}
-        self._refusals = Repeats()
         self.greeter: Greeter | None = None
 
     def secure(self, config: BrokerConfig, credentials: Mapping[str, "OwnCredentials"]) -> None:
@@ -342,7 +341,7 @@ class Links:
             attempt.on_response(body)
         except LoginFailed as failure:
             about = {"peer": f"{link.address.host}:{link.address.port}", "listener": link.listener, "why": failure.why}
-            out.note("cannot log in to another node", **self._refusals.fields(now.mono, **about))
+            out.note(NODE_LOGIN_FAILED, level="warning", **about)
             self._drop(link, None, RequestFailure.BROKEN, now, out)
             return
         if attempt.request is not None:

@@ -23,7 +23,6 @@ from odradek.core.connections.login import Login
 from odradek.core.connections.ports import LoginServices
 from odradek.core.connections.session import Session
 from odradek.core.quorum.tokens import SECRET, TokenRules
-from odradek.core.security.repeats import Repeats
 from odradek.core.security.sasl.bearer import KEY_WANTED, BearerVerifier, UnknownKey
 from odradek.core.security.sasl.entropy import Entropy
 from odradek.core.security.sasl.exchange import LoginFailed, Verifier
@@ -85,7 +84,6 @@ class Authenticator:
         }
         self._rules = {ssl.listener: rules_of(ssl) for ssl in accepting(config, "SSL")}
         self._accounts = Accounts(broker, self.tokens)
-        self._failures = Repeats()
         self.on_failure: Callable[[FailedLogin, Now, Out], None] | None = None
         """If set, it is called for each failed SASL login and TLS handshake."""
 
@@ -119,7 +117,7 @@ class Authenticator:
     def failed(self, session: Session, failure: LoginFailed, now: Now, out: Out) -> None:
         """Log a failed login with its user, address and reason."""
         about = {"user": failure.user, "peer": session.peer[0], "listener": session.listener, "why": failure.why}
-        out.note(LOGIN_FAILED, **self._failures.fields(now.mono, **about))
+        out.note(LOGIN_FAILED, level="warning", **about)
         if self.on_failure is not None:
             client_id = session.calls[0].client_id if session.calls else None
             login = FailedLogin(session.peer[0], session.listener, failure.why, failure.user, client_id)

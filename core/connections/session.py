@@ -112,6 +112,7 @@ class Session:
         "expected",
         "gate",
         "handlers",
+        "has_moved_offsets",
         "held",
         "in_flight_max",
         "last_seen",
@@ -160,6 +161,8 @@ class Session:
         served without being decoded in full. It belongs to `requests/repeated.py`, and the session only keeps it."""
         self.decoded_produces = 0
         """The number of produce requests that took the general path, and were decoded in full."""
+        self.has_moved_offsets = False
+        """Whether this connection has changed a committed offset of a group in which it is no member."""
         self.login: Login | None = None
         """The SASL state; set only on a listener with SASL."""
         self.gate: Login | None = None
@@ -174,6 +177,10 @@ class Session:
         """The authenticated identity of the client, as `User:NAME`."""
         self.by_token = False
         """Whether the client authenticated with a delegation token."""
+
+    def log_fields(self, client_id: str | None) -> dict[str, str]:
+        """Return the fields with which a log line names the client of this connection."""
+        return {"client_id": (client_id or "")[:255], "principal": self.principal, "peer": self.peer[0]}
 
     def begin(self, call: Call, out: Out) -> None:
         """Add a received request to the queue. If the limit on requests in flight or on backlog bytes is reached, stop

@@ -12,6 +12,7 @@ from typing import Final
 
 from odradek.core.base.facts import ReplicaDamaged
 from odradek.core.base.machine import Out
+from odradek.core.base.notes import ISR_SHRUNK
 from odradek.core.base.work import Sweep
 from odradek.core.cluster.neighbours import Neighbour
 from odradek.core.configs import TopicConfig, apply_dynamic, topic_config
@@ -25,7 +26,7 @@ from odradek.core.log.log import Log
 from odradek.core.log.store import log_name, partition_of
 from odradek.core.metadata.metadata_log import METADATA_LOG, known_topics
 from odradek.core.quorum import level
-from odradek.core.quorum.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image
+from odradek.core.quorum.image import BROKER_RESOURCE, NO_LEADER, TOPIC_RESOURCE, Image, PartitionImage
 from odradek.core.quorum.image import TopicImage as Described
 from odradek.core.quorum.names import INTERNAL_TOPICS
 from odradek.core.quorum.records import (
@@ -231,6 +232,7 @@ class Catalog:
             state = topic_image.partitions[index]
             before = topic.leaders[index]
             if self._context.id in state.replicas:
+                self._log_shrunken_isr(topic, index, state, out)
                 leads = self._assign(topic_image, index, topic, config.min_insync_replicas, log_settings, now, out)
             else:
                 self._remove_replica(TopicPartition(topic_image.topic_id, index), now, out)
@@ -247,6 +249,15 @@ class Catalog:
             self._throttle(topic)
         broker.topics[topic.name] = topic
         broker.topics_by_id[topic.id] = topic
+
+    def _log_shrunken_isr(self, topic: Topic, index: int, state: PartitionImage, out: Out) -> None:
+        """Log the replicas that have left the ISR of a partition, unless they were reassigned. The leader does this,
+        also if it was just elected. Without a leader, every replica does."""
+        removed = [node for node in topic.isrs.pop(index, ()) if node in state.replicas and node not in state.isr]
+        if len(state.replicas) > 1:
+            topic.isrs[index] = state.isr
+        if removed and self._broker.ready and state.leader in (self._context.id, NO_LEADER):
+            out.note(ISR_SHRUNK, level="warning", topic=topic.name, partition=index, removed=removed, isr=[*state.isr])
 
     def _drop_forgotten_partitions(self, topic: Topic, count: int, out: Out) -> None:
         """Stop serving the partitions of a topic from the index `count` on.
@@ -358,7 +369,8 @@ class Catalog:
                 logs.append(broker.store.logs[log_name(partition)])
         for feature in broker.features.hooks:
             feature.topic_deleted(broker, topic, now, out)
-        out.note("topic deleted", topic=topic.name, partitions=len(topic.leaders), bytes=sum(log.size for log in logs))
+        size = sum(log.size for log in logs)
+        out.note("topic deleted", level="warning", topic=topic.name, partitions=len(topic.leaders), bytes=size)
         return logs
 
     # Settings ----------------------------------------------------------------------------------------------------

@@ -6,6 +6,7 @@ Invariant: nothing above the high watermark is removed (KAFKA-5634).
 """
 
 from odradek.core.base.machine import Out
+from odradek.core.base.notes import EMPTIED_BY_RETENTION
 from odradek.core.base.work import Sweep
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
@@ -82,3 +83,19 @@ def retain(replica: Leader | Follower, now: Now, out: Out) -> None:
         replica.log.retain(now, replica.high_watermark, out)
         if replica.log.start != start:
             replica.poke(out)
+            if replica.log.earliest >= replica.log.end:
+                log_emptied(replica, start, out)
+
+
+def log_emptied(replica: Leader | Follower, first: int, out: Out) -> None:
+    """Log that retention has left a replica without records. `first` is the offset at which its log began."""
+    out.note(
+        EMPTIED_BY_RETENTION,
+        level="warning",
+        topic=replica.name,
+        partition=replica.partition.partition,
+        first=first,
+        last=replica.log.end - 1,
+        retention_ms=replica.log.config.retention_ms,
+        retention_bytes=replica.log.config.retention_bytes,
+    )

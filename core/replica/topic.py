@@ -19,6 +19,7 @@ class Topic:
         "copied",
         "id",
         "internal",
+        "isrs",
         "leaders",
         "log_append_time",
         "name",
@@ -33,6 +34,8 @@ class Topic:
         self.internal = internal
         self.leaders: list[Leader | None] = []
         """The leader of each partition, by partition index; None where this node is not the leader."""
+        self.isrs: dict[int, tuple[int, ...]] = {}
+        """The last committed ISR of each replicated partition that has had a replica here, by partition index."""
         self.traffic = Traffic()
         """The traffic of producers and consumers."""
         self.copied = Traffic()

@@ -9,14 +9,14 @@ Invariant: for any bytes, either one request is served or the connection is clos
 from typing import Final
 
 from odradek.core.base.machine import Out
+from odradek.core.base.notes import REQUEST_MALFORMED, REQUEST_NOT_SERVED
 from odradek.core.connections.session import Call, HeldCall, Session
-from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Broker
 from odradek.core.limits import MIB
 from odradek.core.requests import repeated, replication, versions
 from odradek.core.requests.repeated import ExpectedProduce
 from odradek.core.types import Now
-from odradek.core.wire.frames import API_VERSIONS, UnsupportedApi, decode_request
+from odradek.core.wire.frames import API_VERSIONS, UnsupportedApi, decode_request, peek, peek_client_id
 from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.primitives import WireError
 from odradek.core.wire.registry import APIS
@@ -34,16 +34,16 @@ def receive(broker: Broker, session: Session, frame: memoryview, now: Now, out: 
     decoded_bytes_max = _decoded_bytes_max(broker, session) if len(frame) > MIB else None
     try:
         key, version, correlation_id, client_id, body, size = decode_request(frame, broker.limits, decoded_bytes_max)
-    except UnsupportedApi as asked:
-        _unserved(broker, session, asked.api_key, asked.api_version, asked.correlation_id, len(frame), now, out)
+    except UnsupportedApi:
+        _unserved(session, frame, now, out)
         return
     except WireError as error:
-        out.note("malformed request, connection closed", conn=session.conn, why=str(error))
+        out.note(REQUEST_MALFORMED, level="warning", **session.log_fields(peek_client_id(frame)), why=str(error))
         session.close(out)
         return
     served = session.handlers.get((key, version))
     if served is None:
-        _unserved(broker, session, key, version, correlation_id, len(frame), now, out)
+        _unserved(session, frame, now, out)
         return
     if broker.watchdog.is_superseded and key in (ApiKey.METADATA, ApiKey.FIND_COORDINATOR):
         # Any response would keep the client at this broker, whose metadata is outdated.
@@ -77,21 +77,24 @@ def _decoded_bytes_max(broker: Broker, session: Session) -> int | None:
     return limits.decoded_bytes_max + limits.decoded_bytes_per_partition * broker.metadata.image.partition_count
 
 
-def _unserved(
-    broker: Broker, session: Session, key: int, version: int, correlation_id: int, size: int, now: Now, out: Out
-) -> None:
+def _unserved(session: Session, frame: memoryview, now: Now, out: Out) -> None:
     """Handle a request whose API or version is not served. As in Kafka, ApiVersions gets a fallback response, and any
     other request closes the connection."""
+    key, version, correlation_id = peek(frame)
     if key == API_VERSIONS:
-        call = Call(session, key, version, correlation_id, None, None, size, now.mono)
+        call = Call(session, key, version, correlation_id, None, None, len(frame), now.mono)
         session.begin(call, out)
         versions.fall_back(call, out)
         return
-    out.note(
-        "request not served, connection closed",
-        conn=session.conn,
-        key=key,
-        version=version,
-        code=ErrorCode.UNSUPPORTED_VERSION,
-    )
+    client = session.log_fields(peek_client_id(frame))
+    why = _why_unserved(session, key, version)
+    out.note(REQUEST_NOT_SERVED, level="warning", **client, key=key, version=version, why=why)
     session.close(out)
+
+
+def _why_unserved(session: Session, key: int, version: int) -> str:
+    served = [served_version for served_key, served_version in session.handlers if served_key == key]
+    if not served:
+        return f"this listener does not serve {APIS[key].name if key in APIS else 'that API'}"
+    age = "old" if version < min(served) else "new"
+    return f"the client is too {age}: {APIS[key].name} is served in the versions {min(served)} to {max(served)}"

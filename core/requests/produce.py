@@ -13,6 +13,7 @@ from collections.abc import Iterator
 from typing import Any, Final, Protocol
 
 from odradek.core.base.machine import Out
+from odradek.core.base.notes import RECORDS_REJECTED
 from odradek.core.base.work import Interrupted, Sliced
 from odradek.core.connections.session import NO_RESPONSE, Call
 from odradek.core.errors import ErrorCode, InvalidRecords, Refused
@@ -66,6 +67,13 @@ EXPECTED = (
 )
 """Errors that Kafka does not count as failed produce requests, because that metric is meant to show faults of the
 broker."""
+
+ROUTINE: Final = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.CONCURRENT_TRANSACTIONS)
+"""Errors that belong to the normal life of a producer, which retries. They are logged only with acks=0."""
+
+SOLE_REPLICA_TIMEOUT_MS_MIN: Final = 1_000
+"""The least time for which a request waits if its partitions have no followers. In Kafka the client's timeout bounds
+only the wait for followers, so such a request succeeds even with a timeout of 0. Here it must wait for the disk."""
 
 PARTITION_WORK: Final = 25
 WRITTEN_BYTES_PER_WORK: Final = 1000
@@ -198,7 +206,7 @@ class ProduceTask:
 
     __slots__ = (
         "body", "broker", "crowded", "guard", "lane", "partial", "pending", "record_errors", "results", "schemas",
-        "work",
+        "timeout_ms_min", "work",
     )  # fmt: skip
 
     def __init__(self, broker: Broker, call: Call, guard: TxnGuard | None) -> None:
@@ -215,6 +223,7 @@ class ProduceTask:
         self.crowded = self.body.acks != 0 and broker.parked_limit_reached
         """Whether too many requests are waiting on this node. The remaining batches are then rejected."""
         self.work = self.record_errors = 0
+        self.timeout_ms_min = SOLE_REPLICA_TIMEOUT_MS_MIN
         self.schemas: SchemaCheck | None = None
         """The check of schema ids, from the first batch that needs it."""
 
@@ -298,6 +307,8 @@ class ProduceTask:
         result = _partition_response(index=data.index, base_offset=first, log_start_offset=log.earliest)
         if topic.log_append_time:
             result.log_append_time_ms = append_time
+        if leader.followers is not None:
+            self.timeout_ms_min = 0
         if acks:
             leader.wait(acks, made(Wait, (end, pending, pending.await_partition(result))), out)
         return result
@@ -325,12 +336,29 @@ class ProduceTask:
                 for error in refused.errors
             )
         _count_refusal(topic, data, refused.code)
+        if pending.acks == 0 or refused.code not in ROUTINE:
+            self._log_rejection(topic, data.index, refused, out)
         pending.misdirected |= refused.code is ErrorCode.NOT_LEADER_OR_FOLLOWER
         if refused.code in FINAL and pending.acks != 0:
             assert topic is not None, "a leader gave this verdict"
             leader = broker.leader_at(topic, data.index)
             broker.replicas.leadership.confirm(leader, pending, pending.await_partition(result), now, out)
         return result
+
+    def _log_rejection(self, topic: Topic | None, partition: int, refused: Refused, out: Out) -> None:
+        """Log why a batch was rejected. With acks=0 the producer never learns it, and librdkafka hides the message."""
+        call = self.pending.call
+        requested = self.body.topic_data[len(self.pending.topics)]
+        out.note(
+            RECORDS_REJECTED,
+            level="warning",
+            **call.session.log_fields(call.client_id),
+            topic=topic.name if topic is not None else requested.name[:255] or requested.topic_id.hex(),
+            partition=partition,
+            acks=self.pending.acks,
+            error=refused.code.name,
+            why=refused.message or "",
+        )
 
     def _begin_validation(
         self, topic: Topic, batch: memoryview, header: Header, rules: Rules, now: Now, out: Out
@@ -384,7 +412,7 @@ class ProduceTask:
         elif not pending.outstanding:
             pending.respond(out)
         else:
-            timeout_ms = self.body.timeout_ms if self.body.timeout_ms > 0 else 0
+            timeout_ms = self.body.timeout_ms if self.body.timeout_ms > self.timeout_ms_min else self.timeout_ms_min
             if not broker.park(call, pending, now.mono + timeout_ms * MS if pending.acks == -1 else None):
                 pending.expire(now, out)
 
@@ -432,7 +460,6 @@ def _finish_without_response(pending: ProduceCall, call: Call, out: Out) -> None
     failed = [result for topic in pending.topics for result in topic.partition_responses if result.error_code]
     call.session.finish(call, NO_RESPONSE, out)
     if failed:
-        out.note("produce with acks=0 failed", code=failed[0].error_code)
         call.session.close(out)
 
 

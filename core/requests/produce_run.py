@@ -15,7 +15,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Broker
 from odradek.core.log.producers import Duplicate
 from odradek.core.replica.leader import Leader, Wait
-from odradek.core.requests.produce import ProduceCall
+from odradek.core.requests.produce import SOLE_REPLICA_TIMEOUT_MS_MIN, ProduceCall
 from odradek.core.types import MS, Now, Offset, made
 from odradek.core.wire.produce import PartitionProduceResponse, TopicProduceResponse
 from odradek.core.wire.produce_form import ProduceForm
@@ -86,7 +86,8 @@ class ProduceRun:
         """Close the run to further calls, start its timeout, and wait for the leader."""
         self.staged = None
         if self.acks == -1:
-            self.broker.timers.set(self, now.mono + self.timeout_ms * MS if self.timeout_ms > 0 else now.mono)
+            least_ms = SOLE_REPLICA_TIMEOUT_MS_MIN if self.leader.followers is None else 0
+            self.broker.timers.set(self, now.mono + (self.timeout_ms if self.timeout_ms > least_ms else least_ms) * MS)
         self.leader.wait(self.acks, made(Wait, (self.upto, self, 0)), out)
 
     def reached(self, index: int, out: Out) -> None:

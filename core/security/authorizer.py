@@ -12,6 +12,7 @@ from collections.abc import Callable
 from typing import Final, Protocol
 
 from odradek.core.base.machine import Out
+from odradek.core.base.notes import ACCESS_DENIED
 from odradek.core.configs import BrokerConfig
 from odradek.core.limits import Limits
 from odradek.core.security.access import AccessRules
@@ -26,10 +27,8 @@ from odradek.core.security.acl import (
     Permission,
     ResourceType,
 )
-from odradek.core.security.repeats import Repeats
 from odradek.core.types import Instant
 
-DENIED: Final = "access denied"
 NOT_LOADED: Final = "this node does not have the ACLs yet: the principals of nodes belong into super.users"
 
 CACHED_CHARS_MAX: Final = 256
@@ -67,7 +66,6 @@ class Authorizer:
         "_cache_max",
         "_default",
         "_loaded",
-        "_repeats",
         "_rules",
         "_seen",
         "_super_users",
@@ -94,7 +92,6 @@ class Authorizer:
         the change count of the rules equals `_seen`."""
         self._cache_max = limits.access_decisions
         self._seen = 0
-        self._repeats = Repeats()
 
     def allows(self, session: AclSubject, operation: int, resource_type: int, name: str | None) -> bool:
         """Whether the session may perform the operation on the resource. If `name` is None, it is enough that the
@@ -135,9 +132,7 @@ class Authorizer:
             (name or WILDCARD)[:CACHED_CHARS_MAX],
         )
         why = f"needs {right(operation, resource_type)}" if self._loaded else NOT_LOADED
-        out.note(
-            DENIED, **self._repeats.fields(call.received, principal=principal, peer=host, resource=resource, why=why)
-        )
+        out.note(ACCESS_DENIED, level="warning", principal=principal, peer=host, resource=resource, why=why)
         if self.on_denial is not None:
             self.on_denial(call, resource_type, name or WILDCARD, why, out)
         return False

@@ -16,7 +16,7 @@ from odradek.core.effects import Chunks
 from odradek.core.limits import Limits
 from odradek.core.types import Buffer, made
 from odradek.core.wire.compile import Decode, Encode, decoder, encoder
-from odradek.core.wire.primitives import Budget, EncodeError, WireError, budget_of
+from odradek.core.wire.primitives import Budget, EncodeError, WireError, budget_of, read_text
 from odradek.core.wire.reading import skip_tags
 from odradek.core.wire.registry import APIS, ApiSchema
 
@@ -105,6 +105,12 @@ def peek(frame: Buffer) -> tuple[int, int, int]:
     return key, version, correlation_id
 
 
+def peek_client_id(frame: Buffer) -> str:
+    """Return the client id of a request frame that cannot be decoded; it is empty if the header has none."""
+    size = _head(frame)[3] if len(frame) >= 10 else 0
+    return str(frame[10 : 10 + size], "utf-8", "replace") if 0 < size <= len(frame) - 10 else ""
+
+
 def decode_request(frame: memoryview, limits: Limits = DEFAULT_LIMITS, decoded_bytes_max: int | None = None) -> Request:
     """Decode a request frame without its size prefix. `decoded_bytes_max` limits the memory of the decoded objects, and
     with it the decoding time.
@@ -133,7 +139,7 @@ def decode_request(frame: memoryview, limits: Limits = DEFAULT_LIMITS, decoded_b
         try:
             client_id = str(frame[10:pos], "utf-8")
         except UnicodeDecodeError:
-            raise WireError("client id is not UTF-8") from None
+            client_id = read_text(frame[10:pos])
     if flexible:
         if pos >= end:
             raise WireError("request header is cut short")

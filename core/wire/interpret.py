@@ -8,7 +8,7 @@ Invariant: it agrees with the compiled functions for every class, version and va
 import struct
 from typing import Any
 
-from odradek.core.wire.primitives import STRING_BYTES_MAX, EncodeError, WireError, read_uvarint, uvarint
+from odradek.core.wire.primitives import STRING_BYTES_MAX, EncodeError, WireError, read_text, read_uvarint, uvarint
 from odradek.core.wire.schema import Field, fresh_default, shape
 
 _NUMBERS = {
@@ -95,14 +95,7 @@ class Reader:
         if kind == "array":
             return self.array(field, size)
         content = self.take(size)
-        return self.text(content) if kind == "string" else content
-
-    def text(self, content: bytes) -> str:
-        """Decode the bytes of a string as UTF-8. Raises `WireError` if they are invalid."""
-        try:
-            return content.decode("utf-8")
-        except UnicodeDecodeError:
-            raise WireError("string is not UTF-8") from None
+        return read_text(content) if kind == "string" else content
 
     def length(self, field: Field) -> int | None:
         """Read the length or element count that precedes a value. Returns None for a null value."""

@@ -103,3 +103,12 @@ def read_uvarlong(buf: memoryview | bytes, pos: int) -> tuple[int, int]:
     if value > 0xFFFFFFFFFFFFFFFF:
         raise WireError(f"varint of {value.bit_length()} bits, at most 64 are allowed")
     return value, pos
+
+
+def read_text(content: bytes | memoryview) -> str:
+    """Decode a string. As in Kafka, bytes that are not UTF-8 become U+FFFD, which takes three bytes. Raises `WireError`
+    if the result is then too long to be encoded again."""
+    text = str(content, "utf-8", "replace")
+    if len(text.encode()) > STRING_BYTES_MAX:
+        raise WireError(f"string is not UTF-8, and exceeds {STRING_BYTES_MAX} bytes with its replacement characters")
+    return text

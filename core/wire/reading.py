@@ -1,7 +1,7 @@
 """This module generates the source of decode functions, which read one class and version without a call per field.
 
-A generated function has the signature `decode(buf, pos, end, budget) -> (object, pos)`.  `IndexError`, `struct.error`
-and `UnicodeDecodeError` inside it become `WireError`.  Consecutive fixed-size fields (a run) are read with one
+A generated function has the signature `decode(buf, pos, end, budget) -> (object, pos)`.  `IndexError` and
+`struct.error` inside it become `WireError`.  Consecutive fixed-size fields (a run) are read with one
 `unpack_from`, which also takes the first byte of a varint, or the whole of an old-style length, that follows the run.
 
 Invariant: nothing is allocated for a count or length that the remaining bytes, or the budget, cannot hold.
@@ -20,7 +20,7 @@ from odradek.core.wire.layout import (
     struct_cost,
     tagged,
 )
-from odradek.core.wire.primitives import STRING_BYTES_MAX, Budget, WireError, read_uvarint
+from odradek.core.wire.primitives import STRING_BYTES_MAX, Budget, WireError, read_text, read_uvarint
 from odradek.core.wire.schema import Field, fresh_default, shape
 
 
@@ -90,6 +90,7 @@ FEW_INTS = tuple(Struct(f">{count}i").unpack_from for count in range(9))
 HELPERS: dict[str, Any] = {
     "FEW_INTS": FEW_INTS,
     "refuse": refuse,
+    "read_text": read_text,
     "long_length": long_length,
     "long_string": long_string,
     "skip_tags": skip_tags,
@@ -128,8 +129,6 @@ class Reading:
             "  raise WireError('message is cut short') from None",
             " except IndexError:",
             "  raise WireError('message is cut short') from None",
-            " except UnicodeDecodeError:",
-            "  raise WireError('string is not UTF-8') from None",
         ]
         return "\n".join(self.helpers + body) + "\n"
 
@@ -292,7 +291,8 @@ class Reading:
         self._line(indent + 1, f"{stop} = pos + {size}{' - 1' if compact else ''}")
         self._line(indent + 1, f"if {stop} > end: refuse('{field.name} is cut short')")
         if field.kind == "string":
-            self._line(indent + 1, f"{target} = str(buf[pos:{stop}], 'utf-8')")
+            short = f"str(buf[pos:{stop}], 'utf-8', 'replace') if {size} < {STRING_BYTES_MAX // 3}"
+            self._line(indent + 1, f"{target} = {short} else read_text(buf[pos:{stop}])")
         elif field.kind == "bytes_":
             self._line(indent + 1, f"{target} = bytes(buf[pos:{stop}])")
         else:

@@ -14,6 +14,7 @@ from odradek.core.base.notes import AUDIT_LINE
 from odradek.core.config.operating import LEVELS
 from odradek.io.base.errors import Failed
 from odradek.io.broker.process import ERROR_LOG_VARIABLE
+from odradek.io.broker.warning_rate import WarningRate
 
 VALUE_CHARS_MAX = 500
 ITEMS_MAX = 50
@@ -34,6 +35,8 @@ class Notes:
         self.counts: dict[str, int] = {}
         """How often each log message has occurred, by its text, including those below the log level. The texts are
         constants in the code, so the size of this dict is bounded."""
+        self._rates: dict[str, WarningRate] = {}
+        """The recent warnings, by their text."""
         self._error_log: int | None = None
         """The descriptor of the file that gets a copy of each ERROR line."""
         self._source = ""
@@ -59,6 +62,10 @@ class Notes:
         """Count a note, and log it as one line if its level is shown. If the stream cannot be written to, logging stops
         and the node continues."""
         self.counts[text] = self.counts.get(text, 0) + 1
+        if level == "warning" and text not in (LEVEL_CHANGED, AUDIT_LINE):
+            if text not in self._rates:
+                self._rates[text] = WarningRate(text)
+            level, fields = self._rates[text].limited(fields, time.monotonic())
         if level == "error" and self._error_log is not None:
             line = _json_line(_time_stamp(), level, text, {"source": self._source} | fields)
             with suppress(OSError):  # A single write, so that the lines of several processes do not mix.

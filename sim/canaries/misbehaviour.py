@@ -86,8 +86,6 @@ MISBEHAVIOUR_CANARIES: Final = (
     _holder("L11", "a web token for any audience logs in", FORGED, WEB, ": self._checks_audience,", ": False,"),
     _holder("L12", "a web token logs in after its end", TOKENS, WEB, "wall >= end + self._skew_ms", "False"),
     _holder("L13", "a withdrawn key stays trusted", f"{FORGED} {TOKENS}", WEB, "keys = signing", "keys |= signing"),
-    _holder("L14", "a warning does not count the hidden failures", "FailuresReported", "security.repeats",
-            "self._hidden += 1", "pass"),
     _payer("A5", "a default comes before the quota of a client id", THROTTLED, "security.quota",
            "for client in clients)", "for client in clients[::-1])"),
     _payer("A6", "a throttled connection is read", THROTTLED, THROTTLING, "session.mute(until, out)",

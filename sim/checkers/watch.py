@@ -23,7 +23,6 @@ from odradek.sim.checkers.invariants import Marks, check_step
 from odradek.sim.checkers.rebalances import Rebalances
 from odradek.sim.checkers.recovery import Recovery, check_derived
 from odradek.sim.checkers.replay import Replays
-from odradek.sim.checkers.reports import REPORTED, Reports
 from odradek.sim.world import Violation, World
 from odradek.sim.world.host import AMONG_NODES, Host, Watcher
 
@@ -50,7 +49,6 @@ class Watch:
         self.marks: dict[str, Marks] = {}
         self.recoveries: dict[str, Recovery] = {}
         self.replays: dict[str, Replays] = {}
-        self.reports: dict[str, Reports] = {}
         self.rebalances = Rebalances()
         self.lossy = False
         """Whether all in-sync replicas may have lost a record in power cuts (see `check_step`)."""
@@ -63,7 +61,6 @@ class Watch:
 
     def began(self, host: Host) -> None:
         self.marks[host.name] = Marks()
-        self.reports[host.name] = Reports(host.name)
         self.rebalances.forget(host.name)
         self.replays.setdefault(host.name, Replays())
         self.recoveries.setdefault(host.name, Recovery(self.beyond, self.alone))
@@ -134,8 +131,6 @@ class Watch:
             raise Violation(
                 "DamageIsReal", f"{host.name} takes {note.fields['file']} for damaged, but only crashes struck"
             )
-        elif note.text in REPORTED:
-            self.reports[host.name].noted(note, host.mono)
         elif note.text == GROUP_REMOVED:
             for callback in self.on_group_removed:
                 callback(note.fields["group"])

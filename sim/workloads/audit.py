@@ -16,9 +16,8 @@ import attrs
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.base.notes import AUDIT_LINE, LOGIN_FAILED
+from odradek.core.base.notes import ACCESS_DENIED, AUDIT_LINE, LOGIN_FAILED
 from odradek.core.quorum.image import BROKER_RESOURCE, TOPIC_RESOURCE
-from odradek.core.security.authorizer import DENIED
 from odradek.core.types import MS, Instant
 from odradek.core.wire.topics import CreatableTopic, CreateTopicsRequest
 from odradek.sim.clients.client import Client, Program
@@ -80,7 +79,7 @@ class AuditTrail:
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
         uncounted = self.uncounted[host.name]
         for effect in effects:
-            if type(effect) is ef.Note and effect.text in (DENIED, LOGIN_FAILED):
+            if type(effect) is ef.Note and effect.text in (ACCESS_DENIED, LOGIN_FAILED):
                 uncounted.append(host.mono)
             elif type(effect) is ef.Note and effect.text == AUDIT_LINE:
                 self._check_line(host.name, effect.fields)

@@ -19,6 +19,7 @@ from odradek.core.connections.session import Call
 from odradek.core.coordinator.host import ShardHost, ShardRequester
 from odradek.core.coordinator.out import Budget, ShardOut
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.groups import resets
 from odradek.core.features.groups.classic.member import Client
 from odradek.core.features.groups.explain import as_described_group
 from odradek.core.features.groups.feature import GROUPS
@@ -319,6 +320,7 @@ def _described(broker: Broker, call: Call, parts: list[DescribedGroup]) -> Descr
 def delete(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Handle a DeleteGroups request (key 42)."""
     body: DeleteGroupsRequest = call.body
+    call.response_hooks += (resets.log_deleted_groups,)
 
     def run_on_shard(shard: Shard, group: str, ticket: GatheredPart, step: ShardOut) -> None:
         if group in shard.groups and shard.groups[group].kind == "share":

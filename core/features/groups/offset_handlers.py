@@ -17,6 +17,7 @@ from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.groups import resets
 from odradek.core.features.groups.commits import commit_refused, fetch_response, requested_groups
 from odradek.core.features.groups.feature import GROUPS
 from odradek.core.features.groups.handlers import GatheredCall, ShardRequests, run_in_shard
@@ -118,6 +119,8 @@ def commit(broker: Broker, call: Call, now: Now, out: Out) -> None:
     body.topics = tuple(kept_topic for kept_topic in body.topics if kept_topic.partitions)
 
     def run_on_shard(shard: Shard, step: ShardOut) -> None:
+        if body.generation_id_or_member_epoch < 0:
+            resets.watch_commit(shard, call)
         shard.commit(body, call.version, ticket, now, step)
 
     run_in_shard(broker, body.group_id, ticket, partial(commit_refused, body), run_on_shard, now, out)
@@ -248,6 +251,7 @@ def _fetched(call: Call, parts: list[Any]) -> OffsetFetchResponse:
 def delete(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Handle an OffsetDelete request (key 47, KIP-496)."""
     body: OffsetDeleteRequest = call.body
+    call.response_hooks += (resets.log_deleted_offsets,)
     ticket = PartitionOutcomes(broker, call)
     topic_responses = []
     for requested in body.topics:

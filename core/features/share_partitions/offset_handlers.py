@@ -10,6 +10,7 @@ from typing import Any, Final
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.features.groups import resets
 from odradek.core.features.groups.consumer.schema import by_topic
 from odradek.core.features.groups.feature import GROUPS
 from odradek.core.features.groups.handlers import GatheredCall, GatheredPart, ShardRequests
@@ -209,6 +210,7 @@ def alter(broker: Broker, call: Call, now: Now, out: Out) -> None:
         and (topic_partition := _topic_partition(broker, topic.topic_name, partition.partition_index)) is not None
     }
     if (change := _change(broker, call, _altered, out)) is not None:
+        call.response_hooks += (resets.log_share_reset,)
         change.reset(starts, now, out)
 
 
@@ -240,6 +242,7 @@ def _altered(call: Call, change: Provision) -> wire.AlterShareGroupOffsetsRespon
 def delete(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Handle a DeleteShareGroupOffsets request (key 92)."""
     if (change := _change(broker, call, _deleted, out)) is not None:
+        call.response_hooks += (resets.log_deleted_share_offsets,)
         change.delete([_id_of(broker, topic.topic_name) for topic in call.body.topics], now, out)
 
 

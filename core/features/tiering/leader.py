@@ -18,6 +18,7 @@ from odradek.core.features.tiering.formats import ManifestEntry
 from odradek.core.features.tiering.upload import TierUpload
 from odradek.core.log.segment import Segment
 from odradek.core.log.tier import NO_GENERATION, Awaited, Tier, is_locally_older, untiered_bytes
+from odradek.core.maintenance.retention import log_emptied
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, Instant, Now, Offset
 
@@ -105,6 +106,8 @@ class LedTier:
                 retained = self._retained_from(tier, now)
                 # A new leader's high watermark may lie before the tiered end.
                 if retained <= self.leader.high_watermark:
+                    if max(self.start, tier.start) < self.log.end <= retained:
+                        log_emptied(self.leader, tier.start, out)
                     self.start = max(self.start, retained)
                 else:
                     out.note("tiered retention waits for the high watermark", level="debug", log=self.log.name)

@@ -12,10 +12,9 @@ from collections.abc import Callable, Mapping
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from odradek.core.base.notes import HANDSHAKE_FAILED
+from odradek.core.base.notes import HANDSHAKE_FAILED, NODE_HANDSHAKE_FAILED
 from odradek.core.events import HandshakeFailed
 from odradek.core.limits import Limits
-from odradek.core.security.repeats import Repeats
 from odradek.core.types import MS, ConnId, Instant
 from odradek.io.base.system import Poller, system
 from odradek.io.base.tls.contexts import reason
@@ -97,7 +96,6 @@ class Handshakes:
         self._accepted: dict[str, dict[Handshake, None]] = {}
         self._thread = ThreadPoolExecutor(1, "tls")
         self._computed: deque[tuple[Handshake, Future[bool]]] = deque()
-        self._failures = Repeats()
 
     def make_way(self, listener: str, now: Instant) -> bool:
         """Return whether a listener may accept another client; at its limit, this ends its oldest handshake if that has
@@ -203,8 +201,8 @@ class Handshakes:
         """Mark the handshake as failed, and log that once. A client that has sent nothing is not logged: it is a health
         check or a port scan."""
         if not handshake.refused and (handshake.received or handshake.host is not None):
-            text = HANDSHAKE_FAILED if handshake.host is None else "TLS handshake with another node failed"
-            self.tell(text, **self._failures.fields(now, peer=handshake.peer, listener=handshake.listener, why=why))
+            text = HANDSHAKE_FAILED if handshake.host is None else NODE_HANDSHAKE_FAILED
+            self.tell(text, level="warning", peer=handshake.peer, listener=handshake.listener, why=why)
             if handshake.host is None and self.on_failure is not None:
                 self.on_failure(HandshakeFailed(handshake.peer, handshake.listener, why))
         handshake.refused = True

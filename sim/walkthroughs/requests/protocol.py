@@ -212,7 +212,6 @@ def _check_headers_and_tags(model: ModelledCluster) -> None:
         for size in range(len(frame)):
             _expect_malformed(model, frame[:size], f"the first {size} bytes of a request")
         _expect_malformed(model, header + b"\x80", "a header that ends in its tags")
-        _expect_malformed(model, frame.replace(b"orders", b"order\xff"), "a string that is not UTF-8")
     for cluster_id, is_valid in ((b"\2c", True), (b"\0", True), (b"\2c\0", False), (b"\3c", False)):
         section = tag_section((0, cluster_id), (9, b""))
         is_readable = _is_readable(APIS[ApiKey.FETCH], version, body[:-1] + section)

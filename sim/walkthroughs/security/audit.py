@@ -326,10 +326,7 @@ def _check_denials(auditor: Auditor, excess: int) -> None:
     auditor.expect_fields("count", (1,))
     denials = 2 * len(names) + 3
     warnings = [line for line in auditor.cluster.logged("access denied") if line["level"] == "warning"]
-    sandbox.expect("the warnings of denials", [line["resource"] for line in warnings], [*names[:50], names[0]])
-    sandbox.expect(
-        "the denials that the warnings count", sum(1 + line.get("not_shown", 0) for line in warnings), denials
-    )
+    sandbox.expect("the warnings of denials", len(warnings), denials)
     sandbox.expect("the metric of denials", auditor.cluster.metric("odradek_denials_total"), denials)
 
 

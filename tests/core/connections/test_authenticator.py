@@ -14,6 +14,7 @@ from odradek.core.quorum.identity import Identity
 from odradek.core.watchdog import peers
 from odradek.core.wire.sasl import SaslAuthenticateRequest, SaslHandshakeRequest
 from tests.support import lab_cluster as towns
+from tests.support.default_log import default_log
 from tests.support.exchanges import creation
 from tests.support.lab import ADDRESS, IDENTITY, Lab
 from tests.support.lab_cluster import LabCluster
@@ -88,4 +89,4 @@ def test_nodes_with_a_wrong_password_elect_no_controller_and_are_reported_once()
     town = LabCluster(**AMONG_NODES | {"sasl.password": "wrong"})
     assert not town.run(10_000, lambda: town.controller)
     notes = [note.fields for note in town.labs[1].notes if note.text == "login failed"]
-    assert [one["level"] for one in notes].count("warning") == 1 < len(notes)
+    assert len(default_log(town.labs[1], "login failed")) == 1 < len(notes)

@@ -14,6 +14,7 @@ from odradek.core.wire.frames import encode_request, payload
 from odradek.core.wire.registry import APIS
 from odradek.core.wire.sasl import SaslAuthenticateRequest, SaslHandshakeRequest
 from odradek.core.wire.versions import ApiVersionsRequest
+from tests.support.default_log import default_log
 from tests.support.exchanges import booted
 from tests.support.logins import SCRAM, credentials, guarded, is_served, log_in, principal
 
@@ -52,7 +53,7 @@ def test_only_the_log_tells_an_unknown_user_from_a_wrong_password(mechanism):
             log_in(lab.connect("127.0.0.9"), mechanism, user, "wrong")
         texts.add(str(failed.value))
     lab.sleep(1000)
-    first, second = (note.fields for note in lab.notes if note.fields.get("level") == "warning")
+    first, second = default_log(lab, "login failed")
     assert (len(texts), lab.node.broker.sessions) == (1, {})
     assert (first["user"], first["peer"], first["why"]) == ("alice", "127.0.0.9", "wrong password")
     assert "user" in second["why"]

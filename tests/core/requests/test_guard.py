@@ -2,8 +2,8 @@
 
 import pytest
 
-from odradek.core.security.authorizer import DENIED, NOT_LOADED
-from odradek.core.security.repeats import WARNINGS_MAX
+from odradek.core.base.notes import ACCESS_DENIED
+from odradek.core.security.authorizer import NOT_LOADED
 from odradek.core.types import HISTORY_QUERY
 from odradek.core.wire.cluster import DescribeClusterRequest
 from odradek.core.wire.groups import DescribeGroupsRequest, ListGroupsRequest
@@ -11,7 +11,9 @@ from odradek.core.wire.metadata import DescribeTopicPartitionsRequest, MetadataR
 from odradek.core.wire.producers import InitProducerIdRequest
 from odradek.core.wire.registry import APIS
 from odradek.core.wire.topics import DeleteTopicsRequest, DeleteTopicState
+from odradek.io.broker.warning_rate import WARNINGS_MAX
 from odradek.sim.clients.contents import filled
+from tests.support.default_log import default_log
 from tests.support.exchanges import (
     batch,
     commit,
@@ -127,9 +129,8 @@ def test_a_denial_is_logged_once_and_a_flood_is_cut():
     lab, _, app = secured("t")
     for name in ["t"] * 5 + [f"t{number}" for number in range(2 * WARNINGS_MAX)]:
         fetch(app, name, 0)
-    denials = [list(note.fields.values()) for note in lab.notes if note.text == DENIED]
-    first, *others = [one for one in denials if one[0] == "warning"]
-    assert first == ["warning", "User:app", "127.0.0.1", "t", "needs READ on TOPIC"]
+    first, *others = [list(line.values())[3:] for line in default_log(lab, ACCESS_DENIED)]
+    assert first == ["User:app", "127.0.0.1", "t", "needs READ on TOPIC"]
     assert (first in others, len(others)) == (False, WARNINGS_MAX - 1)
 
 
