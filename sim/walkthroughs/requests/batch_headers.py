@@ -73,8 +73,6 @@ def _header_cases(records: list[Record], size_max: int) -> dict[ErrorCode, dict[
         },
         ErrorCode.INVALID_TIMESTAMP: {
             "LogAppendTime": changed(batch, attributes=LOG_APPEND_BIT),
-            "a base timestamp of -2": changed(batch, base_timestamp=-2),
-            "a max timestamp of -2": changed(batch, max_timestamp=-2),
         },
         ErrorCode.MESSAGE_TOO_LARGE: {"a byte too many": too_large, "a wrong CRC too": changed(too_large, crc=0)},
         ErrorCode.UNSUPPORTED_COMPRESSION_TYPE: {

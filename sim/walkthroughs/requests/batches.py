@@ -113,7 +113,9 @@ def compressed(body: bytes, codec: int) -> bytes:
     if codec == SNAPPY:
         return bytes(cramjam.snappy.compress_raw(body))
     if codec == LZ4:
-        return bytes(cramjam.lz4.compress(body, level=0))
+        frame = cramjam.lz4.Compressor(level=0, block_linked=False)
+        frame.compress(body)
+        return bytes(frame.finish())
     return zstandard.compress(body, 1) if codec == ZSTD else body
 
 

@@ -66,10 +66,10 @@ def _without_lz4_package() -> Iterator[None]:
 def _gzip_payloads(body: bytes) -> Iterator[Payload]:
     member = compressed(body, GZIP)
     empty = compressed(b"", GZIP)
-    yield Payload("two members", compressed(body[:9], GZIP) + compressed(body[9:], GZIP))
+    yield Payload("two members", compressed(body[:9], GZIP) + compressed(body[9:], GZIP), ErrorCode.INVALID_RECORD)
     yield Payload("a long file name", member[:3] + b"\x08" + member[4:10] + b"n" * 70 * KIB + b"\0" + member[10:])
     yield Payload("the most members", member + empty * (GZIP_MEMBERS_MAX - 1))
-    yield Payload("too many members", member + empty * GZIP_MEMBERS_MAX, ErrorCode.INVALID_RECORD, beyond_bounds=True)
+    yield Payload("too many members", member + empty * GZIP_MEMBERS_MAX, ErrorCode.INVALID_RECORD)
 
 
 def _snappy_payloads(body: bytes) -> Iterator[Payload]:
@@ -77,7 +77,7 @@ def _snappy_payloads(body: bytes) -> Iterator[Payload]:
     second = compressed(body[128:], SNAPPY)
     empty = compressed(b"", SNAPPY)
     yield Payload("an empty block", xerial(first, empty, second))
-    yield Payload("two streams", xerial(first) + xerial(second) + xerial())
+    yield Payload("two streams", xerial(first) + xerial(second) + xerial(), ErrorCode.INVALID_RECORD)
     yield Payload("too many blocks", xerial(first, second, *[empty] * 99), ErrorCode.INVALID_RECORD, beyond_bounds=True)
     for case, data in {
         "a cut header": XERIAL_HEADER[:-1],
@@ -162,7 +162,7 @@ def _unchecked_batches(model: ModelledCluster) -> int:
 
 
 def compressed_batches_are_checked(sandbox: Sandbox) -> None:
-    """Each format that Java's consumer reads is stored as it was sent, and damaged data is rejected. A batch beyond the
+    """Each format that every consumer reads is stored as it was sent, and damaged data is rejected. A batch beyond the
     bounds on decompression is stored unchecked, or rejected if a setting needs its records."""
     model = ModelledCluster(sandbox)
     size_max = sandbox.rng.randint(3000, 9000)

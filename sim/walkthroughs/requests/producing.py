@@ -20,6 +20,8 @@ BATCH_SIZES: Final = (126, 127, 128, 16_382, 16_383, 16_384)
 
 GATHER_NS: Final = 100 * US
 HANG_MS: Final = 300
+TIMEOUT_MS_MIN: Final = 1000
+"""A Produce for a partition without followers waits at least this long for the disk."""
 
 
 class PipeliningProducer:
@@ -171,13 +173,13 @@ def _check_timeouts(model: ModelledCluster, partition: NamedPartition, version: 
     acks_and_timeouts = [
         (-1, 100),
         (-1, 100),
-        (-1, 200),
+        (-1, 1200),
         (1, 200),
-        (-1, 200),
+        (-1, 1200),
         (-1, 0),
         (-1, -1),
-        (-1, 900),
-        (-1, 900),
+        (-1, 1900),
+        (-1, 1900),
         (1, 0),
     ]
     batch = model.new_batch()
@@ -185,7 +187,8 @@ def _check_timeouts(model: ModelledCluster, partition: NamedPartition, version: 
     clients = [model.begin(model.append(partition, batch, ErrorCode.NONE, **fields)) for fields in options]
     for client in clients:
         client.receive()
-    model.hang_disk(HANG_MS)
+    hang_ms = TIMEOUT_MS_MIN + HANG_MS
+    model.hang_disk(hang_ms)
     exchanges = [model.append(partition, batch, ErrorCode.NONE, **fields) for fields in options]
     for client, exchange in zip(clients, exchanges, strict=True):
         client.send(exchange.request, version, client.encode(exchange.request, version))
@@ -196,11 +199,11 @@ def _check_timeouts(model: ModelledCluster, partition: NamedPartition, version: 
     for client, (request, response, _) in zip(clients, exchanges, strict=True):
         if client.closed:
             continue
-        if request.acks == -1 and request.timeout_ms < HANG_MS:
-            client.expect(timed_out, max(request.timeout_ms, 0))
+        if request.acks == -1 and request.timeout_ms < hang_ms:
+            client.expect(timed_out, max(request.timeout_ms, TIMEOUT_MS_MIN))
         else:
-            client.expect(response, HANG_MS)
-    model.sandbox.sleep(HANG_MS)
+            client.expect(response, hang_ms)
+    model.sandbox.sleep(hang_ms)
     model.check_nothing_is_held()
 
 

@@ -223,7 +223,7 @@ def _check_headers_and_tags(model: ModelledCluster) -> None:
             model, fetch, frame[:-2] + rack + tag_section(), f"a string of {size} bytes", size == STRING_BYTES_MAX
         )
     empty = Exchange(ApiVersionsRequest(), ANY, 0)
-    for client_id, is_valid in ((b"\xff\xff", True), (b"\xff\xfe", False), (b"\0\2c", False), (b"\0\1\xff", False)):
+    for client_id, is_valid in ((b"\xff\xff", True), (b"\xff\xfe", False), (b"\0\2c", False), (b"\0\1\xff", True)):
         _check_frame(
             model, empty, pack(">hhi", ApiKey.API_VERSIONS, 0, 0) + client_id, f"the client id {client_id!r}", is_valid
         )

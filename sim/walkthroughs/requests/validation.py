@@ -84,7 +84,7 @@ class TopicRules(NamedTuple):
 
     def need_records(self, header: Header, now_ms: int) -> bool:
         """Whether a setting cannot be applied to this batch without reading its records."""
-        is_plausible = header.base_timestamp <= header.max_timestamp <= now_ms + self.after_ms
+        is_plausible = max(-1, header.base_timestamp) <= header.max_timestamp <= now_ms + self.after_ms
         needs_timestamps = not self.append_time and (self.before_ms < INT64_MAX or not is_plausible)
         return self.compacted or self.record_bytes_max > 0 or needs_timestamps
 
@@ -97,9 +97,7 @@ class TopicRules(NamedTuple):
             sizes = (len(record_bytes(record, header.base_timestamp)) for record in records)
             if header.compression and 0 < self.record_bytes_max < max(sizes):
                 return ErrorCode.INVALID_RECORD
-            if min(timestamps) < -1:
-                return ErrorCode.INVALID_TIMESTAMP
-        return ErrorCode.NONE if -1 <= max(timestamps) <= INT64_MAX else ErrorCode.INVALID_TIMESTAMP
+        return ErrorCode.NONE if max(map(abs, timestamps)) <= INT64_MAX else ErrorCode.INVALID_TIMESTAMP
 
     def record_error(self, record: Record, now_ms: int) -> ErrorCode:
         if self.compacted and record.key is None:
@@ -143,7 +141,7 @@ class RuledTopic:
                     ErrorCode.INVALID_TIMESTAMP if ErrorCode.INVALID_TIMESTAMP in errors else ErrorCode.INVALID_RECORD
                 )
                 return rejection(0, error, [index for index, code in enumerate(errors) if code][:RECORD_ERRORS_MAX])
-            batch = changed(batch, max_timestamp=max(record.timestamp for record in records))
+            batch = changed(batch, max_timestamp=max(-1, *(record.timestamp for record in records)))
         if not rules.append_time:
             return self.log.append(batch)
         result = self.log.append(changed(batch, attributes=header.attributes | LOG_APPEND_BIT, max_timestamp=now_ms))

@@ -1,6 +1,7 @@
 """A request that waits gets nothing after its right was deleted."""
 
 from odradek.core.errors import ErrorCode
+from odradek.core.wire.fetch import ReplicaState
 from odradek.core.wire.topics import CreatableTopic, CreateTopicsRequest
 from tests.support.exchanges import batch, fetched, fetching, joining, produce
 from tests.support.lab_cluster import LabCluster
@@ -43,9 +44,11 @@ def test_a_fetch_as_a_replica_gets_no_records():
     leader, follower, _ = cluster.labs[1].node.broker.metadata.image.topics["t"].partitions[0].replicas
     app = as_user(cluster.client(leader))
     request = fetching("t", (0, 0))
-    request.replica_id, request.max_wait_ms, request.min_bytes = follower, 30_000, 1
+    request.max_wait_ms, request.min_bytes = 30_000, 1
+    request.replica_state = ReplicaState(replica_id=follower, replica_epoch=cluster.labs[follower].node.broker.epoch)
+    request.topics[0].topic_id = cluster.labs[leader].node.broker.topics["t"].id
     request.topics[0].partitions[0].current_leader_epoch = 0
-    app.send(request, 12)
+    app.send(request, 15)
     cluster.request(leader, revoking())
     cluster.run(1000)
     assert not app.responses_waiting()

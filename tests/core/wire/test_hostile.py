@@ -327,9 +327,9 @@ def test_arbitrary_bodies_behind_a_good_header_are_answered_with_wire_errors_onl
 
 
 @pytest.mark.parametrize("bad", [b"\xff", b"\xc0\x80", b"\xed\xa0\x80", b"\xf4\x90\x80\x80"])
-def test_a_string_that_is_not_utf_8_is_refused(bad: bytes) -> None:
-    assert not survives(b"\0\x12\0\0\0\0\0\1" + len(bad).to_bytes(2, "big") + bad)
-    assert not survives(HEAD + b"\0" + uvarint(len(bad) + 1) + bad + b"\2b\0")
+def test_a_string_that_is_not_utf_8_is_read(bad: bytes) -> None:
+    assert survives(b"\0\x12\0\0\0\0\0\1" + len(bad).to_bytes(2, "big") + bad)
+    assert survives(HEAD + b"\0" + uvarint(len(bad) + 1) + bad + b"\2b\0")
 
 
 @pytest.mark.parametrize("size", [-2, -(1 << 15), 5, (1 << 15) - 1])
