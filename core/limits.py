@@ -350,6 +350,9 @@ class Limits:
     Beyond this limit, each share partition may have only a few records in flight. The same limit applies to the state
     of the node's share coordinators."""
 
+    share_page_ranges: int = 256
+    """The ranges of offsets in one record of `__share_group_state`. A larger state takes several records."""
+
     share_partitions_max: int = 50_000
     """Share partitions that this node leads and that are in use."""
 

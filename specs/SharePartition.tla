@@ -3,7 +3,7 @@
 (* One partition as one share group reads it (KIP-932, KIP-1191).          *)
 (*                                                                         *)
 (* The leader of each epoch keeps a view of the records in memory: their   *)
-(* states, delivery counts and holders.  It sends copies of the whole view *)
+(* states, delivery counts and holders.  It sends any parts of that view   *)
 (* to the share coordinator, where they arrive in any order, and any       *)
 (* number of times.  The coordinator merges them.  A leader first reads    *)
 (* the stored state, which fences the leaders before it.  A member is told *)
@@ -38,12 +38,12 @@ VARIABLES
 
 vars == <<stored, answers, views, over, sent, holds, pauses, accepted>>
 
-\* The states of a record, by Kafka's numbers.
+\* The states of a record, by Kafka's numbers.  Done stands for both acknowledged and archived: a leader merges
+\* adjacent finished records, and so forgets how they ended, and their delivery counts.
 Available == 0
 Acquired == 1
-Acknowledged == 2
+Done == 2
 Archiving == 3
-Archived == 4
 
 Fresh == [state |-> Available, count |-> 0, member |-> ""]
 Nothing == [k \in {} |-> 0]
@@ -51,7 +51,7 @@ Only(f, keys) == [k \in keys |-> f[k]]
 With(f, key, value) == [k \in DOMAIN f \cup {key} |-> IF k = key THEN value ELSE f[k]]
 
 At(v, o) == IF o \in DOMAIN v.records THEN v.records[o] ELSE Fresh
-Finished(v, o) == o < v.start \/ At(v, o).state \in {Acknowledged, Archived}
+Finished(v, o) == o < v.start \/ At(v, o).state = Done
 All(v, offsets, state) == \A o \in offsets : o >= v.start /\ At(v, o).state = state
 
 \* The start moves over what is finished.
@@ -62,12 +62,13 @@ Tidy(v) ==
 
 \* A delivery counts in the stored state when it has ended.
 Ended(r) == IF r.state = Acquired THEN [Fresh EXCEPT !.count = r.count - 1] ELSE r
-Copy(e) ==
+Copy(e, offsets) ==
     LET v == views[e]
     IN  [epoch |-> e, start |-> v.start,
-         records |-> [o \in {p \in DOMAIN v.records : Ended(v.records[p]) # Fresh} |-> Ended(v.records[o])]]
+         records |-> [o \in {p \in DOMAIN v.records \cap offsets : Ended(v.records[p]) # Fresh} |-> Ended(v.records[o])]]
 
-Later(r, s) == IF r.count > s.count \/ (r.count = s.count /\ r.state > s.state) THEN r ELSE s
+Later(r, s) ==
+    IF s.state # Done /\ (r.state = Done \/ r.count > s.count \/ (r.count = s.count /\ r.state > s.state)) THEN r ELSE s
 Merged(s, w) ==
     LET first == IF s.start > w.start THEN s.start ELSE w.start
         offsets == {o \in DOMAIN s.records \cup DOMAIN w.records : o >= first}
@@ -113,7 +114,8 @@ Load(e) ==
 Put(e, offsets, state, more, m) ==
     LET v == views[e]
         put == [o \in DOMAIN v.records \cup offsets |->
-                   IF o \in offsets THEN [state |-> state, count |-> At(v, o).count + more, member |-> m]
+                   IF o \in offsets
+                   THEN [state |-> state, count |-> IF state = Done THEN 0 ELSE At(v, o).count + more, member |-> m]
                    ELSE v.records[o]]
     IN  /\ views' = [views EXCEPT ![e] = Tidy([start |-> v.start, records |-> put])]
         /\ UNCHANGED <<stored, answers, over, sent, accepted>>
@@ -134,7 +136,7 @@ Resume(e, offsets) ==
 \* There is no record to deliver at these offsets.
 Skip(e, offsets) ==
     /\ All(views[e], offsets, Available)
-    /\ Put(e, offsets, Archived, 0, "")
+    /\ Put(e, offsets, Done, 0, "")
     /\ pauses' = [pauses EXCEPT !.running = @ \ Keys(e, offsets)]
     /\ UNCHANGED holds
 
@@ -144,9 +146,9 @@ End(e, m, offsets, state) ==
     /\ holds' = holds \ {<<e, m, o>> : o \in offsets}
     /\ pauses' = IF state = Available THEN [pauses EXCEPT !.running = @ \cup Keys(e, offsets)] ELSE pauses
 
-Accept(e, m, offsets) == End(e, m, offsets, Acknowledged)
+Accept(e, m, offsets) == End(e, m, offsets, Done)
 
-GivenUp == IF Letters THEN Archiving ELSE Archived
+GivenUp == IF Letters THEN Archiving ELSE Done
 
 Reject(e, m, offsets) == End(e, m, offsets, GivenUp)
 
@@ -159,11 +161,11 @@ Release(e, m, offsets) ==
 Archive(e, offsets) ==
     /\ All(views[e], offsets, Archiving)  \* defensive: a second time changes nothing
     /\ All(answers[e], offsets, Archiving)  \* defensive: else a record with a letter could still be accepted
-    /\ Put(e, offsets, Archived, 0, "")
+    /\ Put(e, offsets, Done, 0, "")
     /\ UNCHANGED <<holds, pauses>>
 
-Send(e) ==
-    /\ sent' = sent \cup {Copy(e)}
+Send(e, offsets) ==
+    /\ sent' = sent \cup {Copy(e, offsets)}
     /\ UNCHANGED <<stored, answers, views, over, holds, pauses, accepted>>
 
 Answer(e, offsets) ==
@@ -182,7 +184,7 @@ Forget(e) ==
 Evict(e) ==
     /\ \A w \in sent : w.epoch = e => Merged(answers[e], w) = answers[e]
     /\ \A p \in pauses.running : p[1] # e
-    /\ Backoff => Merged(answers[e], Copy(e)) = answers[e]  \* The view is stored.
+    /\ Backoff => Merged(answers[e], Copy(e, DOMAIN views[e].records)) = answers[e]  \* The view is stored.
     /\ Forget(e)
     /\ pauses' = [pauses EXCEPT !.running = Others(e), !.evicted = IF Backoff THEN @ \cup {e} ELSE @]
     /\ UNCHANGED over
@@ -203,7 +205,8 @@ Next ==
     \/ \E p \in pauses.running : Resume(p[1], {p[2]})
     \/ \E e \in DOMAIN answers : Load(e) \/ \E o \in Offsets : Answer(e, {o})
     \/ \E e \in DOMAIN views :
-        \/ Send(e) \/ Evict(e) \/ Resign(e)
+        \/ \E offsets \in SUBSET Offsets : Send(e, offsets)
+        \/ Evict(e) \/ Resign(e)
         \/ \E o \in Offsets :
             \/ Skip(e, {o}) \/ Archive(e, {o})
             \/ \E m \in Members : Acquire(e, m, {o}) \/ Accept(e, m, {o}) \/ Reject(e, m, {o}) \/ Release(e, m, {o})
@@ -229,7 +232,7 @@ NotDeliveredAfterAccept ==
 Progress ==
     /\ stored'.start >= stored.start
     /\ \A o \in DOMAIN stored.records :
-        o < stored'.start \/ (At(stored', o).count >= At(stored, o).count /\ (Finished(stored, o) => Finished(stored', o)))
+        Finished(stored', o) \/ (~Finished(stored, o) /\ At(stored', o).count >= At(stored, o).count)
 
 StoredNeverGoesBack == [][Progress]_vars
 
@@ -238,7 +241,7 @@ StoredNeverGoesBack == [][Progress]_vars
 
 Redelivered        == \E h \in holds : At(views[h[1]], h[3]).count > 1
 LetterStored       == \E o \in Offsets : At(stored, o).state = Archiving
-AcceptedOutOfOrder == \E o \in accepted : o > stored.start /\ At(stored, o).state = Acknowledged
+AcceptedOutOfOrder == \E o \in accepted : o > stored.start /\ At(stored, o).state = Done
 
 \* A second leader loads what the first one has stored.
 SuccessorLoads    == \E e \in DOMAIN views' \ DOMAIN views : \E d \in DOMAIN answers : d < e /\ answers[d] = [stored EXCEPT !.epoch = d]

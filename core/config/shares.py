@@ -13,6 +13,7 @@ COPY: Final = "errors.deadletterqueue.copy.record.enable"
 RETRY_BACKOFF: Final = "share.retry.backoff.ms"
 RETRY_BACKOFF_MAX: Final = "share.retry.backoff.max.ms"
 DELIVERY_DELAY: Final = "share.delivery.delay.ms"
+PAUSED_MAX: Final = "share.partition.max.paused.records"
 
 _STRING, _BOOLEAN, _INT = ConfigType.STRING, ConfigType.BOOLEAN, ConfigType.INT
 
@@ -43,6 +44,17 @@ SHARE_DELAYS: Final = {
         (RETRY_BACKOFF, "Milliseconds before a released record is delivered again. It doubles with each delivery."),
         (RETRY_BACKOFF_MAX, f"Milliseconds at which the doubling of {RETRY_BACKOFF} stops; 0 is no limit."),
         (DELIVERY_DELAY, "Age in milliseconds that a record must have before it is delivered."),
+    )
+} | {
+    PAUSED_MAX: Setting(
+        PAUSED_MAX,
+        _INT,
+        "0",
+        "Records of one partition that may wait for a retry without counting against share.partition.max.record.locks.",
+        0,
+        100_000,
+        listed=False,
+        level=5,
     )
 }
 """The definitions of the settings with which a share group delays deliveries. Kafka does not have them, so

@@ -99,6 +99,9 @@ ERAS: Final = 5
 TRASH: Final = 5
 """The level from which the metadata keeps a deleted topic for a while, so that it can be restored."""
 
+SHARE_STATE_PAGES: Final = 5
+"""The level from which a large state of a share partition is stored in several records, and read in parts."""
+
 
 def current(image: Image) -> int:
     """Return the cluster's level of the feature `odradek.version`, or `FIRST` if it has none. `FIRST` is never written

@@ -58,6 +58,8 @@ class InitializeShareGroupStateResponse:
 class ReadShareGroupStateRequestPartitionData:
     partition: int = int32()
     leader_epoch: int = int32()
+    from_offset: int = int64(tag=1000)
+    """Odradek's own: the state batches that end before this offset are left out."""
 
 
 @struct
@@ -90,6 +92,8 @@ class ReadShareGroupStateResponsePartitionResult:
     state_epoch: int = int32()
     start_offset: int = int64()
     state_batches: tuple[ReadShareGroupStateResponseStateBatch, ...] = array(ReadShareGroupStateResponseStateBatch)
+    next_offset: int = int64(default=-1, tag=1000)
+    """Odradek's own: the `from_offset` with which to read the rest of a large state; -1 if nothing is left."""
 
 
 @struct

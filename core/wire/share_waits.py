@@ -24,7 +24,7 @@ class PausedRecords:
     """Records that were delivered `delivery_count` times, and are available again at the timestamp `until`.
 
     If a partition has too many ranges, its last entry stands for all the remaining ones. That entry has fewer `records`
-    than offsets, and the largest count and timestamp among them.
+    than offsets, and the count and the timestamp of the record that waits longest.
     """
 
     first_offset: int = int64()
@@ -50,6 +50,8 @@ class DescribeShareWaitsResponsePartition:
     delay_ms: int = int32()
     next_offset: int = int64(default=-1)
     next_until: int = int64(default=-1)
+    limit_reached: str = string(tag=0)
+    """The name of the setting that keeps the partition from delivering new records; empty if none does."""
 
 
 @struct

@@ -13,6 +13,7 @@ from odradek.sim.plans.plan import Plan
 from odradek.sim.workloads.shares import KIND, OPENER
 
 FLIGHT: Final = "odradek.core.features.share_partitions.in_flight"
+SPANS: Final = "odradek.core.features.share_partitions.spans"
 PARTITION: Final = "odradek.core.features.share_partitions.partition"
 
 
@@ -74,6 +75,6 @@ SHARE_CANARIES: Final = (
         "only the start offset is stored",
         (rules.REDELIVERED, rules.COUNT_REGRESSED, rules.HELD_TWICE),
         busy,
-        Edit(FLIGHT, "if count or state != AVAILABLE:", "if state == ARCHIVING:"),
+        Edit(SPANS, "if count or state != AVAILABLE:", "if state == ARCHIVING:"),
     ),
 )

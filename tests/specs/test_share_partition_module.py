@@ -7,11 +7,11 @@ from odradek.specs.tla.parse import parse_file
 from tests.specs.test_consumer_group_module import HOME, configured
 
 COUNTS = {
-    "SharePartition": 169,
-    "SharePartition_backoff": 136,
-    "SharePartition_failover": 2565,
-    "SharePartition_start": 2686,
-    "SharePartition_two": 263,
+    "SharePartition": 192,
+    "SharePartition_backoff": 149,
+    "SharePartition_failover": 897,
+    "SharePartition_start": 3631,
+    "SharePartition_two": 149,
 }
 """Distinct states of the configurations that expect no violation."""
 

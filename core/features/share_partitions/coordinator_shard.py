@@ -15,11 +15,11 @@ from odradek.core.coordinator.out import Budget, Record, ShardAppend, ShardOut, 
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.memory_budget import CoordinatorMemory
 from odradek.core.features.groups.responses import coordinator_error
-from odradek.core.features.share_partitions import states
+from odradek.core.features.share_partitions import state_pages, states
 from odradek.core.features.share_partitions.states import ShareKey, StoredShare
 from odradek.core.records.batch import Header
 from odradek.core.records.read import Record as LogRecord
-from odradek.core.types import MS, NO_EPOCH, NO_OFFSET, NO_TOPIC_ID, Instant, Now, TopicId
+from odradek.core.types import MS, NO_EPOCH, NO_OFFSET, NO_TOPIC_ID, Instant, Now, Offset, TopicId
 
 CHECKPOINT_KEY: Final = states.state_record(ShareKey("", NO_TOPIC_ID, 0), None)[0]
 
@@ -27,10 +27,15 @@ STATE_BYTES, RANGE_BYTES = 700, 150
 """The memory of a state without its group's name, and of one of its ranges."""
 
 RANGES_MAX: Final = 40_000
-"""The most ranges in one state. It is more than a leader keeps, and few enough for one batch of 1 MiB."""
+"""The most ranges in one write, and in a state without pages. They are few enough for one batch of 1 MiB."""
+
+PAGED_RANGES_MAX: Final = 300_000
+"""The most ranges in a state with pages. It is more than a leader keeps with the highest limits of a group."""
 
 RANGES_FREE: Final = 16
 """An existing state with at most this many ranges is written even if the memory budget is used up."""
+
+ENCODED_BYTES_PER_WORK: Final = 100
 
 SWEEP_MS: Final = 300_000
 """How often a shard looks for the state of deleted topics."""
@@ -66,14 +71,16 @@ def read(stored: StoredShare | None, entry: Any, now: Now) -> StoredShare | None
     """Record the reader's leader epoch, which fences the leaders of earlier epochs."""
     if stored is None:
         raise Refused(ErrorCode.INVALID_REQUEST, NOT_INITIALIZED)
+    if stored.leader_epoch == NO_EPOCH and getattr(entry, "from_offset", 0):
+        raise Refused(ErrorCode.FENCED_STATE_EPOCH)  # The state was reset since the leader read its beginning.
     if NO_EPOCH < entry.leader_epoch < stored.leader_epoch:
         raise Refused(ErrorCode.FENCED_LEADER_EPOCH)
     return stored._replace(leader_epoch=entry.leader_epoch) if entry.leader_epoch > stored.leader_epoch else stored
 
 
-def write(stored: StoredShare | None, entry: Any, now: Now) -> StoredShare | None:
+def write(stored: StoredShare | None, entry: Any, now: Now, page_ranges: int = RANGES_MAX) -> StoredShare | None:
     """Return the share state after a WriteShareGroupState entry: the ranges that the partition's leader sent are merged
-    into `stored`.
+    into `stored`. `page_ranges` is the size of a page; by default, a state must fit into its snapshot.
 
     If no leader has read `stored` yet, the write gets FENCED_STATE_EPOCH even if the state epochs are equal. A leader
     reads before it writes, so this one knows only the state of an earlier group with the same id.
@@ -89,11 +96,11 @@ def write(stored: StoredShare | None, entry: Any, now: Now) -> StoredShare | Non
     for first, after, state, count in ranges:
         if not (0 <= first < after and states.AVAILABLE <= state <= states.ARCHIVED and count >= 0):
             raise Refused(ErrorCode.INVALID_REQUEST, f"The state batch at offset {first} is invalid.")
-    start = max(stored.start, entry.start_offset)
-    kept = states.merged([*stored.ranges, *ranges], start) if ranges or stored.ranges else ()
-    if len(kept) > RANGES_MAX:
-        raise Refused(ErrorCode.INVALID_REQUEST, f"A share partition has at most {RANGES_MAX} state batches.")
-    return stored_now._replace(start=start, ranges=kept)
+    written = state_pages.with_ranges(stored_now, max(stored.start, entry.start_offset), ranges, page_ranges)
+    ranges_max = PAGED_RANGES_MAX if stored.pages or page_ranges < RANGES_MAX else RANGES_MAX
+    if written.range_count > ranges_max:
+        raise Refused(ErrorCode.INVALID_REQUEST, f"A share partition has at most {ranges_max} state batches.")
+    return written
 
 
 def delete(stored: StoredShare | None, entry: Any, now: Now) -> StoredShare | None:
@@ -110,7 +117,17 @@ def summarize(stored: StoredShare | None, entry: Any, now: Now) -> StoredShare |
 class ShareShard:
     """The share states of one partition of `__share_group_state`. It implements `HostedShard`."""
 
-    __slots__ = ("_is_deleted", "_restating", "_sweeping", "deadline", "memory_budget", "serving", "stored", "weight")
+    __slots__ = (
+        "_is_deleted",
+        "_replayed_pages",
+        "_restating",
+        "_sweeping",
+        "deadline",
+        "memory_budget",
+        "serving",
+        "stored",
+        "weight",
+    )
 
     def __init__(self, memory_budget: CoordinatorMemory, is_deleted: Callable[[TopicId], bool]) -> None:
         self.memory_budget = memory_budget
@@ -122,9 +139,11 @@ class ShareShard:
         self.deadline: Instant | None = None
         self._is_deleted = is_deleted
         """Returns whether a topic is known to have been deleted."""
-        self._restating: list[ShareKey] = []
+        self._replayed_pages: dict[ShareKey, dict[Offset, StoredShare]] = {}
+        """While the shard loads: the values of the page records of each state, by their first offsets."""
+        self._restating: list[tuple[ShareKey, Offset | None]] = []
         """The keys whose state has yet to be appended again in the current restatement, the rewrite of all live records
-        that shortens the next load."""
+        that shortens the next load. Each comes with the first offset of a page, or with None for the snapshot."""
         self._sweeping: list[ShareKey] = []
         """The keys that the current search for deleted topics has still to examine."""
 
@@ -152,11 +171,14 @@ class ShareShard:
         self._put(key, after)
         self._arm(now)
         out.append(
-            (states.state_record(key, after),), now.wall, ((ticket, StateResult(stored=after)),), ((key, before),)
+            state_pages.records_of_change(key, before, after),
+            now.wall,
+            ((ticket, StateResult(stored=after)),),
+            ((key, before),),
         )
 
     def _check_budget(self, key: ShareKey, before: StoredShare | None, after: StoredShare | None) -> None:
-        grows = after is not None and (before is None or len(after.ranges) > RANGES_FREE)
+        grows = after is not None and (before is None or after.range_count > RANGES_FREE)
         if grows and not self.memory_budget.has(_weight(key, after) - _weight(key, before)):
             raise Refused(ErrorCode.POLICY_VIOLATION, "The share coordinator has no room: raise limits.shares.bytes.")
 
@@ -188,7 +210,9 @@ class ShareShard:
                 budget.spend(5)
                 where = {"group": key.group[:255], "topic_id": key.topic_id.hex(), "partition": key.partition}
                 out.note("state of a share group for a deleted topic dropped", start=self.stored[key].start, **where)
-                out.append((states.state_record(key, None),), now.wall, (), ((key, self.stored[key]),))
+                out.append(
+                    state_pages.records_of_change(key, self.stored[key], None), now.wall, (), ((key, self.stored[key]),)
+                )
                 self._put(key, None)
         if not self._sweeping:
             self.deadline = None
@@ -196,12 +220,28 @@ class ShareShard:
 
     def replayed(self, header: Header, records: list[LogRecord]) -> None:
         """Apply a batch of the log while the shard loads. Records of unknown kinds are skipped."""
+        if header.is_control:
+            return
         for record in records:
-            if not header.is_control and (named := states.read_state_key(bytes(record.key or b""))) is not None:
+            name = bytes(record.key or b"")
+            if (named := states.read_state_key(name)) is not None:
                 self._put(named[1], states.state_after(self.stored.get(named[1]), named[0], record.value))
+            elif (page := state_pages.read_page_key(name)) is not None:
+                key, first = page
+                if (content := states.state_after(None, states.SNAPSHOT, record.value)) is not None:
+                    self._replayed_pages.setdefault(key, {})[first] = content
+                else:
+                    self._replayed_pages.get(key, {}).pop(first, None)
 
     def loaded(self, budget: Budget, now: Now, out: ShardOut) -> bool:
-        """Begin to serve requests (see `HostedShard`)."""
+        """Join the snapshots with their pages, and then begin to serve requests (see `HostedShard`)."""
+        while self._replayed_pages:
+            if budget.left <= 0:
+                return False
+            key, contents = self._replayed_pages.popitem()
+            budget.spend(1 + 2 * len(contents))
+            if key in self.stored:
+                self._put(key, state_pages.with_replayed_pages(self.stored[key], contents.values()))
         self.serving = True
         self._arm(now)
         return True
@@ -224,14 +264,19 @@ class ShareShard:
         """Return the next snapshot records of the shard's live state, which the host appends again to shorten the next
         load, and whether they are the last (see `HostedShard`)."""
         if first:
-            self._restating = list(self.stored)
+            self._restating = [(key, None) for key in self.stored]
         records = []
         while self._restating and budget.left > 0:
-            key = self._restating.pop()
+            key, page_first = self._restating.pop()
             budget.spend(1)
-            if key in self.stored:
-                records.append(states.state_record(key, self.stored[key]))
-                budget.spend(len(self.stored[key].ranges) // 5)
+            if (stored := self.stored.get(key)) is None:
+                continue
+            if page_first is None:
+                records.append(states.state_record(key, stored))
+                self._restating += [(key, page.first) for page in stored.pages]
+            else:
+                records.append(state_pages.page_record(key, stored, page_first))
+            budget.spend(len(records[-1][1] or b"") // ENCODED_BYTES_PER_WORK)
         return records, not self._restating
 
     def resign(self, now: Now, out: ShardOut) -> list[dict[Any, Any]]:
@@ -242,4 +287,4 @@ class ShareShard:
 
 
 def _weight(key: ShareKey, stored: StoredShare | None) -> int:
-    return 0 if stored is None else STATE_BYTES + 2 * len(key.group) + RANGE_BYTES * len(stored.ranges)
+    return 0 if stored is None else STATE_BYTES + 2 * len(key.group) + RANGE_BYTES * stored.range_count

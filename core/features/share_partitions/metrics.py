@@ -85,6 +85,11 @@ PARTITIONS = Table(
             lambda partition: 0 if partition.flight is None else partition.flight.paused,
         ),
         Metric(
+            f"{_PREFIX}_partitions_at_limit",
+            "Share partitions that deliver no new records, because too many are locked or paused.",
+            lambda partition: int(bool(partition.limit_reached)),
+        ),
+        Metric(
             f"{_PREFIX}_partitions_stalled",
             "Share partitions whose last request to their share coordinator has failed.",
             lambda partition: int(partition.last_error is not None),

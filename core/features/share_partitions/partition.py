@@ -1,7 +1,8 @@
 """A share partition is the delivery state of one partition for one share group, kept by its leader (KIP-932).
 
 The leader holds the records in flight in memory, and stores their state at the share coordinator. It has one state
-request in flight at a time: a write of the whole state if that has changed, otherwise a read.
+request in flight at a time: a write of what has changed, otherwise a read. A large write is sent in parts, and counts
+as one request. A large state is read in parts too.
 
 A deposed leader must not deliver records that its successor has finished, so state requests are numbered. The success
 of request n proves that all changes made before it are stored, and that no newer leader had begun by then.
@@ -18,13 +19,16 @@ from enum import Enum, auto
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 from odradek.core.base.machine import Out
+from odradek.core.base.notes import SHARE_LIMIT_REACHED
 from odradek.core.config.shares import duration_ms
 from odradek.core.effects import Chunks
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.share_partitions import reading, states
+from odradek.core.features.share_partitions.capacity import ACQUIRED_MAX, PARTITION_BYTES, RECORD_BYTES, capacity_of
 from odradek.core.features.share_partitions.delivery_delay import DeliveryDelay
 from odradek.core.features.share_partitions.in_flight import RENEW, Flight, FlightPick
 from odradek.core.features.share_partitions.start_offsets import StartLookup
+from odradek.core.features.share_partitions.state_pages import PAGES_PER_REQUEST
 from odradek.core.features.share_partitions.states import ACQUIRED, ARCHIVING, AVAILABLE, ShareKey, StateRange
 from odradek.core.log.log import Unchecked
 from odradek.core.quorum import level
@@ -41,14 +45,8 @@ RETRY_MS: Final = 200
 
 DELETED_RECORDS_SKIPPED: Final = "deleted records of a share partition skipped"
 
-ACQUIRED_MAX: Final = 10_000
-"""The most records of one partition in one response, however large their batch is."""
-
-LOCKS_GUARANTEED: Final = 16
-"""The number of records that a partition may have in flight even if the node's memory budget is used up."""
-
-PARTITION_BYTES, RECORD_BYTES = 5_000, 150
-"""The memory of a share partition, and of a span.  Each unfinished record may become a span."""
+RANGE_WORK: Final = 10
+"""The units of work (see `base/work.py`) for loading one stored range."""
 
 
 class ShareWaiter(Protocol):
@@ -112,11 +110,12 @@ class SharePartition:
         "last_error",
         "last_request_confirmed",
         "last_request_sent",
-        "last_write",
         "leader",
         "letters",
+        "loading",
         "lost_from",
         "needs_epoch_check",
+        "next_slice_at",
         "reading",
         "request_in_flight",
         "request_required",
@@ -126,12 +125,15 @@ class SharePartition:
         "shares",
         "state",
         "state_epoch",
+        "stored_archiving",
         "stored_start",
         "users",
         "waiting",
         "wake_at",
         "wake_pending",
         "weight",
+        "write_parts",
+        "write_start",
     )  # fmt: skip
 
     def __init__(self, shares: Shares, key: ShareKey, leader: Leader) -> None:
@@ -171,8 +173,16 @@ class SharePartition:
         self.scanned_to = NO_OFFSET
         """The log was scanned up to this offset for offsets that have no record to deliver, and for batches that
         are too young."""
-        self.last_write: tuple[Offset, list[StateRange]] = (NO_OFFSET, [])
-        """The start offset and the ranges of the last write."""
+        self.loading: Flight | None = None
+        """The parts of a large state that were read so far."""
+        self.write_start = NO_OFFSET
+        """The start offset of the last write."""
+        self.write_parts: list[list[StateRange]] = []
+        """The parts of the current write that have not succeeded yet. The first one is in flight."""
+        self.stored_archiving: list[StateRange] = []
+        """Ranges that are stored as ARCHIVING once the current request has succeeded, and may then get dead letters."""
+        self.next_slice_at: Instant = 0
+        """When a change of more spans than fit into one step goes on (see `in_flight.SLICE_SPANS`)."""
         self.retry_at: Instant = 0
         """After a failure, no state request is sent before this time."""
         self.wake_at: Instant | None = None
@@ -218,26 +228,43 @@ class SharePartition:
     def pick(self, max_records: int, now: Now, out: Out) -> FlightPick | None:
         """Return the range that a fetch of `max_records` would acquire now, or None if there is none."""
         flight = self.flight
-        if flight is None or self.state is not SharePartitionState.ACTIVE:
+        if flight is None or self.state is not SharePartitionState.ACTIVE or flight.review_from is not None:
             return None
-        if self.leader.log.earliest > flight.start:
-            self._skip_deleted(flight, now, out)
+        if self.leader.log.earliest > flight.start and not self._skip_deleted(flight, now, out):
+            return None
         if not flight.sizes[AVAILABLE] and flight.end >= self.leader.high_watermark:
             return None
-        budget, locks = self.shares.memory_budget, self.settings.locks_max
-        fresh = locks - max(flight.unfinished, len(flight.spans) // 2)
-        fresh = min(fresh, max((budget.bytes_max - budget.used) // RECORD_BYTES, LOCKS_GUARANTEED - flight.unfinished))
+        records, new_records, _ = capacity_of(flight, self.settings, self.shares.memory_budget)
         end = self._due_end(flight, now)
-        return flight.pick(min(max_records, ACQUIRED_MAX), fresh, end, self.settings.delivery_limit)
+        pick = None
+        if records > 0:
+            pick = flight.pick(min(max_records, records), new_records, end, self.settings.delivery_limit)
+        if pick is None and (limit := self.limit_reached):
+            out.note(SHARE_LIMIT_REACHED, level="warning", **self._log_fields(), limit=limit, paused=flight.paused)
+        return pick
 
-    def _skip_deleted(self, flight: Flight, now: Now, out: Out) -> None:
-        """Give up the available records below the log start: retention or DeleteRecords was faster than the group."""
+    @property
+    def limit_reached(self) -> str:
+        """The name of the setting that keeps the next new record from being delivered; empty if none does."""
+        if self.flight is None or self.flight.end >= self.end:
+            return ""
+        capacity = capacity_of(self.flight, self.settings, self.shares.memory_budget)
+        return capacity.limit if capacity.new_records <= 0 else ""
+
+    def _skip_deleted(self, flight: Flight, now: Now, out: Out) -> bool:
+        """Give up the available records below the log start: retention or DeleteRecords was faster than the group.
+        Returns False if some are left for a later slice."""
+        if now.mono < self.next_slice_at:
+            return False
         first = flight.start
-        log_start = self.leader.log.earliest
-        if count := flight.skip(first, log_start):
-            skipped = {"first": first, "last": log_start - 1, "offsets": count}
+        after = flight.slice_end(self.leader.log.earliest)
+        if after < self.leader.log.earliest:
+            self._continue_soon(now)
+        if count := flight.skip(first, after):
+            skipped = {"first": first, "last": after - 1, "offsets": count}
             out.note(DELETED_RECORDS_SKIPPED, level="warning", start=flight.start, **self._log_fields(), **skipped)
             self.changed(now, out)
+        return now.mono >= self.next_slice_at
 
     def _log_fields(self) -> dict[str, Any]:
         return {"group": self.key.group[:255], "topic": self.leader.name, "partition": self.key.partition}
@@ -307,12 +334,24 @@ class SharePartition:
             if self.delay is not None:
                 self.delay.young.clear()
             if self.flight is not None:
-                self.flight.shorten_pauses(settings, now.mono)
-                if self.flight.end_pauses(now.mono):
-                    self.poke(self.leader.partition, out)
-                self._wake_after_pause()
-            if self.flight is not None and self.flight.archive_exhausted(settings):
-                self.changed(now, out)
+                self.flight.review_from = self.flight.start
+                self._run_slice(self.flight, now, out)
+
+    def _run_slice(self, flight: Flight, now: Now, out: Out) -> None:
+        """Apply new settings to some records, and end some pauses. If more is left of either, the timer goes on."""
+        must_store = flight.review(self.settings, now.mono)
+        if flight.end_pauses(now.mono) or self.next_slice_at:
+            self.poke(self.leader.partition, out)
+        self.next_slice_at = 0
+        if flight.review_from is not None or (flight.paused and flight.pause_queue[0].due <= now.mono):
+            self._continue_soon(now)
+        self._wake_after_pause()
+        if must_store:
+            self.changed(now, out)
+
+    def _continue_soon(self, now: Now) -> None:
+        self.next_slice_at = now.mono + MS
+        self._wake_by(self.next_slice_at)
 
     # Ending deliveries -------------------------------------------------------------------------------------------
 
@@ -360,9 +399,9 @@ class SharePartition:
                 out.note("locks of a share partition expired", level="debug", records=expired)
                 self.changed(now, out)
             self._wake_by(self.flight.next_lock_expiry)
-            if self.flight.end_pauses(now.mono) or self.delay is not None:
+            if self.delay is not None:
                 self.poke(self.leader.partition, out)
-            self._wake_after_pause()
+            self._run_slice(self.flight, now, out)
         self.settle(now, out)
 
     @property
@@ -372,7 +411,7 @@ class SharePartition:
 
     def _wake_after_pause(self) -> None:
         if self.flight is not None and self.flight.paused:
-            self._wake_by(min([span.due for span in self.flight.paused_spans()]))
+            self._wake_by(max(self.flight.pause_queue[0].due, self.next_slice_at))
 
     def _wake_by(self, due: Instant | None) -> None:
         if (
@@ -414,24 +453,31 @@ class SharePartition:
         elif now.mono < self.retry_at:
             self._wake_by(self.retry_at)
         elif flight is not None and self.dirty:
-            self.dirty, self.last_write = False, (flight.start, flight.stored())
+            self.dirty = False
+            self.write_start = flight.start
+            self.write_parts = flight.take_unsaved(self.shares.broker.limits.share_page_ranges, PAGES_PER_REQUEST)
+            self.stored_archiving = flight.next_archiving()
             if flight.labels is not None:
-                flight.labels.append(("Send",))
-            entry = wire.WriteShareGroupStateRequestPartitionData(
-                partition=key.partition,
-                state_epoch=self.state_epoch,
-                leader_epoch=epoch,
-                start_offset=flight.start,
-                state_batches=states.batches_of(self.last_write[1], wire.WriteShareGroupStateRequestStateBatch),
-            )
-            self._send_request(entry, self._written, now, out)
+                flight.labels += [("Send", part) for part in self.write_parts]
+            self._send_request(self._next_write(), self._written, now, out)
         elif self.request_required > self.last_request_confirmed or self._needs_loading():
             if self.needs_epoch_check:  # This comes first, because a read replaces the stored leader epoch.
                 summary = wire.ReadShareGroupStateSummaryRequestPartitionData(partition=key.partition)
                 self._send_request(summary, self._compare_with_log, now, out)
                 return
             read = wire.ReadShareGroupStateRequestPartitionData(partition=key.partition, leader_epoch=epoch)
+            if (known := flight or self.loading) is not None:
+                read.from_offset = known.end
             self._send_request(read, self._read, now, out)
+
+    def _next_write(self) -> wire.WriteShareGroupStateRequestPartitionData:
+        return wire.WriteShareGroupStateRequestPartitionData(
+            partition=self.key.partition,
+            state_epoch=self.state_epoch,
+            leader_epoch=self.leader.epoch,
+            start_offset=self.write_start,
+            state_batches=states.batches_of(self.write_parts[0], wire.WriteShareGroupStateRequestStateBatch),
+        )
 
     def _needs_loading(self) -> bool:
         """Return whether this share partition is not active yet, and should read its state from the share coordinator.
@@ -444,10 +490,19 @@ class SharePartition:
         self.shares.persister.submit(self.key, entry, then, now, out)
 
     def _written(self, result: Any, now: Now, out: Out) -> None:
-        self.dirty |= bool(result.error_code)
-        if self._succeeded(result, now, out):
-            self.stored_start = self.last_write[0]
-            self._confirm_request(self.last_write[1], now, out)
+        if result.error_code and self.flight is not None:
+            self.dirty = True
+            for part in self.write_parts:
+                self.flight.mark_unsaved(part)
+        if not self._succeeded(result, now, out):
+            return
+        self.stored_start = self.write_start
+        del self.write_parts[0]
+        if self.write_parts:
+            self.request_in_flight = True
+            self.shares.persister.submit(self.key, self._next_write(), self._written, now, out)
+        else:
+            self._confirm_request(now, out)
 
     def _compare_with_log(self, summary: Any, now: Now, out: Out) -> None:
         """Detect whether the state at the share coordinator describes records that this log has lost, and set
@@ -472,23 +527,43 @@ class SharePartition:
         if not self._succeeded(result, now, out):
             return
         start, log, flight = result.start_offset, self.leader.log, self.flight
-        ranges = list(states.merged(states.ranges_in(result.state_batches), start))
         if flight is not None:
             if result.state_epoch == self.state_epoch and self.stored_start <= start <= flight.start:
-                self._confirm_request(ranges, now, out)
+                self._confirm_request(now, out)
             else:
                 self.stop(ErrorCode.FENCED_STATE_EPOCH, now, out)
             return
         was_reset = result.state_epoch != self.state_epoch
-        valid_end = log.end if self.lost_from is None or was_reset else self.lost_from
+        loading, self.loading = self.loading, None
+        if loading is not None and (was_reset or start != self.stored_start):
+            self.settle(now, out)  # The parts do not belong together, so the state is read again from its beginning.
+            return
+        loading = loading or Flight(start)
+        ranges = states.merged(states.ranges_in(result.state_batches), loading.end)
+        if was_reset:
+            self.lost_from = None
+        valid_end = log.end if self.lost_from is None else self.lost_from
         self.state_epoch, self.stored_start = result.state_epoch, start
         if start < 0:
             self._choose_start(now, out)
         elif max(start, ranges[-1][1] if ranges else 0) > valid_end:
             self._rewind(min(start, valid_end), now, out)
         else:
-            self._set_flight(Flight(start, ranges), now, out)
-            self._confirm_request(ranges, now, out)
+            self._load(loading, ranges, result.next_offset < 0, now, out)
+
+    def _load(self, flight: Flight, ranges: Sequence[StateRange], is_last: bool, now: Now, out: Out) -> None:
+        """Add one part of the stored state to `flight`. Then read the next part, or begin to deliver."""
+        self.shares.broker.scheduler.left -= RANGE_WORK * len(ranges)
+        retries = flight.load(ranges)
+        if self.settings.backoff_ms and self.shares.pauses_over.get(self.key) != self.leader.epoch:
+            flight.pause_retries(retries, self.settings, now.mono)
+        if is_last:
+            self._set_flight(flight, now, out)
+            self._confirm_request(now, out)
+        else:
+            self.loading = flight
+            self._update_weight()
+            self.settle(now, out)
 
     def _set_flight(self, flight: Flight, now: Now, out: Out) -> None:
         self.flight = flight
@@ -496,11 +571,13 @@ class SharePartition:
         if self.shares.labels is not None:
             flight.labels = [("Load",)]
             self.shares.labels.append((self, flight))
-        self.dirty = flight.archive_exhausted(self.settings) or self.stored_start < 0
-        pauses_are_over = self.shares.pauses_over.pop(self.key, None) == self.leader.epoch
-        if self.settings.backoff_ms and not pauses_are_over:
-            flight.pause_retries(self.settings, now.mono)
-            self._wake_after_pause()
+        self.shares.pauses_over.pop(self.key, None)
+        self.stored_archiving = flight.next_archiving()
+        flight.review_from = flight.start
+        self.dirty = flight.review(self.settings, now.mono) or self.stored_start < 0
+        if flight.review_from is not None:
+            self._continue_soon(now)
+        self._wake_after_pause()
         self._update_weight()
 
     def _choose_start(self, now: Now, out: Out) -> None:
@@ -565,14 +642,14 @@ class SharePartition:
             self._resume(now, out)
         return False
 
-    def _confirm_request(self, stored: list[StateRange], now: Now, out: Out) -> None:
+    def _confirm_request(self, now: Now, out: Out) -> None:
         """Record that the last state request succeeded, and resume the requests that waited for it."""
         self.last_request_confirmed = self.last_request_sent
         self.last_error = None
         self.state = SharePartitionState.ACTIVE
         if self.flight is not None and self.flight.sizes[ARCHIVING]:
             self.letters = self.letters or self.shares.letters_of(self)
-            self.letters.write_for([state_range for state_range in stored if state_range[2] == ARCHIVING], now, out)
+            self.letters.write_for(self.stored_archiving, now, out)
         self._resume(now, out)
         self.settle(now, out)
 
@@ -613,13 +690,13 @@ class SharePartition:
         self.shares.broker.timers.cancel(self)
         self.shares.forget(self)
         self._update_weight()
-        self.flight = self.letters = None
+        self.flight = self.loading = self.letters = None
         self.expecting, self.waiting = self.expecting | self.waiting, {}
         self._resume(now, out)
 
     def _update_weight(self) -> None:
         """Update the charge of this partition against the node's memory budget."""
-        flight = self.flight
+        flight = self.flight or self.loading
         weight = 0
         if flight is not None and self.state is not SharePartitionState.ENDED:
             held = flight.sizes[ACQUIRED] + min(flight.sizes[AVAILABLE] + flight.sizes[ARCHIVING], 2 * ACQUIRED_MAX)

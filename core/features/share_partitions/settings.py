@@ -38,6 +38,8 @@ class ShareSettings(NamedTuple):
     """The longest pause, or 0 if the group sets no limit (`share.retry.backoff.max.ms`)."""
     delay_ms: int = 0
     """The age that a record must have before it is delivered (`share.delivery.delay.ms`)."""
+    paused_max: int = 0
+    """The records that may wait for a retry beside those of `locks_max` (`share.partition.max.paused.records`)."""
 
     def pause_ms(self, deliveries: int) -> int:
         """Return the pause before the retry of a record that has been delivered this many times, at least once."""
@@ -60,4 +62,5 @@ def settings_of(cluster: ClusterView, group: str) -> ShareSettings:
         backoff_ms=int(stored.get(names.RETRY_BACKOFF, 0)),
         backoff_max_ms=int(stored.get(names.RETRY_BACKOFF_MAX, 0)),
         delay_ms=int(stored.get(names.DELIVERY_DELAY, 0)),
+        paused_max=int(stored.get(names.PAUSED_MAX, 0)),
     )

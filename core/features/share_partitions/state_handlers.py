@@ -19,17 +19,18 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.epochs import STRING_BYTES_MAX
 from odradek.core.features.groups.handlers import GatheredCall
 from odradek.core.features.groups.share.handlers import check_shares
-from odradek.core.features.share_partitions import coordinator_shard, states
+from odradek.core.features.share_partitions import coordinator_shard, state_pages, states
 from odradek.core.features.share_partitions.coordinator_shard import StateResult, StateRule
 from odradek.core.features.share_partitions.feature import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.service import StateWritten
 from odradek.core.features.share_partitions.states import ShareKey, StoredShare
 from odradek.core.kernel.broker import Broker
+from odradek.core.quorum import level
 from odradek.core.types import Now
 from odradek.core.wire import share_state as wire
 from odradek.core.wire.registry import APIS
 
-INITIALIZE, READ, SUMMARY = 83, 84, 87
+INITIALIZE, READ, WRITE, SUMMARY = 83, 84, 85, 87
 
 
 class StateApi(NamedTuple):
@@ -46,7 +47,7 @@ _APIS: Final = {
         coordinator_shard.initialize, wire.InitializeStateResult, wire.InitializeShareGroupStateResponsePartitionResult
     ),
     READ: StateApi(coordinator_shard.read, wire.ReadStateResult, wire.ReadShareGroupStateResponsePartitionResult),
-    85: StateApi(coordinator_shard.write, wire.WriteStateResult, wire.WriteShareGroupStateResponsePartitionResult),
+    WRITE: StateApi(coordinator_shard.write, wire.WriteStateResult, wire.WriteShareGroupStateResponsePartitionResult),
     86: StateApi(coordinator_shard.delete, wire.DeleteStateResult, wire.DeleteShareGroupStateResponsePartitionResult),
     SUMMARY: StateApi(
         coordinator_shard.summarize, wire.ReadStateSummaryResult, wire.ReadShareGroupStateSummaryResponsePartitionResult
@@ -65,6 +66,9 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
         out.note("delayed reset of a share group dropped", conn=call.session.conn)
         call.session.close(out)
         return
+    rule = api.rule
+    if call.api_key == WRITE and level.reached(broker.metadata.image, level.SHARE_STATE_PAGES):
+        rule = partial(coordinator_shard.write, page_ranges=broker.limits.share_page_ranges)
     gathering = GatheredCall(broker, call, len(entries), partial(_response, api))
     for index, (topic_id, entry) in enumerate(entries):
         key = ShareKey(body.group_id, topic_id, entry.partition)
@@ -76,7 +80,7 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
             continue
         step, leader = ShardOut(), host.leader
         offset = leader.log.end
-        host.shard.handle_request(api.rule, key, entry, gathering.part(index), now, step)
+        host.shard.handle_request(rule, key, entry, gathering.part(index), now, step)
         host.perform(step, now, out)
         labels = SHARE_PARTITIONS.of(broker).labels
         if labels is not None and leader.log.end > offset:
@@ -110,18 +114,21 @@ def _check(broker: Broker, key: ShareKey) -> None:
 def _response(api: StateApi, call: Call, parts: list[StateResult]) -> Any:
     results, topics = iter(parts), []
     for topic in call.body.topics:
-        partitions = [_entry(api, call.api_key, entry.partition, next(results)) for entry in topic.partitions]
+        partitions = [_entry(api, call.api_key, entry, next(results)) for entry in topic.partitions]
         topics.append(api.topic(topic_id=topic.topic_id, partitions=tuple(partitions)))
     return APIS[call.api_key].response(results=tuple(topics))
 
 
-def _entry(api: StateApi, key: int, partition: int, result: StateResult) -> Any:
-    entry = api.partition(partition=partition, error_code=result.error_code, error_message=result.error_message)
+def _entry(api: StateApi, key: int, requested: Any, result: StateResult) -> Any:
+    entry = api.partition(
+        partition=requested.partition, error_code=result.error_code, error_message=result.error_message
+    )
     if key in (READ, SUMMARY) and not result.error_code:
         stored = result.stored or _NOTHING
         entry.state_epoch, entry.start_offset = stored.state_epoch, stored.start
         if key == READ:
-            entry.state_batches = states.batches_of(stored.ranges, wire.ReadShareGroupStateResponseStateBatch)
+            ranges, entry.next_offset = state_pages.ranges_from(stored, requested.from_offset)
+            entry.state_batches = states.batches_of(ranges, wire.ReadShareGroupStateResponseStateBatch)
         else:
             entry.leader_epoch = 0 if result.stored is None else stored.leader_epoch
             entry.delivery_complete_count = stored.finished

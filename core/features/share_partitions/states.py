@@ -1,7 +1,7 @@
 """This module defines the stored state of a share partition, and its records in `__share_group_state`.
 
 The records have Kafka's own schema. Only snapshots are written, so the topic can be compacted. The update records that
-Kafka writes can be read too.
+Kafka writes can be read too. A large state keeps its ranges in records of their own (`state_pages`).
 
 Invariant: the ranges of a state ascend, do not overlap, and begin at its start offset or later.
 """
@@ -53,6 +53,21 @@ class ShareKey(NamedTuple):
         return f"{self.group}:{urlsafe_b64encode(self.topic_id).decode().rstrip('=')}:{self.partition}"
 
 
+class StatePage(NamedTuple):
+    """Some consecutive ranges of a large state, which are stored in one record."""
+
+    first: Offset
+    """The offset at which the first range begins. It identifies the page within its state."""
+    ranges: tuple[StateRange, ...]
+    finished: int
+    """The number of finished records in the ranges."""
+
+
+def finished_in(ranges: Iterable[StateRange]) -> int:
+    """Return the number of finished records in these ranges."""
+    return sum([after - first for first, after, state, _ in ranges if state in FINISHED])
+
+
 class StoredShare(NamedTuple):
     """The state of one share partition at its share coordinator."""
 
@@ -65,11 +80,18 @@ class StoredShare(NamedTuple):
     ranges: tuple[StateRange, ...] = ()
     snapshot_epoch: int = 0
     written: WallMs = 0
+    pages: tuple[StatePage, ...] = ()
+    """The ranges of a large state, whose `ranges` is then empty."""
+
+    @property
+    def range_count(self) -> int:
+        """The number of ranges, including those in pages."""
+        return len(self.ranges) + sum([len(page.ranges) for page in self.pages])
 
     @property
     def finished(self) -> int:
         """The number of finished records from the start offset on; -1 without a start offset."""
-        count = sum([after - first for first, after, state, _ in self.ranges if state in FINISHED])
+        count = finished_in(self.ranges) + sum([page.finished for page in self.pages])
         return -1 if self.start < 0 else min(count, 2**31 - 1)
 
 

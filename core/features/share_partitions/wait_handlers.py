@@ -6,10 +6,11 @@ Invariant: the request loads no share partition, because that could choose the o
 from typing import Final
 
 from odradek.core.base.machine import Out
+from odradek.core.config.setting import INT_MAX
 from odradek.core.connections.session import Call
 from odradek.core.errors import Refused
 from odradek.core.features.share_partitions.feature import SHARE_PARTITIONS
-from odradek.core.features.share_partitions.in_flight import FlightSpan
+from odradek.core.features.share_partitions.in_flight import Flight
 from odradek.core.features.share_partitions.partition import SharePartition
 from odradek.core.features.share_partitions.states import ShareKey
 from odradek.core.kernel.broker import Broker
@@ -97,9 +98,8 @@ class WaitsCall:
             return result
 
         partition.refresh(now, out)
-        paused = [span for span in flight.paused_spans() if span.due > now.mono]
-        entries = [[span] for span in paused[: RANGES_MAX - 1]] + [paused[RANGES_MAX - 1 :]]
-        result.paused = tuple([_paused_records(spans, now) for spans in entries if spans])
+        result.paused = _paused_records(flight, now)
+        result.limit_reached = partition.limit_reached
         result.next_offset = flight.end
         if partition.delay is not None and (young := partition.delay.limit(flight.start, now)) is not None:
             result.next_offset = max(young.first, flight.start)
@@ -107,14 +107,27 @@ class WaitsCall:
         return result
 
 
-def _paused_records(spans: list[FlightSpan], now: Now) -> wire.PausedRecords:
-    return wire.PausedRecords(
-        first_offset=spans[0].first,
-        last_offset=spans[-1].after - 1,
-        records=min(sum([span.after - span.first for span in spans]), 2**31 - 1),
-        delivery_count=max([span.count for span in spans]),
-        until=_timestamp(max([span.due for span in spans]), now),
-    )
+def _paused_records(flight: Flight, now: Now) -> tuple[wire.PausedRecords, ...]:
+    """Return an entry for each paused span. If there are too many, the last entry stands for all that are left."""
+    spans = flight.paused_spans
+    entries = [
+        wire.PausedRecords(
+            first_offset=span.first,
+            last_offset=span.after - 1,
+            records=min(span.after - span.first, INT_MAX),
+            delivery_count=span.count,
+            until=_timestamp(max(span.due, now.mono), now),
+        )
+        for span in spans[:RANGES_MAX]
+    ]
+    if len(spans) > RANGES_MAX:
+        rest = entries[-1]
+        latest = next(span for span in reversed(flight.pause_queue) if span.first >= rest.first_offset)
+        rest.last_offset = spans[-1].after - 1
+        rest.records = min(flight.paused - sum([entry.records for entry in entries[:-1]]), INT_MAX)
+        rest.delivery_count = latest.count
+        rest.until = _timestamp(max(latest.due, now.mono), now)
+    return tuple(entries)
 
 
 def _timestamp(instant: Instant, now: Now) -> WallMs:

@@ -38,10 +38,11 @@ class WaitingRecords(NamedTuple):
 
 
 def waiting_records(
-    client: Client, group: str, starts: Mapping[TopicPartition, int]
+    client: Client, group: str, starts: Mapping[TopicPartition, int], limits: dict[TopicPartition, str] | None = None
 ) -> Results[TopicPartition, list[WaitingRecords]]:
     """Return the waiting records of a share group in each partition of `starts`, which has the group's start offsets.
-    This needs DESCRIBE on the group and on the topics."""
+    This needs DESCRIBE on the group and on the topics. Each partition that has reached a limit is added to `limits`,
+    with a sentence that says so."""
 
     def attempt(link: Link, partitions: list[TopicPartition]) -> _Waits:
         if not link.has(wire.DescribeShareWaitsRequest):
@@ -50,6 +51,10 @@ def waiting_records(
         delayed = _delayed(link, {partition: entry for partition, entry in described.items() if entry.delay_ms}, starts)
         results: _Waits = {}
         for partition, entry in described.items():
+            if limits is not None and entry.limit_reached:
+                limits[partition] = (
+                    f"{partition} is full and delivers no new records: it has reached the limit {entry.limit_reached}."
+                )
             young = delayed.get(partition, [])
             if entry.error_code:
                 results[partition] = ServerError(entry.error_code, f"group {group}, {partition}")

@@ -16,6 +16,7 @@ from odradek.core.errors import Refused
 from odradek.core.features.groups import schema as groups
 from odradek.core.features.groups import state_records
 from odradek.core.features.share_partitions import states as shares
+from odradek.core.features.share_partitions.state_pages import read_page_key
 from odradek.core.features.transactions import schema as txns
 from odradek.core.log.producer_txns import read_marker
 from odradek.core.offline.ports import Row
@@ -126,13 +127,17 @@ def _transaction(record: Record) -> Row:
 
 
 def _share_state(record: Record) -> Row:
-    known = shares.read_state_key(record.key or b"")
+    page = read_page_key(bytes(record.key or b""))
+    known = shares.read_state_key(record.key or b"") if page is None else (shares.SNAPSHOT, page[0])
     if known is None:
         return record_content(record)
     kind, key = known
     value = None if record.value is None else _fields(shares.read_state_value(kind, record.value))
     name = "ShareSnapshot" if kind == shares.SNAPSHOT else "ShareUpdate"
-    return {"type": name, "key": key._asdict() | {"topic_id": id_text(key.topic_id)}, "value": value}
+    named = key._asdict() | {"topic_id": id_text(key.topic_id)}
+    if page is not None:
+        return {"type": "ShareStatePage", "key": named | {"first_offset": page[1]}, "value": value}
+    return {"type": name, "key": named, "value": value}
 
 
 _DECODERS: dict[str | None, Callable[[Record], Row]] = {

@@ -24,7 +24,14 @@ from odradek.core.features.share_partitions.feature import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.in_flight import Flight
 from odradek.core.features.share_partitions.partition import SharePartition
 from odradek.core.features.share_partitions.service import Shares, StateWritten
-from odradek.core.features.share_partitions.states import ACQUIRED, AVAILABLE, StateRange, ranges_in
+from odradek.core.features.share_partitions.states import (
+    ACKNOWLEDGED,
+    ACQUIRED,
+    AVAILABLE,
+    FINISHED,
+    StateRange,
+    ranges_in,
+)
 from odradek.core.quorum.names import SHARE_STATE_TOPIC
 from odradek.core.replica.leader import Leader
 from odradek.sim.checkers.refinement.tie import Tie
@@ -45,17 +52,22 @@ def module(limit: int, letters: bool, backoff: bool) -> Spec:
     return Spec.load(Path(specs.__path__[0]) / "SharePartition.tla", constants=constants)
 
 
+def _record(state: int, count: int, member: str = "") -> Value:
+    """Returns a record as a value of the specification, in which all finished records are equal."""
+    if state in FINISHED:
+        return Fn(state=ACKNOWLEDGED, count=0, member="")
+    return Fn(state=state, count=count, member=member if state == ACQUIRED else "")
+
+
 def _stored(epoch: int, start: int, ranges: Iterable[StateRange]) -> Value:
     """Returns the stored state as a value of the specification, in which the group begins at offset 0."""
-    records = {
-        at: Fn(state=state, count=n, member="") for first, after, state, n in ranges for at in range(first, after)
-    }
+    records = {at: _record(state, n) for first, after, state, n in ranges for at in range(first, after)}
     return Fn(epoch=epoch, start=max(0, start), records=function(records))
 
 
 def _view(flight: Flight) -> Value:
     records = {
-        at: Fn(state=span.state, count=span.count, member=span.member if span.state == ACQUIRED else "")
+        at: _record(span.state, span.count, span.member)
         for span in flight.spans
         if span.count or span.state != AVAILABLE
         for at in range(span.first, span.after)
@@ -66,6 +78,10 @@ def _view(flight: Flight) -> Value:
 def _action(epoch: int, name: str, first: int = 0, after: int = 0, member: str = "") -> Label:
     offsets = frozenset(range(first, after))
     return name, (epoch, member, offsets) if name in BY_MEMBER else (epoch, offsets) if offsets else (epoch,)
+
+
+def _send(epoch: int, ranges: list[StateRange]) -> Label:
+    return "Send", (epoch, frozenset(at for first, after, _, _ in ranges for at in range(first, after)))
 
 
 class SharePartitions(Tie):
@@ -131,7 +147,7 @@ class SharePartitions(Tie):
         labels, flight.labels = flight.labels or [], []
         if epoch in walk["over"]:
             labels.insert(0, ("Return",))
-        walk.take([_action(epoch, *label) for label in labels], {})
+        walk.take([_send(epoch, label[1]) if label[0] == "Send" else _action(epoch, *label) for label in labels], {})
         walk.shows(epoch, {"views": _view(flight)})
         if partition.failure is not None:
             walk.take([("Evict" if partition.failure is ErrorCode.FENCED_STATE_EPOCH else "Resign", (epoch,))], {})
@@ -162,4 +178,5 @@ class SharePartitions(Tie):
         elif hasattr(entry, "leader_epoch"):
             labels.append(("Read", (entry.leader_epoch,)))
         self.epochs[index] = stored.leader_epoch
-        self._walk(index).take(labels, {"stored": _stored(stored.leader_epoch, stored.start, stored.ranges)})
+        ranges = [*stored.ranges, *(state_range for page in stored.pages for state_range in page.ranges)]
+        self._walk(index).take(labels, {"stored": _stored(stored.leader_epoch, stored.start, ranges)})

@@ -199,7 +199,7 @@ class SessionsModel:
             named,
             forgotten,
             max_records=rng.choice((1, 2, 4, 8, 500, 500)),
-            max_bytes=rng.choice((0, sizes[0], sum(sizes), sum(sizes) - 1, 1 << 20, 1 << 20, 1 << 20)),
+            max_bytes=rng.choice((1, sizes[0], sum(sizes), sum(sizes) - 1, 1 << 20, 1 << 20, 1 << 20)),
             share_acquire_mode=rng.randrange(2),
         )
         written_before = self._committed_writes()

@@ -182,10 +182,12 @@ def test_an_acknowledgement_that_was_lost_with_its_connection_is_reported(client
 
 def test_a_restored_group_continues_with_its_settings(odradek, tmp_path):
     odradek("consume NAME --share NAME -o start -n 4")
+    odradek("topic create dlq.NAME -c errors.deadletterqueue.group.enable=true")
+    odradek("group alter NAME -c errors.deadletterqueue.topic.name=dlq.NAME")
     odradek(f"backup {tmp_path}/b --topic NAME")
     assert json.loads((tmp_path / "b/manifest.json").read_text())["groups"] == {}
 
-    odradek(f"restore {tmp_path}/b --prefix old.")
+    assert "gets no dead-letter topic" in odradek(f"restore {tmp_path}/b --prefix old.")[1]
 
     assert odradek("consume old.NAME --share old.NAME -n 2")[0] == "4\n5\n"
 
@@ -223,6 +225,19 @@ def test_the_command_and_the_console_show_what_waits(odradek, broker, client, na
     wait_until(lambda: "a delay: 3 records" in odradek("group describe NAME")[1], "the hint")
     with console(partial(Client, broker.bootstrap_servers), Site(bound("127.0.0.1:0")), Options()) as pages:
         wait_until(lambda: "4 to 5" in scene.ask(f"{pages.url}/group?group={name}").text, "the list")
+
+
+def test_the_command_and_the_console_name_a_full_partition(odradek, broker, client, name):
+    scene.write(client, name, [scene.record(b"job")] * 100)
+    client.set_share_offsets(name, {TopicPartition(name, 0): 6})
+    odradek("group alter NAME -c share.retry.backoff.ms=3600000 -c share.partition.max.record.locks=100")
+    with ShareConsumer(client, name, (name,)) as consumer:
+        assert len(taken(consumer)) == 100
+    scene.write(client, name, [scene.record(b"blocked")])
+
+    assert f"{name}-0 is full" in odradek("group describe NAME --waiting")[1]
+    with console(partial(Client, broker.bootstrap_servers), Site(bound("127.0.0.1:0")), Options()) as pages:
+        wait_until(lambda: "1 full partition" in scene.ask(f"{pages.url}/group?group={name}").text, "the notice")
 
 
 @pytest.mark.parametrize("copies", ["true", "false"])

@@ -60,14 +60,14 @@ def single(visit: Visit) -> Response:
 def _waiting(visit: Visit, group: GroupRow) -> dict[str, Any]:
     """Fetch the records of a share group that wait for a retry or a delay, and return them as values for the page's
     template. An automatic refresh of the page fetches nothing."""
-    values: dict[str, Any] = {"waiting": [], "waiting_error": "", "waiting_max": WAITING_ROWS}
+    values: dict[str, Any] = {"waiting": [], "waiting_error": "", "limits": {}, "waiting_max": WAITING_ROWS}
     if visit.automatic or not group.detail.share:
         return values
     try:
         with visit.client() as client, client.deadline.within(WAITING_WAIT_S):
             positions = group_state(client, group.name).positions
             starts = {partition: position.offset for partition, position in positions.items()}
-            results = waiting_records(client, group.name, starts)
+            results = waiting_records(client, group.name, starts, values["limits"])
     except ClientError as error:
         return values | {"waiting_error": sentence(error)}
     rows = [(partition, records) for partition, ranges in results.succeeded.items() for records in ranges]

@@ -7,21 +7,38 @@ import pytest
 
 from odradek.core.features.share_partitions.in_flight import ACCEPT, RELEASE, RENEW, Flight
 from odradek.core.features.share_partitions.settings import ShareSettings
-from odradek.core.features.share_partitions.states import ACKNOWLEDGED, ACQUIRED, ARCHIVED, AVAILABLE, FINISHED, merged
+from odradek.core.features.share_partitions.state_pages import with_ranges
+from odradek.core.features.share_partitions.states import (
+    ACKNOWLEDGED,
+    ACQUIRED,
+    AVAILABLE,
+    FINISHED,
+    StoredShare,
+)
 
 SETTINGS = ShareSettings(delivery_limit=4)
 END = 120
+DONE = (ACKNOWLEDGED, 0, "")
 
 
 def ended(count, kind):
     if kind == RELEASE and count < SETTINGS.delivery_limit:
         return AVAILABLE, count, ""
-    return ACKNOWLEDGED if kind == ACCEPT else ARCHIVED, count, ""
+    return DONE
+
+
+def by_record(ranges):
+    return {
+        at: DONE if state in FINISHED else (state, n, "")
+        for first, after, state, n in ranges
+        for at in range(first, after)
+    }
 
 
 @pytest.mark.parametrize("seed", range(10))
 def test_every_record_has_the_state_of_the_model_and_is_finished_in_the_end(seed):
     rng, flight, model = Random(seed), Flight(0), [(AVAILABLE, 0, "")] * END
+    stored = StoredShare(1, 0, 0)
     for _ in range(5000):
         member, draw = rng.choice("abc"), rng.random()
         held = [at for at, it in enumerate(model) if it[2] == member]
@@ -44,9 +61,22 @@ def test_every_record_has_the_state_of_the_model_and_is_finished_in_the_end(seed
 
         assert flight.start == next((at for at, it in enumerate(model) if it[0] not in FINISHED), END)
         each = [(it.state, it.count, it.member) for it in flight.spans for _ in range(it.first, it.after)]
+        each = [DONE if record[0] in FINISHED else record for record in each]
         assert each == model[flight.start : flight.end]
         assert flight.unfinished == sum(it[0] not in FINISHED for it in each)
-        assert merged(Flight(flight.start, flight.stored()).stored(), 0) == merged(flight.stored(), 0)
+        assert len(flight.spans) <= 2 * flight.unfinished
+
+        fails = rng.random() < 0.3
+        for part in flight.take_unsaved(4, 2):
+            if not fails or rng.random() < 0.5:
+                stored = with_ranges(stored, flight.start, part, 4)
+            if fails:
+                flight.mark_unsaved(part)
+        if not fails:
+            ranges = [*stored.ranges, *(entry for page in stored.pages for entry in page.ranges)]
+            unlocked = [(AVAILABLE, n - 1, "") if state == ACQUIRED else (state, n, "") for state, n, _ in each]
+            assert by_record(ranges) == {at: record for at, record in enumerate(unlocked, flight.start) if any(record)}
+            assert len(ranges) <= len(flight.spans)
         if flight.start == END:
             return
     raise AssertionError(model)

@@ -1,0 +1,46 @@
+"""This module decides how many more records a share partition may deliver, and which limit says so.
+
+Only unfinished records count. Up to `share.partition.max.paused.records` of them may wait for a retry for free, and all
+others count against `share.partition.max.record.locks`.
+"""
+
+from typing import Final, NamedTuple
+
+from odradek.core.config.shares import PAUSED_MAX
+from odradek.core.features.groups.memory_budget import CoordinatorMemory
+from odradek.core.features.share_partitions.in_flight import Flight
+from odradek.core.features.share_partitions.settings import ShareSettings
+from odradek.core.features.share_partitions.states import ACQUIRED, ARCHIVING, AVAILABLE
+
+ACQUIRED_MAX: Final = 10_000
+"""The most records of one partition in one response, however large their batch is."""
+
+LOCKS_GUARANTEED: Final = 16
+"""The number of records that a partition may have in flight even if the node's memory budget is used up."""
+
+PARTITION_BYTES, RECORD_BYTES = 5_000, 150
+"""The memory of a share partition, and of a span.  Each unfinished record may become a span."""
+
+
+class Capacity(NamedTuple):
+    """What a share partition may deliver to the next fetch. Either number may be negative."""
+
+    records: int
+    new_records: int
+    """How many of the records may be beyond those in flight."""
+    limit: str
+    """The name of the setting that bounds `new_records`."""
+
+
+def capacity_of(flight: Flight, settings: ShareSettings, memory: CoordinatorMemory) -> Capacity:
+    """Return the capacity of a share partition with these records in flight."""
+    waiting = flight.sizes[AVAILABLE]
+    free_locks = settings.locks_max - flight.sizes[ACQUIRED] - flight.sizes[ARCHIVING]
+    # Without `paused_max`, a retry has its lock already, even if its batch has exceeded the limit.
+    records = min(ACQUIRED_MAX, free_locks if settings.paused_max else free_locks + ACQUIRED_MAX)
+    by_settings = free_locks - max(0, waiting - settings.paused_max)
+    by_memory = max((memory.bytes_max - memory.used) // RECORD_BYTES, LOCKS_GUARANTEED - flight.unfinished)
+    if by_memory < by_settings:
+        return Capacity(records, by_memory, "limits.shares.bytes")
+    is_for_pauses = free_locks > 0 and flight.paused > 0 and waiting > settings.paused_max
+    return Capacity(records, by_settings, PAUSED_MAX if is_for_pauses else "share.partition.max.record.locks")
