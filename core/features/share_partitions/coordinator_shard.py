@@ -71,7 +71,7 @@ def read(stored: StoredShare | None, entry: Any, now: Now) -> StoredShare | None
     """Record the reader's leader epoch, which fences the leaders of earlier epochs."""
     if stored is None:
         raise Refused(ErrorCode.INVALID_REQUEST, NOT_INITIALIZED)
-    if stored.leader_epoch == NO_EPOCH and getattr(entry, "from_offset", 0):
+    if stored.leader_epoch == NO_EPOCH and getattr(entry, "from_offset", 0) > 0:
         raise Refused(ErrorCode.FENCED_STATE_EPOCH)  # The state was reset since the leader read its beginning.
     if NO_EPOCH < entry.leader_epoch < stored.leader_epoch:
         raise Refused(ErrorCode.FENCED_LEADER_EPOCH)

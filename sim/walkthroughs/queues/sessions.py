@@ -5,7 +5,7 @@ The broker keeps ranges of records. The model keeps each record by itself, and p
 
 from collections import Counter
 from collections.abc import Sequence
-from itertools import accumulate, takewhile
+from itertools import accumulate, groupby, takewhile
 from typing import Final
 
 import attrs
@@ -142,11 +142,14 @@ class PartitionModel:
             self.outcomes[offset] = (job.deliveries, ACKNOWLEDGED if kind == ACCEPT else ARCHIVED)
 
     def stored(self) -> StateModel:
-        """Return what the share coordinator must have, apart from the epochs."""
+        """Return what the share coordinator must have, apart from the epochs. Adjacent finished records all have the
+        highest of their outcomes."""
         start = min(self.jobs, default=self.end)
-        return StateModel(
-            0, start, 0, {offset: self.outcomes[offset] for offset in sorted(self.outcomes) if offset >= start}
-        )
+        outcomes: dict[int, tuple[int, int]] = {}
+        for is_finished, offsets in groupby(range(start, self.end), lambda offset: offset not in self.jobs):
+            run = {offset: self.outcomes[offset] for offset in offsets if offset in self.outcomes}
+            outcomes |= dict.fromkeys(run, max(run.values())) if is_finished else run
+        return StateModel(0, start, 0, outcomes)
 
 
 class ModelSession(SessionClient):
