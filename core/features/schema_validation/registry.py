@@ -9,6 +9,7 @@ Invariant: an id counts as not registered only if the registry has clearly respo
 import json
 import re
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any, Final, NamedTuple
 
 from odradek.core.config.schemas import TOPIC_NAME, TOPIC_RECORD_NAME
@@ -31,6 +32,10 @@ _PROTOBUF_TOKEN: Final = re.compile(
 
 class RegistryFailure(Exception):
     """The registry cannot be reached, or its response cannot be used."""
+
+
+class UnknownRoute(RegistryFailure):
+    """The registry does not serve a path."""
 
 
 class SubjectRule(NamedTuple):
@@ -90,7 +95,9 @@ def look_up(query: SchemaQuery, get: Get) -> str:
 
 
 def _subjects(number: int, parameters: str, get: Get) -> list[str]:
-    """Return the subjects of a schema id. They are taken from its versions, because Karapace has no other route."""
+    """Return the subjects of a schema id. Karapace lacks the route for them, and lists only the versions."""
+    with suppress(UnknownRoute):
+        return list(map(str, _document(get, f"/schemas/ids/{number}/subjects{parameters}", list)))
     versions = _document(get, f"/schemas/ids/{number}/versions{parameters}", list)
     if not all(isinstance(version, dict) and "subject" in version for version in versions):
         raise RegistryFailure("it lists a version without a subject")
@@ -130,7 +137,8 @@ def _document(get: Get, path: str, kind: type) -> Any:
         return kind()
     if status in (401, 403):
         raise RegistryFailure(f"it rejects the broker's login with HTTP status {status}")
-    raise RegistryFailure(f"unexpected response with HTTP status {status}")
+    failure = UnknownRoute if status in (404, 405, 501) else RegistryFailure
+    raise failure(f"unexpected response with HTTP status {status}")
 
 
 def _parsed(text: str | bytes) -> object:

@@ -77,10 +77,7 @@ class RegistryCluster(SandboxCluster):
     def register(self, schema_id: int, subject: str = SUBJECT, context: str = "", schema: object = None) -> None:
         prefix = f":.{context}:" if context else ""
         parameters = f"?subject={prefix}" if context else ""
-        self.documents[f"/schemas/ids/{schema_id}/versions{parameters}"] = [
-            {"subject": "other"},
-            {"subject": prefix + subject},
-        ]
+        self.documents[f"/schemas/ids/{schema_id}/subjects{parameters}"] = ["other", prefix + subject]
         self.documents[f"/schemas/ids/{schema_id}{parameters}"] = schema
         ids = [{"context": ".elsewhere", "id": 999_999}, {"context": f".{context}", "id": schema_id}]
         self.documents[f"/schemas/guids/{UUID(int=schema_id)}/ids"] = ids

@@ -44,16 +44,16 @@ def lookups_with(properties):
 
 
 def test_an_instance_that_lags_does_not_cause_a_rejection(instance):
-    urls = f"http://{instance(200, [{'subject': 'other'}])}, {instance(200, [{'subject': 't-value'}])}"
+    urls = f"http://{instance(200, ['other'])}, {instance(200, ['t-value'])}"
 
     assert trio.run(lookups_with({REGISTRY_URL: urls})._result, QUERY) == (QUERY, "", "")
 
 
 def test_the_url_can_have_a_path_and_a_context(instance):
-    url = f"http://{instance(200, [{'subject': ':.eu:t-value'}])}/api/contexts/.eu/"
+    url = f"http://{instance(200, [':.eu:t-value'])}/api/contexts/.eu/"
 
     assert trio.run(lookups_with({REGISTRY_URL: url, BEARER_TOKEN: "abc"})._result, QUERY) == (QUERY, "", "")
-    assert instance.requests == [("/api/schemas/ids/7/versions?subject=:.eu:", "Bearer abc")]
+    assert instance.requests == [("/api/schemas/ids/7/subjects?subject=:.eu:", "Bearer abc")]
 
 
 def test_a_rejected_login_is_a_failure_whose_text_has_no_password(instance):

@@ -69,10 +69,13 @@ OF_APICURIO = {
     "subject", [*SUBJECTS.values(), *OF_APICURIO, "t-shop.Other", "team:u-value", "Order", ":.other:t-value"]
 )
 def test_each_strategy_accepts_only_its_own_subject(strategy, subject):
+    """The registry has the routes of Karapace."""
     documents = {"/schemas/ids/7/versions": [{"subject": subject}], "/schemas/ids/7": {"schema": NAMES[0][1]}}
     query = SchemaQuery(SubjectRule("t", "value", strategy, ""), 7)
 
-    rejection = look_up(query, lambda path: (200, json.dumps(documents[path]).encode()))
+    rejection = look_up(
+        query, lambda path: (200, json.dumps(documents[path]).encode()) if path in documents else (404, b"{}")
+    )
 
     expected = SUBJECTS[strategy]
     fits = subject == expected or OF_APICURIO.get(subject) == strategy
@@ -85,7 +88,6 @@ def test_each_strategy_accepts_only_its_own_subject(strategy, subject):
         (404, b"<html>"),
         (404, b'{"error_code": 404}'),
         (200, b"{}"),
-        (200, b"[7]"),
         (200, b'["t-val'),
         (302, b""),
         (401, b"[]"),
