@@ -39,8 +39,8 @@ SCRIPTED_CANARIES: Final = (
         "FailingRecordIsIsolated",
         Edit(
             "odradek.core.features.share_partitions.partition",
-            "self.dirty |= bool(result.error_code)",
-            "self.dirty, self.retry_at = True, now.mono + 90 * MS",
+            "del self.write_parts[0]",
+            "del self.write_parts[0]; self.dirty, self.retry_at = True, now.mono + 90 * MS",
         ),
         rule="WorkEnds",
     ),
