@@ -13,8 +13,11 @@ from odradek.sim.testing.virtual.threads import SimulatedProcess
 
 PYTHON_VARIABLES: Final = {"PYTHONUNBUFFERED": "1", "PYTHONDONTWRITEBYTECODE": "1"}
 """Output appears in the timeline when it is printed, and no run leaves compiled files that would change the next."""
-JAVA_OPTIONS: Final = "-XX:-UsePerfData -XX:TieredStopAtLevel=1"
-"""The JVM writes no statistics to the real /tmp. A life is too short to gain from the optimising compiler."""
+JAVA_OPTIONS: Final = (
+    "-XX:+IgnoreUnrecognizedVMOptions -XX:-UsePerfData -XX:TieredStopAtLevel=1 -XX:-UseDynamicNumberOfCompilerThreads"
+)
+"""The JVM writes no statistics to the real /tmp. A life is too short to gain from the optimising compiler, and a
+fixed number of compiler threads saves a system call for each compiled method."""
 
 
 class Command(NamedTuple):

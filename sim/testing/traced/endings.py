@@ -1,4 +1,4 @@
-"""The description of a traced program's failure, from its exit code and the end of its standard error."""
+"""The description of a traced program's failure, from its exit code and the end of its output."""
 
 import re
 import signal
@@ -19,8 +19,8 @@ ERROR_LINE: Final = re.compile(
 """How Go, the JVM and Node begin the line that names an error, which their stack traces follow."""
 
 
-class ErrorOutput:
-    """This holds the last bytes that the processes of a life have written to standard error."""
+class LastOutput:
+    """This holds the last bytes that the processes of a life have written to standard output and error."""
 
     def __init__(self) -> None:
         self._bytes = b""

@@ -21,7 +21,7 @@ from odradek.sim.testing.traced.calls import installed
 from odradek.sim.testing.traced.calls.table import HANDLERS, unsupported
 from odradek.sim.testing.traced.channels import Channels
 from odradek.sim.testing.traced.commands import Command
-from odradek.sim.testing.traced.endings import ErrorOutput
+from odradek.sim.testing.traced.endings import LastOutput
 from odradek.sim.testing.traced.loading import HEAP_ADDRESS, prepare_program
 from odradek.sim.testing.traced.memory import NOW, WALL_OFFSET
 from odradek.sim.testing.traced.ptrace import CALL_BEGINS, EXECUTED, BadAddress, Memory, ProcessTree, ThreadEnded
@@ -67,7 +67,7 @@ class TracedLife:
         self.network = network
         self.world = network.net.world
         self.entropy = self.world.stream("entropy", self.name)
-        self.error_output = ErrorOutput()
+        self.last_output = LastOutput()
         self.threads: dict[int, Thread] = {}
         """The living threads, by simulated id."""
         self.simulated_ids: dict[int, int] = {}
@@ -125,10 +125,10 @@ class TracedLife:
     def ending(self) -> str | None:
         if not self.simulated.dead:
             return None
-        return self.error_output.describe(self._exit_code) if self._exit_code else ""
+        return self.last_output.describe(self._exit_code) if self._exit_code else ""
 
     def error_line(self) -> str:
-        return self.error_output.line()
+        return self.last_output.line()
 
     def kill(self) -> None:
         self.simulated.end()

@@ -21,8 +21,8 @@ from odradek.sim.testing.traced.x86_64 import (
 )
 
 GUARD_BYTES: Final = 1 << 20
-HEAP_BYTES: Final = 7 << 20
-"""When this much of `brk` is used, malloc goes on with `mmap`."""
+HEAP_BYTES: Final = 128 << 10
+"""A static program needs `brk` at its start. This is too little for malloc, which then uses `mmap`, without stops."""
 STACK_ADDRESS: Final = SHARED_ADDRESS - STACK_BYTES
 HEAP_ADDRESS: Final = STACK_ADDRESS - GUARD_BYTES - HEAP_BYTES
 MAP_NORESERVE: Final = 0x4000

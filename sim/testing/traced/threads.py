@@ -210,7 +210,7 @@ class Thread(Tracee):
         if not 0 < deadline - self.clock[NOW] <= MS:
             return deadline
         self.idle_timeouts += 1
-        return deadline + min(MS << min(self.idle_timeouts - 1, 10), DELAY_NS_MAX) - MS
+        return deadline + min(MS << 2 * min(self.idle_timeouts - 1, 5), DELAY_NS_MAX) - MS
 
     def begin_turn(self) -> None:
         divisor = SPINNING_DIVISOR if self.busy_turns > BUSY_TURNS_MAX else 1

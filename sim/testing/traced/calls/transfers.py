@@ -21,7 +21,7 @@ from odradek.sim.testing.traced.threads import ERESTARTSYS, Kind, Thread, Waitin
 BUFFERS_MAX: Final = 1024
 TRANSFER_BYTES_MAX: Final = 1 << 27
 """The most that the simulator copies for one call. The kernel also has such a limit, and reports a partial transfer."""
-STANDARD_ERROR: Final = 2
+STANDARD_OUTPUTS: Final = (1, 2)
 MESSAGE_HEADER: Final = "qI4xqq"
 """The beginning of a `msghdr`: the address and its length, the buffers and their number."""
 ADDRESS_LENGTH_OFFSET: Final = 8
@@ -148,7 +148,9 @@ def _read(thread: Thread, transfer: Transfer) -> Outcome:
         return _scatter(thread, transfer.buffers, thread.life.entropy.randbytes(size))
     if file.channel is not None and not isinstance(file.channel, Stream):
         return _read_message(thread, file.channel, transfer)
-    if transfer.flags & (MSG_WAITALL | MSG_PEEK) == MSG_WAITALL and _may_block(thread, transfer):
+    if not _may_block(thread, transfer):
+        return _account_for_read(thread, transfer) or None
+    if transfer.flags & (MSG_WAITALL | MSG_PEEK) == MSG_WAITALL:
         return _read_all(thread, transfer)
     return _read_some(thread, transfer)
 
@@ -172,21 +174,26 @@ def _read_all(thread: Thread, transfer: Transfer) -> Waiting:
 
 
 def _prepare_read(thread: Thread, transfer: Transfer) -> Waiting:
-    """Wait until the kernel can perform a read at once, and account for that read. Returns 0 or `-errno`."""
+    """Wait until the kernel can perform a blocking read at once, and account for it. Returns 0 or `-errno`."""
+    stream = thread.file(transfer.descriptor).channel
+    result = 0
+    if transfer.size and not isinstance(stream, Stream):
+        result = yield from until_ready(thread, transfer.descriptor, POLLIN)
+    elif transfer.size and isinstance(stream, Stream) and stream.remote is not None:
+        result = yield from until_readable(thread, stream, may_block=True)
+    return result if result < 0 else _account_for_read(thread, transfer)
+
+
+def _account_for_read(thread: Thread, transfer: Transfer) -> int:
+    """Handle that the kernel is about to perform a read. Returns 0, or `-errno` if it must not."""
     file = thread.file(transfer.descriptor)
     stream = file.channel
     if not isinstance(stream, Stream):
-        waits = transfer.size and _may_block(thread, transfer)
-        if waits and (error := (yield from until_ready(thread, transfer.descriptor, POLLIN))) < 0:
-            return error
         if file.kind is not Kind.EVENTS:  # A writer may be waiting for room.
             thread.life.file_changed(file.key)
         return 0
     if stream.remote is None:
         return -ENOTCONN
-    waits = not stream.unread and transfer.size
-    if waits and (error := (yield from until_readable(thread, stream, _may_block(thread, transfer)))):
-        return error
     if not transfer.flags & MSG_PEEK:
         stream.consume(transfer.size)
     return -stream.error
@@ -212,8 +219,8 @@ def _write(thread: Thread, transfer: Transfer) -> Outcome:
     file = thread.file(transfer.descriptor)
     if file.channel is not None:
         return _send(thread, file.channel, transfer)
-    if transfer.descriptor == STANDARD_ERROR:
-        thread.life.error_output.add(_gather(thread, transfer.buffers, KEPT_BYTES), thread.life.world.now)
+    if transfer.descriptor in STANDARD_OUTPUTS:
+        thread.life.last_output.add(_gather(thread, transfer.buffers, KEPT_BYTES), thread.life.world.now)
     if file.kind in (Kind.PLAIN, Kind.RANDOM):
         return None
     if transfer.peer:  # A datagram for a named Unix socket, such as that of syslog, would leave the simulation.
