@@ -20,6 +20,7 @@ from select import POLLHUP, poll
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from odradek.sim.testing.traced import names
+from odradek.sim.testing.traced.interfaces import netlink_response
 from odradek.sim.testing.traced.threads import NEVER, Thread
 from odradek.sim.testing.virtual.network import Endpoint
 from odradek.sim.testing.virtual.sockets import READ, SimulatedSocket, State
@@ -106,7 +107,7 @@ class Socket(Channel):
         destination = destination or self.remote
         network = self.life.network
         if self.family == NETLINK:
-            for part in names.interfaces(data, network.ip_address(self.life.simulated.machine), self.local.port):
+            for part in netlink_response(data, self.life.interfaces, self.local.port):
                 self.deliver(Message(part, Endpoint("", 0)))
         elif destination is None:
             return -ENOTCONN

@@ -13,11 +13,8 @@ from odradek.sim.testing.virtual.threads import SimulatedProcess
 
 PYTHON_VARIABLES: Final = {"PYTHONUNBUFFERED": "1", "PYTHONDONTWRITEBYTECODE": "1"}
 """Output appears in the timeline when it is printed, and no run leaves compiled files that would change the next."""
-JAVA_OPTIONS: Final = (
-    "-XX:+IgnoreUnrecognizedVMOptions -XX:-UsePerfData -XX:TieredStopAtLevel=1 -XX:-UseDynamicNumberOfCompilerThreads"
-)
-"""The JVM writes no statistics to the real /tmp. A life is too short to gain from the optimising compiler, and a
-fixed number of compiler threads saves a system call for each compiled method."""
+JAVA_OPTIONS: Final = "-XX:-UsePerfData -XX:TieredStopAtLevel=1"
+"""The JVM writes no statistics to the real /tmp. A life is too short to gain from the optimising compiler."""
 
 
 class Command(NamedTuple):

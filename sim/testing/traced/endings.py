@@ -6,7 +6,7 @@ from typing import Final
 
 from odradek.sim.testing.virtual.escapes import PYTHON
 from odradek.sim.testing.virtual.threads import SECOND
-from odradek.sim.testing.virtual.watching import COLOUR_CODE
+from odradek.sim.testing.virtual.watching import NOISE
 
 KEPT_BYTES: Final = 16_384
 RELATED_NS: Final = 5 * SECOND
@@ -37,7 +37,7 @@ class LastOutput:
             return f"signal {-exit_code} ({signal.strsignal(-exit_code)})"
         if exit_code == 1 and (exception := _unindented(self._traceback())):
             return exception[0]
-        lines = [line for line in _unindented(self._text()) if not line.startswith("Picked up JAVA_TOOL_OPTIONS")]
+        lines = _unindented(self._text())
         errors = list(filter(ERROR_LINE.match, lines)) or lines
         return f"exit code {exit_code}: {errors[-1]}" if errors else f"exit code {exit_code}"
 
@@ -48,7 +48,7 @@ class LastOutput:
         return (own or lines or [""])[-1]
 
     def _text(self) -> str:
-        return COLOUR_CODE.sub("", self._bytes.decode(errors="replace"))
+        return NOISE.sub("", self._bytes.decode(errors="replace"))
 
     def _traceback(self) -> str:
         _, found, traceback = self._text().rpartition(PYTHON_TRACEBACK)

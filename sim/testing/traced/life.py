@@ -22,6 +22,7 @@ from odradek.sim.testing.traced.calls.table import HANDLERS, unsupported
 from odradek.sim.testing.traced.channels import Channels
 from odradek.sim.testing.traced.commands import Command
 from odradek.sim.testing.traced.endings import LastOutput
+from odradek.sim.testing.traced.interfaces import interfaces_of
 from odradek.sim.testing.traced.loading import HEAP_ADDRESS, prepare_program
 from odradek.sim.testing.traced.memory import NOW, WALL_OFFSET
 from odradek.sim.testing.traced.ptrace import CALL_BEGINS, EXECUTED, BadAddress, Memory, ProcessTree, ThreadEnded
@@ -66,6 +67,7 @@ class TracedLife:
         self.name = process.name
         self.network = network
         self.world = network.net.world
+        self.interfaces = interfaces_of(network.ip_address(process.machine))
         self.entropy = self.world.stream("entropy", self.name)
         self.last_output = LastOutput()
         self.threads: dict[int, Thread] = {}

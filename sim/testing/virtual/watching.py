@@ -23,8 +23,8 @@ DICT_ITEMS_MAX: Final = 200
 """The size limit for a dict that is watched for changes. It is compared with a copy whenever a thread blocks, which
 would be too slow for a larger one."""
 ITEMS_SHOWN: Final = 12
-COLOUR_CODE: Final = re.compile(r"\x1b\[[0-9;]*m")
-"""Loggers such as FastStream's colour their lines for a terminal. The timeline would show these codes as noise."""
+NOISE: Final = re.compile(r"\x1b\[[0-9;]*m|Picked up JAVA_TOOL_OPTIONS: .*")
+"""Reports leave out the colour codes of loggers, and the JVM's echo of the simulator's options."""
 _open: Final = os.open
 """The real `os.open`. Files that are opened through its replacement are closed when the running simulated process
 ends."""
@@ -107,7 +107,7 @@ class Watcher:
         self._process = process
 
     def _printed(self, process: str, text: str) -> None:
-        *lines, rest = COLOUR_CODE.sub("", self._unfinished_lines.pop(process, "") + text).split("\n")
+        *lines, rest = NOISE.sub("", self._unfinished_lines.pop(process, "") + text).split("\n")
         self._unfinished_lines[process] = rest[:LINE_CHARS_MAX]
         for line in filter(str.strip, lines):
             self._output_lines += 1

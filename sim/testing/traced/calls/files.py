@@ -8,7 +8,7 @@ import os
 import re
 import stat
 from collections.abc import Callable
-from errno import EACCES, EAGAIN, ENOENT, ENXIO
+from errno import EACCES, EAGAIN, ENODEV, ENOENT, ENXIO
 from termios import FIONBIO, FIONREAD
 from typing import Final
 
@@ -16,6 +16,7 @@ from odradek.core.types import MS
 from odradek.sim.testing.traced.calls.machine import HIDDEN_FILES, machine_file
 from odradek.sim.testing.traced.calls.table import Outcome, Word, handles
 from odradek.sim.testing.traced.channels import Socket
+from odradek.sim.testing.traced.interfaces import IFREQ, IOCTLS, SIOCGIFADDR, SIOCGIFCONF
 from odradek.sim.testing.traced.memory import NOW
 from odradek.sim.testing.traced.seccomp import Condition
 from odradek.sim.testing.traced.threads import ERESTARTSYS, Kind, Thread, Waiting
@@ -118,15 +119,33 @@ def close_range(thread: Thread) -> int:
     return result
 
 
-@handles("ioctl", only_if=Condition(1, (FIONBIO, FIONREAD)))
+@handles("ioctl", only_if=Condition(1, (FIONBIO, FIONREAD, *IOCTLS)))
 def ioctl(thread: Thread, descriptor: int, request: int, address: Word) -> Outcome:
     channel = thread.file(descriptor).channel
     if request == FIONBIO:
         _forget_blocking_mode(thread, descriptor)
+    elif request in IOCTLS:
+        return _describe_interfaces(thread, request, address)
     elif type(channel) is Socket:
         thread.memory.pack("i", address, len(channel.messages[0].data) if channel.messages else 0)
         return 0
     return None
+
+
+def _describe_interfaces(thread: Thread, request: int, address: int) -> int:
+    memory = thread.memory
+    if request == SIOCGIFCONF:
+        capacity, buffer = memory.unpack("I4xq", address)
+        listed = thread.life.interfaces[: capacity // IFREQ.size if buffer else None]
+        memory.write(buffer, b"".join(interface.ioctl_result(SIOCGIFADDR) for interface in listed))
+        memory.pack("I", address, len(listed) * IFREQ.size)
+        return 0
+    name, _ = memory.unpack(IFREQ.format, address)
+    for interface in thread.life.interfaces:
+        if name.startswith(interface.name + b"\0"):
+            memory.write(address, interface.ioctl_result(request))
+            return 0
+    return -ENODEV
 
 
 @handles("fcntl", only_if=Condition(1, (fcntl.F_SETFL, *LOCKS_WITHOUT_WAITING)))

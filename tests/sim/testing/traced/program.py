@@ -249,7 +249,8 @@ def a_connect_takes_time_and_can_be_refused():
 def names_and_interfaces_are_simulated():
     address = socket.getaddrinfo("any.example", 80, flags=socket.AI_ADDRCONFIG)[0][4][0]
     assert socket.gethostbyaddr(address)[0] == "any.example"
-    assert socket.if_nameindex() == [(2, "eth0")]
+    assert socket.if_nameindex() == [(1, "lo"), (2, "eth0")]
+    assert socket.if_nametoindex("eth0") == 2
     return address
 
 
