@@ -1,7 +1,9 @@
 """This module implements the log of one partition: appends, segment rolls, truncation and retention.
 
 A record passes three offsets. Below `end` it is accepted in memory, with its producer and epoch; below `written` it is
-in the page cache; below `durable` it is synced, in a segment or in the journal (`commit` decides when).
+in the page cache; below `durable` it is synced, in a segment or in the journal (`commit.py` decides when).
+A *certificate* is an entry of the journal that states up to which position a segment's own file is synced. A segment is
+*stale* from the truncation of its file until its next sync, because a power cut may restore the removed bytes.
 
 Once recovery has opened a log, only its own methods change its segments. The state in memory changes at once. The order
 of the changes on the disk matters, because recovery treats missing durable bytes as corruption.
@@ -81,7 +83,8 @@ class LogDirectory(Protocol):
     removing: int
     before_reset: Callable[[Log, Now, Out], None]
 
-    def steady(self, log: Log, now: Now, out: Out) -> None: ...
+    def steady(self, log: Log, now: Now, out: Out) -> None:
+        """Notify the directory that a truncation or reset of this log may have completed."""
 
 
 class Log:
@@ -137,7 +140,8 @@ class Log:
         self.config = config
         self.directory = directory
         self.generation = next(directory.generations)
-        """Each truncation takes a new number of the directory. A completion with an older one is ignored."""
+        """A number from a counter that all logs share. Each truncation takes a new one, and the completion of a disk
+        effect with an older one is ignored."""
         self.start: Offset = start
         """No earlier record is on this disk. Unless the log is tiered, this is the log start offset."""
         self.tier: Tier | None = None
@@ -164,8 +168,10 @@ class Log:
         self.mirrored: tuple[ErrorCode, str] | None = None
         """The error for `append` while the log is a copy that only its mirror appends to; otherwise None."""
         self.missed_markers_below: Offset = 0
-        """The end of the log when it was last in the trash. A transaction that began earlier may lack its marker."""
+        """The end of the log when it was last restored from the trash. It got no markers there, so a transaction that
+        began below this offset may lack its marker."""
         self.checked = Checked()
+        """The offsets that were written or verified so recently that a fetch need not check their CRCs."""
         self.cleaned = UNCLEANED
         self.cleaning = False
         """A pass of compaction is in flight; retention waits for it."""
@@ -310,7 +316,8 @@ class Log:
         if config.log_append_time:
             stamp(buffer, now.wall)
             header = parse(buffer)
-        # Header fields by index, which is faster: every small request runs through here.
+        # Header fields by index, which is faster: every small request runs through here. They are the CRC (4), the
+        # attributes (5), the last offset delta (6) and the producer id (9).
         first, end = self.end, self.end + header[6] + 1
         producer: Producer | None = None
         if header[9] >= 0 and not header[5] & CONTROL_BIT:
@@ -445,7 +452,7 @@ class Log:
 
     def _admit(self, header: Header, last: Offset) -> Producer | Duplicate:
         """Check a producer's batch that would end at offset `last`.  Returns the new state of the producer, or the
-        batch that this one repeats.  Changes nothing."""
+        batch that this one repeats.  It changes no producer's state."""
         before = self.producers.table.find(header[9])
         if before is None and self.producers.partial:
             hold_back(self, header.producer_id)

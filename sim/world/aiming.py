@@ -3,11 +3,12 @@
 Such a fault has the option `TARGET`. These faults strike one after the other, in the order of the plan and not before
 their planned times. Each may first wait for the cluster to settle, because faults in a cluster that is down find
 nothing. A fault that does not wait meets the recovery from its predecessor. Then the fault is *armed*, and waits for a
-window of its group (see `windows`).
+*window*: a short time in which a node has something half done. A window has a group, such as "request", and a name,
+such as "AlterPartition" (see `windows`). The fault names only the group.
 
 A node opens some windows a hundred times a second, and others once in a run. So the chance that a fault takes a window
 grows with the time since a window of that name last opened. All frequent names are then struck equally often, and a
-rare name is struck on one of its first occasions.
+rare name is likely to be struck whenever it opens while a fault is armed.
 
 Invariant: all choices come from one random stream of the world, so the plan alone determines them.
 """
@@ -33,7 +34,7 @@ node that the plan names."""
 OPENER: Final = "opener"
 """The node on which the window has opened."""
 PEER: Final = "peer"
-"""The node at the other end of the window's message."""
+"""The node at the other end of the window's message, or the opener if that end is no node."""
 PARTITION: Final = "partition"
 """The option that selects the partition to which a role refers."""
 SETTLE_MS: Final = "settle_ms"
@@ -47,7 +48,7 @@ HOLD: Final = "hold"
 """The kind of fault that delays the one message or disk effect of its window by the option `ms`."""
 
 RARE_MS: Final = 2000
-"""A window is taken with the chance of the time since the last one of its name, divided by this."""
+"""The probability that a fault takes a window is the time since the last one of its name, divided by this."""
 CHANCE_MAX: Final = 0.4
 """Rare windows come in bursts, as in an election. This bound lets a fault pass the first ones of a burst."""
 PAIR: Final = "fault in a window: "
@@ -67,6 +68,7 @@ class Aiming:
         self._strike = strike
         self._rng = world.stream("aiming")
         self._end: Instant = plan.safety_ms * MS
+        """The end of the phase with faults. `strike` refuses a fault that comes later."""
         self._remaining = deque(fault for fault in plan.faults if TARGET in fault.options)
         self.has_faults = bool(self._remaining)
         self._armed: FaultPlan | None = None

@@ -10,7 +10,7 @@ from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients.scripted.requests import group_join
 
 LEAVES, PAUSES = -1, -2
-"""The member epochs with which a member leaves, and with which a static member closes."""
+"""The member epochs with which a member leaves, and with which a static member leaves but keeps its partitions."""
 ACTIVE, STANDBY, WARMUP = range(3)
 TASK_FIELDS: Final = {ACTIVE: "active_tasks", STANDBY: "standby_tasks", WARMUP: "warmup_tasks"}
 MUST_REJOIN: Final = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.GROUP_ID_NOT_FOUND)
