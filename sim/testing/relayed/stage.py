@@ -6,6 +6,7 @@ Invariant: it listens only on 127.0.0.1. The scenario's own client reaches the n
 
 import asyncio
 import socket
+import tempfile
 from collections.abc import Callable, Coroutine
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
@@ -59,6 +60,9 @@ class RelayedStage(RealStage):
         }
         variables = cluster_variables(",".join(f"{HOST}:{port}" for port in self._relay_ports.values()))
         variables |= {"PYTHONUNBUFFERED": "1"} | self.credentials.authority.with_variables(launch.environment)
+        # As in a container, each life has its own temporary files, such as the state of Kafka Streams.
+        temporary = variables.setdefault("TMPDIR", tempfile.mkdtemp(dir=self._home))
+        variables["JAVA_TOOL_OPTIONS"] = f'-Djava.io.tmpdir="{temporary}" {variables["JAVA_TOOL_OPTIONS"]}'
         output = self._home / f"output-{stem_of(life)}"
         child = self._start_child(life, program, launch._replace(environment=variables), output)
         conversation = Conversation(life, self.observed, self._topics)
@@ -130,8 +134,7 @@ class RelayedStage(RealStage):
                     self._in_background(self._serve(life, connection, relay))
 
     def _owner(self, client_port: int) -> Life | None:
-        """Return the life that has connected from this port. If only one runs, it need not own the socket, so that it
-        may run in a container."""
+        """Return the life that has connected from this port. If only one runs, the look-up is saved."""
         running = {session: life for session, life in self._lives.items() if life.ending() is None}
         session = next(iter(running)) if len(running) == 1 else owning_session(client_port, running)
         return None if session is None else running[session]

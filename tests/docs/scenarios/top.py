@@ -11,10 +11,10 @@ def readme(page):
     assert "1 passed" in page.run("In your tests")
     # The tests move the ports of real servers, but the simulated cluster has the default port.
     page.replace('"localhost:9092"', '"localhost"')
-    page.replace("orders.jsonl ||", "orders.jsonl --count 30 --nodes 1 ||")
+    page.replace("orders.jsonl ||", "orders.jsonl --count 30 --nodes 1 --quiet-seconds 3 ||")
     page.run("In the simulator")
     page.shell("sed -i 's/consumer.commit/producer.flush(); consumer.commit/' invoicing.py")
-    options = "--topic orders --records orders.jsonl --count 30 --nodes 1 --seed 1000000"
+    options = "--topic orders --records orders.jsonl --count 30 --nodes 1 --untraced --seed 1000000"
     assert "1 seeds passed" in page.shell(f"sim service invoicing.py {options}")
     assert sorted(page.run("On the command line").splitlines()[-2:]) == ["alice says hello", "bob says hi"]
 

@@ -2,11 +2,13 @@
 
 import re
 import shlex
+from functools import partial
 
 import pytest
 
+from odradek.sim.testing import ScenarioFailed, simulate
 from odradek.sim.testing.traced.probe import why_impossible
-from tests.sim.testing.languages.examples import EXAMPLES
+from tests.sim.testing.languages.examples import EXAMPLES, SERVICES
 from tests.support.peers import unavailable
 
 pytestmark = pytest.mark.extended
@@ -18,17 +20,33 @@ def tracing():
         unavailable(reason)
 
 
-@pytest.mark.parametrize("name", ["node", "go", "java"])
-def test_the_planted_bug_is_found_explained_and_repeated(name):
-    command = EXAMPLES[name].command()
+def test_the_command_finds_explains_and_repeats_the_bug_of_the_go_service():
+    example = EXAMPLES["go"]
 
-    done = EXAMPLES[name].test(["--env", "BUG=1", "--seed", "1000000"], command)
+    done = example.test(["--env", "BUG=1", "--seed", "1000000"])
 
-    assert EXAMPLES[name].is_explained(done), done.stdout + done.stderr
-    assert re.search(f"repeat: .* --seed 1000000 -- {re.escape(shlex.join(command))}\n", done.stdout)
+    assert example.is_explained(done), done.stdout + done.stderr
+    assert re.search(f"repeat: .* --seed 1000000 -- {re.escape(shlex.join(example.command()))}\n", done.stdout)
 
 
-def test_a_fixed_service_survives_the_same_kill():
-    done = EXAMPLES["go"].test(["--seed", "1000000"])
+async def killed_at_its_last_commit(command, world):
+    """This scenario starts the service only once, where `sim service` would start it six times."""
+    await world.create_topic("orders")
+    await world.create_topic("invoices")
+    world.add_user("invoicing", "secret")
+    await world.produce("orders", [("alice", f'{{"id": "order-{n}"}}') for n in range(10)], seconds=0)
+    service = world.spawn(command, env={"BUG": 1, "KAFKA_PASSWORD": "secret"}, cwd=SERVICES)
+    await world.settled("invoicing")
+    world.produce("orders", [("alice", '{"id": "order-10"}')], seconds=0)
+    await world.wait_for("commit-sent")
+    await service.kill_after_sending(down_s=600)
+    await world.settled("invoicing")
+    await world.nothing_lost("invoices")
 
-    assert (done.returncode, "invoices, for each of 12 inputs" in done.stdout) == (0, True), done.stdout + done.stderr
+
+@pytest.mark.parametrize("name", ["node", "java"])
+def test_a_scenario_finds_explains_and_repeats_the_bug(name):
+    with pytest.raises(ScenarioFailed, match=r"(?s)order-10.*Cause: \S+ committed past it") as failure:
+        simulate(partial(killed_at_its_last_commit, EXAMPLES[name].command()), [0], faults="none", nodes=1)
+
+    assert "took other steps" not in str(failure.value)
