@@ -79,3 +79,10 @@ def test_a_truncation_during_a_lookup_does_not_hide_the_record() -> None:
     world.cut("t", 30)
     lookup.learn(probe, world.disk.read(probe.file, probe.at, probe.size), world.now, Out())
     assert world.look(lookup) == FoundRecord(2, 1010, 0)
+
+
+def test_after_a_cut_the_largest_timestamp_is_that_of_what_is_left() -> None:
+    world = filled(20)
+    world.cut("t", 10)
+    world.rest()
+    assert latest(world) == FoundRecord(9, 1041, 0)

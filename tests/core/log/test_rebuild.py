@@ -5,6 +5,7 @@ import pytest
 
 from odradek.core.base.machine import Out
 from odradek.core.effects import Read
+from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.log import AppendInfo, Duplicate
 from odradek.core.log.producers import Producers
 from odradek.core.log.tokens import ProducersRead
@@ -86,3 +87,20 @@ def test_a_segment_that_retention_took_is_no_loss() -> None:
     world.rest()
     assert (log.quarantined, log.steady) == ("", True)
     assert log.producers.by_id == left(world).by_id
+
+
+def test_nothing_is_appended_meanwhile_and_a_stop_waits_for_it() -> None:
+    world = filled(20, limits=FORGETFUL, producer=9)
+    world.cut("t", 20)
+    log = world.log("t")
+    world.settle()
+    while log.cutting and world.step("journal"):
+        pass
+    assert not log.cutting
+    assert log.rebuild is not None
+    with pytest.raises(Refused) as refused:
+        world.append("t", batch())
+    assert refused.value.code is ErrorCode.KAFKA_STORAGE_ERROR
+    again = world.stop()
+    assert again.log("t").producers.by_id == left(again).by_id
+    assert again.log("t").producers.by_id

@@ -16,6 +16,7 @@ from tests.support.exchanges import (
     batch,
     booted,
     create,
+    fetch,
     fetched,
     fetching,
     listing,
@@ -167,3 +168,20 @@ def test_a_request_waits_for_a_marker_that_is_on_its_way_from_another_broker(cas
 
     assert cluster.run(5_000, leader.responses_waiting)
     assert is_right(leader.take())
+
+
+def test_a_fetch_does_not_wait_for_other_partitions_or_for_records_that_are_not_acknowledged() -> None:
+    lab, client = slow()
+    lab.connect().send(production("t", batch(b"b"), 1), 9)
+
+    assert fetch(client, "t", 0, index=1).high_watermark == 0
+
+
+def test_an_acknowledged_record_can_be_deleted_by_its_offset() -> None:
+    lab, client = slow()
+    client.send(deleting(1))
+    release(lab)
+    lab.sleep(100)
+
+    result = client.take().topics[0].partitions[0]
+    assert (result.error_code, result.low_watermark) == (0, 1)

@@ -106,3 +106,10 @@ def test_a_deletion_stops_waiting_when_its_connection_closes() -> None:
     client.close()
     assert not lab.node.broker.topics["t"].leaders[0].low_watermark_waits
     lab.release()
+
+
+@pytest.mark.parametrize("offset", [4, -2])
+def test_deleting_outside_of_the_log_is_out_of_range(offset: int) -> None:
+    _, client = three()
+    answer = delete_records(client, "t", offset)
+    assert (answer.error_code, answer.low_watermark) == (ErrorCode.OFFSET_OUT_OF_RANGE, -1)

@@ -60,3 +60,10 @@ def test_tokens_need_the_secret_and_a_login_without_a_token():
     off = log_in(guarded({"delegation.token.secret.key": ""}).connect())
     for one, code in ((using(client.lab, token), 64), (booted()[1], 64), (off, 61)):
         assert [one.request(request).error_code for request in EACH] == [code] * 4
+
+
+def test_a_token_for_another_owner_needs_the_right():
+    other = {"owner_principal_type": "User", "owner_principal_name": "carol"}
+    client, token = created(ACLS, **other)
+    assert principal(using(client.lab, token)) == "User:carol"
+    assert log_in(client.lab.connect(), SCRAM, "bob").request(w.CreateDelegationTokenRequest(**other)).error_code == 65

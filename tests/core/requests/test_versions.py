@@ -152,3 +152,8 @@ def test_a_controller_listener_does_not_compare_the_expected_node() -> None:
         client_software_name="a", client_software_version="1", cluster_id=cluster_id, node_id=2
     )
     assert cluster.request(1, request, 5, among_nodes=True).error_code == 0
+
+
+def test_unstable_versions_are_not_advertised() -> None:
+    _, client = booted()
+    assert {one.api_key: one.max_version for one in ask(client, 4).api_keys}[22] == 5

@@ -67,3 +67,14 @@ def test_an_offset_that_is_reset_in_an_empty_group_gets_the_whole_retention(make
     lab.commit({("t", 1): 7})
     lab.wait(30 * MINUTE)
     assert lab.offsets() == {("t", 1): 7}
+
+
+def test_a_retention_the_client_asked_for_comes_first(make_lab: Any) -> None:
+    lab = brief(make_lab)
+    lab.commit({("t", 0): 1}, version=4, retention_ms=5 * MINUTE)
+    lab.commit({("t", 1): 1}, version=4, retention_ms=10 * RETENTION)
+    lab.fail_over()
+    lab.wait(20 * MINUTE)
+    assert lab.offsets() == {("t", 1): 1}
+    lab.wait(2 * RETENTION)
+    assert lab.offsets() == {("t", 1): 1}

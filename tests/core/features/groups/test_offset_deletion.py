@@ -59,3 +59,15 @@ def test_the_next_coordinator_deletes_what_the_last_one_left() -> None:
     client = Lab(files=lab.files, config=config).boot().connect()
     create(client, "t", 20)
     assert committed(client, "g", "t").committed_offset == -1
+
+
+def test_refused_tombstones_are_written_again_after_a_pause(make_lab: Any) -> None:
+    lab = make_lab(Limits(shard_work_per_step=10))
+    lab.commit(WIDE | {("u", 0): 2})
+    lab.shard.topic_deleted("t", lab.now)
+    lab.refusing = ErrorCode.NOT_ENOUGH_REPLICAS
+    lab.wake()
+    lab.wait(ERASE_RETRY_MS - 10)
+    assert (lab.offsets(), len(lab.shard.ledger.offsets["g"])) == ({("u", 0): 2}, 31)
+    lab.wait(20)
+    assert list(lab.shard.ledger.offsets["g"]) == [("u", 0)]

@@ -93,3 +93,11 @@ def test_answers_to_readers_fail_as_well(lab: Any) -> None:
     assert (described.group_id, described.error_code) == ("g", ErrorCode.NOT_COORDINATOR)
     fetched = lab.shard.failed(lab.answers[lab.ask_offsets()], ErrorCode.REQUEST_TIMED_OUT)
     assert (fetched.group_id, fetched.error_code) == ("g", ErrorCode.COORDINATOR_NOT_AVAILABLE)
+
+
+def test_members_of_a_loaded_group_go_on_undisturbed(lab: Any) -> None:
+    ids, generation = lab.stable(2)
+    lab.fail_over()
+    assert [lab.heartbeat(member, generation) for member in ids] == [0, 0]
+    assert lab.answers[lab.sync(ids[1], generation)].assignment == ids[1].encode()
+    assert lab.commit_code({("t", 0): 1}, ids[0], generation) == ErrorCode.NONE

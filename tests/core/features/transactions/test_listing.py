@@ -59,3 +59,12 @@ def test_a_shard_that_is_loaded_again_meanwhile_makes_the_client_ask_again() -> 
     lab.act(TRANSACTIONS.of(lab.node.broker).shards.hosts[0].load)
     lab.sleep(1)
     assert p.client.take().error_code == E.COORDINATOR_LOAD_IN_PROGRESS
+
+
+def test_a_listing_ends_with_its_connection(read: list[str]) -> None:
+    lab, p = with_producer()
+    with_idle_ids(lab, NAMES)
+    p.client.send(ListTransactionsRequest(), 0)
+    lab.feed(ev.Closed(p.client.conn))
+    lab.sleep(1)
+    assert len(read) == 10

@@ -89,3 +89,53 @@ def test_a_static_member_that_restarts_before_its_first_generation_need_not_send
     assert waiting not in lab.answers
     lab.join(member=first, rebalance_ms=1_000_000)
     assert lab.answers[waiting].generation_id == generation + 1
+
+
+def test_a_restarted_static_member_gets_the_assignment_it_had(lab: Any) -> None:
+    ids, generation = lab.stable(instances=("a", "b"))
+    new = lab.joined(instance="b", version=5).member_id
+    assert lab.answers[lab.sync(new, generation, instance="b")].assignment == ids[1].encode()
+
+
+def test_a_waiting_join_of_the_old_instance_is_fenced_at_once(lab: Any) -> None:
+    (_first, second), _ = lab.stable(instances=("a", "b"))
+    waiting = lab.join(member=second, instance="b", topics=("other",), version=5)
+    assert waiting not in lab.answers
+    lab.join(instance="b", version=5)
+    assert lab.answers[waiting].error_code == ErrorCode.FENCED_INSTANCE_ID
+
+
+def test_a_waiting_sync_of_the_old_instance_is_fenced_at_once(lab: Any) -> None:
+    first = lab.joined(instance="a", version=5).member_id
+    second = lab.join(instance="b", version=5)
+    lab.join(member=first, instance="a", version=5)
+    waiting = lab.sync(lab.answers[second].member_id, 2, instance="b")
+    lab.join(instance="b", version=5)
+    assert lab.answers[waiting].error_code == ErrorCode.FENCED_INSTANCE_ID
+
+
+def test_a_restarted_leader_below_version_9_is_shown_its_old_id_as_leader(lab: Any) -> None:
+    ids, _ = lab.stable(instances=("a", "b"))
+    body = lab.joined(instance="a", version=8)
+    assert body.leader == ids[0] != body.member_id
+    assert (body.members, body.skip_assignment) == ((), False)
+
+
+def test_a_restarted_leader_from_version_9_on_leads_but_assigns_nothing(lab: Any) -> None:
+    lab.stable(instances=("a", "b"))
+    body = lab.joined(instance="a", version=9)
+    assert body.leader == body.member_id
+    assert (len(body.members), body.skip_assignment) == (2, True)
+
+
+def test_a_restarted_follower_does_not_get_skip_assignment(lab: Any) -> None:
+    ids, _ = lab.stable(instances=("a", "b"))
+    body = lab.joined(instance="b", version=9)
+    assert (body.leader, body.members, body.skip_assignment) == (ids[0], (), False)
+
+
+def test_an_administrator_removes_static_members_by_their_names(lab: Any) -> None:
+    lab.stable(instances=("a", "b"))
+    body = lab.leave(("", "a"), ("", "absent"))
+    assert [member.error_code for member in body.members] == [0, ErrorCode.UNKNOWN_MEMBER_ID]
+    assert list(lab.shard.groups["g"].static) == ["b"]
