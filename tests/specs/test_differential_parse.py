@@ -55,8 +55,6 @@ def own(node):
             return ("truth", value)
         case ours.Name(name=name, args=args, path=path):
             return ("name", (*path, name), *map(own, args))
-        case ours.Builtin(op="times", args=args):
-            return pairs("times", list(map(own, args)))
         case ours.Builtin(op=op, args=args):
             return (op, *map(own, args))
         case ours.Temporal(op="box step" | "angle step" | "fairness"):
