@@ -110,7 +110,8 @@ View(r, c) == IF c.leader = r THEN c ELSE [c EXCEPT !.isr = {}, !.pepoch = 0]
 
 First == CHOOSE r \in Replicas : TRUE
 
-Init ==
+(* Nothing has failed yet.  All replicas have confirmed n records, of which the first h are acknowledged. *)
+InitWith(n, h) ==
     /\ ctl = [leader |-> First, epoch |-> 1, isr |-> Replicas, pepoch |-> 1]
     /\ reserve = [elr |-> {}, last |-> {}]
     /\ reg = [r \in Replicas |-> 1]
@@ -120,13 +121,18 @@ Init ==
     /\ phase = [r \in Replicas |-> "up"]
     /\ seen = [r \in Replicas |-> View(r, ctl)]
     /\ start = [r \in Replicas |-> 0]
-    /\ pos = [r \in Replicas |-> Forget]
+    /\ pos = [r \in Replicas |-> [f \in Replicas |-> IF n > 0 /\ r = First /\ f # r THEN [end |-> n, be |-> 1] ELSE Unheard]]
     /\ pend = [r \in Replicas |-> {}]
-    /\ hw = [r \in Replicas |-> 0]
-    /\ log = [r \in Replicas |-> <<>>]
-    /\ disk = [r \in Replicas |-> 0]
-    /\ told = <<>>
-    /\ count = [made |-> 0, crashes |-> 0, losses |-> 0, unclean |-> FALSE]
+    /\ hw = [r \in Replicas |-> IF r = First THEN h ELSE 0]
+    /\ log = [r \in Replicas |-> [i \in 1 .. n |-> [epoch |-> 1, id |-> i]]]
+    /\ disk = [r \in Replicas |-> n]
+    /\ told = Cut(log[First], h)
+    /\ count = [made |-> n, crashes |-> 0, losses |-> 0, unclean |-> FALSE]
+
+Init == InitWith(0, 0)
+
+(* Three replicas need ten steps to acknowledge a record, so a search that cannot finish also begins after these. *)
+InitOrLater == Init \/ InitWith(1, 1) \/ InitWith(2, 1)
 
 -----------------------------------------------------------------------------
 (* The controller. *)

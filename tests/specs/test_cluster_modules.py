@@ -256,6 +256,19 @@ def test_replication_has_a_configuration_in_the_shape_of_production():
     assert constants["Acts"] >= {"isr", "lag"}
 
 
+@pytest.mark.parametrize("records", [1, 2])
+def test_the_later_initial_states_of_the_large_configuration_are_reachable(records):
+    spec = spec_of("PartitionReplication_large")
+    leader = spec.evaluate("First")
+    labels = [("Produce", (leader, number + 1)) for number in range(records)]
+    for follower in spec.config.constants["Replicas"] - {leader}:
+        labels += [("Answer", (follower, leader, 0, 0, records)), ("Flush", (follower, records))]
+        labels += [("Fetch", (follower, leader))]
+    labels += [("Flush", (leader, records)), ("AdvanceHw", (leader, 1)), ("Tell", (leader, 1))]
+
+    assert spec.run_labels(spec.initial()[0], labels) == [spec.initial()[records]]
+
+
 @pytest.mark.extended
 @pytest.mark.parametrize(("module", "action", "text", "config", "breaks"), GUARDS, ids=lambda value: value)
 def test_without_this_guard_of_the_cluster_something_breaks(module, action, text, config, breaks):
