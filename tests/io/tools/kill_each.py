@@ -150,13 +150,19 @@ class Applications:
         for _, _, error in consumer.failed:
             raise error
 
-    def kill_each(self, nodes: list[int]) -> None:
-        """Kill these nodes in turn.  Without each, the old topics must work, and one that is created then."""
+    def kill_each(self, nodes: list[int], silently: bool = False) -> None:
+        """Kill these nodes in turn.  Without each, the old topics must work, and one that is created then.
+
+        `silently` leaves the connections of the other nodes open, as a power cut does, so timeouts must pass.
+        """
         for node in nodes:
-            self._cluster.kill(node)
+            del self._cluster.labs[node]
+            if not silently:
+                self._cluster.disconnect(node)
             self.work()
             self.create_topic(f"without-{node}")
             self.work()
+            self._cluster.disconnect(node)
             self._cluster.up(node)
             self._wait_until_in_sync()
 
@@ -185,7 +191,8 @@ def experiment(seed: int) -> Verdict:
             applications.create_topic("orders")
             if randomness.random() < 0.5:  # Otherwise the internal topics are created while a node is down.
                 applications.work()
-            applications.kill_each(randomness.sample(sorted(cluster.labs), len(cluster.labs)))
+            order = randomness.sample(sorted(cluster.labs), len(cluster.labs))
+            applications.kill_each(order, silently=seed % 2 == 1)
             assert [gap for result in report_of(client).results for gap in result.gaps] == []
     return verdict
 

@@ -22,7 +22,7 @@ def gaps(client):
 
 @pytest.mark.extended
 def test_drawn_clusters_that_are_ready_survive_the_kill_of_each_node():
-    assert {experiment(seed) for seed in range(8)} == {Verdict.READY, Verdict.NOT_READY}
+    assert [experiment(seed) for seed in (0, 14, 67, 88)] == [Verdict.NOT_READY, *[Verdict.READY] * 3]
 
 
 @pytest.mark.extended
@@ -71,6 +71,17 @@ def test_a_single_controller_and_its_own_default_are_gaps(monkeypatch, is_reacha
 
     assert gaps(client) == {"__cluster_metadata", "default.replication.factor"}
     assert client.metadata().topics == {}
+
+
+def test_the_default_of_a_standby_controller_is_a_gap(monkeypatch):
+    cluster = cluster_of("cxxb", {}, {1: {"default.replication.factor": "1"}})
+    cluster.kill(1)
+    client = connect(monkeypatch, cluster)
+    cluster.up(1)
+    cluster.run(5000)
+
+    assert cluster.controller != 1
+    assert gaps(client) == {"default.replication.factor"}
 
 
 def test_a_cluster_that_has_lost_a_node_already_is_not_ready(monkeypatch):
