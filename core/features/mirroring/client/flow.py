@@ -52,10 +52,7 @@ SESSION_ERRORS = (
     ErrorCode.INVALID_FETCH_SESSION_EPOCH,
     ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR,
 )
-DIFFERS = (
-    "delete the topic here to copy it anew, which loses the records that only the copy has, "
-    "or keep it with promote --force, which ends the copying for good"
-)
+DIFFERS = "delete the topic here with its records to copy it anew, or end the copying for good with promote --force"
 
 Shipped = dict[tuple[str, int], tuple[PartitionCopy, int, Offset, Offset]]
 """For each partition of an append: its copy, the copy's generation, and the offsets before and after the batches."""
