@@ -411,6 +411,10 @@ def test_schemas_acls_and_purges_have_forms(page, world):
     follow(page, "Delete")
     look(page, "delete-acl", "User:eve")
     submit(page, "Delete ACL", confirm="User:eve")
+    page.goto("create-user")
+    look(page, "create-user", "The password again")
+    page.goto("delete-subject?subject=notes-value")
+    look(page, "delete-subject", "1 version")
     page.goto("purge-topic?topic=orders")
     look(page, "purge", "cannot be undone")
 
