@@ -4,9 +4,13 @@ It runs two correct applications on three nodes with all faults. `billing` is th
 records. `orders` is the manual's order service, with confluent-kafka, PostgreSQL and a payment provider. The time of a
 seed includes that of its database server. With `--repeat`, each seed runs again in another process, in opposite order.
 The exit code is 1 if a seed fails or does not repeat.
+
+`--only languages` measures traced services: the processor time for 60 simulated seconds of one life that copies 200
+records, on three nodes without faults. `simulator_s` is the part of the nodes and the tracer. `none` has no service.
 """
 
 import argparse
+import asyncio
 import json
 import os
 import subprocess
@@ -21,9 +25,52 @@ from statistics import mean, median
 from odradek.sim.testing import simulate
 from tests.docs.markdown import ROOT, blocks
 from tests.sim.testing.bugs import bill, with_orders
+from tests.sim.testing.languages.examples import EXAMPLES, SERVICES
 
 RECORDS = 1000
 ORDER_SERVICE = ROOT / "docs" / "using" / "simulation-order-service.md"
+AIMS_S = {"go": 3, "node": 3, "python": 3, "java": 8, "java with archive": 8}
+PYTHON_SERVICE = """
+from confluent_kafka import Consumer, Producer
+kafka = {"bootstrap.servers": "localhost:9092"}
+consumer = Consumer({**kafka, "group.id": "invoicing", "auto.offset.reset": "earliest", "enable.auto.commit": False})
+producer = Producer(kafka)
+consumer.subscribe(["orders"])
+while True:
+    if orders := consumer.consume(100, 0.5):
+        for order in orders:
+            producer.produce("invoices", order.value())
+        producer.flush()
+        consumer.commit(asynchronous=False)
+"""
+
+
+async def one_life(command, world):
+    for topic in ("orders", "invoices"):
+        await world.create_topic(topic, 3)
+    world.add_user("invoicing", "secret")
+    world.produce("orders", [(str(number), json.dumps({"id": f"order-{number}"})) for number in range(200)], 55)
+    if command:
+        world.spawn(command, env={"KAFKA_PASSWORD": "secret"}, cwd=SERVICES, traced=True)
+    await asyncio.sleep(60)
+    assert not command or len(await world.read("invoices")) == 200
+    world.result = time.process_time()
+
+
+def measure_languages() -> bool:
+    """Print the cost of each language, and return whether all repeat. Of three runs of a seed, the cheapest counts."""
+    commands = {"none": [], "python": [sys.executable, "-c", PYTHON_SERVICE]}
+    commands |= {name: EXAMPLES[name].command() for name in ("go", "node", "java")}
+    commands["java with archive"] = EXAMPLES["java"].quick_command()
+    all_repeat = True
+    for name, command in commands.items():
+        runs = simulate(partial(one_life, command), [0, 0, 0], faults="none")
+        best = min(runs, key=lambda run: run.processor_s)
+        repeats = len({run.digest for run in runs}) == 1
+        costs = {"processor_s": round(best.processor_s, 1), "simulator_s": round(best.result, 1)}
+        print(json.dumps({"service": name, **costs, "aim_s": AIMS_S.get(name), "repeats": repeats}), flush=True)
+        all_repeat &= repeats
+    return all_repeat
 
 
 async def billing(world):
@@ -65,9 +112,11 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seeds", type=int, default=50)
     parser.add_argument("--repeat", action="store_true", help="check that each seed repeats in another process")
-    parser.add_argument("--only", choices=("billing", "orders"))
+    parser.add_argument("--only", choices=("billing", "orders", "languages"))
     parser.add_argument("--saved", action="store_true", help=argparse.SUPPRESS)
     options = parser.parse_args()
+    if options.only == "languages":
+        return 0 if measure_languages() else 1
     if not options.saved:
         return run_with_order_service()
 

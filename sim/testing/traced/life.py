@@ -49,6 +49,10 @@ FIRST_ID: Final = 5_000_000
 THREADS_MAX: Final = 2000
 AHEAD_NS_MAX: Final = MS
 """Reading the clock takes time, so a life gets ahead of the world. With this lead it waits for the world."""
+CODE_INDEX: Final = 2
+SENDER_INDEX: Final = 4
+"""The positions of `si_code` and `si_pid` among the integers of a `siginfo_t`."""
+SI_KERNEL: Final = 0x80
 PR_SET_CHILD_SUBREAPER: Final = 36
 LOG_VARIABLE: Final = "ODRADEK_SYSTEM_CALLS"
 """This environment variable names a directory in which each life logs its system calls."""
@@ -304,18 +308,20 @@ class TracedLife:
     def _signal_to_deliver(self, thread: Thread, number: int) -> int:
         """Handle the stop before a thread receives a signal. Returns the signal, or 0 if the thread must not get it."""
         details = (ctypes.c_int32 * 32)()
-        code_index, sender_index, si_kernel = 2, 4, 0x80
         ptrace.ptrace(ptrace.PTRACE_GETSIGINFO, thread.tid, None, details)
-        if number == signal.SIGSEGV and details[code_index] == si_kernel:
+        if number == signal.SIGSEGV and details[CODE_INDEX] == SI_KERNEL:
             try:
                 code = thread.memory.read(thread.registers[INSTRUCTION_POINTER], 4)
             except BadAddress:
                 return number
-            if x86_64.emulate_cycle_counter(thread.registers, code, self.tree.shared.read_clock()):
-                thread.store_registers()
-                return 0
-        elif details[code_index] <= 0 or number == signal.SIGCHLD:
-            details[sender_index] = self.simulated_ids.get(details[sender_index], 0)
+            if x86_64.emulate_processor_query(thread.registers, code):
+                thread.stops_left += 1  # Other processors have no such stop, and their turns must be the same.
+            elif not x86_64.emulate_cycle_counter(thread.registers, code, self.tree.shared.read_clock):
+                return number
+            thread.store_registers()
+            return 0
+        if details[CODE_INDEX] <= 0 or number == signal.SIGCHLD:
+            details[SENDER_INDEX] = self.simulated_ids.get(details[SENDER_INDEX], 0)
             ptrace.ptrace(ptrace.PTRACE_SETSIGINFO, thread.tid, None, details)
         return number
 

@@ -18,6 +18,7 @@ from odradek.sim.testing.traced.x86_64 import (
     STACK_BYTES,
     STACK_POINTER,
     SYSTEM_CALL,
+    TRAP_PROCESSOR_QUERIES,
 )
 
 GUARD_BYTES: Final = 1 << 20
@@ -47,6 +48,7 @@ def prepare_program(tracee: Tracee, random_bytes: bytes) -> None:
     memory.write(entry, SYSTEM_CALL)
     registers[INSTRUCTION_POINTER] += len(SYSTEM_CALL)
     _map_memory(tracee)
+    tracee.call(*TRAP_PROCESSOR_QUERIES)
     memory.write(entry, first_instruction)
 
     registers[INSTRUCTION_POINTER] = entry

@@ -4,10 +4,12 @@
 """
 
 import ctypes
+import mmap
 import os
 import struct
 import sys
 from collections.abc import Callable, Sequence
+from functools import cache
 from operator import itemgetter
 from typing import Final
 
@@ -37,12 +39,30 @@ STACK_POINTER: Final = 19
 ARGUMENTS: Final = (14, 13, 12, 7, 9, 8)
 CLONE_CHILD_ID: Final = ARGUMENTS[3]
 """The argument of `clone` with the address at which the child has its thread id."""
+_RBX: Final = 5
 _RCX: Final = 11
 _RDX: Final = 12
 
 SYSTEM_CALL: Final = b"\x0f\x05"
 _RDTSC: Final = b"\x0f\x31"
 _RDTSCP: Final = b"\x0f\x01\xf9"
+_CPUID: Final = b"\x0f\xa2"
+TRAP_PROCESSOR_QUERIES: Final = ("arch_prctl", 0x1012, 0)
+"""The system call (ARCH_SET_CPUID) after which `cpuid` raises SIGSEGV. It fails on processors that cannot do that."""
+_HIDDEN_BITS: Final = {
+    1: (0, 0xFF << 24, 1 << 30, 0),
+    7: (0, 1 << 18, 0, 0),
+    0xB: (0, 0, 0, -1),
+    0x1F: (0, 0, 0, -1),
+}
+"""For each leaf of `cpuid`, the bits of eax, ebx, ecx and edx that a program does not see: the number of its core, and
+the instructions `rdrand` and `rdseed`. Without these, C++ and BoringSSL take their randomness from the kernel."""
+_CPUID_FUNCTION: Final = bytes.fromhex(
+    "53 8b07 8b4f08"  # push rbx; mov eax, [rdi]; mov ecx, [rdi + 8]
+    "0fa2"  # cpuid
+    "8907 895f04 894f08 89570c"  # store eax, ebx, ecx and edx from [rdi] on
+    "5b c3"  # pop rbx; ret
+)
 
 
 def argument_reader(formats: Sequence[str]) -> Callable[["ctypes.Array[ctypes.c_int64]"], tuple[int, ...]]:
@@ -64,7 +84,9 @@ def prepare_call(registers: "ctypes.Array[ctypes.c_int64]", name: str, again: bo
         registers[INSTRUCTION_POINTER] -= len(SYSTEM_CALL)
 
 
-def emulate_cycle_counter(registers: "ctypes.Array[ctypes.c_int64]", code: bytes, cycles: int) -> bool:
+def emulate_cycle_counter(
+    registers: "ctypes.Array[ctypes.c_int64]", code: bytes, read_clock: Callable[[], int]
+) -> bool:
     """If `code` begins with an instruction that reads the cycle counter, apply it to the registers and return True."""
     if code.startswith(_RDTSCP):
         registers[_RCX] = 0
@@ -73,8 +95,28 @@ def emulate_cycle_counter(registers: "ctypes.Array[ctypes.c_int64]", code: bytes
         registers[INSTRUCTION_POINTER] += len(_RDTSC)
     else:
         return False
-    registers[_RDX], registers[RESULT] = divmod(cycles, 1 << 32)
+    registers[_RDX], registers[RESULT] = divmod(read_clock(), 1 << 32)
     return True
+
+
+def emulate_processor_query(registers: "ctypes.Array[ctypes.c_int64]", code: bytes) -> bool:
+    """If `code` begins with `cpuid`, apply that to the registers and return True."""
+    if not code.startswith(_CPUID):
+        return False
+    values = (ctypes.c_uint32 * 4)(registers[RESULT], 0, registers[_RCX], 0)
+    hidden = _HIDDEN_BITS.get(values[0], (0, 0, 0, 0))
+    ctypes.CFUNCTYPE(None, ctypes.c_void_p)(ctypes.addressof(_cpuid_function()))(values)
+    for index, value, bits in zip((RESULT, _RBX, _RCX, _RDX), values, hidden, strict=True):
+        registers[index] = value & ~bits
+    registers[INSTRUCTION_POINTER] += len(_CPUID)
+    return True
+
+
+@cache
+def _cpuid_function() -> ctypes.c_char:
+    page = mmap.mmap(-1, PAGE_BYTES, mmap.MAP_PRIVATE, mmap.PROT_READ | mmap.PROT_WRITE | mmap.PROT_EXEC)
+    page.write(_CPUID_FUNCTION)
+    return ctypes.c_char.from_buffer(page)
 
 
 _NAMES_IN_ORDER: Final = """

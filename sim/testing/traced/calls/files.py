@@ -26,6 +26,9 @@ from odradek.sim.testing.virtual.threads import scheduler
 AT_FDCWD: Final = -100
 PATH_BYTES_MAX: Final = 4096
 STANDARD_OUTPUTS: Final = re.compile(rb"/dev/std(out|err)|/(dev|proc/self)/fd/[12]")
+SEMAPHORES: Final = b"/dev/shm/sem."
+"""How the files of named semaphores begin. Each life has its own, in the directory of the run. Runs of one seed draw
+the same names, and a kill would leave the files behind."""
 LOCKS_WITHOUT_WAITING: Final = {7: 6, 38: 37}
 """F_SETLK for F_SETLKW, and F_OFD_SETLK for F_OFD_SETLKW."""
 LOCK_RETRY_NS: Final = 10 * MS
@@ -40,7 +43,7 @@ def open_file(thread: Thread, address: Word, flags: int, mode: int) -> Outcome:
 @handles("openat")
 def openat(thread: Thread, directory: int, address: Word, flags: int, mode: int) -> Outcome:
     thread.count_file_call()
-    path = thread.memory.read(address, PATH_BYTES_MAX).partition(b"\0")[0]
+    path = _path_at(thread, address)
     is_read_only = flags & os.O_ACCMODE == os.O_RDONLY
     start = f"/proc/{thread.tid}/cwd" if directory == AT_FDCWD else f"/proc/{thread.tid}/fd/{directory}"
     absolute = os.path.join(start, os.fsdecode(path))
@@ -56,6 +59,8 @@ def openat(thread: Thread, directory: int, address: Word, flags: int, mode: int)
         descriptor = thread.call("memfd_create", b"machine", os.MFD_CLOEXEC)
         thread.call("pwrite64", descriptor, text.encode(), len(text.encode()), 0)
         return descriptor
+    if path.startswith(SEMAPHORES):
+        return thread.call("openat", directory, _own_semaphore(thread, path), flags, mode)
     if HIDDEN_FILES.match(path):
         return -ENOENT
     if STANDARD_OUTPUTS.fullmatch(path):  # All services share one file for their output.
@@ -65,6 +70,26 @@ def openat(thread: Thread, directory: int, address: Word, flags: int, mode: int)
         real_path = b"/".join(real_ids.get(part, part) for part in path.split(b"/"))
         return thread.call("openat", directory, real_path, flags, mode)
     return None
+
+
+def _path_at(thread: Thread, address: int) -> bytes:
+    return thread.memory.read(address, PATH_BYTES_MAX).partition(b"\0")[0]
+
+
+def _own_semaphore(thread: Thread, path: bytes) -> bytes:
+    return os.fsencode(f"{thread.life.simulated.home}/.{thread.life.name}.") + os.path.basename(path)
+
+
+@handles("link", "unlink")
+def link_or_unlink(thread: Thread, address: Word, new_address: Word) -> Outcome:
+    thread.count_file_call()
+    if not (path := _path_at(thread, address)).startswith(SEMAPHORES):
+        return None
+    own = _own_semaphore(thread, path)
+    if thread.call_name == "unlink":
+        return thread.call("unlink", own)
+    both = thread.tree.shared.scratch(own + b"\0" + _own_semaphore(thread, _path_at(thread, new_address)))
+    return thread.call("link", both, both + len(own) + 1)
 
 
 def _inode_of_named_pipe(path: str) -> int | None:

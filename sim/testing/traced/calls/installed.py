@@ -21,7 +21,7 @@ HARMLESS: Final = """
     rt_sigaction rt_sigprocmask rt_sigpending rt_sigreturn sigaltstack execve execveat exit_group arch_prctl
     stat fstat lstat newfstatat statx statfs fstatfs access faccessat faccessat2 readlink readlinkat getdents getdents64
     getcwd chdir fchdir lseek pread64 pwrite64 preadv pwritev ftruncate truncate fallocate fadvise64 readahead creat
-    mkdir mkdirat rmdir unlink unlinkat rename renameat renameat2 link linkat symlink symlinkat mknod mknodat umask
+    mkdir mkdirat rmdir unlinkat rename renameat renameat2 linkat symlink symlinkat mknod mknodat umask
     chmod fchmod fchmodat chown fchown lchown fchownat utime utimes futimesat utimensat copy_file_range
     getxattr lgetxattr fgetxattr setxattr lsetxattr fsetxattr listxattr llistxattr flistxattr removexattr lremovexattr
     fremovexattr dup pipe pipe2 socketpair eventfd eventfd2 signalfd signalfd4 epoll_create epoll_create1 memfd_create

@@ -1,6 +1,7 @@
 """A program that uses one group of system calls after the other. It runs traced, so its clock is simulated.
 
-For each case it writes a line of JSON to the file that its argument names: the error, or what must repeat.
+For each case it writes a line of JSON to the file that its first argument names: the error, or what must repeat. The
+second argument is the path of `x86_64.py`.
 """
 
 import asyncio
@@ -10,6 +11,7 @@ import fcntl
 import json
 import multiprocessing
 import os
+import runpy
 import select
 import signal
 import socket
@@ -185,6 +187,23 @@ def a_named_pipe_waits_for_its_other_end():
 def a_pool_of_processes_works():
     with multiprocessing.get_context("fork").Pool(2) as pool:
         assert pool.map(abs, [-1, -2, -3]) == [1, 2, 3]
+
+
+@case
+def a_named_semaphore_is_not_among_the_real_files():
+    name = f"odradek-{os.urandom(4).hex()}"
+    libc.sem_open(f"/{name}".encode(), os.O_CREAT, 0o600, 0)
+    is_real = f"sem.{name}" in os.listdir("/dev/shm")
+    assert (libc.sem_unlink(f"/{name}".encode()), is_real) == (0, False)
+
+
+@case
+def the_randomness_of_the_processor_is_hidden_where_that_is_possible():
+    values = (ctypes.c_uint32 * 4)(1)
+    query = runpy.run_path(sys.argv[2])["_cpuid_function"]()
+    ctypes.CFUNCTYPE(None, ctypes.c_void_p)(ctypes.addressof(query))(values)
+    with open("/proc/cpuinfo") as description:
+        assert not values[2] & 1 << 30 or "cpuid_fault" not in description.read()
 
 
 @case

@@ -15,11 +15,12 @@ from tests.sim.testing.traced.confined import LIKE_DOCKER, confined
 SCENARIO = f"""
 import os
 from odradek.sim.testing import simulate
+from odradek.sim.testing.traced import x86_64
 
 async def scenario(world):
     world.expose_cluster("kafka-1.example:9092")
     world.refuse_connections("kafka-1.example:9")
-    service = world.spawn({program.__file__!r}, "results", cwd=world.home, traced=True)
+    service = world.spawn({program.__file__!r}, "results", x86_64.__file__, cwd=world.home, traced=True)
     await world.eventually(lambda: not service.running, 30)
     world.result = open(os.path.join(world.home, "results")).read()
 
