@@ -1,13 +1,13 @@
 """An estimate of the records that a change of a topic's settings will delete.  It works with any Kafka.
 
 A broker deletes whole segments, and no API shows their borders.  So the estimate counts the offsets that are beyond the
-new limits, and assumes that the records of a partition have equal sizes.  Some of them go only with the rest of their
-segment.
+new limits, and assumes that the records of a partition have equal sizes.  A counted record that shares a segment with
+newer records is deleted later, when those are beyond the limits too.  Transaction markers count as records.
 
 Invariant: nothing is changed, and a change whose effect cannot be read is never reported as harmless.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from math import inf
 from time import time
@@ -22,6 +22,7 @@ from odradek.io.client.errors import ClientError
 
 BROKER_DEFAULTS = {
     "cleanup.policy": {"log.cleanup.policy": 1},
+    "delete.retention.ms": {"log.cleaner.delete.retention.ms": 1},
     "retention.bytes": {"log.retention.bytes": 1},
     "retention.ms": {"log.retention.ms": 1, "log.retention.minutes": 60_000, "log.retention.hours": 3_600_000},
 }
@@ -29,8 +30,11 @@ BROKER_DEFAULTS = {
 precedence, with the factor that converts their unit."""
 
 TIERED = "remote.storage.enable"
+"""This setting decides what is deleted too, but it is not inherited: its default is false."""
+
 ESTIMATE_S = 10.0
-"""The estimate takes at most this long, and at most a third of the client's time, which the change itself needs too."""
+"""The estimate takes at most this long, and at most a third of what remains of the client's timeout, so that the
+caller has time left to make the change."""
 
 
 class Shortening(NamedTuple):
@@ -49,56 +53,85 @@ class _Retention(NamedTuple):
 
     age_ms: float
     partition_bytes: float
+    tombstone_age_ms: float
     compacts: bool
+    is_tiered: bool
 
     @classmethod
     def of(cls, settings: Mapping[str, str]) -> "_Retention":
         """Raises ValueError if a limit is not a number."""
         policies = {policy.strip() for policy in settings.get("cleanup.policy", "delete").lower().split(",")}
 
-        def limit(name: str) -> float:
-            value = int(settings.get(name, "-1"))
-            return value if value >= 0 and "delete" in policies else inf
+        def limit(name: str, policy: str) -> float:
+            text = settings.get(name, "-1")
+            try:
+                value = int(text)
+            except ValueError:
+                raise ValueError(f"the value {text!r} of {name} is not a whole number") from None
+            return value if value >= 0 and policy in policies else inf
 
-        return cls(limit("retention.ms"), limit("retention.bytes"), "compact" in policies)
+        return cls(
+            age_ms=limit("retention.ms", "delete"),
+            partition_bytes=limit("retention.bytes", "delete"),
+            tombstone_age_ms=limit("delete.retention.ms", "compact"),
+            compacts="compact" in policies,
+            is_tiered=settings.get(TIERED, "").strip().lower() == "true",
+        )
 
 
 def shortening(client: Client, topic: str, changes: Mapping[str, str | None]) -> Shortening | None:
     """Estimate what these changes of a topic's settings will delete.  The value None removes a setting.
 
-    Returns None if the topic will keep at least what it keeps now, or if a value is so wrong that the broker will
-    refuse it.  Raises no `ClientError`: the text of the result says what could not be read.
+    Returns None only if the topic will keep at least what it keeps now.  Raises no `ClientError`: the text of the
+    result says what could not be read.
     """
-    relevant = {name: value for name, value in changes.items() if name in BROKER_DEFAULTS}
+    relevant = {name: value for name, value in changes.items() if name in BROKER_DEFAULTS or name == TIERED}
     if not relevant:
         return None
-    try:
-        with client.deadline.within(min(ESTIMATE_S, client.deadline.left_s / 3)):
-            return _estimate(client, topic, relevant)
-    except ClientError as error:
-        return Shortening(f"This may delete records of topic {shown(topic)} for good. How many is not known: {error}")
+    with client.deadline.within(min(ESTIMATE_S, client.deadline.left_s / 3)):
+        try:
+            old, new = _old_and_new(client, topic, relevant)
+        except (ClientError, ValueError) as error:
+            return _unknown(topic, error)
+        effects = [Shortening(text) for text in _uncounted_effects(topic, old, new)]
+        if new.age_ms < old.age_ms or new.partition_bytes < old.partition_bytes:
+            try:
+                effects.append(_beyond_limits(client, topic, old, new))
+            except ClientError as error:
+                effects.append(_unknown(topic, error))
+    if len(effects) > 1:
+        return Shortening(" ".join(effect.text for effect in effects))
+    return effects[0] if effects else None
 
 
-def _estimate(client: Client, topic: str, changes: Mapping[str, str | None]) -> Shortening | None:
+def _unknown(topic: str, error: Exception) -> Shortening:
+    return Shortening(f"This may delete records of topic {shown(topic)} for good. How many is not known: {error}")
+
+
+def _old_and_new(client: Client, topic: str, changes: Mapping[str, str | None]) -> tuple[_Retention, _Retention]:
     entries = describe_configs(client, TOPIC, [topic], keys=(*BROKER_DEFAULTS, TIERED))[topic]
     present = {entry.name: entry.value for entry in entries if entry.value is not None}
     changed = {name: _inherited(client, name) if value is None else value for name, value in changes.items()}
-    try:
-        old = _Retention.of(present)
-        new = _Retention.of(present | changed)
-    except ValueError:
-        return None
-    compaction = ""
+    return _Retention.of(present), _Retention.of(present | changed)
+
+
+def _uncounted_effects(topic: str, old: _Retention, new: _Retention) -> Iterator[str]:
+    """Yield a sentence for each deletion that has another cause than the limits of age and size."""
+    if old.is_tiered and not new.is_tiered:
+        yield f"This deletes the records of topic {shown(topic)} that are only in remote storage, for good."
     if new.compacts and not old.compacts:
-        compaction = f"Compaction will delete all but the last record of each key in topic {shown(topic)}, for good."
-    if new.age_ms >= old.age_ms and new.partition_bytes >= old.partition_bytes:
-        return Shortening(compaction) if compaction else None
-    expired = _beyond_limits(client, topic, new, is_tiered=present.get(TIERED) == "true")
-    return Shortening(f"{expired.text} {compaction}") if compaction else expired
+        yield f"Compaction will delete all but the last record of each key in topic {shown(topic)}, for good."
+    elif new.tombstone_age_ms < old.tombstone_age_ms:
+        yield (
+            f"Topic {shown(topic)} will keep tombstones for {_duration(new.tombstone_age_ms)}, so a consumer that is "
+            "further behind may miss the deletion of a key."
+        )
 
 
 def _inherited(client: Client, setting: str) -> str:
     """Return the value that a topic has if it does not set `setting` itself."""
+    if setting == TIERED:
+        return "false"
     broker = str(min(client.nodes(), default=-1))
     entries = describe_configs(client, BROKER, [broker], keys=tuple(BROKER_DEFAULTS[setting]))[broker]
     values = {entry.name: entry.value for entry in entries}
@@ -108,33 +141,40 @@ def _inherited(client: Client, setting: str) -> str:
     raise ClientError(f"the brokers do not report the default of {setting}")
 
 
-def _beyond_limits(client: Client, topic: str, retention: _Retention, is_tiered: bool) -> Shortening:
+def _beyond_limits(client: Client, topic: str, old: _Retention, new: _Retention) -> Shortening:
+    """Count the records that are beyond the new limits of age and size."""
     partitions = [TopicPartition(topic, state.number) for state in client.topics([topic])[topic].partitions]
     starts = offsets_at(client, dict.fromkeys(partitions, EARLIEST))
     ends = offsets_at(client, dict.fromkeys(partitions, LATEST))
-    oldest_kept_ms = time() * 1000 - retention.age_ms
+    oldest_kept_ms = time() * 1000 - new.age_ms
     first_kept = offsets_at(client, dict.fromkeys(partitions, int(oldest_kept_ms))) if oldest_kept_ms > 0 else starts
-    sizes = {} if is_tiered else _sizes(client, partitions)  # Brokers report only what is on their disks.
-    if not sizes and retention.partition_bytes < inf:
-        raise ClientError("the brokers do not report the whole size of the topic")
+    sizes = {} if old.is_tiered else _sizes(client, partitions)  # Brokers report only what is on their disks.
 
     total = expired_records = expired_bytes = 0
     for partition in partitions:
         count = ends[partition] - starts[partition]
         size = sizes.get(partition, 0)
         expired = count if first_kept[partition] < 0 else min(count, first_kept[partition] - starts[partition])
-        if size > retention.partition_bytes:
-            expired = max(expired, round(count * (1 - retention.partition_bytes / size)))
+        if size > new.partition_bytes:
+            expired = max(expired, round(count * (1 - new.partition_bytes / size)))
         total += count
         expired_records += expired
         expired_bytes += size * expired // max(1, count)
 
-    effect = f"None of its {plural(total, 'record')} is beyond that yet."
-    if expired_records:
+    text = f"Topic {shown(topic)} will keep records {_limits_text(new)}."
+    is_counted = True
+    if expired_records and old.compacts:  # Compaction leaves offsets that have no record.
+        text += f" This deletes what compaction has left of about {plural(expired_records, 'record')}, for good."
+        is_counted = False
+    elif expired_records:
         space = f" ({sized(expired_bytes)})" if sizes else ""
-        effect = f"This deletes about {expired_records:,} of its {plural(total, 'record')}{space}, for good."
-    text = f"Topic {shown(topic)} will keep records {_limits_text(retention)}. {effect}"
-    return Shortening(text, expired_records, expired_bytes if sizes else None)
+        text += f" This deletes about {expired_records:,} of its {plural(total, 'record')}{space}, for good."
+    if not sizes and new.partition_bytes < old.partition_bytes:
+        text += " What the size limit deletes is not known: the brokers do not report the whole size of the topic."
+        is_counted = False
+    elif not expired_records:
+        text += " None of its records is beyond that yet."
+    return Shortening(text, expired_records, expired_bytes if sizes else None) if is_counted else Shortening(text)
 
 
 def _sizes(client: Client, partitions: list[TopicPartition]) -> dict[TopicPartition, int]:
@@ -149,8 +189,12 @@ def _sizes(client: Client, partitions: list[TopicPartition]) -> dict[TopicPartit
 def _limits_text(retention: _Retention) -> str:
     limits = []
     if retention.age_ms < inf:
-        seconds = retention.age_ms / 1000
-        limits.append(f"for {seconds:g} s" if seconds < 60 else f"for {lasting(seconds)}")
+        limits.append(f"for {_duration(retention.age_ms)}")
     if retention.partition_bytes < inf:
         limits.append(f"up to {sized(int(retention.partition_bytes))} in each partition")
     return " and ".join(limits)
+
+
+def _duration(milliseconds: float) -> str:
+    seconds = milliseconds / 1000
+    return f"{seconds:g} s" if seconds < 60 else lasting(seconds)

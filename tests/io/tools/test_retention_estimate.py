@@ -62,7 +62,46 @@ def test_a_shorter_retention_is_reported_before_it_reaches_a_record(admin):
 def test_the_cleanup_policy_decides_whether_the_limits_apply(odradek, admin):
     assert "all but the last record of each key" in odradek.ok("topic", "alter", "t", "-ccleanup.policy=compact").err
     assert odradek.ok("topic", "alter", "t", "-cretention.ms=1h").err == ""
-    assert shortening(admin, "t", {"cleanup.policy": "compact, delete"}).records == 9
+    loss = shortening(admin, "t", {"cleanup.policy": "compact, delete"})
+    assert "what compaction has left of about 9 records" in loss.text
+    assert loss.records is None
+
+
+def test_a_shorter_life_of_tombstones_is_reported_if_the_topic_is_compacted(admin):
+    topic(admin, "keys", cleanup_policy="compact", delete_retention_ms=48 * HOUR_MS)
+
+    assert "tombstones for 5 s" in shortening(admin, "keys", {"delete.retention.ms": "5000"}).text
+    assert "tombstones" in shortening(admin, "keys", {"delete.retention.ms": None}).text
+    assert shortening(admin, "keys", {"delete.retention.ms": str(49 * HOUR_MS)}) is None
+    assert shortening(admin, "t", {"delete.retention.ms": "5000"}) is None
+
+
+def test_a_limit_that_cannot_be_read_is_not_reported_as_harmless(admin):
+    assert "not known: the value 'soon' of retention.ms" in shortening(admin, "t", {"retention.ms": "soon"}).text
+
+
+@pytest.fixture
+def tiered(monkeypatch):
+    """A client of a cluster whose tiered topic `t` has a size limit, a record of two hours ago, and a new record."""
+    cluster = LabCluster(1, remote_storage_url="file:///bucket")
+    client = connect(monkeypatch, cluster)
+    records = [record(b"value", ms=wall_ms(cluster) - hours * HOUR_MS) for hours in (2, 0)]
+    topic(client, "t", records, remote_storage_enable="true", retention_bytes=2**30)
+    return client
+
+
+def test_switching_tiering_off_is_reported(tiered):
+    for value in ("false", "FALSE", None):
+        assert "only in remote storage" in shortening(tiered, "t", {"remote.storage.enable": value}).text
+    assert shortening(tiered, "t", {"remote.storage.enable": "TRUE"}) is None
+
+
+def test_a_tiered_topic_is_estimated_by_age_although_its_size_is_unknown(tiered):
+    assert shortening(tiered, "t", {"retention.ms": str(HOUR_MS)}).records == 1
+
+    loss = shortening(tiered, "t", {"retention.ms": str(HOUR_MS), "retention.bytes": "1"})
+    assert "about 1 of its 2 records, for good. What the size limit deletes is not known" in loss.text
+    assert loss.records is None
 
 
 def test_a_partition_without_a_leader_leaves_the_number_open_and_does_not_prevent_the_change(odradek, monkeypatch):
@@ -71,4 +110,7 @@ def test_a_partition_without_a_leader_leaves_the_number_open_and_does_not_preven
     cluster.kill(2)
     cluster.run(15_000)
 
-    assert "How many is not known" in odradek.ok("topic", "alter", "t", "-cretention.ms=1h").err
+    warning = odradek.ok("topic", "alter", "t", "-cretention.ms=1h", "-ccleanup.policy=compact,delete").err
+
+    assert "How many is not known" in warning
+    assert "Compaction will delete" in warning
