@@ -11,6 +11,8 @@ from odradek.sim.testing.virtual.escapes import trusted
 from odradek.sim.testing.virtual.programs import PYTHON
 from odradek.sim.testing.virtual.threads import SimulatedProcess
 
+HOME_ALIAS: Final = "/world.home"
+"""The path at which a traced program finds the directory of the run (calls/paths.py)."""
 PYTHON_VARIABLES: Final = {"PYTHONUNBUFFERED": "1", "PYTHONDONTWRITEBYTECODE": "1"}
 """Output appears in the timeline when it is printed, and no run leaves compiled files that would change the next."""
 JAVA_OPTIONS: Final = "-XX:-UsePerfData -XX:TieredStopAtLevel=1"
@@ -23,6 +25,12 @@ class Command(NamedTuple):
     words: list[str]
     environment: dict[str, str]
     directory: str
+
+    def with_alias_for(self, home: str) -> "Command":
+        """Return the command with `HOME_ALIAS` in place of the run's directory in its arguments and variables."""
+        program, *arguments = self.words
+        environment = {name: value.replace(home, HOME_ALIAS) for name, value in self.environment.items()}
+        return Command([program, *(word.replace(home, HOME_ALIAS) for word in arguments)], environment, self.directory)
 
 
 def command_for(process: SimulatedProcess, words: list[str], launch: Launch) -> Command:

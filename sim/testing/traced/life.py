@@ -69,6 +69,8 @@ class TracedLife:
         self.simulated = process
         """The owner of the life's sockets in the simulated network."""
         self.name = process.name
+        self.home = os.fsencode(os.path.realpath(process.home))
+        """The directory of the run."""
         self.network = network
         self.world = network.net.world
         self.interfaces = interfaces_of(network.ip_address(process.machine))
@@ -104,8 +106,9 @@ class TracedLife:
         ptrace.libc.prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)  # So a kill can wait for grandchildren too.
         try:
             self.channels = Channels(self)
-            environment = self.network.authority.with_variables(command.environment)
-            self.tree = ProcessTree(command.words, environment, command.directory, installed.FILTER)
+            command = command._replace(environment=self.network.authority.with_variables(command.environment))
+            words, environment, _ = command.with_alias_for(self.simulated.home)
+            self.tree = ProcessTree(words, environment, command.directory, installed.FILTER)
         except OSError as error:
             self.network.escapes.record(f"{self.name} could not be started: {error}")
             return
@@ -289,7 +292,7 @@ class TracedLife:
             name = thread.call_name = NAMES.get(thread.registers[CALL_NUMBER], "")
             if self._log is not None:
                 arguments = " ".join(f"{thread.registers[index]:x}" for index in x86_64.ARGUMENTS[:3])
-                posix.write(self._log, f"{thread.clock[NOW]} {thread.id} {name} {arguments}\n".encode())
+                self.log(thread, f"{name} {arguments}")
             handler = HANDLERS.get(name)
             if handler is None:
                 thread.set_result(unsupported(thread) if name else -ENOSYS)
@@ -304,6 +307,10 @@ class TracedLife:
                 thread.call("getuid")  # The kernel cannot repeat a call that was skipped.
             if result is not None:
                 thread.set_result(result)
+
+    def log(self, thread: Thread, text: str) -> None:
+        if self._log is not None:
+            posix.write(self._log, os.fsencode(f"{thread.clock[NOW]} {thread.id} {text}\n"))
 
     def _signal_to_deliver(self, thread: Thread, number: int) -> int:
         """Handle the stop before a thread receives a signal. Returns the signal, or 0 if the thread must not get it."""

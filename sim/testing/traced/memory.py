@@ -10,7 +10,7 @@ from odradek.sim.testing.traced import building
 from odradek.sim.testing.traced.x86_64 import C_DEFINITIONS, CLOCK_OFFSET, PAGE_BYTES, SHARED_ADDRESS
 
 SCRATCH_OFFSET: Final = CLOCK_OFFSET + PAGE_BYTES
-SHARED_BYTES: Final = SCRATCH_OFFSET + 2 * PAGE_BYTES
+SHARED_BYTES: Final = SCRATCH_OFFSET + 4 * PAGE_BYTES
 NOW: Final = 0
 """The index in `SharedMemory.clock` of the monotonic time in nanoseconds."""
 WALL_OFFSET: Final = 1

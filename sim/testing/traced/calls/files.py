@@ -14,6 +14,7 @@ from typing import Final
 
 from odradek.core.types import MS
 from odradek.sim.testing.traced.calls.machine import HIDDEN_FILES, machine_file
+from odradek.sim.testing.traced.calls.paths import AT_FDCWD, path_at, real_path
 from odradek.sim.testing.traced.calls.table import Outcome, Word, handles
 from odradek.sim.testing.traced.channels import Socket
 from odradek.sim.testing.traced.interfaces import IFREQ, IOCTLS, SIOCGIFADDR, SIOCGIFCONF
@@ -23,12 +24,7 @@ from odradek.sim.testing.traced.threads import ERESTARTSYS, Kind, Thread, Waitin
 from odradek.sim.testing.virtual.files import SHARED_FILE_ADVICE
 from odradek.sim.testing.virtual.threads import scheduler
 
-AT_FDCWD: Final = -100
-PATH_BYTES_MAX: Final = 4096
 STANDARD_OUTPUTS: Final = re.compile(rb"/dev/std(out|err)|/(dev|proc/self)/fd/[12]")
-SEMAPHORES: Final = b"/dev/shm/sem."
-"""How the files of named semaphores begin. Each life has its own, in the directory of the run. Runs of one seed draw
-the same names, and a kill would leave the files behind."""
 LOCKS_WITHOUT_WAITING: Final = {7: 6, 38: 37}
 """F_SETLK for F_SETLKW, and F_OFD_SETLK for F_OFD_SETLKW."""
 LOCK_RETRY_NS: Final = 10 * MS
@@ -43,53 +39,27 @@ def open_file(thread: Thread, address: Word, flags: int, mode: int) -> Outcome:
 @handles("openat")
 def openat(thread: Thread, directory: int, address: Word, flags: int, mode: int) -> Outcome:
     thread.count_file_call()
-    path = _path_at(thread, address)
-    is_read_only = flags & os.O_ACCMODE == os.O_RDONLY
-    start = f"/proc/{thread.tid}/cwd" if directory == AT_FDCWD else f"/proc/{thread.tid}/fd/{directory}"
-    absolute = os.path.join(start, os.fsdecode(path))
-    if is_read_only and (bundle := thread.life.network.authority.substitute(absolute)):
-        return thread.call("openat", directory, os.fsencode(bundle), flags, mode)
-    if not path.startswith((b"/proc/", b"/sys/", b"/etc/", b"/dev/")):
-        if not flags & (os.O_NONBLOCK | os.O_RDWR | os.O_PATH) and (inode := _inode_of_named_pipe(absolute)):
-            return _open_named_pipe(thread, inode, directory, address, flags)
-        if not is_read_only:
-            _warn_of_shared_file(thread, absolute)
-        return None
+    path = path_at(thread, address)
+    thread.life.log(thread, os.fsdecode(path))
     if (text := machine_file(thread, path)) is not None:
         descriptor = thread.call("memfd_create", b"machine", os.MFD_CLOEXEC)
         thread.call("pwrite64", descriptor, text.encode(), len(text.encode()), 0)
         return descriptor
-    if path.startswith(SEMAPHORES):
-        return thread.call("openat", directory, _own_semaphore(thread, path), flags, mode)
     if HIDDEN_FILES.match(path):
         return -ENOENT
     if STANDARD_OUTPUTS.fullmatch(path):  # All services share one file for their output.
         return thread.call("openat", directory, address, flags & ~os.O_TRUNC | os.O_APPEND, mode)
-    if path.startswith(b"/proc/"):
-        real_ids = {b"%d" % other.id: b"%d" % other.tid for other in thread.life.threads.values()}
-        real_path = b"/".join(real_ids.get(part, part) for part in path.split(b"/"))
-        return thread.call("openat", directory, real_path, flags, mode)
-    return None
-
-
-def _path_at(thread: Thread, address: int) -> bytes:
-    return thread.memory.read(address, PATH_BYTES_MAX).partition(b"\0")[0]
-
-
-def _own_semaphore(thread: Thread, path: bytes) -> bytes:
-    return os.fsencode(f"{thread.life.simulated.home}/.{thread.life.name}.") + os.path.basename(path)
-
-
-@handles("link", "unlink")
-def link_or_unlink(thread: Thread, address: Word, new_address: Word) -> Outcome:
-    thread.count_file_call()
-    if not (path := _path_at(thread, address)).startswith(SEMAPHORES):
-        return None
-    own = _own_semaphore(thread, path)
-    if thread.call_name == "unlink":
-        return thread.call("unlink", own)
-    both = thread.tree.shared.scratch(own + b"\0" + _own_semaphore(thread, _path_at(thread, new_address)))
-    return thread.call("link", both, both + len(own) + 1)
+    real = real_path(thread, path)
+    if not path.startswith((b"/proc/", b"/dev/")):
+        start = f"/proc/{thread.tid}/cwd" if directory == AT_FDCWD else f"/proc/{thread.tid}/fd/{directory}"
+        absolute = os.path.join(start, os.fsdecode(real))
+        if not flags & (os.O_NONBLOCK | os.O_RDWR | os.O_PATH) and (inode := _inode_of_named_pipe(absolute)):
+            return _open_named_pipe(thread, inode, directory, real, flags)
+        if flags & os.O_ACCMODE != os.O_RDONLY:
+            _warn_of_shared_file(thread, absolute)
+        elif authorities := thread.life.network.authority.substitute(absolute):
+            real = os.fsencode(authorities)
+    return None if real == path else thread.call("openat", directory, real, flags, mode)
 
 
 def _inode_of_named_pipe(path: str) -> int | None:
@@ -100,9 +70,9 @@ def _inode_of_named_pipe(path: str) -> int | None:
     return status.st_ino if stat.S_ISFIFO(status.st_mode) else None
 
 
-def _open_named_pipe(thread: Thread, inode: int, directory: int, address: int, flags: int) -> Waiting:
+def _open_named_pipe(thread: Thread, inode: int, directory: int, path: bytes, flags: int) -> Waiting:
     """A writer waits until the pipe has a reader. A reader goes on at once, and waits for a writer when it reads."""
-    while (descriptor := thread.call("openat", directory, address, flags | os.O_NONBLOCK)) == -ENXIO:
+    while (descriptor := thread.call("openat", directory, path, flags | os.O_NONBLOCK)) == -ENXIO:
         if thread.is_interrupted():
             return -ERESTARTSYS
         yield thread.clock[NOW] + LOCK_RETRY_NS, (inode,)
@@ -113,7 +83,7 @@ def _open_named_pipe(thread: Thread, inode: int, directory: int, address: int, f
 
 def _warn_of_shared_file(thread: Thread, path: str) -> None:
     name = os.path.realpath(path)
-    if not name.startswith(os.path.realpath(thread.life.simulated.home)):
+    if not name.startswith(os.fsdecode(thread.life.home)):
         thread.life.network.escapes.warn_once(f"writes the file {name}", SHARED_FILE_ADVICE, str(thread))
 
 

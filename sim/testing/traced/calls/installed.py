@@ -8,6 +8,7 @@ from odradek.sim.testing.traced.calls import (  # noqa: F401 - importing them re
     files,
     futexes,
     machine,
+    paths,
     polling,
     processes,
     sockets,
@@ -18,16 +19,13 @@ from odradek.sim.testing.traced.calls.table import CONDITIONS, handles
 
 HARMLESS: Final = """
     mmap munmap mprotect mremap madvise msync mincore mlock mlock2 munlock membarrier pkey_alloc pkey_free pkey_mprotect
-    rt_sigaction rt_sigprocmask rt_sigpending rt_sigreturn sigaltstack execve execveat exit_group arch_prctl
-    stat fstat lstat newfstatat statx statfs fstatfs access faccessat faccessat2 readlink readlinkat getdents getdents64
-    getcwd chdir fchdir lseek pread64 pwrite64 preadv pwritev ftruncate truncate fallocate fadvise64 readahead creat
-    mkdir mkdirat rmdir unlinkat rename renameat renameat2 linkat symlink symlinkat mknod mknodat umask
-    chmod fchmod fchmodat chown fchown lchown fchownat utime utimes futimesat utimensat copy_file_range
-    getxattr lgetxattr fgetxattr setxattr lsetxattr fsetxattr listxattr llistxattr flistxattr removexattr lremovexattr
-    fremovexattr dup pipe pipe2 socketpair eventfd eventfd2 signalfd signalfd4 epoll_create epoll_create1 memfd_create
-    inotify_init inotify_init1 set_robust_list get_robust_list getuid geteuid getgid getegid getgroups getresuid
-    getresgid setuid setgid setreuid setregid setresuid setresgid setfsuid setfsgid setgroups capget capset getrlimit
-    setrlimit sched_get_priority_min sched_get_priority_max shmat shmdt shmctl personality
+    rt_sigaction rt_sigprocmask rt_sigpending rt_sigreturn sigaltstack execveat exit_group arch_prctl fstat fstatfs
+    getdents getdents64 fchdir lseek pread64 pwrite64 preadv pwritev ftruncate fallocate fadvise64 readahead umask
+    fchmod fchown copy_file_range fgetxattr fsetxattr flistxattr fremovexattr dup pipe pipe2 socketpair eventfd eventfd2
+    signalfd signalfd4 epoll_create epoll_create1 memfd_create inotify_init inotify_init1 set_robust_list
+    get_robust_list getuid geteuid getgid getegid getgroups getresuid getresgid setuid setgid setreuid setregid
+    setresuid setresgid setfsuid setfsgid setgroups capget capset getrlimit setrlimit sched_get_priority_min
+    sched_get_priority_max shmat shmdt shmctl personality
 """
 """The calls that the kernel performs without a stop, because they neither wait nor wake a thread."""
 

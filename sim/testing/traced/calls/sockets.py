@@ -7,12 +7,15 @@ real, and connect only within their life.
 import _socket
 import errno
 import os
+import posix
 import struct
 from _socket import AF_INET, AF_INET6, AF_UNIX, SOCK_DGRAM, SOCK_STREAM, SOL_SOCKET
+from functools import cache
 from select import POLLIN
 from typing import Final
 
 from odradek.core.types import MS
+from odradek.sim.testing.traced.calls.paths import ALIAS, with_folder_replaced
 from odradek.sim.testing.traced.calls.polling import until_ready
 from odradek.sim.testing.traced.calls.table import MayWait, Outcome, Word, handles
 from odradek.sim.testing.traced.channels import NETLINK, Channel, Socket, Stream
@@ -76,11 +79,27 @@ def _socket_of(thread: Thread, descriptor: int) -> Socket | None:
     return channel if isinstance(channel, Socket) else None
 
 
-def _unix_address(thread: Thread, address: int, length: int) -> bytes:
+def _unix_name(thread: Thread, address: int, length: int) -> bytes:
+    """Return the abstract name or the real path in the address of a Unix socket."""
     name = thread.memory.read(address, min(length, UNIX_ADDRESS_BYTES_MAX))[2:]
     if name.startswith(b"\0"):
         return name
-    return os.path.realpath(os.path.join(b"/proc/%d/cwd" % thread.tid, name.partition(b"\0")[0]))
+    return with_folder_replaced(name.partition(b"\0")[0], ALIAS, _short_path(thread.life.home))
+
+
+@cache
+def _short_path(folder: bytes) -> bytes:
+    """Return a path of a folder that is short enough for a Unix socket, however long the user's TMPDIR is."""
+    return b"/proc/%d/fd/%d" % (posix.getpid(), posix.open(folder, os.O_PATH))
+
+
+def _canonical(thread: Thread, name: bytes) -> bytes:
+    return name if name.startswith(b"\0") else os.path.realpath(os.path.join(b"/proc/%d/cwd" % thread.tid, name))
+
+
+def _call_with_name(thread: Thread, descriptor: int, name: bytes) -> int:
+    address = struct.pack("H", AF_UNIX) + name
+    return thread.call(thread.call_name, descriptor, address, len(address))
 
 
 @handles("socket")
@@ -101,7 +120,7 @@ def create(thread: Thread, family: int, flags: int, protocol: int) -> Outcome:
 def connect(thread: Thread, descriptor: int, address: Word, length: int) -> MayWait:
     socket = _socket_of(thread, descriptor)
     if socket is None:
-        return _connect_unix(thread, _unix_address(thread, address, length))
+        return _connect_unix(thread, descriptor, _unix_name(thread, address, length))
     remote = read_address(thread, address)
     if not isinstance(socket, Stream):
         socket.remote = remote
@@ -119,11 +138,11 @@ def connect(thread: Thread, descriptor: int, address: Word, length: int) -> MayW
     return result if result < 0 else -socket.error
 
 
-def _connect_unix(thread: Thread, name: bytes) -> int | None:
+def _connect_unix(thread: Thread, descriptor: int, name: bytes) -> int:
     life = thread.life
-    if name in life.unix_addresses:
+    if _canonical(thread, name) in life.unix_addresses:
         life.file_changed(LOCAL_FILES)
-        return None
+        return _call_with_name(thread, descriptor, name)
     if not any(part in name for part in SYSTEM_SOCKETS):
         what = f"a service connected to the Unix socket {os.fsdecode(name)!r}, which is not its own, and was refused"
         life.network.escapes.warnings[f"{what}. Let it use a host and a port"] = None
@@ -134,8 +153,9 @@ def _connect_unix(thread: Thread, name: bytes) -> int | None:
 def bind(thread: Thread, descriptor: int, address: Word, length: int) -> Outcome:
     socket = _socket_of(thread, descriptor)
     if socket is None:
-        if (result := thread.call("bind")) == 0:
-            thread.life.unix_addresses.add(_unix_address(thread, address, length))
+        name = _unix_name(thread, address, length)
+        if (result := _call_with_name(thread, descriptor, name)) == 0:
+            thread.life.unix_addresses.add(_canonical(thread, name))
         return result
     if local := read_address(thread, address):
         is_exclusive = isinstance(socket, Stream) and (SOL_SOCKET, _socket.SO_REUSEPORT) not in socket.options

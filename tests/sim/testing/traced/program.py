@@ -177,6 +177,14 @@ def shell_scripts_work():
 
 
 @case
+def the_directory_of_the_run_has_a_fixed_name():
+    assert os.getcwd() == os.environ["TMPDIR"] == os.path.realpath("/proc/self/cwd") == "/world.home"
+    script = "cd /; D=$TMPDIR/a/b; mkdir -p $D; cp /bin/sh $D/x; mv $D/x $D/y; ln -s $D/y $D/sh; $D/sh -c 'echo ran'"
+    assert shell(f"{script}; realpath $D/sh; rm -r $TMPDIR/a") == "ran\n/world.home/a/b/y\n"
+    assert not os.path.exists("a")
+
+
+@case
 def a_named_pipe_waits_for_its_other_end():
     with takes(0.6):
         assert shell("mkfifo pipe; (sleep 0.3; echo late > pipe) & cat pipe") == "late\n"
@@ -280,7 +288,10 @@ def asyncio_serves_on_both_families_and_on_a_path():
             writer.write(b"hello")
             writer.close()
 
-        async with await asyncio.start_server(greet, None, 8000), await asyncio.start_unix_server(greet, "own"):
+        async with (
+            await asyncio.start_server(greet, None, 8000),
+            await asyncio.start_unix_server(greet, "/world.home/own"),
+        ):
             assert error_of(socket.create_server, ("", 8000)) == errno.EADDRINUSE
             for opening in (asyncio.open_connection("program", 8000), asyncio.open_unix_connection("own")):
                 reader, writer = await opening
