@@ -1,7 +1,8 @@
 """This module makes the certificates of the test authority, which vouches for every server of a run.
 
 Invariant: on simulated time the certificates are the same in every run, to the byte. Their keys are therefore no
-secret, which does no harm because a simulated service reaches no real network. In real time the keys are new.
+secret, which does no harm because a simulated service reaches no real network. Each command with `--real` generates
+keys of its own.
 """
 
 import datetime
@@ -19,7 +20,8 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 AUTHORITY_NAME: Final = "Odradek test authority"
 AUTHORITY_PRIMES: Final = ((12 << 1020) + 1037, (15 << 1020) + 1627)
 SERVER_PRIMES: Final = ((13 << 1020) + 1125, (14 << 1020) + 309)
-"""The factors of the two fixed keys. RSA is used because every client has it, and its signatures have one length."""
+"""The factors of the two fixed keys: each is the first prime after a round number of 1,024 bits. RSA is used because
+every client has it, and its signatures have one length."""
 EXPONENT: Final = 65537
 
 # The tags of ASN.1, and the object identifiers that a trust store needs, in their DER encoding.
@@ -80,7 +82,8 @@ def issuer(is_simulated: bool) -> Issuer:
 
 
 def holds_authorities(pem: bytes) -> bool:
-    """Return whether a file lists certificates to trust, and is not a key or the chain of a client."""
+    """Return whether a file may list certificates to trust: it has no key, and begins with an authority or a
+    self-signed certificate."""
     with suppress(ValueError, x509.ExtensionNotFound, x509.InvalidVersion):
         first = x509.load_pem_x509_certificate(pem)
         return b"PRIVATE KEY" not in pem and (
@@ -107,9 +110,10 @@ def _general_name(host: str) -> x509.GeneralName:
 
 
 def _der(tag: int, content: bytes) -> bytes:
-    size = len(content).to_bytes((len(content).bit_length() + 7) // 8)
+    size = len(content).to_bytes((len(content).bit_length() + 7) // 8 or 1)
     return bytes([tag] if len(content) < 0x80 else [tag, 0x80 + len(size)]) + size + content
 
 
 def _typed(identifier: bytes, content: bytes) -> bytes:
+    """Wrap bytes together with the identifier of their type, as a ContentInfo and a CertBag do."""
     return _der(SEQUENCE, identifier + _der(EXPLICIT, _der(OCTETS, content)))
