@@ -4,6 +4,10 @@ Adjacent records that are alike share one span, so the cost depends on the numbe
 operation splits the spans at the ends of its range, changes those in between, and joins equal neighbours again. Only
 offsets are handled here; the log and the share coordinator are the business of `SharePartition`.
 
+The base class, `SpanTable`, has the spans, their lists by state (such as `ready_spans`: available and not paused), and
+the numbers of records by state (`sizes`). A span's `count` is its delivery count, its `due` is the end of its lock or
+pause, and its `batch` is the range of records that were first acquired together, which need not be a batch of the log.
+
 With `share.retry.backoff.ms`, a released record is *paused*: it is available, but is not acquired until its pause has
 ended. Pauses are not stored, just like locks.
 
@@ -52,7 +56,7 @@ class FlightPick(NamedTuple):
     first: Offset
     after: Offset
     may_extend: bool
-    """Whether the range may grow to the end of its last batch."""
+    """Whether the range may grow to the end of the log's record batch in which it ends."""
 
 
 class Flight(SpanTable):
@@ -73,7 +77,8 @@ class Flight(SpanTable):
         return self.sizes[AVAILABLE] + self.sizes[ACQUIRED] + self.sizes[ARCHIVING]
 
     def load(self, ranges: Iterable[StateRange]) -> list[FlightSpan]:
-        """Add the next stored ranges. Returns the new spans that wait for a retry."""
+        """Add the next stored ranges. Returns the new spans that wait for a retry. Each of those has a `batch` of
+        its own, so none of them is merged away."""
         known = len(self.spans)
         retries = []
         for first, after, state, count in ranges:
@@ -88,11 +93,12 @@ class Flight(SpanTable):
     # Acquiring ---------------------------------------------------------------------------------------------------
 
     def pick(self, max_records: int, fresh_max: int, end: Offset, limit: int) -> FlightPick | None:
-        """Select the range with the lowest `max_records` available records below the offset `end`. At most `fresh_max`
-        of them may be records that were never delivered. Returns None if there are none.
+        """Select the range with the lowest `max_records` available records below `end`, the offset up to which the log
+        may be read. At most `fresh_max` of them may lie beyond the window (`self.end`). Returns None if there are none.
 
         Records that have used half of their `limit` of deliveries are selected in ever smaller portions, and alone for
         their last delivery. So one record that crashes its consumers does not use up the deliveries of its neighbours.
+        The first two deliveries are never divided, so this does not apply with a limit of 2.
         """
         first = after = -1
         for span in self.ready_spans:
@@ -156,14 +162,15 @@ class Flight(SpanTable):
         return before - self.sizes[AVAILABLE]
 
     def slice_end(self, after: Offset) -> Offset:
-        """Return `after`, or a lower offset if more available spans lie before it than are changed at a time."""
+        """Return `after`, lowered so that at most `SLICE_SPANS` ready spans, and as many paused, lie before it."""
         available = (self.ready_spans, self.paused_spans)
         return min([after, *[spans[SLICE_SPANS].first for spans in available if len(spans) > SLICE_SPANS]])
 
     # Ending a delivery -------------------------------------------------------------------------------------------
 
     def check(self, member: str, batches: Sequence[Any]) -> list[AckRun]:
-        """Validate acknowledgement batches, which must ascend, and return them as runs of equal type.
+        """Return acknowledgement batches as runs of equal type. The handler of the request has already checked their
+        order, and the number and values of their types.
 
         Raises `Refused` unless the member holds every record. Kafka differs: it reports success for records before the
         start offset, whatever became of them.
@@ -231,7 +238,7 @@ class Flight(SpanTable):
         """Apply new settings to the next spans from `review_from` on. Returns whether there is something to store.
 
         Available records whose delivery count has reached the limit are archived, after a dead letter if the group has
-        a topic for those. No pause lasts longer than one that begins now.
+        a topic for those. A running pause is shortened to the new backoff, counted from now.
         """
         if self.review_from is None:
             return False

@@ -148,10 +148,19 @@ def value_from_kio(value: Any, nested: Any, kind: str, version: int) -> Any:
     return value.bytes if kind == "uuid" else value
 
 
+def clear_own_fields(ours: Any) -> None:
+    """Give their defaults to the fields that Kafka does not have, also in the entries of lists."""
+    for field in shape(ours).fields:
+        if is_own(field):
+            setattr(ours, field.name, getattr(type(ours)(), field.name))
+        elif field.kind == "array" and isinstance(field.of, type):
+            for entry in getattr(ours, field.name) or ():
+                clear_own_fields(entry)
+
+
 def agree(cls: type, version: int, ours: Any) -> None:
     """Both write the same bytes, and both read them back as what was written."""
-    for field in filter(is_own, shape(cls).fields):
-        setattr(ours, field.name, getattr(cls(), field.name))
+    clear_own_fields(ours)
     theirs = kio_class(cls, version)
     entity = to_kio(ours, theirs, version)
     written = io.BytesIO()

@@ -4,6 +4,7 @@ import attrs
 import pytest
 
 from odradek.core import effects as ef
+from odradek.core.base.notes import EMPTIED_BY_RETENTION
 from odradek.core.features.tiering import names
 from odradek.core.features.tiering.feature import TIERING
 from odradek.core.requests.offsets import LATEST_TIERED
@@ -64,8 +65,10 @@ def test_both_tiers_expire_at_the_same_millisecond_and_a_huge_retention_keeps_al
     alter(client, TOPIC, "t", retention_ms=str(age))
     lab.sleep(CHECK_MS)
     assert (log.earliest, log.start) == (0, 10)
+    assert not lab.noted(EMPTIED_BY_RETENTION)
     lab.sleep(CHECK_MS)
     assert log.earliest == log.start == 12
+    assert lab.noted(EMPTIED_BY_RETENTION)
     lab.sleep(GARBAGE_MS)
     assert not stored(lab)
 
