@@ -157,6 +157,13 @@ class Stream(Socket):
         self.remote = remote
         self.simulated.connect_ex(remote)
 
+    def claim_port(self) -> None:
+        """Begin to take the connections to the port on which this socket listens, unless another one does. Of several
+        sockets on a port, such as one for IPv4 and one for IPv6, the oldest gets all connections."""
+        if (self.life.simulated.machine, self.local.port) not in self.life.network.net.listeners:
+            self.simulated.bind(self.local)
+            self.simulated.listen()
+
     def update(self) -> None:
         """Let the program's socket show the state of the simulated one."""
         simulated = self.simulated
@@ -244,6 +251,9 @@ class Channels:
                 del self.by_inode[channel.inode]
                 channel.close()
                 self._life.file_changed(channel.inode)
+        for channel in self.by_inode.values():
+            if isinstance(channel, Stream) and channel.is_listening:
+                channel.claim_port()
 
     def _is_in_use(self, channel: Channel) -> bool:
         """Whether a process is known to have a channel. A refused connection has hung up although it is open."""

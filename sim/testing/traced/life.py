@@ -1,7 +1,11 @@
 """A traced life is a tree of real processes whose threads run one at a time, on simulated time.
 
 A thread runs until it makes a system call that would wait. The handler of that call (calls/) yields what it waits for,
-and the seed chooses the next of the ready threads. When none is ready, the world goes on.
+and the seed chooses the next of the ready threads. When none is ready, the world goes on. A *turn* is the time for
+which one thread runs. It also ends after a number of system calls or clock reads, so that no thread starves others.
+
+A thread waits for *keys*: values such as the address of a futex or the inode of a pipe. An *escape* is something that
+cannot be simulated. Recording one fails the run.
 
 Invariant: either the simulator runs or one traced thread does, and no traced thread waits in the real kernel.
 """
@@ -81,7 +85,8 @@ class TracedLife:
         self.simulated_ids: dict[int, int] = {}
         """The simulated id for the real id of each living thread, and of each process that has not been waited for."""
         self.empty_polls: dict[int, tuple[object, Keys]] = {}
-        """By thread id: its latest poll and the keys of the files, if it found nothing and none has changed since."""
+        """By thread id: its latest poll and the keys of the files, if it found nothing and none has changed since.
+        The kernel need not perform the same poll again."""
         self.unix_addresses: set[bytes] = set()
         """The addresses of the Unix sockets that the life has bound."""
         self.has_used_network = False
@@ -105,6 +110,9 @@ class TracedLife:
         watchdog.start()
         ptrace.libc.prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)  # So a kill can wait for grandchildren too.
         try:
+            if folder := command.environment.get(LOG_VARIABLE):
+                os.makedirs(folder, exist_ok=True)
+                self._log = posix.open(f"{folder}/{self.name}.{posix.getpid()}", os.O_WRONLY | os.O_CREAT, 0o644)
             self.channels = Channels(self)
             command = command._replace(environment=self.network.authority.with_variables(command.environment))
             words, environment, _ = command.with_alias_for(self.simulated.home)
@@ -112,9 +120,6 @@ class TracedLife:
         except OSError as error:
             self.network.escapes.record(f"{self.name} could not be started: {error}")
             return
-        if folder := command.environment.get(LOG_VARIABLE):
-            os.makedirs(folder, exist_ok=True)
-            self._log = posix.open(f"{folder}/{self.name}.{posix.getpid()}", os.O_WRONLY | os.O_CREAT, 0o644)
         self.tree.shared.clock[WALL_OFFSET] = WALL_NS - BOOT_NS
         self._first = self.add_thread(self.tree.pid, None, is_process=True).process
         self.simulated.at_exit(self._release)
@@ -132,6 +137,7 @@ class TracedLife:
     # What a scenario does with it --------------------------------------------------------------------------------
 
     def ending(self) -> str | None:
+        """Return None while the life runs, "" after a kill or the exit code 0, and otherwise its error."""
         if not self.simulated.dead:
             return None
         return self.last_output.describe(self._exit_code) if self._exit_code else ""
@@ -146,7 +152,7 @@ class TracedLife:
         self.soon(lambda: self.send_signal(self._first, signal.SIGTERM))
 
     def pause(self, seconds: float) -> None:
-        self.simulated.paused_until = self.world.now + int(seconds * SECOND)
+        self.simulated.paused_until = max(self.simulated.paused_until, self.world.now + int(seconds * SECOND))
 
     # Waking ------------------------------------------------------------------------------------------------------
 
@@ -304,8 +310,8 @@ class TracedLife:
             except BadAddress:
                 result = -EFAULT
             if result == -ERESTARTSYS and thread.is_before_call:
-                thread.call("getuid")  # The kernel cannot repeat a call that was skipped.
-            if result is not None:
+                thread.call("getuid")  # The kernel restarts only a call that it has entered, so any call must be made.
+            if result is not None:  # With None, the kernel performs the call as the program has made it.
                 thread.set_result(result)
 
     def log(self, thread: Thread, text: str) -> None:
@@ -385,11 +391,12 @@ class TracedLife:
 
     def _process_ended(self, process: Process, exit_code: int, reported: Thread | None = None) -> None:
         """Wait until a dying process is gone. `reported` is a thread whose end the kernel has reported already."""
-        process.threads[0].memory.close()
+        memory = process.threads[0].memory
         for thread in list(process.threads):
             if thread is not reported:
                 self.tree.wait(thread.tid)
             self._remove_thread(thread)
+        memory.close()
         if process is self._first:
             self._exit_code = exit_code
         self.files_closed(process)

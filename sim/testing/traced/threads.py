@@ -196,13 +196,17 @@ class Thread(Tracee):
 
     # Waiting -----------------------------------------------------------------------------------------------------
 
+    def duration_at(self, address: int, unit_ns: int = 1) -> int:
+        """Return the nanoseconds in the `timespec` at an address, or with `unit_ns=1000` in the `timeval`."""
+        seconds, fraction = self.memory.unpack("2q", address)
+        return int(seconds * SECOND + fraction * unit_ns)
+
     def deadline_at(self, address: int, is_absolute: bool = False, is_wall: bool = False, unit_ns: int = 1) -> int:
-        """Return the deadline for the `timespec` at an address, or with `unit_ns=1000` for the `timeval`."""
+        """Return the deadline on the monotonic clock for the time at an address, which is null for no deadline."""
         if not address:
             return NEVER
-        seconds, fraction = self.memory.unpack("2q", address)
         origin = self.clock[NOW] if not is_absolute else -self.clock[WALL_OFFSET] if is_wall else 0
-        return min(NEVER, int(origin + seconds * SECOND + fraction * unit_ns))
+        return min(NEVER, origin + self.duration_at(address, unit_ns))
 
     def with_slack(self, deadline: int) -> int:
         """Return a later deadline for a timer that keeps firing each millisecond while nothing happens, as those of

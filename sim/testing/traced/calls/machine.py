@@ -10,13 +10,15 @@ from typing import Final
 from odradek.sim.testing.traced.calls.table import Word, handles
 from odradek.sim.testing.traced.loading import HEAP_ADDRESS, HEAP_BYTES
 from odradek.sim.testing.traced.memory import NOW
-from odradek.sim.testing.traced.ptrace import libc
-from odradek.sim.testing.traced.threads import Thread
+from odradek.sim.testing.traced.ptrace import libc, read_file
+from odradek.sim.testing.traced.threads import Process, Thread
+from odradek.sim.testing.traced.x86_64 import PAGE_BYTES
 from odradek.sim.testing.virtual.clocks import BOOT_NS, WALL_NS
 from odradek.sim.testing.virtual.threads import SECOND
 
 MEMORY_BYTES: Final = 4 << 30
 FREE_BYTES: Final = 3 << 30
+USED_PAGES: Final = 16_384
 RANDOM_BYTES_MAX: Final = 1 << 25
 NAME_BYTES: Final = 65
 """The size of each field of `utsname`."""
@@ -38,6 +40,7 @@ FIXED_FILES: Final = {
     b"/sys/devices/system/cpu/online": "0\n",
     b"/sys/devices/system/cpu/possible": "0\n",
 }
+PROCESS_STATISTICS: Final = re.compile(rb"/proc/(self|\d+)/stat(m?)")
 HIDDEN_FILES: Final = re.compile(rb"/sys/fs/cgroup|/proc/(self/)?(cgroup|mountinfo|net/)|/dev/tty$")
 
 
@@ -49,7 +52,19 @@ def machine_file(thread: Thread, path: bytes) -> str | None:
         return f"{uuid.UUID(bytes=thread.life.entropy.randbytes(16), version=4)}\n"
     if path == b"/proc/uptime":
         return f"{thread.clock[NOW] / SECOND:.2f} 0.00\n"
+    if match := PROCESS_STATISTICS.fullmatch(path):
+        owner = thread if match[1] == b"self" else thread.life.threads.get(int(match[1]))
+        if owner is not None:
+            return f"{USED_PAGES} {USED_PAGES} 0 0 0 0 0\n" if match[2] else _statistics(owner.process)
     return FIXED_FILES.get(path)
+
+
+def _statistics(process: Process) -> str:
+    """Return /proc/ID/stat, which libraries for metrics read. The numbers of the fields are those of proc(5)."""
+    ids = {4: process.parent.id if process.parent else 1, 5: process.group, 6: process.session}
+    fields = ids | {20: len(process.threads), 23: USED_PAGES * PAGE_BYTES, 24: USED_PAGES}
+    name = read_file(f"/proc/{process.pid}/comm").decode(errors="replace").strip()
+    return f"{process.id} ({name}) S {' '.join(str(fields.get(number, 0)) for number in range(4, 53))}\n"
 
 
 @handles("getrandom")

@@ -1,7 +1,9 @@
 """The calls that create, connect and configure sockets.
 
 IPv4 and IPv6 sockets are channels to the simulated network, in which every host has one IPv4 address. Unix sockets stay
-real, and connect only within their life.
+real, and connect only within their life. A channel is a real descriptor whose readiness the simulator controls.
+
+Each handler returns the result of its call, `-errno`, or None to let the real kernel perform the call (table.py).
 """
 
 import _socket
@@ -29,6 +31,7 @@ LAST_RESPONSE_NS: Final = 100 * MS
 """The time for which a broker or a database can still respond to a client that has shut down its sending."""
 MAPPED_PREFIX: Final = bytes(10) + b"\xff\xff"
 """How an IPv6 socket shows an IPv4 address."""
+REUSE_PORT: Final = (SOL_SOCKET, _socket.SO_REUSEPORT)
 OPTION_BYTES_MAX: Final = 256
 UNIX_ADDRESS_BYTES_MAX: Final = 110
 SYSTEM_SOCKETS: Final = (b"/nscd/", b"/systemd/", b"/dev/log", b"/sss/")
@@ -119,6 +122,8 @@ def create(thread: Thread, family: int, flags: int, protocol: int) -> Outcome:
 @handles("connect")
 def connect(thread: Thread, descriptor: int, address: Word, length: int) -> MayWait:
     socket = _socket_of(thread, descriptor)
+    if socket is None and thread.file(descriptor).kind is not Kind.UNIX_SOCKET:
+        return -errno.ENOTSOCK
     if socket is None:
         return _connect_unix(thread, descriptor, _unix_name(thread, address, length))
     remote = read_address(thread, address)
@@ -135,6 +140,8 @@ def connect(thread: Thread, descriptor: int, address: Word, length: int) -> MayW
     if not thread.is_blocking(descriptor):
         return -errno.EINPROGRESS if is_new else -errno.EALREADY
     result = yield from thread.retry(lambda: socket.is_closed or not socket.is_connecting, (socket.inode,))
+    if socket.is_closed:
+        return -errno.EBADF
     return result if result < 0 else -socket.error
 
 
@@ -158,7 +165,7 @@ def bind(thread: Thread, descriptor: int, address: Word, length: int) -> Outcome
             thread.life.unix_addresses.add(_canonical(thread, name))
         return result
     if local := read_address(thread, address):
-        is_exclusive = isinstance(socket, Stream) and (SOL_SOCKET, _socket.SO_REUSEPORT) not in socket.options
+        is_exclusive = isinstance(socket, Stream) and not any(socket.options.get(REUSE_PORT, b""))
         if is_exclusive and any(other.family == socket.family for other in _listeners(thread, local.port)):
             return -errno.EADDRINUSE
         socket.local = Endpoint(local.host, local.port or socket.local.port)
@@ -172,16 +179,13 @@ def _listeners(thread: Thread, port: int) -> list[Stream]:
 
 @handles("listen")
 def listen(thread: Thread, descriptor: int) -> Outcome:
-    """If several sockets listen on a port, as one for IPv4 and one for IPv6, the first gets all connections."""
     socket = _socket_of(thread, descriptor)
     if socket is None:  # With a short backlog, `connect` could block in the real kernel.
         return thread.call("listen", descriptor, _socket.SOMAXCONN)
     if not isinstance(socket, Stream):
         return -errno.EOPNOTSUPP
-    if not _listeners(thread, socket.local.port):
-        socket.simulated.bind(socket.local)
-        socket.simulated.listen()
     socket.is_listening = True
+    socket.claim_port()
     return 0
 
 
@@ -254,7 +258,7 @@ def setsockopt(thread: Thread, descriptor: int, level: int, option: int, address
         return None
     socket.options[level, option] = thread.memory.read(address, min(length, OPTION_BYTES_MAX))
     if (level, option) == (SOL_SOCKET, _socket.SO_RCVTIMEO):
-        socket.receive_timeout_ns = thread.deadline_at(address, is_absolute=True, unit_ns=1000) or NEVER
+        socket.receive_timeout_ns = thread.duration_at(address, unit_ns=1000) or NEVER
     return 0
 
 
@@ -263,12 +267,12 @@ def getsockopt(thread: Thread, descriptor: int, level: int, option: int, address
     socket = _socket_of(thread, descriptor)
     if socket is None:
         return None
-    facts = {
+    computed = {
         (SOL_SOCKET, _socket.SO_ERROR): socket.error,
         (SOL_SOCKET, _socket.SO_DOMAIN): socket.family,
         (SOL_SOCKET, _socket.SO_ACCEPTCONN): isinstance(socket, Stream) and socket.is_listening,
     }
-    default = struct.pack("i", facts.get((level, option), socket.simulated.getsockopt(level, option)))
+    default = struct.pack("i", computed.get((level, option), socket.simulated.getsockopt(level, option)))
     size = min(thread.memory.unpack("I", length)[0], OPTION_BYTES_MAX)
     thread.memory.write(address, socket.options.get((level, option), default).ljust(size, b"\0")[:size])
     thread.memory.pack("I", length, size)

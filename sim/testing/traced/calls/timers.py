@@ -97,7 +97,7 @@ class Timer:
         """Store the timer's `itimerspec` at the address `old`, and apply that at `new`. Either may be null."""
         parts = [divmod(time_ns // unit_ns, SECOND // unit_ns) for time_ns in (self._interval_ns, self.remaining_ns)]
         if new:
-            interval_ns = thread.deadline_at(new, is_absolute=True, unit_ns=unit_ns)
+            interval_ns = thread.duration_at(new, unit_ns)
             deadline = thread.deadline_at(new + 16, bool(flags & ABSOLUTE), self._is_wall, unit_ns)
             if interval_ns < 0:
                 return -EINVAL

@@ -173,7 +173,7 @@ def any_thread_can_start_a_program_or_end_first():
 def shell_scripts_work():
     with takes(0.6):
         assert shell("sleep 0.3 & wait; timeout 0.3 sleep 9; echo $?; yes | head -n 30000 | wc -l") == "124\n30000\n"
-    return shell("date +%s.%N; echo $$; cat /proc/sys/kernel/random/uuid")
+    return shell("date +%s.%N; echo $$; cat /proc/sys/kernel/random/uuid /proc/$$/stat")
 
 
 @case
@@ -299,6 +299,15 @@ def asyncio_serves_on_both_families_and_on_a_path():
                 writer.close()
 
     asyncio.run(main())
+
+
+@case
+def a_second_listener_takes_over_a_port():
+    first, second = (socket.create_server(("", 8001), reuse_port=True) for _ in range(2))
+    first.close()
+    with second, socket.create_connection(("localhost", 8001)) as client:
+        second.accept()[0].sendall(b"second")
+        assert client.recv(6) == b"second"
 
 
 @case

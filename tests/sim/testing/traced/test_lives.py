@@ -17,6 +17,9 @@ from odradek.sim.testing.observed import CRASH, OUTPUT
 from odradek.sim.testing.traced import watchdog
 from tests.sim.testing.databases.cases import events, outcomes
 
+REAL_ID = "cd -P /proc/self; cd $OLDPWD; basename $OLDPWD"
+"""Prints the id that the real kernel has for the shell."""
+
 
 def shell(world, script):
     return world.spawn(["sh", "-c", script], cwd=world.home)
@@ -47,7 +50,7 @@ async def a_pause_holds_the_children_too(world):
 
 
 async def a_kill_ends_a_daemon_of_the_service(world):
-    service = shell(world, "(setsid sh -c 'read id rest < /proc/self/stat; echo $id > id; exec sleep 99' &); sleep 99")
+    service = shell(world, f"(setsid sh -c '{REAL_ID} > id; exec sleep 99' &); sleep 99")
     await asyncio.sleep(0.1)
     daemon = Path("/proc", Path(world.home, "id").read_text().strip())
     assert daemon.exists()
@@ -158,12 +161,12 @@ def test_no_connection_reaches_a_real_server():
                 server.accept()
 
 
-ENDLESS = """
+ENDLESS = f"""
 import asyncio
 from odradek.sim.testing import simulate
 
 async def scenario(world):
-    world.spawn(["sh", "-c", "(read id rest < /proc/self/stat; echo $id > new; mv new id; while :; do :; done) & wait"])
+    world.spawn(["sh", "-c", "({REAL_ID} > new; mv new id; while :; do :; done) & wait"])
     await asyncio.sleep(9)
 
 if __name__ == "__main__":
