@@ -140,8 +140,7 @@ class Log:
         self.config = config
         self.directory = directory
         self.generation = next(directory.generations)
-        """A number from a counter that all logs share. Each truncation takes a new one, and the completion of a disk
-        effect with an older one is ignored."""
+        """Each truncation takes a new number from a counter of all logs. A completion with an older one is ignored."""
         self.start: Offset = start
         """No earlier record is on this disk. Unless the log is tiered, this is the log start offset."""
         self.tier: Tier | None = None
@@ -168,10 +167,8 @@ class Log:
         self.mirrored: tuple[ErrorCode, str] | None = None
         """The error for `append` while the log is a copy that only its mirror appends to; otherwise None."""
         self.missed_markers_below: Offset = 0
-        """The end of the log when it was last restored from the trash. It got no markers there, so a transaction that
-        began below this offset may lack its marker."""
-        self.checked = Checked()
-        """The offsets that were written or verified so recently that a fetch need not check their CRCs."""
+        """The log's end when it left the trash. A transaction that began earlier may have missed its marker there."""
+        self.checked = Checked()  # What was written or verified so recently that a fetch need not check its CRC.
         self.cleaned = UNCLEANED
         self.cleaning = False
         """A pass of compaction is in flight; retention waits for it."""
