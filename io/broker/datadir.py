@@ -1,7 +1,7 @@
 """This module creates, locks and formats the data directory, and reads the node's identity from its `meta.properties`
 (the marker).
 
-Invariant: nothing is written to a directory that contains other data.
+Invariant: nothing is written to a directory that contains other data, except plain files if the caller allows them.
 """
 
 import contextlib
@@ -22,6 +22,7 @@ from odradek.io.broker.files import LOST_AND_FOUND
 MARKER = "meta.properties"
 LOCK = ".lock"
 FORMAT = "odradek-1"
+EMPTY_ONE = "choose an empty one with --data-dir or log.dirs"
 ANOTHER = "or choose another with --data-dir"
 
 
@@ -29,11 +30,11 @@ class DataDir:
     """A `DataDir` is a data directory that this process has locked, until `release`. `identity` is None until the
     directory is formatted, which happens once."""
 
-    def __init__(self, path: str, node_id: int) -> None:
+    def __init__(self, path: str, node_id: int, *, allows_other_files: bool = False) -> None:
         self.path = path
         self.node_id = node_id
         _make(path)
-        _check_ours(path)
+        _check_ours(path, allows_other_files)
         self.lock = _lock(path)
         try:
             self.identity = read_identity(path, node_id)
@@ -114,9 +115,13 @@ def _undo_failed_sync(path: str) -> None:
         raise Unusable(f"a sync in {path} has failed again ({error}): check or replace the disk") from None
 
 
-def _check_ours(path: str) -> None:
+def _check_ours(path: str, allows_other_files: bool) -> None:
     """Raise `Unusable` unless the directory is empty or has Odradek's marker. Hidden files and a snapshot, which an
-    interrupted formatting may leave, do not count, nor does the lost+found of a new disk."""
+    interrupted formatting may leave, do not count, nor does the lost+found of a new disk.
+
+    With `allows_other_files`, plain files do not count either, as in Kafka: start scripts keep some on the volume. None
+    may be named like a snapshot, which formatting would delete.
+    """
     try:
         names = sorted(name for name in os.listdir(path) if not name.startswith(".") and name != LOST_AND_FOUND)
     except OSError as error:
@@ -124,9 +129,12 @@ def _check_ours(path: str) -> None:
     marker = _marker(path)
     if marker is None and names == _snapshots(path):
         return
+    has_only_files = all(os.path.isfile(os.path.join(path, name)) for name in names)
+    if marker is None and allows_other_files and has_only_files and not _snapshots(path):
+        return
     if marker is None or marker.get("format") != FORMAT:
         reason = "it has the data of another broker" if marker is not None else f"it contains {names[0]!r}"
-        raise Unusable(f"{path} is not a data directory of odradek ({reason}): choose an empty one with --data-dir")
+        raise Unusable(f"{path} is not a data directory of odradek ({reason}): {EMPTY_ONE}")
 
 
 def _snapshots(path: str) -> list[str]:

@@ -52,11 +52,17 @@ def with_environment(properties: Mapping[str, str], environment: Mapping[str, st
 
 def with_jaas_file(properties: Mapping[str, str], environment: Mapping[str, str]) -> dict[str, str]:
     """The properties of a node, with the logins of the JAAS file that KAFKA_OPTS names as defaults, if a listener uses
-    SASL. Raises `ConfigError`."""
+    SASL. As in Kafka, the file may be missing if each listener has logins in its settings. Raises `ConfigError`."""
     protocols = properties.get("listener.security.protocol.map") or "sasl_plaintext:sasl_,sasl_ssl:sasl_"
     used = re.findall(r"[\w-]+", f"{properties.get('listeners')},{properties.get('controller.listener.names')}".lower())
     listeners = [name for name in re.findall(r"([\w-]+)\s*:\s*sasl_", protocols.lower()) if name in used]
-    sections = _jaas_sections(environment) if listeners else {}
+    with_logins = re.findall(r"listener\.name\.([\w-]+)\.[\w-]+\.sasl\.jaas\.config", " ".join(properties).lower())
+    try:
+        sections = _jaas_sections(environment) if listeners else {}
+    except ConfigError:
+        if not set(listeners) <= set(with_logins):
+            raise
+        sections = {}
     logins = {}
     for listener in listeners:
         for module, mechanisms in _modules(sections.get(f"{listener}.KafkaServer") or sections.get("KafkaServer", "")):

@@ -210,7 +210,7 @@ def serve(args: argparse.Namespace, create: Callable[[str, bool], None] | None =
     to_delete = path if args.ephemeral else None
     try:
         try:
-            claim = DataDir(path, config.node_id)
+            claim = DataDir(path, config.node_id, allows_other_files=args.env or args.kafka_lines)
         except Unusable as error:
             raise CannotStart(str(error)) from None
         try:

@@ -60,7 +60,7 @@ def format_as(args: argparse.Namespace) -> int:
     if own is not None:
         identity = identity._replace(directory_id=own.key.directory)
     try:
-        claim = DataDir(config.log_dirs[0], config.node_id)
+        claim = DataDir(config.log_dirs[0], config.node_id, allows_other_files=True)
         try:
             _format(claim, identity, voters, args)
         finally:

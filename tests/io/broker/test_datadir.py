@@ -72,6 +72,15 @@ def test_a_directory_with_something_else_in_it_is_refused_and_left_alone(tmp_pat
     assert os.listdir(tmp_path) == ["thesis.txt"]
 
 
+def test_a_volume_may_have_plain_files_but_no_folders(tmp_path):
+    (tmp_path / "clusterID").write_text("mine")
+    DataDir(str(tmp_path), 1, allows_other_files=True).release()
+    (tmp_path / "orders-0").mkdir()
+
+    with pytest.raises(Unusable, match="not a data directory"):
+        DataDir(str(tmp_path), 1, allows_other_files=True)
+
+
 def test_the_directory_of_another_broker_is_refused(tmp_path):
     (tmp_path / "meta.properties").write_text("version=1\ncluster.id=abc\nnode.id=1\n")
 

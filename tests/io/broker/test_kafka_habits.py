@@ -2,6 +2,8 @@
 
 import argparse
 
+import pytest
+
 from odradek.io.broker import serve
 from odradek.io.broker.environment import ignored_variables
 from odradek.io.broker.first_users import first_users
@@ -35,6 +37,16 @@ def test_the_shims_read_the_jaas_file_of_kafka_opts(monkeypatch, tmp_path):
 
     assert node["listener.name.sasl_plaintext.plain.sasl.jaas.config"] == SERVER
     assert terminal.security(tool)["sasl.jaas.config"] == CLIENT
+
+
+def test_a_missing_jaas_file_matters_only_to_a_listener_without_logins(monkeypatch, tmp_path):
+    monkeypatch.setenv("KAFKA_OPTS", f"-Djava.security.auth.login.config={tmp_path}/missing")
+    options = ["--kafka-lines", "--override=listeners=SASL_PLAINTEXT://127.0.0.1:0"]
+    logins = "listener.name.sasl_plaintext.plain.sasl.jaas.config"
+
+    assert serve.properties_of(serve.options([*options, f"--override={logins}={SERVER}"]))[logins] == SERVER
+    with pytest.raises(serve.CannotStart, match="cannot read"):
+        serve.properties_of(serve.options(options))
 
 
 def test_variables_for_monitoring_java_are_named_as_ignored():
