@@ -50,6 +50,8 @@ jobs:
         with:
           python-version: "3.11"
       - run: pip install build twine kafka-python
+      - id: page
+        run: python .github/package_page.py
       - run: python -P -m build --sdist
       - run: ODRADEK_BUILD=pure pip wheel --no-deps --no-cache-dir --wheel-dir dist dist/*.tar.gz
       - run: twine check --strict dist/*
@@ -74,6 +76,7 @@ jobs:
         with:
           python-version: "3.13"
       - run: pip install cibuildwheel==4.4.0
+      - run: python .github/package_page.py
       - run: cibuildwheel --config-file .github/cibuildwheel.toml --output-dir dist
       - uses: actions/upload-artifact@v4
         with:
@@ -126,6 +129,7 @@ jobs:
           IMAGE: ${{ needs.names.outputs.image }}
         run: |
           sed -i "s|^  repository: odradek$|  repository: $IMAGE|" io/deploy/chart/values.yaml
+          echo "annotations: {odradek/image: '$IMAGE'}" >>io/deploy/chart/Chart.yaml
           helm lint --strict io/deploy/chart
           helm package io/deploy/chart --destination dist
       - uses: actions/upload-artifact@v4

@@ -52,8 +52,9 @@ def _whole_requirement(odradek: "Distribution", extra: str) -> str:
 
 
 def _installed_extras(odradek: "Distribution") -> set[str]:
-    """Return the extras whose packages are all installed."""
+    """Return the extras whose packages are all installed. One that only names other extras does not count."""
     requirements = [match for line in odradek.requires or () if (match := REQUIREMENT_OF_EXTRA.match(line))]
+    requirements = [match for match in requirements if match["package"] != "odradek"]
     incomplete = {match["extra"] for match in requirements if _distribution(match["package"]) is None}
     return {match["extra"] for match in requirements} - incomplete
 

@@ -278,6 +278,7 @@ def _parser() -> Parser:
         metavar="PLACE|json",
         help="where to begin (start), and json for the output; see below",
     )
+    add("--from-beginning", dest="output", action="append_const", const="start", help="the same as -o start")
     add("-n", "--count", "--num", type=int_range(0, EVERYTHING), metavar="N", help="stop after N records in total")
     add("-e", "--exit", action="store_true", help="stop when the end of every partition is reached")
     add("-p", "--partition", type=partitions, action="append", default=[], metavar="N[,N…]", help="only these (all)")

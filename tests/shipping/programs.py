@@ -1,4 +1,4 @@
-"""This module installs Kubernetes' control plane, Helm and the linters from conda-forge, and runs programs."""
+"""This module installs Kubernetes' control plane, Helm, uv and the linters from conda-forge, and runs programs."""
 
 import shutil
 import subprocess
@@ -10,7 +10,7 @@ from tests.support.peers import cached, need
 ROOT = Path(__file__).parents[2]
 CHART = ROOT / "io/deploy/chart"
 PACKAGES = Path(__file__).with_name("programs.txt")
-PROGRAMS = ("actionlint", "etcd", "helm", "kube-apiserver", "kube-controller-manager", "kubectl", "shellcheck")
+PROGRAMS = ("actionlint", "etcd", "helm", "kube-apiserver", "kube-controller-manager", "kubectl", "shellcheck", "uv")
 TIMEOUT_S = 480
 
 

@@ -1,8 +1,11 @@
 """The workflows are linted, and the steps that need no account run here as a runner would run them."""
 
 import os
+import re
 import signal
+import ssl
 import sys
+import tomllib
 
 import pytest
 import yaml
@@ -51,6 +54,21 @@ def test_a_release_needs_the_tag_of_its_version_and_its_chart_names_its_image(so
 
     manifests = output_of(program("helm"), "template", "--set=alerts.enabled=true", *source.glob("dist/*.tgz"))
     assert f"/owner/odradek:{VERSION}" in manifests
+    mirrored = output_of(program("helm"), "template", "--set=global.imageRegistry=mirror", *source.glob("dist/*.tgz"))
+    assert '"mirror/owner/odradek:' in mirrored
+
+
+def test_each_link_of_the_package_page_leads_to_a_file_of_the_released_commit(source):
+    runner = {"GITHUB_SERVER_URL": "https://git.example", "GITHUB_REPOSITORY": "owner/odradek", "GITHUB_SHA": "abc"}
+    runner["PATH"] = f"{os.path.dirname(sys.executable)}:{os.environ['PATH']}"
+
+    run_step(release_step("sdist-and-pure-wheel", "page"), source, runner)
+
+    urls = tomllib.loads((source / "pyproject.toml").read_text("utf-8"))["project"]["urls"]
+    links = [*re.findall(r"\]\(([^)]+)\)", (source / "README.md").read_text("utf-8")), *urls.values()]
+    assert [link for link in links if not link.startswith("http")] == []
+    assert [link for link in links if "/abc/" in link and not (ROOT / re.split("/abc/|#", link)[1]).exists()] == []
+    assert "https://git.example/owner/odradek/raw/abc/docs/console.png" in links
 
 
 def test_the_action_installs_starts_and_exports(source, tmp_path):
@@ -58,9 +76,12 @@ def test_the_action_installs_starts_and_exports(source, tmp_path):
     inputs = {name: details["default"] for name, details in action["inputs"].items()}
     inputs |= {"nodes": "3", "port": "0", "topics": "orders:2:3\nprices:1:1\n", "config": "log.retention.ms=12345678\n"}
     context = {f"inputs.{name}": value for name, value in inputs.items()}
-    context["steps.python.outputs.python-path"] = sys.executable
+    context["steps.uv.outputs.uv-path"] = program("uv")
     step = action["runs"]["steps"][-1]
-    variables = {name: context[expression.strip("${} ")] for name, expression in step["env"].items()}
+    variables = {name: context[text.strip("${} ")] for name, text in step["env"].items() if "${{" in text}
+    variables |= {"PYTHON": sys.executable, "UV_PYTHON_DOWNLOADS": "never", "UV_CACHE_DIR": tmp_path / "cache"}
+    if trusted := ssl.get_default_verify_paths().cafile:  # uv may reach its index through a proxy of this network.
+        variables["SSL_CERT_FILE"] = trusted
 
     outputs = run_step(step, tmp_path, variables | {"GITHUB_ACTION_PATH": source / ACTION, "RUNNER_TEMP": tmp_path})
 
@@ -68,7 +89,7 @@ def test_the_action_installs_starts_and_exports(source, tmp_path):
     try:
         job = assignments(tmp_path / "GITHUB_ENV") | {"PATH": (tmp_path / "GITHUB_PATH").read_text().strip()}
         output_of("odradek", "produce", "orders", input="tea\n", env=job)
-        assert output_of("odradek", "consume", "orders", "-e", env=job) == "tea\n"
+        assert output_of("odradek", "consume", "orders", "--from-beginning", "-e", env=job) == "tea\n"
         assert "12345678" in output_of("odradek", "broker", "describe", "1", env=job)
         listing = ("kafka-topics.sh", "--list", "--bootstrap-server", job["KAFKA_BOOTSTRAP_SERVERS"])
         assert "prices" in output_of(*listing, env=job)

@@ -21,7 +21,7 @@ inputs:
     description: Settings of the brokers, one NAME=VALUE on each line.
     default: ""
   package:
-    description: What pip installs, with the extra `console`. The default is the source that this action is part of.
+    description: The requirement to install, with the extra `console`. The default is the source that this action is part of.
     default: ""
 
 outputs:
@@ -38,16 +38,18 @@ outputs:
 runs:
   using: composite
   steps:
-    - id: python
-      uses: actions/setup-python@v6
+    # uv's Pythons run from any directory and with an old glibc.  Those of setup-python fail in a job's container.
+    - id: uv
+      uses: astral-sh/setup-uv@v7
       with:
-        python-version: "3.13"
-        update-environment: false # The job keeps its own Python.
+        enable-cache: false
+        ignore-empty-workdir: true
     - id: start
       shell: bash
       run: bash "$GITHUB_ACTION_PATH/install.sh"
       env:
-        PYTHON: ${{ steps.python.outputs.python-path }}
+        UV: ${{ steps.uv.outputs.uv-path }}
+        PYTHON: "3.13"
         INPUT_NODES: ${{ inputs.nodes }}
         INPUT_PORT: ${{ inputs.port }}
         INPUT_REGISTRY_PORT: ${{ inputs.registry-port }}

@@ -10,6 +10,7 @@ from odradek.io.base.installer import install_command
 METADATA = """Name: odradek
 Version: 1.2.3
 Requires-Dist: attrs>=23
+Requires-Dist: odradek[console,tiering]; extra == "all"
 Requires-Dist: pytest>=8; extra == "console"
 Requires-Dist: pytest>=8; extra == "tiering"
 Requires-Dist: not-installed<2; extra == "tiering"
