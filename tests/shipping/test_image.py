@@ -1,6 +1,6 @@
 """The image that buildah builds from the Dockerfile, run as process 1 by an unprivileged user."""
 
-import json
+from pathlib import Path
 
 import pytest
 
@@ -8,6 +8,7 @@ from tests.shipping import images
 from tests.shipping.containers import Container, private_network
 from tests.shipping.control_plane import wait_for
 from tests.shipping.programs import output_of
+from tests.support.slices import sliced
 
 BITNAMI = {
     "KAFKA_CFG_NODE_ID": "0",
@@ -37,51 +38,44 @@ def start(tmp_path):
         yield started
 
 
-@pytest.mark.parametrize(
-    ("path", "tools", "options"),
-    [
-        pytest.param("/var/lib/kafka/data", "/opt/kafka/bin", {}, id="defaults"),
-        pytest.param("/var/lib/kafka/data", "/usr/bin", {"user": (54321, 0), "read_only": True}, id="openshift"),
-        pytest.param("/bitnami", "/opt/bitnami/kafka/bin", {"variables": BITNAMI}, id="bitnami"),
-        pytest.param("/bitnami/kafka", "/usr/bin", {"variables": BITNAMI, "user": (1001, 0)}, id="bitnami-user"),
-        pytest.param("/var/lib/kafka/data", "/usr/bin", {"variables": BITNAMI}, id="bitnami-with-apaches-volume"),
-    ],
-)
-def test_records_survive_a_new_container_and_sigterm_exits_with_0(start, tmp_path, path, tools, options):
-    output_of("cp", "-a", f"{images.present().files}{path}", tmp_path / "volume")  # As Docker fills a new volume.
-    first = start(volumes={path: tmp_path / "volume"}, **options)
-    first.execute("odradek", "produce", "orders", stdin="tea\n")
+GITLAB = {"KAFKA_ADVERTISED_LISTENERS": "PLAINTEXT://kafka:9092"}
+APACHE_DATA = "/var/lib/kafka/data"
+CONTAINERS = {
+    "gitlab": (APACHE_DATA, "/opt/kafka/bin", [], {"variables": GITLAB}),
+    "bitnami-user": ("/bitnami/kafka", "/usr/bin", [], {"variables": BITNAMI, "user": (1001, 0)}),
+    "openshift": (APACHE_DATA, "/usr/bin", [], {"user": (54321, 0), "read_only": True}),
+    "bitnami-with-apaches-volume": (APACHE_DATA, "/usr/bin", [], {"variables": BITNAMI}),
+    "bitnami": ("/bitnami", "/opt/bitnami/kafka/bin", ["/run.sh"], {"variables": BITNAMI}),
+    "defaults": (APACHE_DATA, "/opt/kafka/bin", [], {}),
+    "confluent": (APACHE_DATA, "/usr/bin", ["/etc/confluent/docker/run"], {}),
+}
+"""Ways to run the image: the path of the volume, the folder of the tools, the command, and the container's options."""
+
+
+@pytest.mark.parametrize("name", sliced(CONTAINERS, every=2))
+def test_compiled_code_runs_records_survive_a_new_container_and_sigterm_exits_with_0(start, tmp_path, name):
+    path, tools, command, options = CONTAINERS[name]
+    volume = tmp_path / "volume"
+    output_of("cp", "-a", f"{images.present().files}{path}", volume)  # As Docker fills a new volume.
+    (volume / "clusterID").write_text("of a start script")
+    first = start(*command, volumes={path: volume}, **options)
+    first.execute("odradek", "produce", "orders", "-b", "kafka:9092", stdin="tea\n")
+    libraries = first.execute("cat", "/proc/1/maps")
+    assert "/core/records/compiled" in libraries
+    assert ("/prebuilt/" in libraries) == ("ODRADEK_BUILD=full" in images.ARGUMENTS)
     assert int(first.execute("ps", "-o", "uid=", "1")) >= 1000
     assert first.stop() == 0
     assert "ignored" not in first.log()
 
-    second = start(volumes={path: tmp_path / "volume"}, **options)
+    second = start(*command, volumes={path: volume}, **options)
 
     assert second.execute("odradek", "consume", "orders", "-e") == "tea\n"
     assert second.execute(f"{tools}/kafka-topics.sh", "--bootstrap-server", "localhost:9092", "--list") == "orders\n"
+    assert (volume / "clusterID").read_text() == "of a start script"
 
 
-def test_the_variable_for_a_service_of_gitlab_is_enough(start):
-    container = start(variables={"KAFKA_ADVERTISED_LISTENERS": "PLAINTEXT://kafka:9092"})
-
-    container.execute("odradek", "produce", "orders", "-b", "kafka:9092", stdin="tea\n")
-
-    assert container.execute("odradek", "consume", "orders", "-e", "-b", "kafka:9092") == "tea\n"
-
-
-@pytest.mark.parametrize("command", ["/etc/kafka/docker/run", "/etc/confluent/docker/run", "/run.sh"])
-def test_the_command_of_each_other_image_runs_the_compiled_code(start, command):
-    libraries = start(command).execute("cat", "/proc/1/maps")
-
-    assert "/core/records/compiled" in libraries
-    assert ("/prebuilt/" in libraries) == ("ODRADEK_BUILD=full" in images.ARGUMENTS)
-
-
-def test_the_image_has_its_extras(start):
-    packages = json.loads(
-        start().execute("/opt/odradek/bin/pip", "list", "--format=json", "--disable-pip-version-check")
-    )
-    names = {package["name"].lower() for package in packages}
+def test_the_image_has_its_extras():
+    names = {path.name for path in Path(f"{images.present().files}{images.PACKAGE}").parent.iterdir()}
 
     assert {"jinja2", "obstore"} <= names
     assert ({"duckdb", "pyiceberg"} <= names) == ("EXTRAS=all" in images.ARGUMENTS)
