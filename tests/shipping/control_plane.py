@@ -10,13 +10,13 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from tests.shipping.containers import END_WITH_PARENT, Network
-from tests.shipping.programs import output_of, program
+from tests.shipping.programs import CommandFailed, output_of, program
 from tests.support.pki import Authority
 
 SERVER = "https://127.0.0.1:6443"
 ETCD = "http://127.0.0.1:2379"
 CONTROLLERS = "statefulset,deployment,replicaset,job,disruption,serviceaccount,garbagecollector"
-WAIT_S = 240
+WAIT_S = 400
 
 
 class ControlPlane:
@@ -78,10 +78,10 @@ class ControlPlane:
 
 
 def wait_for(condition: Callable[[], object], what: str) -> None:
-    """Poll until the condition holds.  An error of the network or of HTTP counts as false."""
+    """Poll until the condition holds.  An error of the network, of HTTP or of a command counts as false."""
     deadline = time.monotonic() + WAIT_S
     while time.monotonic() < deadline:
-        with suppress(OSError):
+        with suppress(OSError, CommandFailed):
             if condition():
                 return
         time.sleep(0.25)

@@ -2,17 +2,20 @@
 
 It runs the container of each pod, probes it, and reports its status.  So Kubernetes' own controllers decide when a pod
 is replaced.  A claim is a directory that outlives its pod, and the name of a service resolves to the service's pods.
+Names lag, and the files of a secret or a ConfigMap follow their object, in each pod at another moment.
 
 It is stricter than the kubelet: a container that ends by itself with an error is not restarted, but fails the test.
 """
 
 import os
 import re
+import shutil
 import socket
+import time
 import urllib.request
 from base64 import b64decode
 from collections.abc import Mapping
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor, wait
 from http.client import HTTPException
 from pathlib import Path
 from threading import Event
@@ -20,30 +23,38 @@ from threading import Event
 from tests.shipping.containers import HOST, Container
 from tests.shipping.control_plane import ControlPlane
 from tests.shipping.images import Image
+from tests.shipping.lagging_dns import LaggingDns
+from tests.shipping.programs import CommandFailed
 
 INTERVAL_S = 0.4
-PROBES = ("startupProbe", "livenessProbe", "readinessProbe")
+PROBES = ("livenessProbe", "readinessProbe")
 
 
 class Kubelet:
     """The stand-in runs in a thread until it is closed."""
 
-    def __init__(self, plane: ControlPlane, namespace: str, images: Mapping[str, Image]) -> None:
+    def __init__(self, plane: ControlPlane, namespace: str, images: Mapping[str, Image], dns_lag_s: float) -> None:
         self.containers: dict[str, Container] = {}
         """The container of each pod, by the pod's name."""
         self.events: list[tuple[str, str]] = []
         """The name of a pod with "ready", or with "exit CODE" after its deletion, in the order in which it happened."""
+        self.lost_claims: set[str] = set()
+        """The claims that are empty when their next pod starts."""
+        self._dns = LaggingDns(dns_lag_s)
+        self._startup_probes: dict[Container, Future[bool]] = {}
+        """The latest startup probe of each container.  It runs in another thread, as a stale name delays it."""
         self._plane = plane
         self._namespace = namespace
         self._images = images
         self._path = f"/api/v1/namespaces/{namespace}"
         self._closing = Event()
-        self._executor = ThreadPoolExecutor(1)
+        self._executor = ThreadPoolExecutor(4)
         self._loop: Future = self._executor.submit(self._run)
 
     def close(self) -> None:
         """End the thread, and with it the containers.  Their logs are printed for the report of a failed test."""
         self._closing.set()
+        wait([self._loop])
         self._executor.shutdown()
         for name, container in self.containers.items():
             print(f"--- {name}\n{container.log()[-3000:]}")
@@ -58,9 +69,11 @@ class Kubelet:
         return self._plane.request("GET", f"{self._path}/{kind}")["items"]
 
     def _run(self) -> None:
+        rounds = 0
         while not self._closing.wait(INTERVAL_S):
+            rounds += 1
             pods = self.items("pods")
-            self._plane.network.publish(self._names(pods))
+            self._plane.network.publish(self._dns.visible(self._names(pods)))
             for pod in pods:
                 if "deletionTimestamp" in pod["metadata"]:
                     self._delete(pod)
@@ -68,6 +81,8 @@ class Kubelet:
                     self._start(pod)
                 else:
                     self._observe(pod)
+                    if pod is pods[rounds % len(pods)]:
+                        self._renew_volumes(pod)
 
     def _start(self, pod: dict) -> None:
         name = pod["metadata"]["name"]
@@ -108,6 +123,9 @@ class Kubelet:
     def _volume(self, pod: dict, volume: dict) -> Path:
         claim = volume.get("persistentVolumeClaim", {}).get("claimName")
         directory = self._plane.network.home / self._namespace / (claim or pod["metadata"]["uid"]) / volume["name"]
+        if claim in self.lost_claims:
+            self.lost_claims.remove(claim)
+            shutil.rmtree(directory)
         directory.mkdir(parents=True, exist_ok=True)
         os.chown(directory, 0, pod["spec"]["securityContext"]["fsGroup"])
         directory.chmod(0o2770)
@@ -116,8 +134,26 @@ class Kubelet:
         if source := volume.get("secret"):
             secret = self._secret(source["secretName"])
             for item in source.get("items") or [{"key": key, "path": key} for key in secret]:
-                (directory / item["path"]).write_text(secret[item["key"]])
+                _replace(directory / item["path"], secret[item["key"]])
+        if source := volume.get("configMap"):
+            for key, text in self._plane.request("GET", f"{self._path}/configmaps/{source['name']}")["data"].items():
+                _replace(directory / key, text)
         return directory
+
+    def _renew_volumes(self, pod: dict) -> None:
+        for volume in pod["spec"]["volumes"]:
+            if volume.keys() & {"secret", "configMap"}:
+                self._volume(pod, volume)
+
+    def _has_started(self, pod: dict, container: Container) -> bool:
+        """Return whether the startup probe has succeeded, and otherwise try it again."""
+        probe = pod["spec"]["containers"][0].get("startupProbe")
+        attempt = self._startup_probes.get(container)
+        if probe is None or (attempt and attempt.done() and attempt.result()):
+            return True
+        if attempt is None or attempt.done():
+            self._startup_probes[container] = self._executor.submit(_succeeds, probe, pod, container)
+        return False
 
     def _observe(self, pod: dict) -> None:
         name = pod["metadata"]["name"]
@@ -127,13 +163,15 @@ class Kubelet:
             self._report(pod, container, "Succeeded", ready=False)
             return
         (spec,) = pod["spec"]["containers"]
-        ready = all(_succeeds(spec[probe], pod, container.address) for probe in PROBES if probe in spec)
+        probes = [spec[probe] for probe in PROBES if probe in spec]
+        ready = self._has_started(pod, container) and all(_succeeds(probe, pod, container) for probe in probes)
         if ready and not is_ready(pod):
             self.events.append((name, "ready"))
         self._report(pod, container, "Running", ready=ready)
 
     def _report(self, pod: dict, container: Container, phase: str, *, ready: bool) -> None:
-        condition = {"type": "Ready", "status": str(ready)}
+        now = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
+        condition = {"type": "Ready", "status": str(ready), "lastTransitionTime": now}
         status = {"phase": phase, "podIP": container.address, "conditions": [condition]}
         if (pod["status"]["phase"], is_ready(pod)) != (phase, ready):
             self._plane.request("PATCH", f"{self._path}/pods/{pod['metadata']['name']}/status", {"status": status})
@@ -188,7 +226,21 @@ def expand(text: str, variables: Mapping[str, str]) -> str:
     return re.sub(r"\$\$|\$\(([^)]+)\)", lambda match: variables.get(match[1], match[0]) if match[1] else "$", text)
 
 
-def _succeeds(probe: dict, pod: dict, address: str) -> bool:
+def _replace(path: Path, text: str) -> None:
+    """Give a file new content in one step, unless it has that content."""
+    if not path.exists() or path.read_text() != text:
+        path.with_name(".new").write_text(text)
+        path.with_name(".new").replace(path)
+
+
+def _succeeds(probe: dict, pod: dict, container: Container) -> bool:
+    if "exec" in probe:
+        try:
+            container.execute("timeout", str(probe["timeoutSeconds"]), *probe["exec"]["command"])
+        except CommandFailed:
+            return False
+        return True
+    address = container.address
     action = probe.get("httpGet") or probe["tcpSocket"]
     port = port_number(pod, action["port"])
     try:

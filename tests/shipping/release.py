@@ -1,6 +1,7 @@
 """This module installs the chart into a namespace of a running control plane."""
 
 import json
+from pathlib import Path
 
 from odradek.core.types import VERSION
 from tests.shipping import images
@@ -12,7 +13,7 @@ from tests.shipping.programs import CHART
 class Release:
     """The Helm release `odradek`, in a new namespace that enforces the pod security standard `restricted`."""
 
-    def __init__(self, plane: ControlPlane, namespace: str) -> None:
+    def __init__(self, plane: ControlPlane, namespace: str, dns_lag_s: float = 0) -> None:
         self.plane = plane
         self.namespace = namespace
         self.domain = f"{namespace}.svc.cluster.local"
@@ -20,7 +21,7 @@ class Release:
         labels = {"pod-security.kubernetes.io/enforce": "restricted"}
         plane.request("POST", "/api/v1/namespaces", {"metadata": {"name": namespace, "labels": labels}})
         wait_for(lambda: plane.request("GET", f"/api/v1/namespaces/{namespace}/serviceaccounts/default"), "controllers")
-        self.kubelet = Kubelet(plane, namespace, self.images)
+        self.kubelet = Kubelet(plane, namespace, self.images, dns_lag_s)
 
     def close(self) -> None:
         self.kubelet.close()
@@ -32,10 +33,13 @@ class Release:
         secret = {"metadata": {"name": name}, "stringData": data}
         self.plane.request("POST", f"/api/v1/namespaces/{self.namespace}/secrets", secret)
 
-    def apply(self, values: dict) -> None:
+    def change_secret(self, name: str, data: dict[str, str]) -> None:
+        self.plane.request("PATCH", f"/api/v1/namespaces/{self.namespace}/secrets/{name}", {"stringData": data})
+
+    def apply(self, values: dict, chart: Path = CHART) -> None:
         """Install or upgrade the release, and wait until all its pods are up to date and ready, or have finished."""
         options = (f"--namespace={self.namespace}", "--values=-")
-        self.plane.run("helm", "upgrade", "--install", "odradek", CHART, *options, stdin=json.dumps(values))
+        self.plane.run("helm", "upgrade", "--install", "odradek", chart, *options, stdin=json.dumps(values))
         wait_for(self.is_rolled_out, "the pods of the release")
 
     def is_rolled_out(self) -> bool:
@@ -44,7 +48,7 @@ class Release:
             status = workload["status"]
             if status.get("observedGeneration") != workload["metadata"]["generation"]:
                 return False
-            if not status.get("updatedReplicas") == status.get("readyReplicas") == workload["spec"]["replicas"]:
+            if not status.get("updatedReplicas") == status.get("availableReplicas") == workload["spec"]["replicas"]:
                 return False
         return all(job["status"].get("succeeded") for job in self.items("batch", "jobs"))
 

@@ -11,14 +11,15 @@ from odradek.core.types import VERSION
 from tests.docs.markdown import blocks
 from tests.shipping.kubelet import expand
 from tests.shipping.programs import CHART, ROOT, CommandFailed, output_of, program
+from tests.support.releases import unpack
 
 MANUAL = blocks((ROOT / "docs/operating/kubernetes.md").read_text("utf-8"))
 EXAMPLES = {block.file: yaml.safe_load(block.text) for block in MANUAL if block.file}
 
 
-def render(values, release="odradek", chart=CHART):
+def render(values, release="odradek", chart=CHART, options=()):
     """Return the objects by "KIND/NAME"."""
-    text = output_of(program("helm"), "template", release, chart, "--values=-", input=json.dumps(values))
+    text = output_of(program("helm"), "template", release, chart, "--values=-", *options, input=json.dumps(values))
     return {f"{item['kind']}/{item['metadata']['name']}": item for item in yaml.safe_load_all(text) if item}
 
 
@@ -26,8 +27,8 @@ def pod_of(workload):
     return workload["spec"]["template"]["spec"]
 
 
-def settings_of(values):
-    arguments = pod_of(render(values)["StatefulSet/odradek"])["containers"][0]["args"]
+def settings_of(values, *options):
+    arguments = pod_of(render(values, options=options)["StatefulSet/odradek"])["containers"][0]["args"]
     return dict(expand(argument, {"POD_NAME": "expanded"}).split("=", 1) for argument in arguments)
 
 
@@ -55,14 +56,45 @@ def test_another_chart_can_depend_on_it(tmp_path):
     (parent / "Chart.yaml").write_text(json.dumps(EXAMPLES["Chart.yaml"]))
     (parent / "templates/shop.yaml").write_text(
         "kind: ConfigMap\nmetadata: {name: shop}\n"
-        'data:\n  at: {{ include "odradek.bootstrapServers" .Subcharts.kafka }}'
+        'data:\n  at: {{ with .Subcharts.kafka }}{{ include "odradek.bootstrapServers" . }}{{ end }}'
     )
     output_of(program("helm"), "dependency", "update", "--skip-refresh", parent, env={"HOME": tmp_path})
 
-    objects = render({"global": {"any": 1}, "kafka": {"enabled": True, "replicas": 3}}, "shop", parent)
+    shared = {"any": 1, "imageRegistry": "mirror", "imagePullSecrets": ["a", {"name": "b"}], "storageClass": "fast"}
+    on_openshift = ["--api-versions=security.openshift.io/v1"]
+
+    objects = render({"global": shared, "kafka": {"enabled": True, "replicas": 3}}, "shop", parent, on_openshift)
 
     assert objects["ConfigMap/shop"]["data"] == {"at": "shop-kafka.default.svc.cluster.local:9092"}
-    assert objects["StatefulSet/shop-kafka"]["spec"]["replicas"] == 3
+    nodes = objects["StatefulSet/shop-kafka"]
+    assert (nodes["spec"]["replicas"], nodes["spec"]["minReadySeconds"]) == (3, 35)
+    assert nodes["spec"]["volumeClaimTemplates"][0]["spec"]["storageClassName"] == "fast"
+    assert pod_of(nodes)["containers"][0]["image"] == f"mirror/odradek:{VERSION}"
+    assert pod_of(nodes)["imagePullSecrets"] == [{"name": "a"}, {"name": "b"}]
+    assert 1000 not in pod_of(nodes)["securityContext"].values()
+    assert render({"kafka": {"enabled": False}}, "shop", parent).keys() == {"ConfigMap/shop"}
+
+
+def test_a_pipeline_may_use_digits_as_names_and_dots_in_settings():
+    nodes = render({}, "1234-review", options=["--set=image.tag=1234567"])["StatefulSet/r1234-review-odradek"]
+
+    assert pod_of(nodes)["containers"][0]["image"] == "odradek:1234567"
+    assert settings_of({"config": {"num.partitions": 2}}, "--set=config.num.partitions=6")["num.partitions"] == "6"
+
+
+@pytest.mark.parametrize(("before", "after"), [(1, {}), (3, {}), (1, {"replicas": 3, "initialReplicas": 1})])
+def test_reused_values_of_0_4_0_keep_what_cannot_change(tmp_path, before, after):
+    def fixed_parts(values, chart):
+        nodes = render(values, chart=chart)["StatefulSet/odradek"]
+        variables = {variable["name"]: variable for variable in pod_of(nodes)["containers"][0]["env"]}
+        return nodes["spec"]["selector"], nodes["spec"]["volumeClaimTemplates"], variables["CLUSTER_ID"]
+
+    unpack((ROOT / "tests/released/format-4/chart.tar.xz").read_bytes(), tmp_path)
+    shutil.copytree(CHART, tmp_path / "new")
+    shutil.copy(tmp_path / "chart/values.yaml", tmp_path / "new")  # `--reuse-values` also keeps the old defaults.
+    values = {"replicas": before, "topics": [{"name": "orders"}]}
+
+    assert fixed_parts(values, tmp_path / "chart") == fixed_parts(values | after, tmp_path / "new")
 
 
 def test_settings_arrive_unchanged():
@@ -74,15 +106,16 @@ def test_settings_arrive_unchanged():
     )
 
 
-def test_text_stays_text_in_the_script_of_the_job():
+def test_text_stays_text_in_the_script_of_the_job(tmp_path):
     text = "'; exit 7; $(exit 7) `exit 7` $$ \\\n  ü"
     objects = render({"topics": [{"name": "-x", "config": {"name": text}}]})
     (job,) = (item for item in objects.values() if item["kind"] == "Job")
     script = expand(pod_of(job)["containers"][0]["command"][2], {})
 
-    assert f"<--config=name={text}><--><-x>" in output_of(
-        "bash", "-c", f'odradek() {{ printf "<%s>" "$@"; }}\n{script}'
-    )
+    applied = output_of("bash", "-c", 'odradek() { cat "$2"; }\n' + script.replace("/tmp/", f"{tmp_path}/"))
+
+    assert json.loads(applied) == {"create": "-x", "configs": {"name": text}}
+    assert applied.strip() == objects["ConfigMap/odradek-declared"]["data"]["cluster.jsonl"]
 
 
 def test_a_new_topic_or_user_restarts_no_node():

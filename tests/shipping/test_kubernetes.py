@@ -1,10 +1,13 @@
-"""The chart and the built image, under Kubernetes' own API server and controllers."""
+"""The chart and the built image, under Kubernetes' own API server and controllers.
+
+One cluster is installed with the chart of 0.4.0, and then goes through a series of changes under load. With the
+variable ALL_CASES, names lag as long as real ones, and the series also runs for one that began with three nodes.
+"""
 
 import json
+import os
 import re
-import subprocess
-import sys
-from contextlib import ExitStack, closing
+from contextlib import closing
 from pathlib import Path
 from urllib.error import HTTPError
 
@@ -16,12 +19,20 @@ from tests.shipping import images
 from tests.shipping.containers import HOST, private_network
 from tests.shipping.control_plane import ControlPlane, wait_for
 from tests.shipping.kubelet import port_number
+from tests.shipping.load import TOPIC, under_load
 from tests.shipping.programs import ROOT, CommandFailed, output_of, program
 from tests.shipping.release import Release
 from tests.support import seaweed
 from tests.support.pki import Authority
+from tests.support.releases import unpack
+from tests.support.slices import sliced
 
-PASSWORDS = {"admin": "a,b]c$(HOME)'\\@:/%ü\n", "shop": 'with "quotes"'}
+PASSWORDS = {"admin": "a,b]c$(HOME)'\\@:/%ü\n", "shop": 'with "quotes"', "writer": "constant"}
+RELEASED = ROOT / "tests/released/format-4"
+DNS_LAG_S, PAUSE = (25, {}) if os.environ.get("ALL_CASES") else (1, {"minReadySeconds": 1})
+NODES = ("odradek-0", "odradek-1", "odradek-2")
+
+pytestmark = pytest.mark.timeout(1200)
 
 
 @pytest.fixture(scope="module")
@@ -30,62 +41,23 @@ def plane(tmp_path_factory):
     program("helm")
     seaweed.program()
     with private_network(tmp_path_factory.mktemp("kubernetes")) as network:
-        yield ControlPlane(network)
+        plane = ControlPlane(network)
+        define_prometheus_resources(plane)
+        yield plane
 
 
 def json_lines(text):
     return [json.loads(line) for line in text.splitlines()]
 
 
-def test_one_node_keeps_its_records_and_follows_changed_values(plane):
+def test_a_node_without_a_volume_has_its_topics_again_when_it_is_ready(plane):
     with closing(Release(plane, "single")) as release:
-        release.apply({"topics": [{"name": "orders", "partitions": 2}]})
-        release.odradek("produce", "orders", stdin="tea\n")
-
-        topic = {"name": "orders", "partitions": 3, "replicas": 1, "config": {"retention.ms": 86400000}}
-        release.apply({"topics": [topic], "config": {"auto.create.topics.enable": False}})
-
-        assert ("odradek-0", "exit 0") in release.kubelet.events
-        assert release.odradek("consume", "orders", "-e", "-b", "localhost:19092") == "tea\n"
-        assert len(json_lines(release.odradek("partition", "list", "orders", "--json"))) == 3
-        assert "86400000" in release.odradek("topic", "describe", "orders")
-        with pytest.raises(CommandFailed, match="a rolling update cannot change"):
-            release.apply({"replicas": 3})
-
-
-def test_a_rolling_upgrade_from_0_3_0_loses_no_record_and_fails_no_write(plane, tmp_path):
-    values = {"replicas": 3, "topics": [{"name": "orders", "partitions": 6}]}
-    with closing(Release(plane, "rolling")) as release, ExitStack() as stack:
-        archive = ROOT / "tests/released/format-3/release.tar.xz"
-        release.images["odradek:0.3.0"] = images.of_release(archive, tmp_path / "release")
-        release.apply(values | {"image": {"tag": "0.3.0"}})
-        assert release.odradek("--version").startswith("odradek 0.3.0")
-        wait_for(lambda: not release.odradek("partition", "list", "--under-replicated", "--json"), "all replicas")
-        servers = f"odradek.{release.domain}:9092"
-        command = plane.network.with_names(
-            sys.executable, "-P", Path(__file__).with_name("writer.py"), servers, "orders"
-        )
-        log = stack.enter_context(open(tmp_path / "writer.log", "w"))
-        writer = stack.enter_context(
-            subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log)
-        )
-        stack.callback(writer.kill)
-        wait_for(lambda: "delivered" in Path(log.name).read_text(), "the first write")
+        release.apply({"persistence": {"enabled": False}, "topics": [{"name": "orders", "partitions": 2}]})
         release.kubelet.events.clear()
+        release.evict("odradek-0")
+        wait_for(lambda: ("odradek-0", "ready") in release.kubelet.events, "the new pod")
 
-        release.apply(values)
-        release.odradek("cluster", "upgrade")
-        assert writer.poll() is None
-        outcome = json.loads(writer.communicate(timeout=200)[0])
-
-        events = list(dict.fromkeys(event for event in release.kubelet.events if "setup" not in event[0]))
-        assert events == [(f"odradek-{node}", event) for node in (2, 1, 0) for event in ("exit 0", "ready")]
-        assert (outcome["failed"], outcome["unsent"]) == ([], 0)
-        assert "Not enough in-sync replicas" not in Path(log.name).read_text()
-        assert sorted(release.odradek("consume", "orders", "-e").split()) == sorted(outcome["acknowledged"])
-        nodes = json_lines(release.odradek("version", "--json", "-b", servers))
-        assert [node["release"] for node in nodes] == [VERSION] * 3
-        print(f"{len(outcome['acknowledged'])} records were written during the upgrade")
+        assert len(json_lines(release.odradek("partition", "list", "orders", "--json", "-b", "localhost:19092"))) == 2
 
 
 def define_prometheus_resources(plane):
@@ -103,77 +75,170 @@ def define_prometheus_resources(plane):
     plane.run("kubectl", "wait", "--for=condition=Established", "--timeout=120s", "--all", "crd")
 
 
-@pytest.fixture(scope="module")
-def authority(tmp_path_factory):
-    return Authority(tmp_path_factory.mktemp("authority"))
+def key_pair(authority, names=()):
+    """Return the content of a secret with a new certificate."""
+    pem = Path(authority.issue("odradek", host=HOST, dns_names=names)).read_text()
+    return dict(zip(("tls.key", "tls.crt"), re.split("(?=-----BEGIN CERTIFICATE)", pem), strict=True))
 
 
-@pytest.fixture(scope="module")
-def secured(plane, authority):
-    """Three nodes with every feature of the chart."""
-    define_prometheus_resources(plane)
-    with seaweed.seaweed(warm=False) as bucket_port, closing(Release(plane, "secured")) as release:
-        plane.network.forward(9000, ("127.0.0.1", bucket_port))
-        names = [
-            f"{name}.{release.domain}" for name in ("odradek", "*.odradek-nodes", "odradek-registry", "odradek-console")
-        ]
-        pem = Path(authority.issue("odradek", host=HOST, dns_names=names)).read_text()
-        key, certificate = re.split("(?=-----BEGIN CERTIFICATE)", pem)
-        release.create_secret(
-            "tls", {"tls.key": key, "tls.crt": certificate, "ca.crt": Path(authority.file).read_text()}
+class SecuredRelease(Release):
+    """A release with every feature of the chart. Its values are at first valid for the chart of 0.4.0."""
+
+    def __init__(self, plane, home, replicas, bucket_port):
+        super().__init__(plane, f"secured-{replicas}", DNS_LAG_S)
+        self.authority = Authority(home, "first")
+        self.next_authority = Authority(home, "next")
+        self.trusted = home / "trusted.pem"
+        self.trusted.write_text(Path(self.authority.file).read_text() + Path(self.next_authority.file).read_text())
+        services = ("odradek", "*.odradek-nodes", "odradek-registry", "odradek-console")
+        self.names = [f"{service}.{self.domain}" for service in services]
+        self.passwords = dict(PASSWORDS)
+        self.create_secret(
+            "tls", key_pair(self.authority, self.names) | {"ca.crt": Path(self.authority.file).read_text()}
         )
-        release.create_secret("users", PASSWORDS)
-        release.create_secret("bucket", {"id": seaweed.KEY_ID, "secret": seaweed.KEY_SECRET})
-        values = {
-            "replicas": 3,
-            "config": {"remote.log.manager.task.interval.ms": 500, "remote.storage.upload.interval.ms": 500},
+        self.create_secret("users", self.passwords)
+        self.create_secret("bucket", {"id": seaweed.KEY_ID, "secret": seaweed.KEY_SECRET})
+        plane.network.forward(9000 + replicas, ("127.0.0.1", bucket_port))
+        users = [{"name": "shop", "produce": ["ord*"]}, {"name": "writer", "produce": [TOPIC]}]
+        self.values = {
+            "replicas": replicas,
+            "config": {
+                "remote.log.manager.task.interval.ms": 500,
+                "remote.storage.upload.interval.ms": 500,
+                "offsets.topic.num.partitions": 2,
+            },
             "tls": {"existingSecret": "tls"},
-            "sasl": {"existingSecret": "users", "acls": True, "users": [{"name": "shop", "produce": ["ord*"]}]},
-            "topics": [{"name": "orders", "partitions": 3}, {"name": "old", "config": {"remote.storage.enable": True}}],
-            "external": {"enabled": True, "type": "NodePort"},
+            "sasl": {"existingSecret": "users", "acls": True, "users": users},
+            "topics": [{"name": TOPIC, "partitions": 3}, {"name": "old", "config": {"remote.storage.enable": True}}],
+            "external": {"enabled": True, "type": "NodePort", "firstNodePort": 30000 + 10 * replicas},
             "bucket": {
                 "url": f"s3://{seaweed.BUCKET}/chart",
-                "endpoint": f"http://{HOST}:9000",
+                "endpoint": f"http://{HOST}:{9000 + replicas}",
                 "existingSecret": "bucket",
             },
-            "registry": {"enabled": True, "users": ["shop"]},
-            "console": {"enabled": True},
-            "alerts": {"enabled": True},
         }
-        release.apply(values)
+
+    def change(self, **values):
+        self.values |= values
+        self.apply(self.values)
+
+    def client_settings(self, user):
+        login = {"sasl.mechanism": "SCRAM-SHA-512", "sasl.username": user, "sasl.password": self.passwords[user]}
+        return login | {"security.protocol": "SASL_SSL", "ssl.ca.location": str(self.trusted)}
+
+    def under_load(self, change):
+        self.kubelet.events.clear()
+        return under_load(self, self.client_settings("writer") | {"reconnect.backoff.max.ms": 1000}, change)
+
+    def node_events(self):
+        return list(dict.fromkeys(event for event in self.kubelet.events if event[0] in NODES))
+
+    def curl(self, user, server, path, *options):
+        login = ("--user", f"{user}:{self.passwords[user].strip()}") if user else ()
+        url = f"https://odradek-{server}.{self.domain}:{8081 if server == 'registry' else 8080}{path}"
+        command = ("curl", "-fsS", "--max-time", "60", "--cacert", self.authority.file, *login, *options, url)
+        return output_of(*self.plane.network.with_names(*command))
+
+    def wait_for_web_servers(self, subject):
+        """Wait until a user can register a schema, and the console shows it."""
+        schema = ("--json", json.dumps({"schema": '"string"'}))
+        wait_for(lambda: self.curl("shop", "registry", f"/subjects/{subject}/versions", *schema), "the registry")
+        wait_for(lambda: subject in self.curl("admin", "console", "/schemas"), "the subject in the console")
+
+
+@pytest.fixture(scope="module", params=sliced([1, 3], every=2), ids="from-{}".format)
+def secured(plane, request, tmp_path_factory):
+    """Three nodes that were installed with the chart and the code of 0.4.0, as one node or as three."""
+    home = tmp_path_factory.mktemp("secured")
+    unpack((RELEASED / "chart.tar.xz").read_bytes(), home)
+    with seaweed.seaweed(warm=False) as port, closing(SecuredRelease(plane, home, request.param, port)) as release:
+        release.images["odradek:0.4.0.dev0"] = images.of_release(RELEASED / "release.tar.xz", home / "release")
+        release.apply(release.values, home / "chart")
+        release.odradek("produce", TOPIC, stdin="first\n")
+        assert release.odradek("consume", TOPIC, "--group", "readers", "-n", "1") == "first\n"
+        with release.under_load("the upgrade"):
+            release.change(**PAUSE)
+            release.odradek("cluster", "upgrade")
+        with release.under_load("three nodes and the web servers"):
+            enabled = {"enabled": True}
+            release.change(replicas=3, registry=enabled | {"users": ["shop"]}, console=enabled, alerts=enabled)
         yield release
 
 
-def test_a_user_outside_writes_to_every_node_but_only_to_its_topics(secured, authority):
+def test_three_nodes_of_this_release_have_the_earlier_records_and_offsets(secured):
+    nodes = json_lines(secured.odradek("version", "--json", "-b", f"odradek-0.odradek-nodes.{secured.domain}:9092"))
+    topics = {topic["topic"]: topic for topic in json_lines(secured.odradek("topic", "describe", "--json"))}
+
+    assert [node["release"] for node in nodes] == [VERSION] * 3
+    assert {topics[name]["replication_factor"] for name in (TOPIC, "old", "_schemas", "__consumer_offsets")} == {3}
+    assert topics[TOPIC]["configs"]["min.insync.replicas"] == "2"
+    assert "first" in secured.odradek("consume", TOPIC, "-e").split()
+    assert TOPIC in secured.odradek("group", "describe", "readers")
+
+
+def test_changes_that_an_update_cannot_make_are_refused(secured):
+    for values, message in (
+        ({"replicas": 1}, "cannot shrink"),
+        ({"tls": {}}, "a rolling update cannot change"),
+        ({"persistence": {"size": "9Gi"}}, "cascade=orphan"),
+    ):
+        with pytest.raises(CommandFailed, match=message):
+            secured.apply(secured.values | values)
+
+
+def test_new_passwords_and_a_certificate_of_a_new_authority_apply_without_a_restart_of_a_node(secured):
+    def list_brokers(node, *options):
+        address = f"{node}.odradek-nodes.{secured.domain}:9092"
+        return secured.kubelet.containers[node].execute("odradek", "broker", "list", "-b", address, *options)
+
+    with secured.under_load("new passwords and certificates"):
+        secured.passwords |= {"admin": 'new "and" \\ longer', "shop": "new"}
+        secured.change_secret("users", secured.passwords)
+        secured.authority = secured.next_authority
+        secured.change_secret(
+            "tls", key_pair(secured.authority, secured.names) | {"ca.crt": secured.trusted.read_text()}
+        )
+
+        secured.wait_for_web_servers("renewed-value")
+        wait_for(lambda: all("certificates renewed" in secured.kubelet.containers[node].log() for node in NODES), "TLS")
+        wait_for(lambda: list_brokers("odradek-1", "-Xsasl.username=shop", "-Xsasl.password=new"), "the user's login")
+        wait_for(lambda: all(map(list_brokers, NODES)), "the admin's login")
+
+    with pytest.raises(CommandFailed, match="invalid user name or password"):
+        list_brokers("odradek-0", f"-Xsasl.password={PASSWORDS['admin'].strip()}")
+    assert [event for _, event in secured.node_events() if event != "ready"] == []
+
+
+def test_a_rolling_update_gives_users_outside_their_own_certificate_and_only_their_topics(secured, tmp_path):
+    public = Authority(tmp_path, "public")
+    secured.create_secret("public", key_pair(public))
+    external = secured.values["external"] | {"tls": {"existingSecret": "public"}}
+    with secured.under_load("a rolling update") as log:
+        secured.change(external=external, topics=[*secured.values["topics"], {"name": "orders", "partitions": 3}])
+    assert secured.node_events() == [(node, event) for node in reversed(NODES) for event in ("exit 0", "ready")]
+    assert "Not enough in-sync replicas" not in log.read_text()
+
     secured.kubelet.open_node_ports()
-    login = {"sasl.mechanism": "SCRAM-SHA-512", "sasl.username": "shop", "sasl.password": PASSWORDS["shop"]}
-    tls = {"security.protocol": "SASL_SSL", "ssl.ca.location": authority.file}
+    port = external["firstNodePort"]
+    outside = {"bootstrap.servers": f"{HOST}:{port}", "ssl.ca.location": public.file}
     errors = []
-    with closing(Producer({"bootstrap.servers": f"{HOST}:30094", **tls, **login})) as producer:
+    with closing(Producer(secured.client_settings("shop") | outside)) as producer:
         for partition in range(3):
             producer.produce("orders", b"tea", partition=partition, on_delivery=lambda error, _: errors.append(error))
         producer.flush(120)
         metadata = producer.list_topics("old", 60)
 
     assert errors == [None] * 3
-    assert {broker.id: broker.port for broker in metadata.brokers.values()} == {0: 30094, 1: 30095, 2: 30096}
+    assert {broker.id: broker.port for broker in metadata.brokers.values()} == {0: port, 1: port + 1, 2: port + 2}
     assert metadata.topics["old"].error.name() == "TOPIC_AUTHORIZATION_FAILED"
 
 
-def test_the_console_shows_the_registry_and_both_require_a_login(secured, authority):
-    def curl(user, url, *options):
-        login = ("--user", f"{user}:{PASSWORDS[user].strip()}") if user else ()
-        command = ("curl", "-fsS", "--retry", "5", "--cacert", authority.file, *login, *options, url)
-        return output_of(*secured.plane.network.with_names(*command))
+def test_the_console_shows_the_registry_and_both_require_a_login(secured):
+    secured.wait_for_web_servers("orders-value")
 
-    registry = f"https://odradek-registry.{secured.domain}:8081"
-    console = f"https://odradek-console.{secured.domain}:8080"
-    curl("shop", f"{registry}/subjects/orders-value/versions", "--json", json.dumps({"schema": '"string"'}))
-
-    wait_for(lambda: "orders-value" in curl("admin", f"{console}/schemas"), "the subject in the console")
-    for user, url in ((None, f"{registry}/subjects"), (None, console), ("shop", console)):
+    for user, server, path in ((None, "registry", "/subjects"), (None, "console", "/"), ("shop", "console", "/")):
         with pytest.raises(CommandFailed, match="401"):
-            curl(user, url)
+            secured.curl(user, server, path)
 
 
 def test_records_reach_the_bucket(secured):
@@ -196,11 +261,14 @@ def test_the_scrape_targets_serve_metrics(secured):
     assert "kafka_brokers" in pages["odradek-lag"]
 
 
-def test_only_one_node_is_evicted_at_a_time_and_it_returns(secured):
+def test_only_one_node_is_evicted_at_a_time_and_it_returns_although_its_volume_is_lost(secured):
     wait_for(lambda: secured.items("policy", "poddisruptionbudgets")[0]["status"]["disruptionsAllowed"], "the budget")
-    secured.kubelet.events.clear()
-    secured.evict("odradek-1")
+    secured.kubelet.lost_claims.add("data-odradek-0")
+    with secured.under_load("a lost volume"):
+        secured.evict("odradek-0")
 
-    with pytest.raises(HTTPError, match="429"):
-        secured.evict("odradek-2")
-    wait_for(lambda: ("odradek-1", "ready") in secured.kubelet.events, "the evicted node")
+        with pytest.raises(HTTPError, match="429"):
+            secured.evict("odradek-2")
+        wait_for(lambda: ("odradek-0", "ready") in secured.kubelet.events, "the evicted node")
+        wait_for(lambda: not secured.odradek("partition", "list", "--under-replicated", "--json"), "all replicas")
+    assert "first" in secured.odradek("consume", TOPIC, "-e").split()

@@ -1,7 +1,11 @@
 # The manual's page "Kubernetes" (docs/operating/kubernetes.md) explains these values with examples.
 
-# 1 or 3.  Each node is a broker and a controller.  The number cannot change after the installation.
+# 1 or 3.  Each node is a broker and a controller.  One node can grow to three.
 replicas: 1
+# The number of nodes at the installation; 0 lets Helm look it up.  To grow with `helm template` or Argo CD, set it to 1.
+initialReplicas: 0
+# With three nodes, the pause after each pod of an update.  It must outlast the caches of DNS.
+minReadySeconds: 35
 
 image:
   repository: odradek
@@ -11,18 +15,19 @@ image:
 
 # The name of the service, with which all other names begin.  The default is RELEASE-odradek.
 fullnameOverride: ""
-# Kafka's cluster id.  The default is derived from the namespace, the name of the service and the number of nodes.
+# Kafka's cluster id.  The default is derived from the namespace, the name of the service and initialReplicas.
 clusterId: ""
 clusterDomain: cluster.local
 
 # Settings of the nodes, with Kafka's names: {num.partitions: 6}.  ${env:NAME} refers to a variable of extraEnv.
 config: {}
 
-# A job creates these topics: [{name: orders, partitions: 6, replicas: 3, config: {retention.ms: 86400000}}]
+# The chart keeps these topics: [{name: orders, partitions: 6, replicas: 3, config: {retention.ms: 86400000}}]
 topics: []
 
 # The job that creates topics and users.
 setup:
+  allowDataRemoval: true # With false, the job fails instead of shortening a retention or removing replicas.
   resources: {requests: {cpu: 50m, memory: 64Mi}}
 
 persistence:
@@ -39,7 +44,7 @@ sasl:
   existingSecret: ""
   # The user as which the nodes and the chart's other pods log in.
   admin: admin
-  # A job creates these users: [{name: shop, produce: [orders], consume: [payments], groups: [shop]}]
+  # The chart keeps these users: [{name: shop, produce: [orders], consume: [payments], groups: [shop]}]
   users: []
   # With true, each user but the admin may do only what its lists, or other ACLs, allow.
   acls: false
@@ -53,6 +58,8 @@ external:
   firstNodePort: 30094 # For NodePort: the port of node 0.  The other nodes have the next ports.
   annotations: {}
   loadBalancerSourceRanges: []
+  tls:
+    existingSecret: "" # A secret with tls.crt and tls.key for these hosts.  The default is tls.existingSecret.
 
 # The bucket for tiered storage.
 bucket:
@@ -102,7 +109,7 @@ podLabels: {}
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
-podSecurityContext: # On OpenShift, set the three ids to null.
+podSecurityContext: # On OpenShift, the chart leaves out each id that is 1000.
   runAsUser: 1000
   runAsGroup: 1000
   fsGroup: 1000

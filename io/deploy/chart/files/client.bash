@@ -1,17 +1,42 @@
 # Repeats a command for up to five minutes, because the nodes may still be starting.
 retry() {
     local deadline=$((SECONDS + 300))
-    until "$@"; do
+    until load_login && "$@"; do
         ((SECONDS < deadline)) || return 1
         sleep 2
     done
 }
 
-# `grow_topic NAME N` adds partitions until the topic has N.  It fails if the topic has more.
-grow_topic() {
-    local count
-    count=$(odradek partition list --output=json -- "$1" | wc -l) || return
-    ((count == $2)) || odradek topic alter --partitions="$2" -- "$1"
+# Gives three replicas to the internal topics that were created while the cluster had one node.
+replicate_internal_topics() {
+    local topics topic
+    topics=$(odradek topic list) || return
+    for topic in $topics; do
+        case $topic in
+        __consumer_offsets) odradek topic alter "$topic" --replicas=3 || return ;;
+        __transaction_state | __share_group_state)
+            odradek topic alter "$topic" --replicas=3 --config=min.insync.replicas=2 || return
+            ;;
+        esac
+    done
+}
+
+# Runs a function that ends with `exec`, and starts it anew when a password or the trusted authorities have changed.
+restart_on_change() {
+    local version server
+    trap 'kill "$server" 2>/dev/null; wait "$server"; exit' TERM
+    while true; do
+        version=$(mounted_version)
+        "$1" &
+        server=$!
+        while [[ $(mounted_version) == "$version" ]]; do
+            kill -0 "$server" 2>/dev/null || { wait "$server"; exit; }
+            sleep 2
+        done
+        echo "A mounted secret has changed: restarting the server."
+        kill "$server"
+        wait "$server" || true
+    done
 }
 
 # Prints a line NAME:PASSWORD for each of these users.

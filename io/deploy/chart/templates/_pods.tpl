@@ -3,9 +3,31 @@
 '{{ replace "'" "'\\''" . }}'
 {{- end }}
 
+{{/* The image.  A parent's global.imageRegistry applies unless the values name a registry other than the chart's own. */}}
+{{- define "odradek.image" -}}
+{{- $repository := .Values.image.repository -}}
+{{- $host := regexFind "^([^/]*[.:][^/]*|localhost)/" $repository -}}
+{{- $isDefault := eq $repository (index (.Chart.Annotations | default dict) "odradek/image" | default "") -}}
+{{- if and (.Values.global).imageRegistry (or $isDefault (not $host)) -}}
+{{- $repository = printf "%s/%s" (trimSuffix "/" .Values.global.imageRegistry) (trimPrefix $host $repository) -}}
+{{- end -}}
+{{ $repository }}:{{ include "odradek.settingValue" (.Values.image.tag | default .Chart.AppVersion) }}
+{{- end }}
+
+{{/* The security context of a pod.  OpenShift assigns the ids itself, and refuses the image's id 1000. */}}
+{{- define "odradek.securityContext" -}}
+{{- $context := deepCopy (.Values.podSecurityContext | default dict) -}}
+{{- if .Capabilities.APIVersions.Has "security.openshift.io/v1" -}}
+{{- range list "runAsUser" "runAsGroup" "fsGroup" -}}
+{{- if eq (get $context . | int) 1000 }}{{ $_ := unset $context . }}{{ end -}}
+{{- end -}}
+{{- end -}}
+{{ toJson $context }}
+{{- end }}
+
 {{/*
 The metadata and the spec of a pod, up to the `env` list of its container, which the caller may continue.
-The argument has `root`, `component`, `resources`, the bash `script`, and the `users` whose passwords the pod needs.
+The argument has `root`, `component`, `resources`, the bash `script`, and the `users` whom a web server admits.
 The script is part of the pod, not of a ConfigMap, so that a pod keeps it until a rolling update reaches that pod.
 */}}
 {{- define "odradek.pod" -}}
@@ -23,16 +45,16 @@ metadata:
 spec:
   automountServiceAccountToken: false
   enableServiceLinks: false
-  securityContext: {{ toJson $values.podSecurityContext }}
+  securityContext: {{ include "odradek.securityContext" $root }}
   {{- range $name, $value := pick $values "nodeSelector" "tolerations" "priorityClassName" }}
   {{- if $value }}
   {{ $name }}: {{ toJson $value }}
   {{- end }}
   {{- end }}
-  {{- with $values.image.pullSecrets }}
+  {{- with concat ($values.image.pullSecrets | default list) (($values.global).imagePullSecrets | default list) | uniq }}
   imagePullSecrets:
     {{- range . }}
-    - name: {{ quote . }}
+    - {{ ternary . (dict "name" .) (kindIs "map" .) | toJson }}
     {{- end }}
   {{- end }}
   volumes:
@@ -44,12 +66,18 @@ spec:
     - name: sasl
       secret:
         secretName: {{ quote $values.sasl.existingSecret }}
+        {{- if not (has .component (list "node" "setup")) }}
         items:
           {{- range prepend (.users | default list) $values.sasl.admin | uniq }}
           - {key: {{ quote . }}, path: {{ quote . }}}
           {{- end }}
+        {{- end }}
     {{- end }}
     {{- if $isNode }}
+    - {name: declared, configMap: {name: {{ include "odradek.fullname" $root }}-declared}}
+    {{- with ($values.external.tls).existingSecret }}
+    - {name: external-listener-tls, secret: {secretName: {{ quote . }}}}
+    {{- end }}
     {{- if not $values.persistence.enabled }}
     - {name: data, emptyDir: {}}
     {{- end }}
@@ -57,7 +85,7 @@ spec:
     {{- end }}
   containers:
     - name: {{ .component }}
-      image: {{ printf "%s:%s" $values.image.repository ($values.image.tag | default $root.Chart.AppVersion) | quote }}
+      image: {{ include "odradek.image" $root | quote }}
       imagePullPolicy: {{ $values.image.pullPolicy }}
       {{- /* Kubernetes expands $(NAME) in a command, and turns $$ into $. */}}
       command:
@@ -84,6 +112,10 @@ spec:
         {{- end }}
         {{- if $isNode }}
         - {name: data, mountPath: /var/lib/kafka/data}
+        - {name: declared, mountPath: /etc/odradek/declared, readOnly: true}
+        {{- if ($values.external.tls).existingSecret }}
+        - {name: external-listener-tls, mountPath: /etc/odradek/external-tls, readOnly: true}
+        {{- end }}
         {{- with $values.extraVolumeMounts }}{{ toYaml . | nindent 8 }}{{ end }}
         {{- end }}
       {{- /* With these variables, `kubectl exec POD -- odradek …` needs no options. */}}
@@ -112,7 +144,8 @@ spec:
   selector:
     matchLabels: {{- $selector | nindent 6 }}
   template:
-    {{- include "odradek.pod" . | nindent 4 }}
+    {{- $script := printf "serve() {\n%s\n}\nrestart_on_change serve" .script }}
+    {{- include "odradek.pod" (set . "script" $script) | nindent 4 }}
           ports: [{name: http, containerPort: {{ .port }}}]
           readinessProbe: {tcpSocket: {port: http}, periodSeconds: 2}
 ---

@@ -6,11 +6,27 @@
 {{- if kindIs "string" . }}{{ . }}{{ else }}{{ toJson . }}{{ end }}
 {{- end }}
 
+{{/*
+Adds settings to a dict, as texts.  The argument is (list DICT PREFIX SETTINGS).
+`--set config.num.partitions=6` makes nested maps.  They come last, so that they override the same setting of a file.
+*/}}
+{{- define "odradek.flattenSettings" -}}
+{{- $into := first . }}
+{{- $prefix := index . 1 }}
+{{- range $name, $value := last . }}
+{{- if not (kindIs "map" $value) }}{{ $_ := set $into (print $prefix $name) (include "odradek.settingValue" $value) }}{{ end }}
+{{- end }}
+{{- range $name, $value := last . }}
+{{- if kindIs "map" $value }}{{ include "odradek.flattenSettings" (list $into (print $prefix $name ".") $value) }}{{ end }}
+{{- end }}
+{{- end }}
+
 {{/* The settings that `config` may replace, as YAML. */}}
 {{- define "odradek.defaultSettings" -}}
 default.replication.factor: {{ .Values.replicas }}
 offsets.topic.replication.factor: {{ .Values.replicas }}
 min.insync.replicas: {{ min 2 .Values.replicas }}
+controller.quorum.auto.join.enable: "true"
 logger.level: info
 config.providers: env
 {{- if .Values.sasl.acls }}
@@ -58,7 +74,12 @@ advertised.listeners: CLIENT://${env:POD_NAME}.{{ $domain }}:9092
   {{- "" }},CONTROLLER://${env:POD_NAME}.{{ $domain }}:9093
   {{- "" }},BROKER://${env:POD_NAME}.{{ $domain }}:9095,LOCAL://localhost:${env:LOCAL_PORT}
   {{- if .Values.external.enabled }},EXTERNAL://${env:EXTERNAL_ADDRESS}{{ end }}
-listener.security.protocol.map: {{ replace "*" $protocol "CLIENT:*,CONTROLLER:*,BROKER:*,LOCAL:*,EXTERNAL:*" }}
+listener.security.protocol.map: {{ replace "*" $protocol "CLIENT:*,CONTROLLER:*,BROKER:*,LOCAL:*" }},EXTERNAL:
+  {{- if (.Values.external.tls).existingSecret }}{{ replace "PLAINTEXT" "SSL" $protocol }}{{ else }}{{ $protocol }}{{ end }}
+{{- if (.Values.external.tls).existingSecret }}
+listener.name.external.ssl.certificate.location: /etc/odradek/external-tls/tls.crt
+listener.name.external.ssl.key.location: /etc/odradek/external-tls/tls.key
+{{- end }}
 config.providers.env.class: org.apache.kafka.common.config.provider.EnvVarConfigProvider
 {{- if .Values.tls.existingSecret }}
 ssl.certificate.location: /etc/odradek/tls/tls.crt
@@ -67,15 +88,18 @@ ssl.truststore.location: /etc/odradek/tls/ca.crt
 {{- end }}
 {{- if .Values.sasl.existingSecret }}
 sasl.username: {{ quote .Values.sasl.admin }}
-sasl.password: ${env:ODRADEK_SASL_PASSWORD}
+sasl.password.file: /etc/odradek/sasl/{{ .Values.sasl.admin }}
+sasl.password: ${env:ODRADEK_SASL_PASSWORD} # For an image before 0.5.0.
 {{- end }}
 {{- end }}
 
-{{/* All settings of a node, as a YAML list of NAME=VALUE for the `args` of its container. */}}
-{{- define "odradek.settings" -}}
+{{/* All settings of a node, as a JSON object. */}}
+{{- define "odradek.settingsByName" -}}
 {{- $fixed := include "odradek.fixedSettings" . | fromYaml }}
 {{- $settings := merge (include "odradek.defaultSettings" . | fromYaml) $fixed }}
-{{- range $name, $value := .Values.config }}
+{{- $config := dict }}
+{{- include "odradek.flattenSettings" (list $config "" .Values.config) }}
+{{- range $name, $value := $config }}
 {{- if hasKey $fixed $name }}{{ fail (printf "config: the chart sets %s itself: remove it" $name) }}{{ end }}
 {{- $_ := set $settings $name $value }}
 {{- end }}
@@ -83,7 +107,12 @@ sasl.password: ${env:ODRADEK_SASL_PASSWORD}
 {{- $superUsers := list (print "User:" .Values.sasl.admin) (get $settings "super.users") }}
 {{- $_ := set $settings "super.users" (compact $superUsers | join ";") }}
 {{- end }}
-{{- range $name, $value := $settings }}
+{{- toJson $settings }}
+{{- end }}
+
+{{/* All settings of a node, as a YAML list of NAME=VALUE for the `args` of its container. */}}
+{{- define "odradek.settings" -}}
+{{- range $name, $value := include "odradek.settingsByName" . | fromJson }}
 - {{ printf "%s=%s" $name (include "odradek.settingValue" $value) | replace "$" "$$" | quote }}
 {{- end }}
 {{- end }}

@@ -31,10 +31,39 @@
 {{- if and (not .url) (or .region .endpoint .existingSecret) }}{{ fail "the bucket needs bucket.url" }}{{ end }}
 {{- end }}
 
-{{- /* Kubernetes refuses this change too, but only after Helm has changed other objects. */}}
-{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "odradek.fullname" .) }}
-{{- $installed := pick .spec.selector.matchLabels "odradek/voters" "odradek/protocol" }}
-{{- if not (deepEqual $installed (include "odradek.fixedLabels" $ | fromYaml)) }}
-{{- fail (printf "this cluster has %s, which a rolling update cannot change: install a second release, and mirror the topics to it" (toJson $installed)) }}
+{{- if and (.Values.external.tls).existingSecret (not .Values.external.enabled) }}
+{{- fail "external.tls has no effect without external.enabled=true" }}
+{{- end }}
+
+{{- $mirror := "install a second release, and mirror the topics to it" }}
+{{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "odradek.fullname" .) }}
+{{- if gt (max (include "odradek.initialReplicas" .) (dig "spec" "replicas" 1 $installed)) $replicas }}
+{{- fail (print "three nodes cannot shrink to one: " $mirror) }}
+{{- end }}
+
+{{- /* Kubernetes refuses most of these changes too, but only after Helm has changed other objects. */}}
+{{- with $installed.spec }}
+{{- $founders := get .selector.matchLabels "odradek/voters" }}
+{{- if ne $founders (include "odradek.initialReplicas" $) }}
+{{- fail (printf "initialReplicas must be %s, the number of nodes with which this cluster was installed" $founders) }}
+{{- end }}
+
+{{- range (first .template.spec.containers).env }}
+{{- if and (gt $replicas 1) (eq .name "ODRADEK_SECURITY_PROTOCOL") (ne .value (include "odradek.securityProtocol" $)) }}
+{{- fail (printf "this cluster uses %s, which a rolling update cannot change with three nodes: %s" .value $mirror) }}
+{{- end }}
+{{- end }}
+
+{{- if eq (empty .volumeClaimTemplates) $.Values.persistence.enabled }}
+{{- fail (print "persistence.enabled cannot change: " $mirror) }}
+{{- end }}
+
+{{- range .volumeClaimTemplates }}
+{{- $size := .spec.resources.requests.storage }}
+{{- /* Kubernetes stores 1024Mi as 1Gi, so only sizes with the same unit are compared here. */}}
+{{- $wanted := $.Values.persistence.size }}
+{{- if and (ne $size $wanted) (eq (regexFind "[^0-9].*" $size) (regexFind "[^0-9].*" $wanted)) }}
+{{- fail (printf "persistence.size is %s in the StatefulSet, which cannot change it: raise the size in each claim, run `kubectl -n %s delete statefulset %s --cascade=orphan`, and upgrade again" $size $.Release.Namespace (include "odradek.fullname" $)) }}
+{{- end }}
 {{- end }}
 {{- end }}

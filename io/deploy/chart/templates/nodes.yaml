@@ -15,6 +15,9 @@ spec:
   serviceName: {{ $name }}-nodes
   # No node is ready without a quorum, so all start together.  An update still replaces one at a time.
   podManagementPolicy: Parallel
+  {{- if gt (int .Values.replicas) 1 }}
+  minReadySeconds: {{ dig "minReadySeconds" 35 (pick .Values "minReadySeconds") | int }}
+  {{- end }}
   selector:
     matchLabels:
       {{- $selector | nindent 6 }}
@@ -52,7 +55,10 @@ spec:
             - {name: broker, containerPort: 9095}
             - {name: http, containerPort: 9404}
           # After a crash, the recovery of large logs may take half an hour.
-          startupProbe: {httpGet: {path: /healthz, port: http}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 900}
+          # A node without a volume gets its topics and users before the service leads clients to it.
+          {{- $probe := list "bash" "-c" (.Files.Get "files/started.bash" | replace "\r" "") "probe" (include "odradek.nodeDomain" .) }}
+          {{- if not .Values.persistence.enabled }}{{ $probe = append $probe "/tmp/applied" }}{{ end }}
+          startupProbe: {exec: {command: {{ toJson $probe }}}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 900}
           livenessProbe: {httpGet: {path: /healthz, port: http}, periodSeconds: 10, timeoutSeconds: 10, failureThreshold: 6}
           # A node is ready when it has caught up, so that the next one can be stopped.
           readinessProbe: {httpGet: {path: /readyz, port: http}, periodSeconds: 2, timeoutSeconds: 5}
@@ -80,7 +86,12 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         resources: {requests: {storage: {{ quote .Values.persistence.size }}}}
-        {{- with .Values.persistence.storageClass }}
+        {{- /* The class of a claim cannot change, so a parent's global class is only for a new installation. */}}
+        {{- $class := (.Values.global).storageClass | default (.Values.global).defaultStorageClass }}
+        {{- range lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "volumeClaimTemplates" list }}
+        {{- $class = .spec.storageClassName }}
+        {{- end }}
+        {{- with .Values.persistence.storageClass | default $class }}
         storageClassName: {{ quote . }}
         {{- end }}
   {{- end }}

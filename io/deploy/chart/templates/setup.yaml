@@ -1,42 +1,33 @@
-{{- /* The script that creates topics and users.  It can be repeated, and it deletes nothing. */}}
-{{- define "odradek.setupScript" }}
-{{- range .Values.topics }}
-set -- {{- range $name, $value := .config }} {{ include "odradek.shellWord" (printf "--config=%s=%s" $name (include "odradek.settingValue" $value)) }}{{ end }}
-retry odradek topic create --if-not-exists "$@"
-  {{- with .partitions }} --partitions={{ int . }}{{ end }}
-  {{- with .replicas }} --replicas={{ int . }}{{ end }} -- {{ .name }}
-{{- if or .config .replicas }}
-retry odradek topic alter "$@" {{- with .replicas }} --replicas={{ int . }}{{ end }} -- {{ .name }}
+{{- define "odradek.setupScript" -}}
+printf '%s\n' {{ include "odradek.shellWord" (include "odradek.declarations" . | trim) }} >/tmp/cluster.jsonl
+{{- if include "odradek.hasGrown" . }}
+retry replicate_internal_topics
 {{- end }}
-{{- if .partitions }}
-retry grow_topic {{ .name }} {{ int .partitions }}
-{{- end }}
+retry odradek apply /tmp/cluster.jsonl --execute
+  {{- if dig "allowDataRemoval" true .Values.setup }} --allow-shorter-retention --allow-fewer-replicas{{ end }}
 {{- end }}
 
-{{- range $user := .Values.sasl.users }}
-retry odradek user create {{ .name }} --password-file=/etc/odradek/sasl/{{ .name }} --if-not-exists
-retry odradek user alter {{ .name }} --password-file=/etc/odradek/sasl/{{ .name }}
-{{- range $list, $options := dict "produce" "--operation=Write --topic" "consume" "--operation=Read --topic" "groups" "--operation=Read --group" }}
-{{- range get $user $list | default list }}
-{{- $isPrefix := and (hasSuffix "*" .) (ne . "*") }}
-retry odradek acl add --allow-principal=User:{{ $user.name }} {{ $options }}=
-  {{- if $isPrefix }}{{ include "odradek.shellWord" (trimSuffix "*" .) }} --prefixed
-  {{- else }}{{ include "odradek.shellWord" . }}{{ end }}
-{{- end }}
-{{- end }}
-{{- end }}
-{{- end }}
-
-{{- if or .Values.topics .Values.sasl.users }}
-{{- $users := list }}
-{{- range .Values.sasl.users }}{{ $users = append $users .name }}{{ end }}
+{{- $declarations := include "odradek.declarations" . | trim }}
+# Node 0 applies this file at each start, and when it or a password changes.  See files/node.bash.
+apiVersion: v1
+kind: ConfigMap
+metadata: {{- include "odradek.metadata" (list . "setup" "-declared") | nindent 2 }}
+data:
+  cluster.jsonl: {{ toJson $declarations }}
+{{- if $declarations }}
 {{- $script := include "odradek.setupScript" . }}
-{{- $pod := include "odradek.pod" (dict "root" . "component" "setup" "resources" .Values.setup.resources "users" $users "script" $script) }}
-# This job is no hook: Helm runs a hook after all pods are ready, and a parent chart's pods may need the topics for that.
-# A job cannot be changed, so its name has a hash of its pod.
+{{- $pod := include "odradek.pod" (dict "root" . "component" "setup" "resources" .Values.setup.resources "script" $script) }}
+{{- $inputs := $pod }}
+{{- if not .Values.persistence.enabled }}{{/* Any change of the node empties it. */}}
+{{- $inputs = print $pod (include (print .Template.BasePath "/nodes.yaml") .) }}
+{{- end }}
+---
+# This job applies the same file at once, and so gives Helm a result to wait for.  Only the job may remove data.
+# It is no hook: Helm runs a hook after all pods are ready, and a parent chart's pods may need the topics for that.
+# A job cannot be changed, so its name has a hash of its inputs.
 apiVersion: batch/v1
 kind: Job
-metadata: {{- include "odradek.metadata" (list . "setup" (print "-setup-" (sha256sum $pod | trunc 8))) | nindent 2 }}
+metadata: {{- include "odradek.metadata" (list . "setup" (print "-setup-" (sha256sum $inputs | trunc 8))) | nindent 2 }}
 spec:
   template:
     {{- $pod | nindent 4 }}
