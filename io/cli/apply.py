@@ -125,6 +125,8 @@ class Application:
                     self._show(difference, Result.UNKNOWN if is_unknown else result)
 
     def _attempt(self, origin: str, change: Change) -> Result:
+        if change.warning:
+            warn([change.warning])
         if change.needs is not None and change.needs not in self._args.allowed:
             resource = change.differences[0].resource
             refusal = f"the change of {resource} would {CONSEQUENCES[change.needs]}: it needs {change.needs.value}"

@@ -35,3 +35,5 @@ class Change(NamedTuple):
     validate: Callable[[], object] | None = None
     """Raises the error that `execute` would meet, if the cluster can check that without changing anything."""
     needs: Consent | None = None
+    warning: str = ""
+    """Sentences that say how much the change will delete, if that is known."""

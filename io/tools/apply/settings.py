@@ -7,16 +7,14 @@ from functools import partial
 from math import inf
 
 from odradek.io.client import Client
-from odradek.io.client.admin.configs import ALL_BROKERS, BROKER, ConfigEntry, change_configs, describe_configs
+from odradek.io.client.admin.configs import ALL_BROKERS, BROKER, TOPIC, ConfigEntry, change_configs, describe_configs
 from odradek.io.tools.apply.changes import HIDDEN, Change, Consent, Difference
 from odradek.io.tools.apply.lines import DeclaredSettings, Secret
+from odradek.io.tools.retention import BROKER_DEFAULTS, shortening
 
 NUMBER = re.compile(r"[+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+)([eE][+-]?[0-9]{1,3})?")
 RETENTION_LIMIT = re.compile(r"(log\.|delete\.|log\.cleaner\.delete\.)?retention\.(ms|bytes)")
 """The limits beyond which records are deleted. A local retention is none of them: the bucket keeps those records."""
-
-COARSER_RETENTIONS_MS = {"log.retention.minutes": 60_000, "log.retention.hours": 3_600_000}
-"""The settings that apply, in this order, to a broker without `log.retention.ms`, and their units."""
 
 
 def settings_changes(client: Client, declared: DeclaredSettings) -> Iterator[Change]:
@@ -39,7 +37,11 @@ def settings_changes(client: Client, declared: DeclaredSettings) -> Iterator[Cha
         for name, value in values.items()
     )
     execute = partial(change_configs, client, declared.kind, declared.name, values)
-    yield Change(differences, execute, partial(execute, dry=True), Consent.SHORTER_RETENTION if deletes else None)
+    change = Change(differences, execute, partial(execute, dry=True))
+    if deletes:
+        estimate = shortening(client, declared.name, values) if declared.kind == TOPIC else None
+        change = change._replace(needs=Consent.SHORTER_RETENTION, warning=estimate.text if estimate else "")
+    yield change
 
 
 def _difference(resource: str, name: str, entry: ConfigEntry | None, value: str, is_secret: bool) -> Difference | None:
@@ -68,7 +70,7 @@ def _values_in_force(client: Client, declared: DeclaredSettings) -> Iterator[dic
     names = [str(node) for node in client.nodes()] if is_default else [declared.name]
     for entries in describe_configs(client, declared.kind, names).values():
         values = {entry.name: entry.value for entry in entries if entry.value is not None}
-        for name, unit_ms in COARSER_RETENTIONS_MS.items():
+        for name, unit_ms in BROKER_DEFAULTS["retention.ms"].items():
             if name in values:
                 values.setdefault("log.retention.ms", str(int(values[name]) * unit_ms))
         yield values

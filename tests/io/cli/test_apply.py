@@ -91,6 +91,7 @@ def test_only_settings_that_delete_records_need_the_flag(apply, name, before, af
     outcome = apply([{"create": name, "configs": after}], "--execute")
 
     assert (outcome.code, "--allow-shorter-retention" in outcome.err) == (is_refused, is_refused)
+    assert outcome.err.startswith("Warning: ") == is_refused
 
 
 def test_replicas_are_added_freely_and_removed_only_with_the_flag(apply, at_cluster, name):
