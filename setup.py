@@ -21,6 +21,7 @@ from pathlib import Path
 
 from setuptools import Extension, setup
 from setuptools.command.build_ext import build_ext
+from setuptools.command.build_py import build_py
 
 MODES = ("auto", "pure", "kernel", "full")
 MODE = os.environ.get("ODRADEK_BUILD") or "auto"
@@ -35,6 +36,15 @@ DIRECTIVES = {
     "auto_pickle": False,
     "binding": False,
 }
+
+
+class BuildWithMainModule(build_py):
+    """Adds the module for `python -m odradek`.  The repository lacks it, because its root is not a package."""
+
+    def run(self) -> None:
+        super().run()
+        if not self.editable_mode:
+            shutil.copyfile("io/main.py", Path(self.build_lib, "odradek", "__main__.py"))
 
 
 class BuildCompiledParts(build_ext):
@@ -117,6 +127,6 @@ if MODE not in MODES:
 
 setup(
     ext_modules=[] if MODE == "pure" else [kernel()],
-    cmdclass={"build_ext": BuildCompiledParts},
+    cmdclass={"build_ext": BuildCompiledParts, "build_py": BuildWithMainModule},
     setup_requires=request_path_requirements() if MODE == "full" else [],
 )

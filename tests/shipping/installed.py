@@ -23,7 +23,7 @@ CODECS = (None, "gzip", "zstd")
 if __name__ == "__main__":
     assert Path(testing.__file__).is_relative_to(sys.prefix), f"{testing.__file__} is not an installed copy"
     command = Path(sysconfig.get_path("scripts"), "odradek")
-    version = json.loads(subprocess.check_output([command, "version", "--output", "json"]))
+    version = json.loads(subprocess.check_output([sys.executable, "-Pm", "odradek", "version", "--output", "json"]))
     assert sorted(part for part, state in version.items() if state == "compiled") == COMPILED[sys.argv[1]], version
     if x86_64.IS_THIS_MACHINE and sys.argv[1] != "pure":
         assert memory.built_folder().parent == building.SOURCES, "the parts for tracing are not in the installation"
