@@ -1,7 +1,8 @@
 """The chart and the built image, under Kubernetes' own API server and controllers.
 
-One cluster is installed with the chart of 0.4.0, and then goes through a series of changes under load. With the
-variable ALL_CASES, names lag as long as real ones, and the series also runs for one that began with three nodes.
+One node is installed with the chart of 0.4.0, and then goes through a series of changes under load. With the variable
+ALL_CASES, the upgrade is an update of its own, names lag as long as real ones, and the series also runs
+for a cluster that began with three nodes.
 """
 
 import json
@@ -29,7 +30,8 @@ from tests.support.slices import sliced
 
 PASSWORDS = {"admin": "a,b]c$(HOME)'\\@:/%ü\n", "shop": 'with "quotes"', "writer": "constant"}
 RELEASED = ROOT / "tests/released/format-4"
-DNS_LAG_S, PAUSE = (25, {}) if os.environ.get("ALL_CASES") else (1, {"minReadySeconds": 1})
+ALL_CASES = bool(os.environ.get("ALL_CASES"))
+DNS_LAG_S = 25 if ALL_CASES else 1
 NODES = ("odradek-0", "odradek-1", "odradek-2")
 
 pytestmark = pytest.mark.timeout(1200)
@@ -88,6 +90,7 @@ class SecuredRelease(Release):
         super().__init__(plane, f"secured-{replicas}", DNS_LAG_S)
         self.authority = Authority(home, "first")
         self.next_authority = Authority(home, "next")
+        self.public_authority = Authority(home, "public")
         self.trusted = home / "trusted.pem"
         self.trusted.write_text(Path(self.authority.file).read_text() + Path(self.next_authority.file).read_text())
         services = ("odradek", "*.odradek-nodes", "odradek-registry", "odradek-console")
@@ -96,6 +99,7 @@ class SecuredRelease(Release):
         self.create_secret(
             "tls", key_pair(self.authority, self.names) | {"ca.crt": Path(self.authority.file).read_text()}
         )
+        self.create_secret("public", key_pair(self.public_authority))
         self.create_secret("users", self.passwords)
         self.create_secret("bucket", {"id": seaweed.KEY_ID, "secret": seaweed.KEY_SECRET})
         plane.network.forward(9000 + replicas, ("127.0.0.1", bucket_port))
@@ -118,9 +122,15 @@ class SecuredRelease(Release):
             },
         }
 
-    def change(self, **values):
+    def update(self, change, values):
+        """Upgrade under load. Three nodes must restart in turn, and keep enough replicas in sync."""
+        had_three = self.values["replicas"] == 3
         self.values |= values
-        self.apply(self.values)
+        with self.under_load(change) as log:
+            self.apply(self.values)
+        if had_three:
+            assert self.node_events() == [(node, event) for node in reversed(NODES) for event in ("exit 0", "ready")]
+            assert "Not enough in-sync replicas" not in log.read_text()
 
     def client_settings(self, user):
         login = {"sasl.mechanism": "SCRAM-SHA-512", "sasl.username": user, "sasl.password": self.passwords[user]}
@@ -156,12 +166,19 @@ def secured(plane, request, tmp_path_factory):
         release.apply(release.values, home / "chart")
         release.odradek("produce", TOPIC, stdin="first\n")
         assert release.odradek("consume", TOPIC, "--group", "readers", "-n", "1") == "first\n"
-        with release.under_load("the upgrade"):
-            release.change(**PAUSE)
+        features = {
+            "external": release.values["external"] | {"tls": {"existingSecret": "public"}},
+            "topics": [*release.values["topics"], {"name": "orders", "partitions": 3}],
+            "registry": {"enabled": True, "users": ["shop"]},
+            "console": {"enabled": True},
+            "alerts": {"enabled": True},
+        }
+        if ALL_CASES:
+            release.update("the upgrade", {})
             release.odradek("cluster", "upgrade")
-        with release.under_load("three nodes and the web servers"):
-            enabled = {"enabled": True}
-            release.change(replicas=3, registry=enabled | {"users": ["shop"]}, console=enabled, alerts=enabled)
+            release.update("three nodes with all features", features | {"replicas": 3})
+        else:
+            release.update("all at once", features | {"replicas": 3, "minReadySeconds": 1})
         yield release
 
 
@@ -209,18 +226,10 @@ def test_new_passwords_and_a_certificate_of_a_new_authority_apply_without_a_rest
     assert [event for _, event in secured.node_events() if event != "ready"] == []
 
 
-def test_a_rolling_update_gives_users_outside_their_own_certificate_and_only_their_topics(secured, tmp_path):
-    public = Authority(tmp_path, "public")
-    secured.create_secret("public", key_pair(public))
-    external = secured.values["external"] | {"tls": {"existingSecret": "public"}}
-    with secured.under_load("a rolling update") as log:
-        secured.change(external=external, topics=[*secured.values["topics"], {"name": "orders", "partitions": 3}])
-    assert secured.node_events() == [(node, event) for node in reversed(NODES) for event in ("exit 0", "ready")]
-    assert "Not enough in-sync replicas" not in log.read_text()
-
+def test_a_user_outside_sees_its_own_certificate_on_every_node_and_writes_only_to_its_topics(secured):
     secured.kubelet.open_node_ports()
-    port = external["firstNodePort"]
-    outside = {"bootstrap.servers": f"{HOST}:{port}", "ssl.ca.location": public.file}
+    port = secured.values["external"]["firstNodePort"]
+    outside = {"bootstrap.servers": f"{HOST}:{port}", "ssl.ca.location": secured.public_authority.file}
     errors = []
     with closing(Producer(secured.client_settings("shop") | outside)) as producer:
         for partition in range(3):
@@ -248,13 +257,14 @@ def test_records_reach_the_bucket(secured):
 
 
 def test_the_scrape_targets_serve_metrics(secured):
+    retries = ("--retry", "7", "--retry-all-errors")  # The monitor restarts after a new password.
     pages = {}
     for monitor in secured.items("monitoring.coreos.com", "podmonitors"):
         selector = ",".join(f"{name}={value}" for name, value in monitor["spec"]["selector"]["matchLabels"].items())
         pod = secured.kubelet.items(f"pods?labelSelector={selector}")[0]
         for endpoint in monitor["spec"]["podMetricsEndpoints"]:
             url = f"http://{pod['status']['podIP']}:{port_number(pod, endpoint['port'])}{endpoint['path']}"
-            pages[endpoint["relabelings"][0]["replacement"]] = output_of("curl", "-fsS", url)
+            pages[endpoint["relabelings"][0]["replacement"]] = output_of("curl", "-fsS", *retries, url)
 
     assert "odradek_disk_full" in pages["odradek"]
     assert "odradek_health_node_answers" in pages["odradek-health"]

@@ -27,7 +27,7 @@ store_admin() {
 apply_values() {
     local file=/etc/odradek/declared/cluster.jsonl status=0
     if [[ -s $file ]]; then
-        odradek topic list --timeout=5 >/dev/null || return
+        odradek topic list >/dev/null || return
         odradek apply "$file" --execute || status=$?
     fi
     touch /tmp/applied
