@@ -1,4 +1,5 @@
 """This module parses the lines that declare settings, users, ACLs and quotas. Its functions raise `BadLine`.
+The `origin` of a declaration names its file and line, for error messages.
 
 Invariant: a secret is read only when it is needed, and no message contains one.
 """
@@ -28,6 +29,7 @@ from odradek.io.tools.jsonlines import BadLine
 from odradek.io.tools.moments import setting_value
 
 TEXT_CHARS_MAX = 8191
+"""A string of Kafka's protocol has at most 32,767 bytes, and a character takes up to four."""
 ACL_RESOURCES = {
     "topic": ResourceType.TOPIC,
     "group": ResourceType.GROUP,
@@ -173,6 +175,7 @@ def parse_acls(fields: Fields) -> list[Acl]:
 
 
 def _operation(text: str, kind: ResourceType) -> Operation:
+    """Parse the name of an operation. `APPLICABLE` has a bit for each operation of a resource type."""
     valid = [operation for operation in Operation if operation is Operation.ALL or APPLICABLE[kind] >> operation & 1]
     for operation in valid:
         if operation.name.replace("_", "") == text.upper().replace("_", ""):
