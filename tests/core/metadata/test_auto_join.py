@@ -49,6 +49,7 @@ def test_one_node_grows_to_three_and_then_each_disk_can_be_replaced(first_keeps_
         cluster.up(1)
     cluster.wait_until_ready()
     assert cluster.write() == 1
+    assert cluster.labs[1].node.broker.metadata.raft.epoch == 1 or not first_keeps_running  # No election was needed.
 
     for node in (3, 2, 1):
         cluster.kill(node)
