@@ -45,6 +45,7 @@ class Example(NamedTuple):
     report: str
     """A pattern for the report of its bug."""
     seeds: int
+    outputs: tuple[str, ...] = ("invoices",)
 
     def quick_command(self):
         """Return the command; for a JVM with a class-data archive, which is made on the first call."""
@@ -68,6 +69,13 @@ class Example(NamedTuple):
         words += ["--", *(command or self.quick_command())]
         return subprocess.run(words, cwd=SERVICES, capture_output=True, text=True, check=False, timeout=3600)
 
+    def has_passed(self, done):
+        """Return whether a command has passed, with each output checked in full. The changelog of a state store is no
+        output, and cannot be compared: its binary values contain timestamps."""
+        checked = tuple(re.findall(r"(?m)^checked: +([^,]+),", done.stdout))
+        unchecked = re.search(r"(?m)^not checked: (?!\S+-changelog:)", done.stdout)
+        return done.returncode == 0 and checked == self.outputs and not unchecked
+
     def is_explained(self, done):
         """Return whether a command has reported the planted bug, with a seed that repeats."""
         is_found = done.returncode == 2 and re.match(self.report, done.stdout, re.DOTALL) is not None
@@ -83,12 +91,14 @@ EXAMPLES = {
         "--postgres postgresql://shop@db/shop --schema tables.sql --exactly-once",
         r"Data was duplicated: .* the table payments.*Cause: .*killed",
         5,
+        ("the table payments",),
     ),
     "streams": Example(
         lambda: java("Shipping", "kafka", "kafka-(clients|streams)|slf4j-api|rocksdb|jackson-(core|databind|annot)"),
         "--exactly-once",
         r"Data was duplicated: .* shipments.*Cause: .*killed",
         5,
+        ("shipments", "order-counts"),
     ),
 }
 

@@ -21,8 +21,7 @@ def results(example, options, junit):
     yield example.is_explained(done), "the bug is found and explained", done
 
     done = example.test(["--seeds", str(example.seeds), "--junit", junit, *options])
-    is_checked = done.returncode == 0 and "not checked" not in done.stdout
-    yield is_checked, done.stdout.partition(":")[0], done
+    yield example.has_passed(done), done.stdout.partition(":")[0], done
     if done.returncode:
         return
 
