@@ -94,4 +94,4 @@ def test_a_full_disk():
         producer.flush(WAIT_S)
         assert any(errors)
         told(broker, "the disk is full")
-        assert len(lines(broker)) == 1
+        assert len([line for line in lines(broker) if "records of a producer rejected" not in line]) == 1

@@ -125,8 +125,8 @@ def test_a_header_field_that_lies_is_refused_though_the_crc_holds(victim, field)
             seal(bad)
         told = victim.produce(bad)
         harmless = {
-            "base timestamp": value >= -1,
-            "max timestamp": value >= -1,
+            "base timestamp": True,  # As in Kafka, a time may lie before 1970.
+            "max timestamp": True,
             "attributes": value == 1,  # a codec; this topic does not make the broker look inside
             "producer epoch": True,  # without a producer id neither means anything, and kafkajs sends 0
             "base sequence": True,

@@ -15,6 +15,7 @@ from odradek.core.wire.metadata import MetadataRequest
 from odradek.core.wire.offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 from odradek.core.wire.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from odradek.core.wire.topics import CreatableTopic, CreateTopicsRequest
+from odradek.io.broker.warning_rate import WARNINGS_MAX
 from tests.security.outside import ALIVE, Peer, request, resident
 
 KIB, MIB = 1 << 10, 1 << 20
@@ -202,8 +203,8 @@ def test_a_flood_of_connections_is_bounded_and_those_before_it_are_served(attack
     flood = [socket.create_connection((broker.host, broker.port)) for _ in range(200)]
     assert healthy.is_served()
 
-    assert settle(lambda: healthy.is_served() and broker.log().count("too many") == 181)
-    assert sum(is_open(sock) for sock in flood) == 19
+    assert settle(lambda: healthy.is_served() and sum(is_open(sock) for sock in flood) == 19)
+    assert settle(lambda: broker.log().count("too many") == WARNINGS_MAX)
     for sock in flood:
         sock.close()
     assert settle(lambda: Peer(broker).is_served())

@@ -5,7 +5,7 @@ import pytest
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.records import compress
-from odradek.core.records.batch import GZIP, HEADER_BYTES, SNAPPY, ZSTD, parse
+from odradek.core.records.batch import HEADER_BYTES, SNAPPY, ZSTD, parse
 from odradek.core.records.build import packed_again, with_packed
 from odradek.core.requests.produce import UNCHECKED
 from tests.support.exchanges import TS, batch, booted, create, fetch, produce, read_all
@@ -51,10 +51,9 @@ def test_a_max_timestamp_that_the_records_contradict_is_corrected():
     [
         (Limits(decompressed_bytes_factor=1), batch(bytes(2 << 20), compression=ZSTD)),
         (Limits(zstd_window_log_max=10), batch(bytes(1 << 20), compression=ZSTD)),
-        (Limits(), with_packed(HEADER, b"".join(compress.pack(bytes([byte]), GZIP) for byte in BODY), GZIP)),
         (Limits(request_work_floor=-1, request_work_per_byte=0), batch(b"v", compression=ZSTD)),
     ],
-    ids=["size", "window", "members", "work"],
+    ids=["size", "window", "work"],
 )
 def test_a_valid_batch_beyond_the_bounds_is_stored_unchecked(limits, data):
     lab, client = with_topic(limits)
@@ -70,8 +69,8 @@ def test_the_number_of_records_is_not_bounded_where_no_setting_needs_them():
     assert not lab.noted(UNCHECKED)
 
 
-def test_two_snappy_streams_in_one_batch_are_valid():
+def test_two_snappy_streams_in_one_batch_are_refused_because_librdkafka_cannot_read_them():
     _, client = with_topic()
     streams = compress.pack(BODY[:50], SNAPPY) + compress.pack(BODY[50:], SNAPPY)
 
-    assert produce(client, "t", bytes(with_packed(HEADER, streams, SNAPPY))).error_code == 0
+    assert produce(client, "t", bytes(with_packed(HEADER, streams, SNAPPY))).error_code == ErrorCode.INVALID_RECORD

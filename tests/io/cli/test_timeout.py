@@ -53,6 +53,8 @@ ARGUMENTS = {
     "consume": "t -e",
     "sql": "'from t'",
     "export": "t lake",
+    "apply": "cluster.jsonl --execute",
+    "group alter": "g -c consumer.session.timeout.ms=50000",
     "group describe": "g",
     "group reset-offsets": "g --to earliest --topic t --execute",
     "group explain": "g",
@@ -91,6 +93,7 @@ def files(tmp_path_factory):
     """A directory with what the arguments name."""
     home = tmp_path_factory.mktemp("timeout")
     (home / "schema.avsc").write_text('"string"')
+    (home / "cluster.jsonl").write_text('{"create": "u"}\n')
     (home / "node.properties").write_text(
         f"node.id=4\nlog.dirs={home}/data\nlisteners=PLAINTEXT://127.0.0.1:1,CONTROLLER://127.0.0.1:2\n"
         "controller.listener.names=CONTROLLER\ncontroller.quorum.bootstrap.servers=127.0.0.1:2\n"

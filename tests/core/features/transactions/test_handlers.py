@@ -57,7 +57,11 @@ def test_any_text_is_a_transactional_id(name: str) -> None:
     assert (p.end(), p.described().transactional_id) == (0, name)
 
 
-@pytest.mark.parametrize("name", [b"\x81\x80\x02" + b"x" * 32_768, b"\x02\xff"], ids=["too long", "no UTF-8"])
+@pytest.mark.parametrize(
+    "name",
+    [b"\x81\x80\x02" + b"x" * 32_768, b"\x80\x80\x01" + b"\xff" * 16_383],
+    ids=["too long", "too long once it is valid UTF-8"],
+)
 def test_an_id_that_cannot_be_stored_closes_the_connection(name: bytes) -> None:
     _, p = with_producer()
     p.client.raw(struct.pack(">hhihb", 22, 2, 1, -1, 0) + name + struct.pack(">ib", 1000, 0))
