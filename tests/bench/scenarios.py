@@ -58,16 +58,16 @@ async def one_life(command, world):
 
 
 def measure_languages() -> bool:
-    """Print the cost of each language, and return whether all repeat. Of three runs of a seed, the cheapest counts."""
+    """Print the cost of each language, and return whether all repeat. Of three runs of a seed, the median counts."""
     commands = {"none": [], "python": [sys.executable, "-c", PYTHON_SERVICE]}
     commands |= {name: EXAMPLES[name].command() for name in ("go", "node", "java")}
     commands["java with archive"] = EXAMPLES["java"].quick_command()
     all_repeat = True
     for name, command in commands.items():
         runs = simulate(partial(one_life, command), [0, 0, 0], faults="none")
-        best = min(runs, key=lambda run: run.processor_s)
+        _, middle, _ = sorted(runs, key=lambda run: run.processor_s)
         repeats = len({run.digest for run in runs}) == 1
-        costs = {"processor_s": round(best.processor_s, 1), "simulator_s": round(best.result, 1)}
+        costs = {"processor_s": round(middle.processor_s, 1), "simulator_s": round(middle.result, 1)}
         print(json.dumps({"service": name, **costs, "aim_s": AIMS_S.get(name), "repeats": repeats}), flush=True)
         all_repeat &= repeats
     return all_repeat
