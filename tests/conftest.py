@@ -17,6 +17,7 @@ from filecmp import dircmp
 from pathlib import Path
 
 import pytest
+import pytest_odradek
 from hypothesis import HealthCheck, settings
 from hypothesis.internal import constants_ast
 from hypothesis.internal.conjecture import providers
@@ -55,6 +56,11 @@ if os.environ.get("ODRADEK_COMPILED"):  # The nodes in this process use the buil
 
 ROOT = Path(__file__).parents[1]
 PACKAGES = ("core", "io", "sim", "specs")
+
+# For users, these fixtures last for the whole run.  Here they end with the file: the threads of a registry would
+# otherwise send requests and allocate memory during all later tests of the process.
+kafka_broker = pytest.fixture(pytest_odradek.kafka_broker.__wrapped__, scope="module")
+schema_registry = pytest.fixture(pytest_odradek.schema_registry.__wrapped__, scope="module")
 
 
 def pytest_addoption(pluginmanager: pytest.PytestPluginManager) -> None:

@@ -69,7 +69,7 @@ def at_broker(cli_broker, monkeypatch):
     return cli_broker
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def cli_cluster():
     with Cluster() as cluster:
         yield cluster

@@ -12,6 +12,7 @@ import pytest
 
 from odradek.io.client import Client, link
 from tests.support.lab_cluster import BROKERS, CONTROLLERS, LabCluster
+from tests.support.patches import patch_for_own_threads
 
 TIMED_MODULES = (
     "cli.lag_status",
@@ -77,10 +78,12 @@ def wall_ms(cluster: LabCluster) -> int:
 
 
 def connect(monkeypatch: pytest.MonkeyPatch, cluster: LabCluster) -> Client:
-    """Wait until the cluster is ready, lead all clients and commands of this process to it, and return a client."""
+    """Wait until the cluster is ready, lead all clients and commands of this test to it, and return a client."""
     assert cluster.run(60_000, lambda: cluster.ready)
     sockets = SimpleNamespace(**vars(socket))
-    sockets.create_connection = lambda address, timeout_s: LabSocket(cluster, address.port)
+    patch_for_own_threads(
+        monkeypatch, sockets, "create_connection", lambda address, _: LabSocket(cluster, address.port)
+    )
     monkeypatch.setattr(link, "socket", sockets)
     clock = {
         "monotonic": lambda: cluster.mono / 1e9,
@@ -89,7 +92,7 @@ def connect(monkeypatch: pytest.MonkeyPatch, cluster: LabCluster) -> Client:
     }
     for module in [import_module(f"odradek.io.{name}") for name in TIMED_MODULES]:
         for name in clock.keys() & vars(module):
-            monkeypatch.setattr(module, name, clock[name])
+            patch_for_own_threads(monkeypatch, module, name, clock[name])
     brokers = ",".join(f"127.0.0.1:{BROKERS + node}" for node, roles in cluster.roles.items() if "broker" in roles)
     monkeypatch.setenv("ODRADEK_BROKERS", brokers)
     return Client(brokers)

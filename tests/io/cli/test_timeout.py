@@ -3,7 +3,6 @@ sockets, not by the clock."""
 
 import shlex
 import socket
-import threading
 import time
 
 import pytest
@@ -14,6 +13,7 @@ from odradek.io.main import main
 from odradek.io.testing import Broker, Cluster
 from odradek.io.tools.health import cause
 from tests.docs.reference.commands import _commands
+from tests.support.patches import patch_for_own_threads
 from tests.support.scraping import wait_until
 
 TIMEOUT_S = 0.2
@@ -109,12 +109,8 @@ def files(tmp_path_factory):
 def bounded(odradek, files, monkeypatch):
     """Runs a command of the table against an address, and checks its waits."""
     allowed, ran_out, receive = [], [], socket.socket.recv
-    # Fixtures of the session, such as a schema registry, have clients of their own in this process.
-    bystanders = set(threading.enumerate()) - {threading.current_thread()}
 
     def recv(sock, *arguments):
-        if threading.current_thread() in bystanders:
-            return receive(sock, *arguments)
         allowed.append(sock.gettimeout())
         try:
             return receive(sock, *arguments)
@@ -123,7 +119,7 @@ def bounded(odradek, files, monkeypatch):
             raise
 
     monkeypatch.chdir(files)
-    monkeypatch.setattr(socket.socket, "recv", recv)
+    patch_for_own_threads(monkeypatch, socket.socket, "recv", recv)
     monkeypatch.setattr("odradek.io.cli.terminal.WAIT_S_MIN", TIMEOUT_S)
 
     def run(command, address, timeout_s=TIMEOUT_S):

@@ -11,6 +11,7 @@ from odradek.io.client import Partition, Place, Topic, retries
 from odradek.io.client.errors import ClientError, ServerError, Unreachable
 from odradek.io.client.producer import BATCH_BYTES, Producer, murmur2
 from odradek.io.client.retries import Backoff, Deadline
+from tests.support.patches import patch_for_own_threads
 
 
 class OneBroker:
@@ -91,7 +92,7 @@ class OneBroker:
 
 @pytest.fixture(autouse=True)
 def no_pauses(monkeypatch):
-    monkeypatch.setattr(retries, "sleep", lambda seconds: None)
+    patch_for_own_threads(monkeypatch, retries, "sleep", lambda seconds: None)
 
 
 def produced(broker, values, **more):

@@ -12,11 +12,12 @@ from odradek.core.wire.metadata import (
     MetadataResponsePartition,
     MetadataResponseTopic,
 )
-from odradek.io.client import Client, TopicPartition
+from odradek.io.client import Client, TopicPartition, retries
 from odradek.io.client.admin import partitions
 from odradek.io.client.link import Address
 from odradek.io.testing import held_port
 from tests.io.client.test_link import answer, peer, ranges
+from tests.support.patches import patch_for_own_threads
 
 TARGET = (1, 2)
 
@@ -60,7 +61,7 @@ def test_each_broker_is_polled_until_it_reports_the_target_in_sync(replicas, isr
 
 
 def test_a_replica_on_a_fenced_broker_is_not_awaited(monkeypatch):
-    monkeypatch.setattr("odradek.io.client.retries.sleep", lambda _: pytest.fail("the client waits"))
+    patch_for_own_threads(monkeypatch, retries, "sleep", lambda _: pytest.fail("the client waits"))
 
     with broker(state(TARGET, (1,), live_brokers=1)) as first:
         await_target(first)

@@ -18,6 +18,7 @@ from odradek.io.client.producer import Producer
 from odradek.io.client.retries import Backoff, Deadline
 from odradek.io.testing import Broker
 from tests.io.client.test_link import answer, peer, ranges
+from tests.support.patches import patch_for_own_threads
 
 AUTHORIZER = {
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
@@ -99,7 +100,7 @@ def test_a_deletion_whose_response_was_lost_is_a_success(client, lost, name):
 def test_a_repeated_deletion_of_all_records_spares_those_that_came_later(client, broker, lost, name, monkeypatch):
     write(client, name, 3)
     with Client(broker.bootstrap_servers) as other:
-        monkeypatch.setattr(retries, "sleep", lambda seconds: write(other, name, 2))
+        patch_for_own_threads(monkeypatch, retries, "sleep", lambda seconds: write(other, name, 2))
 
         assert lost("DeleteRecords", lambda: client.delete_records({TopicPartition(name, 0): -1})) == {(name, 0): 3}
 
@@ -131,7 +132,7 @@ def test_a_failure_of_the_retry_does_not_hide_what_succeeded_before():
 @pytest.mark.parametrize(("hello", "waits"), [(4, 1), (1, 0)])
 def test_the_next_request_waits_for_the_throttle_time_unless_the_broker_has_waited(monkeypatch, hello, waits):
     slept = []
-    monkeypatch.setattr(link_module, "sleep", slept.append)
+    patch_for_own_threads(monkeypatch, link_module, "sleep", slept.append)
     throttled = answer(3, 5, MetadataResponse(throttle_time_ms=3_600_000))
     with peer(answer(18, 4, ranges((3, 0, 5), (18, 0, hello))), throttled, throttled) as (address, _):
         link = Link(address, "me")

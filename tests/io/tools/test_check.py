@@ -192,16 +192,20 @@ def test_the_check_sends_only_requests_that_read(consumed, monkeypatch):
     checker, connect = consumed
     sent = set()
     send = Link.send
-    monkeypatch.setattr(
-        Link, "send", lambda link, body, **how: sent.add(type(body).__name__) or send(link, body, **how)
-    )
+
+    def recording_send(link, body, **options):
+        if link.address in client.addresses:
+            sent.add(type(body).__name__)
+        return send(link, body, **options)
+
     with connect() as client:
+        monkeypatch.setattr(Link, "send", recording_send)
         before = client.metadata().topics
         assert checker.run().code == 3
         assert client.metadata().topics == before
 
     others = {name.removesuffix("Request") for name in sent if not name.startswith(("Describe", "List"))}
-    assert others <= {"ApiVersions", "Metadata", "Fetch", "OffsetFetch"}
+    assert {"Fetch"} <= others <= {"ApiVersions", "Metadata", "Fetch", "OffsetFetch"}
 
 
 def test_waivers_apply_to_a_whole_check_or_to_matching_resources(consumed):

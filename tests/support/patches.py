@@ -1,0 +1,24 @@
+"""Patches of the whole process that the threads of earlier tests do not notice.
+
+A registry or a console that was closed may still be finishing a request or a series of retries in one of its threads.
+If such a thread called a patched function, a test would count that call as its own.
+"""
+
+import threading
+from collections.abc import Callable
+
+import pytest
+
+
+def patch_for_own_threads(
+    monkeypatch: pytest.MonkeyPatch, owner: object, name: str, replacement: Callable[..., object]
+) -> None:
+    """Replace a function of a module or class for the calling thread, and for the threads that start from now on."""
+    original = getattr(owner, name)
+    bystanders = set(threading.enumerate()) - {threading.current_thread()}
+
+    def dispatch(*arguments: object, **keywords: object) -> object:
+        function = original if threading.current_thread() in bystanders else replacement
+        return function(*arguments, **keywords)
+
+    monkeypatch.setattr(owner, name, dispatch)
