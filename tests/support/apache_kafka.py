@@ -4,6 +4,7 @@ Invariant: when the `with` block ends, the process and its files are gone.
 """
 
 import shutil
+import signal
 import subprocess
 import tempfile
 import time
@@ -13,10 +14,12 @@ from pathlib import Path
 from odradek.io.broker.process import escaped
 from odradek.io.client import Client
 from odradek.io.testing import held_port
-from tests.support.jvm import jars, java
+from tests.support.jvm import POMS, QUICK_START, jars, java
+from tests.support.peers import cached
 
 CLUSTER_ID = "AAAAAAAAAAAAAAAAAAAABw"
 READY_TIMEOUT_S = 120
+STOP_TIMEOUT_S = 300
 TOOL_TIMEOUT_S = 120
 READY = "Kafka Server started"
 
@@ -113,7 +116,8 @@ class ApacheKafka:
     def _start(self) -> None:
         file = self.home / "server.properties"
         file.write_text("".join(f"{escaped(name)}={escaped(value)}\n" for name, value in self.config.items()))
-        formatted = run_tool("kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c", file)
+        arguments = ("format", "-t", CLUSTER_ID, "-c", file)
+        formatted = run_tool("kafka.tools.StorageTool", *arguments, archive=self._quick)
         assert formatted.returncode == 0, formatted.stdout + formatted.stderr
         self._launch()
 
@@ -124,9 +128,16 @@ class ApacheKafka:
         self._process.wait()
         self._launch()
 
+    def stop(self) -> int:
+        """Shut the node down with SIGTERM, and return the exit code of its JVM."""
+        assert self._process is not None
+        self._process.terminate()
+        return self._process.wait(STOP_TIMEOUT_S)
+
     def _launch(self) -> None:
         file = self.home / "server.properties"
-        command = java(self.class_path, self.main, file, flags=self.flags, quick=self._quick)
+        archive = class_archive_flags() if self._quick and self.class_path == jars() else ()
+        command = java(self.class_path, self.main, file, flags=(*archive, *self.flags), quick=self._quick)
         with open(self.home / "log", "wb") as log:
             self._process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
         deadline = time.monotonic() + READY_TIMEOUT_S
@@ -139,7 +150,28 @@ class ApacheKafka:
                 time.sleep(0.05)
 
 
-def run_tool(main: str, *arguments: object, stdin: str = "") -> subprocess.CompletedProcess[str]:
-    """Run one of Kafka's tools by its class, such as `org.apache.kafka.tools.TopicCommand`."""
-    command = java(jars(), main, *arguments)
+def class_archive_flags() -> tuple[str, ...]:
+    """The flags with which a JVM maps Kafka's classes from a class-data archive, which shortens its start.
+
+    The first call runs a node, whose JVM writes the archive when it exits.  A JVM ignores an archive that is missing
+    or does not fit, and its warning must not reach the output of a tool.
+    """
+
+    def write_archive(into: Path) -> None:
+        kafka = ApacheKafka(SHARED, quick=False)
+        kafka.flags += (*QUICK_START, f"-XX:ArchiveClassesAtExit={into / 'classes.jsa'}")
+        with kafka:
+            if kafka.stop() != 128 + signal.SIGTERM:
+                (into / "classes.jsa").unlink(missing_ok=True)
+
+    folder = cached("archive-kafka", [POMS / "kafka" / "pom.xml", Path(shutil.which("java"))], write_archive)
+    return f"-XX:SharedArchiveFile={folder / 'classes.jsa'}", "-Xlog:disable"
+
+
+def run_tool(main: str, *arguments: object, stdin: str = "", archive: bool = True) -> subprocess.CompletedProcess[str]:
+    """Run one of Kafka's tools by its class, such as `org.apache.kafka.tools.TopicCommand`.
+
+    With `archive`, its JVM gets `class_archive_flags`.
+    """
+    command = java(jars(), main, *arguments, flags=class_archive_flags() if archive else ())
     return subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=TOOL_TIMEOUT_S, check=False)
