@@ -9,6 +9,7 @@ from random import Random
 import pytest
 
 from odradek.core.quorum.identity import new_identity
+from odradek.core.watchdog.watchdog import SLOW_DISK
 from odradek.io.broker.datadir import DataDir
 from odradek.io.testing import Broker, Cluster
 from tests.support.small_disk import on_a_small_disk
@@ -27,7 +28,8 @@ def told(broker, words, times=1):
 
 
 def lines(broker):
-    return broker.log().splitlines()
+    """The lines of the log, without those about a slow disk, which the machine of the test may really have."""
+    return [line for line in broker.log().splitlines() if f"fault={SLOW_DISK.name}" not in line]
 
 
 @pytest.mark.extended

@@ -77,7 +77,7 @@ def old_snapshot(trial, stops_all=False):
     snapshot = Path(trial.victim.home, "snapshot")
     copy_disk(trial.victim, snapshot)
     trial.load.commit_once("after-the-snapshot")
-    time.sleep(3)
+    assert trial.serves_after(3), "no record was written after the snapshot"
     for node in trial.cluster.nodes if stops_all else [trial.victim]:
         node.kill()
     shutil.rmtree(trial.victim.data_dir)
