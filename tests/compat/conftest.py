@@ -23,9 +23,18 @@ def pytest_generate_tests(metafunc):
     able = [client for client in ALL_CLIENTS if not client.cannot_do & set(needed)]
     able = [client for client in able if client.name not in getattr(metafunc.function, "not_with", ())]
     if "client" in wanted:
-        metafunc.parametrize(
-            "client", [pytest.param(client, id=client.name, marks=marks_of(client.name)) for client in able]
-        )
+        is_slow = getattr(metafunc.function, "is_slow", False)
+        cases = []
+        for client in able:
+            marks = [pytest.mark.extended] if is_slow and client != REFERENCE else marks_of(client.name)
+            cases.append(pytest.param(client, id=client.name, marks=marks))
+        metafunc.parametrize("client", cases)
+
+
+def slow(test):
+    """Mark a test that takes seconds for each client.  It is a standard test only with the reference client."""
+    test.is_slow = True
+    return test
 
 
 def marks_of(*libraries: str) -> list[pytest.MarkDecorator]:

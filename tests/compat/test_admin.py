@@ -5,10 +5,13 @@ from itertools import count
 import pytest
 
 from odradek.io.testing import Broker
+from tests.compat.conftest import present
 from tests.compat.harness import FEATURES, REFERENCE, ClientFailed, eventually, made_records
 
 SEEN_S = 30
 NUMBERS = count()
+SLOW_TO_START = ("kafka-python", "aiokafka", "kafkajs", "platformatic")
+"""The tests share one worker of each of these clients.  kafka-go would miss new topics, because it caches metadata."""
 
 
 @pytest.fixture(scope="module")
@@ -22,6 +25,26 @@ def helper(broker, workers):
     started = workers.start(REFERENCE, broker.bootstrap_servers)
     yield started
     workers.end(started)
+
+
+@pytest.fixture(scope="module")
+def shared_workers(workers):
+    """The running workers, by client."""
+    running = {}
+    yield running
+    for started in running.values():
+        workers.end(started)
+
+
+@pytest.fixture
+def admin(client, broker, worker, workers, shared_workers):
+    """A worker of the client under test."""
+    if client.name not in SLOW_TO_START:
+        return worker(client)
+    if client not in shared_workers:
+        present(client)
+        shared_workers[client] = workers.start(client, broker.bootstrap_servers)
+    return shared_workers[client]
 
 
 @pytest.fixture
@@ -46,7 +69,7 @@ def write(helper, topic, records, partitions):
 
 @needs("create_topic", "delete_topic")
 def test_a_created_topic_is_listed_with_its_partitions_and_a_deleted_one_is_not(client, worker, name):
-    admin = worker(client)
+    admin = worker(client)  # A shared worker might go on requesting the metadata of the deleted topic.
 
     admin.create_topic(topic=name, partitions=5, configs={})
 
@@ -57,26 +80,23 @@ def test_a_created_topic_is_listed_with_its_partitions_and_a_deleted_one_is_not(
 
 
 @needs("create_topic")
-def test_creating_a_topic_twice_fails(client, worker, name):
-    admin = worker(client)
+def test_creating_a_topic_twice_fails(admin, name):
     admin.create_topic(topic=name, partitions=1, configs={})
 
     with pytest.raises(ClientFailed, match=r"(?i)exists"):
         admin.create_topic(topic=name, partitions=1, configs={})
 
 
-def test_topics_and_their_partitions_are_listed(client, worker, helper, name):
+def test_topics_and_their_partitions_are_listed(admin, helper, name):
     helper.create_topic(topic=f"{name}-one", partitions=2, configs={})
     helper.create_topic(topic=f"{name}-two", partitions=3, configs={})
-    admin = worker(client)
 
     assert set(admin.list_topics()) >= {f"{name}-one", f"{name}-two"}
     assert [admin.partitions_of(topic=topic) for topic in (f"{name}-one", f"{name}-two")] == [2, 3]
 
 
 @needs("configs_of", "alter_config")
-def test_a_topic_config_is_described_set_at_creation_and_altered(client, worker, name):
-    admin = worker(client)
+def test_a_topic_config_is_described_set_at_creation_and_altered(admin, name):
     admin.create_topic(topic=name, partitions=1, configs={"retention.ms": "123456789"})
     before = admin.configs_of(topic=name)
 
@@ -90,8 +110,7 @@ def test_a_topic_config_is_described_set_at_creation_and_altered(client, worker,
 
 
 @needs("alter_config")
-def test_an_impossible_config_is_refused(client, worker, name):
-    admin = worker(client)
+def test_an_impossible_config_is_refused(admin, name):
     admin.create_topic(topic=name, partitions=1, configs={})
 
     with pytest.raises(ClientFailed):
@@ -99,8 +118,7 @@ def test_an_impossible_config_is_refused(client, worker, name):
 
 
 @needs("add_partitions")
-def test_added_partitions_can_be_written_and_read(client, worker, name):
-    admin = worker(client)
+def test_added_partitions_can_be_written_and_read(client, admin, name):
     admin.create_topic(topic=name, partitions=1, configs={"retention.ms": "-1"})
 
     admin.add_partitions(topic=name, total=4)
@@ -113,10 +131,9 @@ def test_added_partitions_can_be_written_and_read(client, worker, name):
 
 
 @needs("delete_records")
-def test_deleted_records_move_the_start_of_the_log(client, worker, helper, name):
+def test_deleted_records_move_the_start_of_the_log(admin, helper, name):
     helper.create_topic(topic=name, partitions=2, configs={"retention.ms": "-1"})
     write(helper, name, 100, 2)
-    admin = worker(client)
 
     assert admin.delete_records(topic=name, partition=1, before=30) == 30
 
@@ -124,18 +141,17 @@ def test_deleted_records_move_the_start_of_the_log(client, worker, helper, name)
     assert [r.offset for r in admin.consume(name) if r.partition == 1] == list(range(30, 50))
 
 
-def test_the_ends_of_a_topic(client, worker, helper, name):
+def test_the_ends_of_a_topic(admin, helper, name):
     helper.create_topic(topic=name, partitions=2, configs={"retention.ms": "-1"})
     write(helper, name, 41, 2)
 
-    assert worker(client).ends(topic=name) == {"0": [0, 21], "1": [0, 20]}
+    assert admin.ends(topic=name) == {"0": [0, 21], "1": [0, 20]}
 
 
 @needs("list_groups", "group", "committed")
-def test_a_group_is_listed_described_and_its_offsets_shown(client, worker, helper, name):
+def test_a_group_is_listed_described_and_its_offsets_shown(admin, helper, name):
     helper.create_topic(topic=name, partitions=3, configs={})
     helper.commit_for(group=name, topic=name, partition=2, offset=0)
-    admin = worker(client)
 
     assert admin.list_groups().count(name) == 1
     found = admin.group(group=name)
@@ -144,10 +160,9 @@ def test_a_group_is_listed_described_and_its_offsets_shown(client, worker, helpe
 
 
 @needs("commit_for", "committed", "delete_group", "list_groups")
-def test_offsets_are_committed_for_a_group_and_deleted_with_it(client, worker, helper, name):
+def test_offsets_are_committed_for_a_group_and_deleted_with_it(admin, helper, name):
     helper.create_topic(topic=name, partitions=3, configs={})
     write(helper, name, 30, 3)
-    admin = worker(client)
 
     admin.commit_for(group=name, topic=name, partition=1, offset=7)
 

@@ -9,6 +9,7 @@ from tests.compat.conftest import each_library
 from tests.compat.harness import CLIENTS, REFERENCE, Rec, eventually
 from tests.compat.test_groups import PARTITIONS, READ_S, SESSION_MS, Group, committed_is, write
 from tests.compat.transactors import SHORT_SESSIONS
+from tests.support.slices import sliced
 
 SETTINGS = SHORT_SESSIONS | {
     "offsets.topic.num.partitions": "1",
@@ -16,7 +17,8 @@ SETTINGS = SHORT_SESSIONS | {
     "group.consumer.session.timeout.ms": "60000",  # The successor of a static member must join within a session.
 }
 NEW = {"group.protocol": "consumer"}
-LIBRARIES = ["librdkafka", "platformatic", "java", "franz-go"]
+LIBRARIES = sliced(["librdkafka", "java", "platformatic", "franz-go"], every=2)
+"""The clients that go through kills.  Java and franz-go also use the protocol in the test of migration."""
 
 
 @pytest.fixture

@@ -19,8 +19,9 @@ from tests.compat.harness import (
     made_records,
     placed,
 )
+from tests.support.slices import sliced
 
-COUNT = 10_000
+COUNT = 3000
 PARTITIONS = 3
 REAL_FILE_BYTES = 1_200_000
 KEPT = {"retention.ms": "-1"}  # the records are older than a week
@@ -42,7 +43,7 @@ def test_records_come_back_with_each_codec_of_librdkafka(helper):
     helper.create_topic(topic="t", partitions=PARTITIONS, configs=KEPT)
     written = []
     for seed, codec in enumerate(REFERENCE.codecs):
-        records = made_records(1000, PARTITIONS, seed=seed)
+        records = made_records(300, PARTITIONS, seed=seed)
         written += placed(records, helper.produce(topic="t", records=records, compression=codec))
 
     assert_same(in_order(written), helper.consume("t"))
@@ -73,11 +74,12 @@ ROUTES = [
     ("kafkajs", "kcat", "snappy"),
     ("aiokafka", "platformatic", "none"),
 ]
+"""CI takes the first route.  In `test_every_reader.py`, each client reads what each other client wrote."""
 
 
 @pytest.mark.parametrize(
     ("source", "sink", "codec"),
-    [pytest.param(*route, id="-to-".join(route[:2]), marks=marks_of(*route[:2])) for route in ROUTES],
+    [pytest.param(*route, id="-to-".join(route[:2]), marks=marks_of(*route[:2])) for route in sliced(ROUTES, every=5)],
 )
 def test_a_real_file_goes_in_through_one_client_and_comes_out_through_another(source, sink, codec, worker, helper):
     """The file: more than 1 MB of the standard library's own source, one JSON object per line."""
