@@ -16,10 +16,14 @@ from odradek.sim.canaries.planted import Canary, planted
 from odradek.sim.plans.draw import draw_plan
 from odradek.sim.plans.plan import Plan
 from odradek.sim.report.fleet import quickly
+from odradek.sim.report.processor_limit import processor_limit
 from odradek.sim.run import OK, perform
 from odradek.sim.workloads.table import DRAWN
+from odradek.sim.world import Violation
 
 ROW: Final = "{:<13} {:>9} {:>6}  {:<28} {}"
+LIMIT_MARGIN_S: Final = 1
+"""A run is interrupted this long after the time is over, so that the interruption never counts as a find."""
 
 
 class Discovery(NamedTuple):
@@ -47,7 +51,12 @@ def discover(canary: Canary, seconds_max: float) -> Discovery:
     for seed in count(1):
         with planted(canary):
             began = time.process_time()
-            outcome = perform(_plan(seed, canary.nodes), hashed=False)
+            try:
+                with processor_limit(seconds_max - seconds + LIMIT_MARGIN_S):
+                    outcome = perform(_plan(seed, canary.nodes), hashed=False)
+            except (AssertionError, Violation):  # The time may end during the set-up of a run, or after its last step.
+                if seconds + time.process_time() - began <= seconds_max:
+                    raise
             seconds += time.process_time() - began
         if seconds > seconds_max:
             break

@@ -6,12 +6,10 @@ Invariant: a mutant is run only with seeds in which its change matters, and whic
 """
 
 import gc
-import signal
-import sys
 import time
 from collections import Counter
-from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from collections.abc import Sequence
+from contextlib import ExitStack
 from functools import partial
 from importlib import import_module
 from itertools import groupby, zip_longest
@@ -24,6 +22,7 @@ from odradek.sim.canaries.probes import probing
 from odradek.sim.checkers.refinement.backlog import BrokenEarlier
 from odradek.sim.plans.plan import Plan
 from odradek.sim.report.fleet import workers
+from odradek.sim.report.processor_limit import processor_limit
 from odradek.sim.report.saved_results import SavedResults
 from odradek.sim.run import OK, Outcome, perform
 from odradek.sim.workloads.walkthroughs import names_in, walkthrough_plan, without_walkthroughs
@@ -152,25 +151,6 @@ def chosen(mutant: Mutant, baselines: Sequence[Baseline], tries: int) -> list[Ba
     return sorted([*in_turn[: WALKTHROUGHS_PER_TRY * tries], *seeds], key=lambda run: run.outcome.steps)
 
 
-@contextmanager
-def _processor_limit(seconds: float) -> Iterator[None]:
-    """Raise Violation in the block when it has used this much processor time. Windows has no timer for that."""
-
-    def interrupt(number: int, frame: object) -> None:
-        raise Violation("RunEnds", f"the run has taken {seconds:.0f} processor seconds")
-
-    if sys.platform == "win32":
-        yield
-        return
-    previous = signal.signal(signal.SIGPROF, interrupt)
-    signal.setitimer(signal.ITIMER_PROF, seconds)
-    try:
-        yield
-    finally:
-        signal.setitimer(signal.ITIMER_PROF, 0)
-        signal.signal(signal.SIGPROF, previous)
-
-
 def result_of(mutant: Mutant, baselines: Sequence[Baseline], quick: bool = False) -> tuple[str, str]:
     """Run a mutant with the plans of these unmutated runs. Returns `FOUND` if a run fails, `CHANGED` if only its steps
     differ, or else `SAME`, and a text that names the seeds."""
@@ -181,7 +161,7 @@ def result_of(mutant: Mutant, baselines: Sequence[Baseline], quick: bool = False
         seconds_max = SECONDS_GROWN * run.seconds + SECONDS_SPARE
         where = "".join(f"the walkthrough {name} with " for name in names_in(run.plan)) + f"seed {run.plan.seed}"
         try:
-            with probing(mutant.module, source, most=most, lines=not quick), _processor_limit(seconds_max):
+            with probing(mutant.module, source, most=most, lines=not quick), processor_limit(seconds_max):
                 outcome = _run(run.plan, quick)
         except (AssertionError, Violation) as error:  # The mutant has broken the set-up of the run, or its end.
             return FOUND, f"{error!r:.60} in {where}"
