@@ -764,7 +764,7 @@ class Log:
         self.rebuild = None
         self.directory.recorder.log_reset(self)
         effects: list[Effect] = []
-        skips = start > self.end
+        end_moves = start != self.end
         self._drop_segments(self.segments, effects)
         self.segments.clear()
         self.bases.clear()
@@ -782,7 +782,7 @@ class Log:
         self.directory.recorder.started(self)
         self.directory.recorder.expedite_removals(self, now)
         # Only the journal records where an empty log ends: nothing may rely on it before that is durable.
-        if effects or skips:
+        if effects or end_moves:
             self._emit_truncation(effects, True, now, out)
         self.directory.steady(self, now, out)
 

@@ -79,3 +79,18 @@ def test_an_empty_log_that_begins_elsewhere_is_steady_once_a_power_cut_leaves_it
     assert LogMoved("t") in world.facts
     again = world.power().log("t")
     assert (again.start, again.end) == (50, 50)
+
+
+def test_an_empty_log_that_goes_back_is_steady_once_a_power_cut_leaves_it_there() -> None:
+    world = World(7).boot()
+    log = world.create("t")
+    for start in (50, 20):
+        world.run()
+        out = Out()
+        log.reset(start, world.now, out)
+        world.take(out)
+    assert not log.steady
+    world.run()
+    assert log.steady
+    again = world.power().log("t")
+    assert (again.start, again.end) == (20, 20)
