@@ -12,7 +12,7 @@ import os
 import signal
 import sys
 from collections import Counter, defaultdict
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
 from filecmp import dircmp
 from pathlib import Path
 
@@ -108,6 +108,16 @@ def differences(pair: dircmp[str]) -> Iterator[str]:
             yield str(Path(pair.right).relative_to(ROOT) / name)
     for below in pair.subdirs.values():
         yield from differences(below)
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Generator[None, object, object]:
+    """Nearly all objects that are made while the tests are imported stay, so searching them for garbage is in vain."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.enable()
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
