@@ -15,6 +15,7 @@ import pytest
 from odradek.core.configs import parse_broker
 from odradek.io import main as entry
 from odradek.io.broker import serve as command
+from odradek.io.testing import held_port
 
 IMPORT_SERVE = "import sys, odradek.io.broker.serve"
 TOY = [sys.executable, str(Path(__file__).parent / "toy_serve.py")]
@@ -123,10 +124,10 @@ def test_localhost_is_served_over_ipv4_and_ipv6(serving, tmp_path):
 
 
 def test_a_port_of_localhost_that_another_program_has_over_ipv6_is_told(serving, tmp_path):
-    with socket.socket(socket.AF_INET6) as other:
-        other.bind(("::1", 0))
+    with held_port() as held, socket.socket(socket.AF_INET6) as other:
+        port = held.getsockname()[1]  # A port that is free over IPv6 may be another test's over IPv4.
+        other.bind(("::1", port))
         other.listen()
-        port = other.getsockname()[1]
         server = serving("--listen", f"localhost:{port}", "--data-dir", str(tmp_path / "d"))
         code, stderr = server.end(signal.SIGTERM)
 

@@ -30,7 +30,7 @@ def reports_full_recovery(node):
 
 @pytest.fixture
 def client(at_cluster, odradek):
-    """It has a topic `on` with one partition; all nodes are in sync after the test, as other files share them."""
+    """It has a topic `on` with one partition; all nodes are in sync after the test, as the next one uses them."""
     odradek.ok("topic", "create", "on", "-r", "3", "--if-not-exists")
     with Client(at_cluster.bootstrap_servers) as connected:
         yield connected

@@ -86,7 +86,7 @@ def test_the_preferred_replica_is_elected_once(odradek):
     )
     wait_until(lambda: listed(odradek, "led")[0]["leader"] == turned[0], "the preferred replica does not lead")
     assert odradek.ok("partition", "elect", "led").out == "Valid replica already elected for partitions led-0\n"
-    odradek.ok("partition", "elect", "--all")  # Other tests stop nodes, and these led something.
+    odradek.ok("partition", "elect", "--all")  # Earlier tests have reordered replicas.
     assert (
         odradek.ok("partition", "elect", "--all").out == "Valid replica already elected for partitions of all topics\n"
     )

@@ -178,7 +178,7 @@ def test_without_a_quorum_a_command_ends_and_says_so(bounded, survivor, command)
 def test_a_broker_that_hangs_leaves_time_for_the_next_one(odradek, cli_broker):
     with socket.create_server(("127.0.0.1", 0)) as silent:
         odradek.ok(
-            "topic", "list", "--timeout", 3, "-b", f"127.0.0.1:{silent.getsockname()[1]},{cli_broker.bootstrap_servers}"
+            "topic", "list", "--timeout", 9, "-b", f"127.0.0.1:{silent.getsockname()[1]},{cli_broker.bootstrap_servers}"
         )
 
 

@@ -6,9 +6,16 @@ import time
 
 import pytest
 
+from odradek.io.client import Client, TopicPartition
 from odradek.io.testing import Cluster
 
 pytestmark = pytest.mark.extended
+CONFIG = {
+    "auto.create.topics.enable": "false",
+    "group.initial.rebalance.delay.ms": "0",
+    "offsets.topic.num.partitions": "3",
+    "transaction.state.log.num.partitions": "3",
+}
 
 
 def odradek(cluster, line, code=0):
@@ -19,9 +26,9 @@ def odradek(cluster, line, code=0):
 
 
 def test_a_transactional_topic_comes_back_after_a_kill_and_its_group_goes_on():
-    from confluent_kafka import Consumer, Producer, TopicPartition  # noqa: PLC0415
+    from confluent_kafka import Consumer, Producer  # noqa: PLC0415
 
-    with Cluster(config={"auto.create.topics.enable": "false"}) as cluster:
+    with Cluster(config=CONFIG) as cluster:
         servers = {"bootstrap.servers": cluster.bootstrap_servers}
         odradek(cluster, "topic create orders --partitions 1 --replicas 3 -c cleanup.policy=compact")
         producer = Producer(servers | {"transactional.id": "shop"})
@@ -32,8 +39,8 @@ def test_a_transactional_topic_comes_back_after_a_kill_and_its_group_goes_on():
             producer.produce("orders", value, value)
             assert producer.flush(60) == 0
             end(60)
-        consumer = Consumer(servers | {"group.id": "billing", "enable.auto.commit": False})
-        consumer.commit(offsets=[TopicPartition("orders", 0, 1)], asynchronous=False)
+        with Client(cluster.bootstrap_servers) as client:  # It retries until the new coordinator has loaded.
+            client.commit("billing", {TopicPartition("orders", 0): 1})
 
         odradek(cluster, "topic delete orders")
         abort(60)
@@ -47,9 +54,11 @@ def test_a_transactional_topic_comes_back_after_a_kill_and_its_group_goes_on():
         restored = odradek(cluster, f"trash restore {first['id']} --execute")
         assert "offset 6 of orders-0 was open at the deletion" in restored.stderr
 
+        producer.list_topics("orders", 60)  # The producer may have seen that the topic was deleted.
         producer.begin_transaction()
         producer.produce("orders", "new", "new")
         commit(60)
+        consumer = Consumer(servers | {"group.id": "billing", "enable.auto.commit": False})
         consumer.subscribe(["orders"])
         read = []
         deadline = time.monotonic() + 60
