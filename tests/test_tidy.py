@@ -48,7 +48,7 @@ NAME_WORD = re.compile(r"[A-Z]?[a-z0-9]+|[A-Z]+(?![a-z])")
 
 
 class Source(NamedTuple):
-    """`nodes` are all of `tree`: many rules look at them, and finding them takes longer than any rule."""
+    """`nodes` are those of `tree`: many rules look at them, and finding them takes longer than any rule."""
 
     path: Path
     text: str
@@ -80,7 +80,21 @@ def _trees_dropped() -> Iterator[None]:
 
 def parsed(path: Path, text: str) -> Source:
     tree = ast.parse(text)
-    return Source(path, text, tree, tuple(ast.walk(tree)))
+    return Source(path, text, tree, nodes_of(tree))
+
+
+def nodes_of(tree: ast.Module) -> tuple[ast.AST, ...]:
+    """The nodes that `ast.walk` finds, in a fraction of its time, but without those that have no fields, such as
+    `Load`.  No rule looks for these."""
+    nodes: list[ast.AST] = [tree]
+    for node in nodes:  # The list grows while it is read.
+        for name in node._fields:
+            child = getattr(node, name)
+            if type(child) is list:
+                nodes += [item for item in child if isinstance(item, ast.AST) and item._fields]
+            elif isinstance(child, ast.AST) and child._fields:
+                nodes.append(child)
+    return tuple(nodes)
 
 
 def example(text: str) -> Source:
@@ -172,7 +186,7 @@ def names_a_set(annotation: ast.expr) -> bool:
 
 def long_functions(source: Source) -> Iterator[str]:
     for node in source.nodes:
-        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
+        if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef)):
             lines = (node.end_lineno or node.lineno) - node.lineno + 1
             if lines > FUNCTION_LINES_MAX:
                 yield f"{source.at(node)}: {node.name} has {lines} lines, {FUNCTION_LINES_MAX} at most"
@@ -187,7 +201,7 @@ def bare_excepts(source: Source) -> Iterator[str]:
 def unfinished(source: Source) -> Iterator[str]:
     for number, line in enumerate(source.text.split("\n"), 1):
         for word in BANNED_WORDS:
-            if re.search(rf"\b{word}\b", line):
+            if word in line and re.search(rf"\b{word}\b", line):
                 yield f"{source.path.relative_to(ROOT)}:{number}: {word}"
 
 

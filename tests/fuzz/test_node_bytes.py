@@ -13,6 +13,7 @@ from odradek.core.wire.registry import APIS
 from tests.fuzz.drawn import KEYS, Draw, frames_from, request_of, spoiled
 from tests.fuzz.guarded_world import GuardedWorld
 from tests.fuzz.world import World
+from tests.support.slices import sliced
 
 VERSIONS = [(key, version) for key in KEYS for version in range(APIS[key].lowest, APIS[key].highest + 1)]
 NODES_PER_API = 4
@@ -49,7 +50,7 @@ def test_any_values_in_the_fields_of_a_request_are_answered_or_end_the_connectio
     """
     randomness = Random(key)
     versions = cycle(version for api, version in VERSIONS if api == key)
-    for _ in range(NODES_PER_API):
+    for _ in sliced(range(NODES_PER_API), every=2):
         world = World()
         for version in islice(versions, VISITS_PER_NODE):
             draw = Draw(randomness.randbytes(randomness.randrange(20, 120)))

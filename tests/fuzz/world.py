@@ -46,6 +46,7 @@ KNOWN = ApiVersionsRequest(client_software_name="bystander", client_software_ver
 PEER, LOCAL = ("127.0.0.1", 50000), ("127.0.0.1", 9092)
 SMALL = attrs.evolve(
     Limits(),
+    disk_reserve_bytes=KIB,
     frame_bytes_max=MIB,
     requests_in_flight_per_conn=4,
     queued_request_bytes=2 * MIB,

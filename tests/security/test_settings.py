@@ -1,6 +1,8 @@
 """Any client can change settings while there are no ACLs: no value may name anything to load (CVE-2023-25194,
 CVE-2025-27818, CVE-2025-27819), and no value that is accepted may stop the node, now or at its next start."""
 
+from itertools import product
+
 import pytest
 
 from odradek.core.config.broker import BROKER
@@ -13,6 +15,7 @@ from odradek.core.wire.metadata import MetadataRequest
 from odradek.core.wire.offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 from tests.security.victim import CONFIG, Victim
 from tests.support.lab import Lab
+from tests.support.slices import sliced
 
 NUMBERS = ("0", "1", "-1", "-2", "2147483647", "2147483648", "9223372036854775807", "9223372036854775808", "1024", "14")
 ODD = ("", " ", "١٢", "1e9", "0x10", "1_000", "+1", "1.0", "NaN", "null", "\0", "x" * 32_767, "9" * 4000, ",", "true")
@@ -35,13 +38,20 @@ def change(client, kind, name, setting, value, operation=0):
     return client.request(IncrementalAlterConfigsRequest(resources=(resource,))).responses[0].error_code
 
 
-def accepted(kind, name, setting):
+def accepted(client, kind, name, setting):
     """The values a node takes; all are offered to one node, which must take no path."""
-    client = Victim().bystander
     values = dict.fromkeys((*NUMBERS, *ODD, *PATHS, *(setting.choices or ())))
     taken = [value for value in values if change(client, kind, name, setting.name, value) == 0]
     assert setting.name in ANY_TEXT or not set(taken) & set(PATHS)
     return taken
+
+
+def worth_a_node(values):
+    """The values that are each tried in a node of their own: the two lowest numbers, the highest, and all that are no
+    numbers.  The numbers between these are tried only with ALL_CASES."""
+    numbers = sorted((value for value in values if value in (*NUMBERS, "+1")), key=int)
+    others = [value for value in values if value not in numbers]
+    return [*others, *numbers[:2], *sliced(reversed(numbers[2:]), every=len(NUMBERS))]
 
 
 def use(victim):
@@ -69,7 +79,7 @@ def comes_back(victim):
 
 @pytest.mark.parametrize("setting", sorted(TOPIC))
 def test_no_value_of_a_topics_setting_stops_the_node(setting):
-    for value in accepted(TOPIC_RESOURCE, "t", TOPIC[setting]):
+    for value in worth_a_node(accepted(Victim().bystander, TOPIC_RESOURCE, "t", TOPIC[setting])):
         victim = Victim()
         assert change(victim.bystander, TOPIC_RESOURCE, "t", setting, value) == 0
         use(victim)
@@ -82,11 +92,13 @@ def test_no_value_of_a_topics_setting_stops_the_node(setting):
 @pytest.mark.parametrize("setting", sorted(BROKER))
 def test_no_value_of_a_brokers_setting_stops_the_node(setting):
     """A value is set for the whole cluster or for this broker alone, in turn; if only one accepts it, for that one."""
+    client = Victim().bystander
     scopes_by_value = {}
     for scope in ("", "0"):
-        for value in accepted(BROKER_RESOURCE, scope, BROKER[setting]):
+        for value in accepted(client, BROKER_RESOURCE, scope, BROKER[setting]):
             scopes_by_value.setdefault(value, []).append(scope)
-    for number, (value, scopes) in enumerate(scopes_by_value.items()):
+    for number, value in enumerate(worth_a_node(scopes_by_value)):
+        scopes = scopes_by_value[value]
         victim = Victim()
         assert change(victim.bystander, BROKER_RESOURCE, scopes[number % len(scopes)], setting, value) == 0
         use(victim)
@@ -96,10 +108,10 @@ def test_no_value_of_a_brokers_setting_stops_the_node(setting):
 
 @pytest.mark.extended
 @pytest.mark.parametrize("setting", sorted(TOPIC))
-@pytest.mark.parametrize("operation", [1, 2, 3, 4, -1, 127])
-def test_no_operation_on_a_setting_stops_the_node(setting, operation):
+@pytest.mark.parametrize("operations", [[1], [2], [3], [4, -1, 127]], ids=["delete", "append", "subtract", "unknown"])
+def test_no_operation_on_a_setting_stops_the_node(setting, operations):
     victim = Victim()
-    for value in (None, "", "delete", "compact", ",", "1", "delete,delete"):
+    for operation, value in product(operations, (None, "", "delete", "compact", ",", "1", "delete,delete")):
         change(victim.bystander, TOPIC_RESOURCE, "t", setting, value, operation)
     use(victim)
     assert victim.lab.halted is None

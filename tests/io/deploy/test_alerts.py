@@ -108,15 +108,20 @@ def test_every_query_finds_its_series_on_the_real_pages(pages, tmp_path):
 def test_each_alert_fires_alone_and_none_for_a_healthy_cluster(pages, tmp_path):
     used = "|".join({one.partition("{")[0] for rule in RULES for one in SELECTOR.findall(rule["expr"])})
     healthy = exposition(Health(0))
+    node_page = "".join(line for line in pages["odradek"].splitlines(keepends=True) if re.match(used, line))
 
     def inputs(health=healthy, node=None, monitor=None):
-        found = (*series("odradek", pages["odradek"], node), *series("odradek-health", health, monitor))
+        found = (*series("odradek", node_page, node), *series("odradek-health", health, monitor))
         return [one for one in found if re.match(rf"({used})\{{", one["series"])]
 
     cases = [case(inputs(), ["absent(ALERTS)"])]
-    cases += [case(inputs(node=values), [only_firing(f"Odradek{name}")]) for name, values in NODE_ALERTS.items()]
-    cases.append(case(inputs(monitor={"up": "0x{}"}), [only_firing("OdradekHealthNotScraped")]))
-    cases.append(case(inputs(monitor={"odradek_health_status": "1x{}"}), [only_firing("OdradekHealthUnknown")]))
+    for name, values in NODE_ALERTS.items():
+        minutes = MINUTES if name == "NodeDiskFillsUp" else 20  # Only this alert waits for an hour.
+        cases.append(case(inputs(node=values), [only_firing(f"Odradek{name}")], at=f"{minutes}m"))
+    cases.append(case(inputs(monitor={"up": "0x{}"}), [only_firing("OdradekHealthNotScraped")], at="20m"))
+    cases.append(
+        case(inputs(monitor={"odradek_health_status": "1x{}"}), [only_firing("OdradekHealthUnknown")], at="20m")
+    )
     for kind in KINDS:
         (rule,) = [one for one in RULES if f'finding="{kind.name}"' in one["expr"]]
         assert (rule["labels"]["severity"], rule["annotations"]["runbook"]) == (
