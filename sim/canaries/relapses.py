@@ -147,6 +147,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "time-lookup-trusts-a-header": _without(
         "core.log.lookup", "if self._is_misplaced(header):", "if False:", "ReadersFindDamage"
     ),
+    "untiered-replica-waits-for-the-bucket": _without(
+        "sim.checkers.refinement.replication", "if may_have_uploads and", "if log.tier is not None and", "StepAllowed"
+    ),
     "emptied-before-it-led": _without(
         "sim.checkers.refinement.tied", " or walk.has_lost_unsynced_records(log)", "", "StepAllowed"
     ),

@@ -216,7 +216,9 @@ class Replication(Tie):
         log = replica.log
         state = host.node.broker.metadata.image.topics_by_id[replica.partition.topic_id]
         ctl = control(state.partitions[replica.partition.partition])
-        if log.tier is not None and ctl["leader"] == here and isinstance(replica, Follower):
+        # A recovered quorum may have forgotten that a topic is tiered, so its other topics wait for the bucket too.
+        may_have_uploads = log.tier is not None or (host.bucket is not None and self.recovered_end >= 0)
+        if may_have_uploads and ctl["leader"] == here and isinstance(replica, Follower):
             self._leave(log.name, "an elected replica must first read the bucket")
             return
         removed = self.removed.pop((log.name, here), None)
