@@ -1,5 +1,9 @@
-"""Every plan in traces/ reproduced a bug that is now fixed, and must pass.  Without the fix it must fail."""
+"""Every plan in traces/ reproduced a bug that is now fixed, and must pass.  Without the fix it must fail.
 
+Every plan in traces/open/ shows a limit of the broker or a mistake of a checker, and must fail.
+"""
+
+import re
 import warnings
 from pathlib import Path
 
@@ -18,6 +22,21 @@ TRACES = sorted((ROOT / "traces").glob("*.json"))
 STORY = (ROOT / "traces" / "README.md").read_text()
 VARIANTS = 40
 SHORTEST_LOG = ROOT / "traces" / "last-leader-with-the-shortest-log.json"
+OPEN = ROOT / "traces" / "open"
+KNOWN_FAILURES = {
+    "late-batch-of-version-1": ("ReadCommitted", "is aborted$"),
+    "only-copy-down-at-the-election": ("AckedSurvives", "is missing.*power cut.*kept by n1"),
+    "damaged-epoch-and-journal": ("NeverWrongData", "wrong for too long"),
+    "gap-of-a-repair-is-copied": ("AckedSurvives", "is missing; disks with it: n.*loss of the disk"),
+    "gap-of-a-repair-is-uploaded": ("AckedSurvives", "is missing.*forced repair"),
+    "damaged-during-a-compaction": ("AckedSurvives", "is missing.*faults that struck it: none"),
+    "compacted-record-taken-for-lost": ("LossIsSetAside", "unsaved, after unclean election"),
+    "offsets-topic-created-again": ("NoDoubleOwnership", "in generation 1 "),
+    "added-to-empty-replicas": ("StepAllowed", "after Reassign"),
+    "retry-of-a-record-lost-in-an-election": ("int-nonmonotonic-poll", "and then 'idempotent-"),
+    "retry-of-a-record-lost-in-a-repair": ("duplicate", "'idempotent-.* held 2 offsets"),
+}
+"""For each plan in `OPEN`, the rule that it breaks, and a pattern for the message."""
 
 
 def test_there_are_traces():
@@ -74,3 +93,21 @@ def test_the_faults_that_elect_the_shortest_log_lose_nothing_with_durability_syn
     outcome = perform(attrs.evolve(plan, topics=topics), hashed=False)
 
     assert (outcome.code, outcome.losses) == (OK, {})
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("name", KNOWN_FAILURES)
+def test_a_known_failure_breaks_its_rule(name):
+    rule, message = KNOWN_FAILURES[name]
+
+    outcome = perform(from_json((OPEN / f"{name}.json").read_text()), hashed=False)
+
+    assert outcome.rule == rule, outcome.what or "the plan passes: see 'What stays open' in traces/README.md"
+    assert re.search(message, outcome.what)
+
+
+def test_every_known_failure_is_listed_with_its_rule_and_its_cause():
+    rows = re.findall(r"\| `(\S+)\.json` \| `(\S+)` \| (?:limit of the broker|mistake of a checker) \|", STORY)
+
+    assert dict(rows) == {name: rule for name, (rule, _) in KNOWN_FAILURES.items()}
+    assert {path.stem for path in OPEN.glob("*.json")} == set(KNOWN_FAILURES)
