@@ -136,7 +136,13 @@ def pytest_collection_finish() -> None:
 
 @pytest.fixture(autouse=True, scope="module")
 def _garbage_collected() -> Iterator[None]:
-    """Python skips a full collection while few objects are new, however large the buffers of the dead ones are."""
+    """Python skips a full collection while few objects are new, however large the buffers of the dead ones are.
+
+    What outlives a file, such as modules, compiled codecs and pytest's reports, stays until the run ends. It is frozen,
+    so that a collection visits only the objects of the current file.
+    """
+    gc.collect()  # The last test of the previous file still held its fixtures during the collection below.
+    gc.freeze()
     yield
     gc.collect()
 
