@@ -4,18 +4,24 @@ A note is a mark if its text is a literal, or a constant of `core/base/notes.py`
 """
 
 import ast
+from collections.abc import Mapping
+from functools import cache
 from pathlib import Path
 
 from odradek import core
 from odradek.core.base import notes
 
 
-def marks() -> dict[str, str]:
+@cache
+def marks() -> Mapping[str, str]:
     """Return the file of the core that emits each note, by the text of the note."""
     files: dict[str, str] = {}
     for folder in core.__path__:
         for path in sorted(Path(folder).rglob("*.py")):
-            for text in texts(ast.parse(path.read_text(encoding="utf-8"))):
+            source = path.read_text(encoding="utf-8")
+            if "note(" not in source.lower():
+                continue
+            for text in texts(ast.parse(source)):
                 files.setdefault(text, path.relative_to(folder).as_posix())
     return files
 
