@@ -1,9 +1,13 @@
 """Invalid input, by the rows 3 to 8 of the list of security requirements.  It may raise `WireError` only, and never
 costs much memory."""
 
+import gc
 import random
+import sys
+import time
 import tracemalloc
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from typing import Any
 
 import pytest
@@ -34,6 +38,22 @@ def survives(frame: bytes) -> bool:
     except (WireError, frames.UnsupportedApi):
         return False
     return True
+
+
+@contextmanager
+def tracing_this_thread() -> Iterator[None]:
+    """Trace allocations while neither another thread nor a finalizer runs: `tracemalloc` would count theirs too."""
+    interval_s = sys.getswitchinterval()
+    sys.setswitchinterval(5)
+    time.sleep(0)  # A thread that already waits for the interpreter would interrupt after the old interval.
+    gc.disable()
+    tracemalloc.start()
+    try:
+        yield
+    finally:
+        tracemalloc.stop()
+        gc.enable()
+        sys.setswitchinterval(interval_s)
 
 
 # Row 3: truncated frames ----------------------------------------------------------------------------------------------
@@ -170,10 +190,9 @@ def test_what_decoding_allocates_was_charged_before(api_version: tuple[int, int]
         view = memoryview(data)
         decode(view, 0, len(data), Budget(ROOMY, 64, 1 << 16))
         budget = Budget(ROOMY, 64, 1 << 16)
-        tracemalloc.start()
-        held = decode(view, 0, len(data), budget)
-        _, peak = tracemalloc.get_traced_memory()
-        tracemalloc.stop()
+        with tracing_this_thread():
+            held = decode(view, 0, len(data), budget)
+            _, peak = tracemalloc.get_traced_memory()
         assert held
         assert peak <= (ROOMY - budget.left) + 4 * len(data) + 2048, (path[-1].name, peak, ROOMY - budget.left)
 
@@ -185,13 +204,12 @@ def test_a_frame_never_costs_more_than_its_budget(api_version: tuple[int, int]) 
     head += b"\0" if APIS[key].is_flexible(version) else b""
     for path in _arrays(APIS[key].request, version)[:3]:
         frame = head + structs.encode_struct(_filled(APIS[key].request, version, path, 1000), version)
-        tracemalloc.start()
-        try:
-            frames.decode_request(memoryview(frame), limits)
-        except WireError as refused:
-            assert "budget" in str(refused)
-        _, peak = tracemalloc.get_traced_memory()
-        tracemalloc.stop()
+        with tracing_this_thread():
+            try:
+                frames.decode_request(memoryview(frame), limits)
+            except WireError as refused:
+                assert "budget" in str(refused)
+            _, peak = tracemalloc.get_traced_memory()
         assert peak <= 12 * len(frame) + 4096 + 65536
 
 
@@ -207,11 +225,10 @@ def test_a_count_that_cannot_be_held_is_refused_before_anything_is_allocated(api
         if field.kind != "array":
             continue
         lie = data[:start] + _written(field, flexible, (1 << 31) - 1) + data[stop:] + bytes(1000)
-        tracemalloc.start()
-        with pytest.raises(WireError, match="more elements"):
-            structs.decode_struct(api.request, version, lie)
-        _, peak = tracemalloc.get_traced_memory()
-        tracemalloc.stop()
+        with tracing_this_thread():
+            with pytest.raises(WireError, match="more elements"):
+                structs.decode_struct(api.request, version, lie)
+            _, peak = tracemalloc.get_traced_memory()
         assert peak < 16_384
 
 
@@ -263,10 +280,9 @@ class TestTags:
     def test_many_tags_do_not_cost_memory(self, place: Callable[[bytes], bytes]) -> None:
         frame = memoryview(place(uvarint(64) + b"".join(tag(n, b"x" * 900) for n in range(64))))
         frames.decode_request(frame)
-        tracemalloc.start()
-        frames.decode_request(frame)
-        _, peak = tracemalloc.get_traced_memory()
-        tracemalloc.stop()
+        with tracing_this_thread():
+            frames.decode_request(frame)
+            _, peak = tracemalloc.get_traced_memory()
         assert peak < 4096
 
 
