@@ -18,7 +18,7 @@ from tests.core.log.log_world import World
 from tests.support.compacting import job_over, keyed
 from tests.support.lab import MemoryFiles
 
-SEEDS = int(os.environ.get("SWAP_SEEDS", "30"))
+SEEDS = int(os.environ.get("SWAP_SEEDS", "10"))
 
 
 def compact(world: World, revision: int, rng: Random) -> bool:

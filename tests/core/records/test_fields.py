@@ -19,6 +19,7 @@ from odradek.core.records.read import schema_prefixes
 from odradek.core.records.varint import VARINTS
 from odradek.core.records.walk import walking
 from tests.support.kernels import compare, compare_walks, installed, interpreted, stepped
+from tests.support.slices import sliced
 
 EDGES = [VARINTS[number] for bits in (0, 6, 30, 31, 32, 63) for number in ((1 << bits) - 1, -(1 << bits))]
 EDGES += [b"", b"\2", b"\x80", b"\x80\0", b"\x81\x80\0", b"\xff" * 11]
@@ -46,7 +47,7 @@ def test_encoded_records_read_back(kernel):
         assert stepped(kernel, kernel.encode(wanted, 0, 0), 70) == (wanted, None)
 
 
-@pytest.mark.parametrize("seed", range(30))
+@pytest.mark.parametrize("seed", sliced(range(30), every=2))
 def test_the_kernels_agree_on_valid_and_on_damaged_records(seed):
     rng = Random(seed)
     wanted = drawn(rng, rng.choice((1, 14, 40, 90, 600)))

@@ -99,7 +99,7 @@ BUGS = (
 )
 
 
-LIKELY_SEEDS = {"R2": 10, "R3": 4, "R13": 2, "R15": 9}
+LIKELY_SEEDS = {"R2": 10, "R3": 4, "R13": 2, "R15": 10, "R16": 2, "R19": 6}
 """For bugs that few walks show, a seed that is tried first.  A stale entry only costs time."""
 
 

@@ -5,20 +5,13 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
-from hypothesis import HealthCheck, given, settings
-from hypothesis import strategies as st
 
 from odradek.core.wire import interpret, structs
 from odradek.core.wire.compile import decoder
 from odradek.core.wire.primitives import Budget, EncodeError, WireError
 from odradek.core.wire.schema import Field, record, shape, string
 
-relaxed = settings(
-    max_examples=4,
-    deadline=None,
-    database=None,
-    suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow],
-)
+EXAMPLES = 4
 
 
 def compiled(cls: type, version: int, data: bytes) -> Any:
@@ -46,14 +39,15 @@ def written(value: Any, version: int) -> bytes:
     return structs.encode_struct(value, version)
 
 
-@relaxed
-@given(seed=st.integers(0, 2**64 - 1))
-def test_compiled_and_interpreted_encodings_are_the_same(
-    body: tuple[type, int], specimen: Callable[..., Any], seed: int
-) -> None:
+def test_compiled_and_interpreted_encodings_are_the_same(body: tuple[type, int], specimen: Callable[..., Any]) -> None:
     cls, version = body
-    rng = random.Random(seed)
-    value = specimen(cls, version, rng)
+    rng = random.Random(f"{cls.__name__} {version}")
+    for _ in range(EXAMPLES):
+        agree_whole_and_damaged(specimen(cls, version, rng), version, rng)
+
+
+def agree_whole_and_damaged(value: Any, version: int, rng: random.Random) -> None:
+    cls = type(value)
     data = interpret.write(value, version)
     assert structs.encode_struct(value, version) == data
     assert interpreted(cls, version, data) == (value, len(data))
@@ -66,11 +60,12 @@ def test_compiled_and_interpreted_encodings_are_the_same(
         agree(cls, version, bytes(damaged))
 
 
-@relaxed
-@given(data=st.binary(max_size=200))
-def test_arbitrary_bytes_are_read_or_refused_by_both_alike(body: tuple[type, int], data: bytes) -> None:
+def test_arbitrary_bytes_are_read_or_refused_by_both_alike(body: tuple[type, int]) -> None:
     cls, version = body
-    agree(cls, version, data)
+    rng = random.Random(f"{cls.__name__} {version}")
+    for size in (0, 3, 20, 200):
+        agree(cls, version, rng.randbytes(size))
+        agree(cls, version, bytes(rng.choices((0, 0, 1, 2), k=size)))  # Small lengths let the decoders get further.
 
 
 def _other_than_default(field: Field) -> Any:

@@ -14,8 +14,6 @@ from importlib import import_module
 from typing import Any
 
 import pytest
-from hypothesis import HealthCheck, given, settings
-from hypothesis import strategies as st
 from kio.schema import index
 from kio.schema.errors import ErrorCode
 from kio.serial import entity_reader, entity_writer
@@ -173,24 +171,16 @@ def agree(cls: type, version: int, ours: Any) -> None:
     assert from_kio(back, cls, version) == ours
 
 
-relaxed = settings(
-    max_examples=EXAMPLES,
-    deadline=None,
-    database=None,
-    suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow],
-)
-
-
-@relaxed
-@given(seed=st.integers(0, 2**64 - 1))
 def test_a_message_is_written_byte_by_byte_as_kio_writes_it(
-    body: tuple[type, int], specimen: Callable[..., Any], seed: int
+    body: tuple[type, int], specimen: Callable[..., Any]
 ) -> None:
     cls, version = body
     if kio_class(cls, version) is None:
         assert (shape(cls).key, version) in NOT_IN_KIO or shape(cls).key >= OWN_KEYS
         return
-    agree(cls, version, specimen(cls, version, random.Random(seed)))
+    rng = random.Random(f"{cls.__name__} {version}")
+    for _ in range(EXAMPLES):
+        agree(cls, version, specimen(cls, version, rng))
 
 
 def test_a_message_of_defaults_is_written_as_kio_writes_it(body: tuple[type, int]) -> None:
