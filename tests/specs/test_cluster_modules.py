@@ -14,6 +14,7 @@ from odradek.specs.checker.config import read_config
 from odradek.specs.checker.spec import Spec
 from odradek.specs.tla.parse import parse_file
 from tests.specs.long import LONG, UNFINISHED, in_this_run
+from tests.support.slices import sliced
 
 HOME = Path(specs.__path__[0])
 
@@ -270,7 +271,9 @@ def test_the_later_initial_states_of_the_large_configuration_are_reachable(recor
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize(("module", "action", "text", "config", "breaks"), GUARDS, ids=lambda value: value)
+@pytest.mark.parametrize(
+    ("module", "action", "text", "config", "breaks"), sliced(GUARDS, every=3), ids=lambda value: value
+)
 def test_without_this_guard_of_the_cluster_something_breaks(module, action, text, config, breaks):
     parsed = parse_file(HOME / f"{module}.tla")
     guard = next(

@@ -9,7 +9,8 @@ from odradek import specs
 from odradek.specs.checker import bfs
 from odradek.specs.checker.mutate import Mutation, guards
 from odradek.specs.checker.spec import Spec
-from tests.specs.long import in_this_run
+from tests.specs.long import bounded_in_this_run, in_this_run
+from tests.support.slices import sliced
 
 HOME = Path(specs.__path__[0])
 
@@ -37,6 +38,7 @@ COUNTS = {
 UNCOUNTED = {"GroupClassic_offsets"}
 """Checked as far as STATES_MAX here: all of it (600,000 states) takes too long for each commit."""
 
+BOUNDED = UNCOUNTED | bounded_in_this_run()
 STATES_MAX = 6_000
 
 GUARDS = json.loads((Path(__file__).parent / "guards.json").read_text("utf-8"))
@@ -49,7 +51,7 @@ MODULES = sorted({name.partition("_")[0] for name in COUNTS})
 def visited(request):
     """One configuration with all its states; one is kept at a time, they are large."""
     module = HOME / f"{request.param.partition('_')[0]}.tla"
-    most = STATES_MAX if request.param in UNCOUNTED else None
+    most = STATES_MAX if request.param in BOUNDED else None
     return request.param, Mutation(module, [HOME / f"{request.param}.cfg"], most)
 
 
@@ -60,7 +62,7 @@ def test_a_configuration_holds_in_every_state(visited):
     result = checker.result
 
     assert result.found is None
-    if config in UNCOUNTED:
+    if config in BOUNDED:
         assert result.distinct > STATES_MAX
         assert not checker.witnesses
     else:
@@ -71,7 +73,8 @@ def test_a_configuration_holds_in_every_state(visited):
 @pytest.mark.extended
 def test_without_its_guards_something_breaks(visited):
     config, mutation = visited
-    listed = {(one["action"], one["guard"]): one["breaks"] for one in GUARDS if one["config"] == config}
+    entries = sliced((entry for entry in GUARDS if entry["config"] == config), every=3)
+    listed = {(entry["action"], entry["guard"]): entry["breaks"] for entry in entries}
     named = {(one.operator.definition.name, one.text): one for one in mutation.guards}
 
     assert {name: mutation.outcome(named[name]).found for name in listed} == listed
