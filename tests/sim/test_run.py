@@ -15,6 +15,12 @@ from odradek.sim.world import Violation
 SHORT = attrs.evolve(draw_plan("7", 8_000, within=True), faults=())
 
 
+@pytest.fixture(scope="module")
+def reference():
+    """The outcome of `SHORT`, with which other runs are compared."""
+    return perform(SHORT)
+
+
 def spoiled(monkeypatch, error):
     """The node's step, but it fails at the three hundredth."""
     whole, steps = Node.step, []
@@ -36,23 +42,23 @@ def test_a_run_is_a_function_of_its_plan():
 
 
 @pytest.mark.extended
-def test_another_seed_takes_other_steps():
-    assert perform(SHORT).digest != perform(attrs.evolve(SHORT, seed="8")).digest
+def test_another_seed_takes_other_steps(reference):
+    assert reference.digest != perform(attrs.evolve(SHORT, seed="8")).digest
 
 
 @pytest.mark.extended
-def test_a_listener_changes_nothing():
+def test_a_listener_changes_nothing(reference):
     told = []
 
-    assert perform(SHORT, told.append).digest == perform(SHORT).digest
-    assert len(told) == perform(SHORT).steps
+    assert perform(SHORT, told.append).digest == reference.digest
+    assert len(told) == reference.steps
 
 
 @pytest.mark.extended
-def test_a_run_without_a_digest_is_the_same_run():
-    one, other = perform(SHORT), perform(SHORT, hashed=False)
+def test_a_run_without_a_digest_is_the_same_run(reference):
+    other = perform(SHORT, hashed=False)
 
-    assert attrs.evolve(one, digest="", tied_ns=other.tied_ns) == other
+    assert attrs.evolve(reference, digest="", tied_ns=other.tied_ns) == other
 
 
 def test_a_seed_that_fails_in_a_fleet_has_its_digest(monkeypatch):

@@ -15,6 +15,7 @@ from odradek.sim.report.fleet import quickly, total
 from odradek.sim.report.reached import unreached
 from odradek.sim.run import OK
 from tests.sim.rare_actions import TARGETS
+from tests.support.slices import sliced
 
 pytestmark = pytest.mark.extended
 
@@ -25,12 +26,12 @@ RESERVE = (*map(str, range(5, 19)), "27", "28", *map(str, range(30, 58)))
 """What a seed meets changes with the code.  While an action has not been taken, the next of these seeds runs.  If none
 of them takes it, it cannot happen any more, or hardly."""
 
-CLUSTERS = (("23", 3), ("28", 3), ("29", 3), ("32", 3), ("12", 5))
-"""Seeds of clusters that always run, with the number of nodes.  In 23, 28 and 29, voters come and go."""
+CLUSTERS = sliced((("28", 3), ("23", 3), ("32", 3), ("29", 3), ("12", 5)), every=2)
+"""Seeds of clusters, with the number of nodes.  In 23, 28 and 29, voters come and go."""
 
 RESERVE_IN_CLUSTERS = (
     *("12", "43", "m-S01-1", "25", "10", "104", "56", "16", "107", "7", "7310007", "7310078", "4"),
-    *("40", "15", "27", "33", "38", "46", "52", "59", *map(str, range(201, 211))),
+    *("23", "29", "40", "15", "27", "33", "38", "46", "52", "59", *map(str, range(201, 211))),
 )
 """The reserve for three nodes, for what the scenes of `rare_actions.py` have not reached.  The seeds of the first
 line found a bug when they were new.  In the others below 200, voters come and go."""

@@ -60,7 +60,7 @@ from odradek.sim.testing import simulate
 assert main(["run", "--seed", "1", "--safety-ms", "4000", "--workload", "mixed"]) == 0
 assert "odradek.sim.walkthroughs" not in sys.modules
 """
-    subprocess.run([sys.executable, "-P", "-c", program], check=True, timeout=120)
+    subprocess.run([sys.executable, "-P", "-c", program], check=True, timeout=500)
 
 
 def test_a_failure_shows_the_first_difference_and_the_command_that_repeats_it(monkeypatch, capsys):

@@ -4,7 +4,7 @@ The corruptions work on entries as they are parsed from JSON, and use nothing of
 Invariant: a corruption returns False only if the history holds no victim for it, and has then changed nothing.
 """
 
-import copy
+import pickle
 from collections.abc import Callable, Iterator
 from random import Random
 from typing import Any, NamedTuple
@@ -452,5 +452,5 @@ def two_members_are_given_one_key(history: History, chance: Random) -> bool:
 
 def corrupted(history: History, name: str, seed: int) -> History | None:
     """A corrupted copy; None: the history holds no victim."""
-    copied = copy.deepcopy(history)
+    copied = pickle.loads(pickle.dumps(history))  # Much faster than `deepcopy`.
     return copied if CORRUPTIONS[name].corrupt(copied, Random(seed)) else None

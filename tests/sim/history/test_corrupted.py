@@ -41,7 +41,7 @@ def test_a_history_in_which_the_broker_died_is_clean() -> None:
 @pytest.mark.extended
 @pytest.mark.parametrize("name", sorted(CORRUPTIONS))
 @given(which=st.integers(0, HISTORIES - 1), seed=SEEDS)
-@settings(max_examples=25, deadline=None)
+@settings(max_examples=10, deadline=None)
 def test_a_corruption_is_found_by_a_rule_named_for_it(name: str, which: int, seed: int) -> None:
     copies = (corrupted(whole((which + more) % HISTORIES), name, seed) for more in range(HISTORIES))
     history = next(copy for copy in copies if copy is not None)

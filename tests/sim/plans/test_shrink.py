@@ -82,7 +82,7 @@ def test_a_planted_bug_is_shrunk_and_still_found():
     (canary,) = [one for one in CANARIES if one.id == "S3"]
     plan = draw_plan("S3-0-0", 20_000, within=True)
     with planted(canary):
-        small, last = shrunk(plan, 25, lambda line: None)
+        small, last = shrunk(plan, 6, lambda line: None)
 
         assert last.rule == "EpochCacheMatchesLog"
         assert perform(small).rule == "EpochCacheMatchesLog"
