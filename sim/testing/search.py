@@ -4,6 +4,7 @@ Invariant: the search process never runs the application itself, so each fork be
 fixes `PYTHONHASHSEED`. It reports the failure of the first failing seed, however many cores there are.
 """
 
+import gc
 import os
 import pickle
 import shutil
@@ -191,3 +192,4 @@ def main(home: Path) -> None:
             print(line, file=file)
 
     (home / "findings").write_bytes(pickle.dumps((search.strategy or searched)(forks, search, show)))
+    gc.freeze()  # Python would collect all modules at its exit, which takes longer than a small run.
