@@ -53,8 +53,8 @@ async def scenario(world):
     assert await asyncio.to_thread(fetch_json, f"{greeter.url}/?name=you") == {"hello": "you"}
     await world.settled("billing")
     assert set(ledger) == set(range(ORDERS))
+    await world.eventually(lambda: list(starts) and sum(service.lives for service in services) > 2)
     assert set(starts) == {world.bootstrap_servers}
-    assert sum(one.lives for one in services) > 2
 
 
 def test_a_scenario_runs_on_real_processes_through_kills():

@@ -12,7 +12,7 @@ from odradek.sim.testing import ScenarioFailed, simulate
 from tests.support.processes import descendants, survivors
 
 CALLER = """
-import asyncio, sys
+import asyncio, os, sys
 from odradek.io.testing import Cluster
 from odradek.sim.testing import simulate
 
@@ -37,7 +37,7 @@ elif __name__ == "__main__":
     simulate(simulated, [1], faults="none", nodes=1)
 else:
     print("ready", flush=True)
-    sys.stdin.read()
+    os.read(os.pipe()[0], 1)  # The search must not end before its caller does.
 """
 
 
@@ -63,8 +63,7 @@ def test_nothing_is_left_when_the_caller_dies(kind, number, tmp_path):
 
 
 async def failing_at_once(world):
-    world.spawn(["sleep", "600"])
-    raise RuntimeError([pid for pid, command in descendants(os.getpid()).items() if command == "sleep 600"][0])
+    raise RuntimeError(world.spawn(["sleep", "600"])._process.pid)
 
 
 def test_a_service_ends_with_a_scenario_that_fails_before_it_first_waits():
