@@ -60,10 +60,10 @@ async def bill(servers, number, ledger, mended):
                     await consumer.commit(offsets)
 
 
-async def commit_before_processing(mended, world):
+async def commit_before_processing(mended, world, orders=ORDERS):
     ledger = world.ledger()
-    await with_orders(world, bill, ledger, mended)
-    assert sorted(set(range(ORDERS)) - set(ledger)) == []
+    await with_orders(world, bill, ledger, mended, orders=orders)
+    assert sorted(set(range(orders)) - set(ledger)) == []
 
 
 # 2. An effect that is repeated after a fenced commit
@@ -80,9 +80,9 @@ async def charge(servers, number, charges, mended):
                 await consumer.commit(offsets)
 
 
-async def duplicate_after_fenced_commit(mended, world):
+async def duplicate_after_fenced_commit(mended, world, orders=ORDERS):
     charges = []
-    await with_orders(world, charge, charges, mended)
+    await with_orders(world, charge, charges, mended, orders=orders)
     assert [order for order, count in Counter(charges).items() if count > 1] == []
 
 
@@ -111,14 +111,14 @@ async def invoice(servers, number, mended):
                     await consumer.commit(offsets)
 
 
-async def transaction_without_offsets(mended, world):
+async def transaction_without_offsets(mended, world, orders=ORDERS):
     await world.create_topic("orders", 3)
     async with consumer_of(world.bootstrap_servers) as consumer:
         consumer.assign(partitions := [TopicPartition("orders", number) for number in range(3)])
         await consumer.commit(dict.fromkeys(partitions, 0))
-    await with_orders(world, invoice, mended, partitions=3)
+    await with_orders(world, invoice, mended, partitions=3, orders=orders)
     await world.nothing_twice("invoices")
-    assert len(await world.read("invoices")) == ORDERS
+    assert len(await world.read("invoices")) == orders
 
 
 # 4. State that is kept across a revoked partition
@@ -151,10 +151,10 @@ async def count(servers, number, table, mended):
                 await consumer.commit(offsets)
 
 
-async def state_across_revocation(mended, world):
+async def state_across_revocation(mended, world, orders=ORDERS):
     table = {}
-    await with_orders(world, count, table, mended)
-    assert sum(counted for _, counted in table.values()) == ORDERS
+    await with_orders(world, count, table, mended, orders=orders)
+    assert sum(counted for _, counted in table.values()) == orders
 
 
 BUGS = {

@@ -92,7 +92,9 @@ def files(tmp_path, monkeypatch):
 
 @pytest.mark.extended
 def test_a_commit_before_the_flush_is_found_shrunk_and_explained(capsys):
-    code = main([*COMMAND, *SMALL, "--instances", "2", "--env", "MODE=commits-first", "--shrink", "--junit", "ci.xml"])
+    options = "--instances 2 --quiet-seconds 3 --env MODE=commits-first --shrink --junit ci.xml"
+
+    code = main([*COMMAND, *SMALL, *options.split()])
 
     report, progress = capsys.readouterr()
     assert code == 2, report

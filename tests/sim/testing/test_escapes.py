@@ -3,6 +3,7 @@
 import asyncio
 import ctypes
 import os
+import re
 import socket
 import subprocess
 import time
@@ -12,7 +13,7 @@ from functools import partial
 
 import pytest
 
-from odradek.sim.testing import ScenarioFailed, simulate
+from tests.sim.testing.shared_search import SharedSearch
 
 
 async def running(service, world):
@@ -50,23 +51,30 @@ def starts_threads_in_c():
     libc = ctypes.CDLL(None)
     for _ in range(3):
         libc.pthread_create(ctypes.byref(ctypes.c_void_p()), None, libc.pause, None)
-    libc.usleep(500_000)
+    libc.pause()  # The simulator looks for such threads while a thread keeps running.
 
 
-@pytest.mark.parametrize(
-    ("service", "text"),
-    [
-        (connects, "connected to localhost:1, which is no node"),
-        (opens_a_socket_in_c, "opened a real socket through a library in C"),
-        (runs_trio, "started an event loop that is not asyncio's"),
-        (binds_a_real_socket, "bound a real socket"),
-        (starts_a_process, "started a process"),
-        (starts_threads_in_c, "uses a library with threads in C"),
-    ],
-)
-def test_an_escape_fails_the_run_even_if_the_service_catches_it(service, text):
-    with pytest.raises(ScenarioFailed, match=f"left the simulation: service-1#1 {text}.*, at {__file__}:"):
-        simulate(partial(running, service), [0], faults="none", nodes=1)
+ESCAPES = {
+    connects: "connected to localhost:1, which is no node",
+    opens_a_socket_in_c: "opened a real socket through a library in C",
+    runs_trio: "started an event loop that is not asyncio's",
+    binds_a_real_socket: "bound a real socket",
+    starts_a_process: "started a process",
+    starts_threads_in_c: "uses a library with threads in C",
+}
+
+
+@pytest.fixture(scope="module")
+def search():
+    scenarios = {service: partial(running, service) for service in ESCAPES}
+    return SharedSearch(scenarios | {depends_on_the_machine: depends_on_the_machine})
+
+
+@pytest.mark.parametrize("service", ESCAPES)
+def test_an_escape_fails_the_run_even_if_the_service_catches_it(service, search):
+    report = search.report(service)
+
+    assert re.search(f"left the simulation: service-1#1 {ESCAPES[service]}.*, at {__file__}:", report), report
 
 
 async def depends_on_the_machine(world):
@@ -75,6 +83,5 @@ async def depends_on_the_machine(world):
     raise AssertionError("always")
 
 
-def test_a_failure_that_does_not_repeat_its_steps_says_so():
-    with pytest.raises(ScenarioFailed, match="A second run of this seed took other steps"):
-        simulate(depends_on_the_machine, [0], faults="none", nodes=1)
+def test_a_failure_that_does_not_repeat_its_steps_says_so(search):
+    assert "A second run of this seed took other steps" in search.report(depends_on_the_machine)

@@ -91,7 +91,7 @@ def paying(orders):
     with requests.Session() as session:
         while orders:
             try:
-                session.post(f"{PAYMENTS}/charges?order={orders[0]}", timeout=2)
+                session.post(f"http://payments/charges?order={orders[0]}", timeout=2)
                 del orders[0]
             except requests.Timeout:
                 pass
@@ -115,7 +115,7 @@ async def stand_ins(world):
     await world.create_topic("t")
     await world.produce("t", ["x"], seconds=0)
     charged = []
-    world.serve_http(PAYMENTS, lambda request: charged.append(int(request.query["order"])), timeouts=0.3)
+    world.serve_http("http://payments", lambda request: charged.append(int(request.query["order"])), timeouts=0.3)
     world.serve_http("http://localhost:8081", InMemoryRegistry())
     world.spawn(paying, orders := list(range(20)))
     world.spawn(registering, ids := [])

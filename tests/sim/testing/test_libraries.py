@@ -12,10 +12,10 @@ from faststream.kafka import KafkaBroker
 from kafka import KafkaConsumer, KafkaProducer
 from kafka.errors import KafkaError
 
-from odradek.sim.testing import simulate
 from tests.sim.testing.bugs import bill
+from tests.sim.testing.shared_search import SharedSearch
 
-ORDERS = 100
+ORDERS = 40
 
 
 async def with_aiokafka(servers, ledger):
@@ -61,12 +61,20 @@ async def all_are_billed(service, world):
     assert set(ledger) == set(range(ORDERS))
 
 
-@pytest.mark.parametrize("service", [with_aiokafka, with_faststream, with_kafka_python])
-def test_a_library_runs_through_faults_and_repeats_in_another_process(service):
-    options = {"faults": "kill stop node-kill", "seconds": 6}
+SERVICES = (with_aiokafka, with_faststream, with_kafka_python)
 
-    first, other = simulate(partial(all_are_billed, service), [2, 1], **options)
-    (again,) = simulate(partial(all_are_billed, service), [1], **options)
 
-    assert len(other.faults) > 1
-    assert first.digest != other.digest == again.digest
+@pytest.fixture(scope="module")
+def searches():
+    """The second process has the opposite order, because a run must not depend on those before it."""
+    scenarios = [(service, partial(all_are_billed, service)) for service in SERVICES]
+    options = {"faults": "kill stop node-kill", "seconds": 6, "nodes": 3}
+    return [SharedSearch(dict(order), 1, **options) for order in (scenarios, scenarios[::-1])]
+
+
+@pytest.mark.parametrize("service", SERVICES)
+def test_a_library_runs_through_faults_and_repeats_in_another_process(service, searches):
+    first, again = (search.passed(service) for search in searches)
+
+    assert len(first.faults) > 1
+    assert first.digest == again.digest

@@ -2,6 +2,7 @@
 
 import asyncio
 import queue
+import re
 import select
 import socket
 import threading
@@ -13,8 +14,15 @@ import pytest
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, TopicPartition
 
 from odradek.sim.testing import PromiseBroken, ScenarioFailed, simulate
+from tests.sim.testing.shared_search import SharedSearch
 
-QUIET = {"seeds": [0], "faults": "none", "nodes": 1, "seconds": 1}
+
+@pytest.fixture(scope="module")
+def search():
+    scenarios = {service: partial(by_hand, service) for service in (ticking, ticking_in_a_thread)}
+    scenarios[skipping] = partial(consumed_by, skipping)
+    others = (backlog, spinners, checking_nothing, twice, idle, behind_an_open_transaction, unawaited_producer)
+    return SharedSearch(scenarios | {scenario: scenario for scenario in others}, seconds=1)
 
 
 async def ticking(log, word):
@@ -54,8 +62,8 @@ async def by_hand(service, world):
 
 
 @pytest.mark.parametrize("service", [ticking, ticking_in_a_thread])
-def test_a_kill_runs_no_finally_and_a_stop_does(service):
-    assert len(simulate(partial(by_hand, service), **QUIET)) == 1
+def test_a_kill_runs_no_finally_and_a_stop_does(service, search):
+    assert search.passed(service)
 
 
 async def backlog(world):
@@ -68,8 +76,8 @@ async def backlog(world):
     assert [one for one in values if len(one) == 1] == [b"a", b"c", b"b"]
 
 
-def test_a_backlog_is_written_once_and_in_order():
-    assert len(simulate(backlog, **QUIET)) == 1
+def test_a_backlog_is_written_once_and_in_order(search):
+    assert search.passed(backlog)
 
 
 def spinning(how, ended):
@@ -103,8 +111,8 @@ async def spinners(world):
     assert ended == loops
 
 
-def test_a_service_that_spins_lets_time_pass():
-    assert len(simulate(spinners, **QUIET)) == 1
+def test_a_service_that_spins_lets_time_pass(search):
+    assert search.passed(spinners)
 
 
 async def behind_an_open_transaction(world):
@@ -166,11 +174,10 @@ async def checking_nothing(world):
     await world.read("t")
 
 
-def test_a_check_that_saw_nothing_is_a_warning():
-    with pytest.warns(UserWarning, match="checked nothing|crashed") as warnings:
-        simulate(checking_nothing, **QUIET)
+def test_a_check_that_saw_nothing_is_a_warning(search):
+    warnings = search.passed(checking_nothing).warnings
 
-    assert [str(warning.message).partition(",")[0] for warning in warnings] == [
+    assert [warning.partition(",")[0] for warning in warnings] == [
         "settled checked nothing",
         "nothing_twice checked nothing",
         "crashing-1 crashed whenever it was started: KeyError: '<b>no such customer'",
@@ -184,8 +191,7 @@ async def idle(world):
 @pytest.mark.parametrize(
     ("scenario", "text"),
     [
-        (partial(consumed_by, skipping), r"nothing skipped: no member of g received t-0 0\.\.1"),
-        (partial(consumed_by, crashing), r"(?s)no partition stalls: .* t-0 0\.\.4.*crashing-1#1 ended with KeyError"),
+        (skipping, r"nothing skipped: no member of g received t-0 0\.\.1"),
         (
             twice,
             r"nothing twice in the output: 1 records of t are duplicates; \(None, b'a'\) is in t-0 at 0 and t-0 at 4",
@@ -194,10 +200,16 @@ async def idle(world):
         (behind_an_open_transaction, "nothing twice in the output: 1 records of t are duplicates"),
         (unawaited_producer, "writing to t: MESSAGE_TOO_LARGE"),
     ],
-    ids=["skipped", "stalled", "twice", "idle", "hidden", "unwritten"],
+    ids=["skipped", "twice", "idle", "hidden", "unwritten"],
 )
-def test_a_promise_needs_no_assertion(scenario, text):
+def test_a_promise_needs_no_assertion(scenario, text, search):
+    assert re.search(text, search.report(scenario)), search.report(scenario)
+
+
+def test_a_stall_is_reported_with_the_crash_whose_text_stays_text_in_the_timeline():
+    text = r"(?s)no partition stalls: .* t-0 0\.\.4.*crashing-1#1 ended with KeyError"
+
     with pytest.raises(ScenarioFailed, match=text) as failure:
-        simulate(scenario, **QUIET)
+        simulate(partial(consumed_by, crashing), [0], faults="none", nodes=1, seconds=1)
 
     assert "<b>" not in failure.value.timeline.read_text()

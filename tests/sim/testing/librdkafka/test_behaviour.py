@@ -13,6 +13,7 @@ from confluent_kafka.admin import AdminClient
 from odradek.sim.testing import simulate
 from odradek.sim.testing.virtual.network import Network
 from tests.sim.testing.librdkafka.scenarios import CLASSIC, consumer_settings
+from tests.sim.testing.shared_search import SharedSearch
 
 SETTINGS = {"bootstrap.servers": "localhost:9092"}
 
@@ -25,6 +26,12 @@ async def with_one_order(scenario, world):
 
 def play(scenario, seeds=(0,), faults="none"):
     return simulate(partial(with_one_order, scenario), seeds, faults=faults, nodes=1, seconds=3)
+
+
+@pytest.fixture(scope="module")
+def search():
+    cases = (reads_the_clock, spins, raises, stops_and_kills, drops_a_client)
+    return SharedSearch({case: partial(with_one_order, case) for case in cases}, seconds=3)
 
 
 def subscribed(**callbacks):
@@ -46,8 +53,8 @@ async def reads_the_clock(world):
     assert consumer.poll(10).timestamp()[1] == pytest.approx(sent_at_ms, abs=2)
 
 
-def test_timeouts_and_timestamps_follow_simulated_time():
-    play(reads_the_clock)
+def test_timeouts_and_timestamps_follow_simulated_time(search):
+    assert search.passed(reads_the_clock)
 
 
 async def spins(world):
@@ -65,8 +72,8 @@ async def spins(world):
         producer.poll(0)
 
 
-def test_time_passes_for_a_loop_that_never_waits_but_a_busy_producer_is_not_slowed():
-    play(spins)
+def test_time_passes_for_a_loop_that_never_waits_but_a_busy_producer_is_not_slowed(search):
+    assert search.passed(spins)
 
 
 def fail(*arguments):
@@ -89,8 +96,8 @@ async def raises(world):
     await asyncio.sleep(1)
 
 
-def test_exceptions_of_the_library_and_of_callbacks_reach_the_application():
-    play(raises)
+def test_exceptions_of_the_library_and_of_callbacks_reach_the_application(search):
+    assert search.passed(raises)
 
 
 def consume_until_the_end(events):
@@ -129,8 +136,8 @@ async def stops_and_kills(world):
     assert list(events) == ["closed"]
 
 
-def test_a_signal_interrupts_a_poll_and_a_kill_leaves_the_group_only_by_timeout():
-    play(stops_and_kills)
+def test_a_signal_interrupts_a_poll_and_a_kill_leaves_the_group_only_by_timeout(search):
+    assert search.passed(stops_and_kills)
 
 
 async def drops_a_client(world):
@@ -143,8 +150,8 @@ async def drops_a_client(world):
     assert set(Network.active.sockets) == before
 
 
-def test_a_client_that_is_dropped_closes_its_sockets():
-    play(drops_a_client)
+def test_a_client_that_is_dropped_closes_its_sockets(search):
+    assert search.passed(drops_a_client)
 
 
 def report_errors(errors):

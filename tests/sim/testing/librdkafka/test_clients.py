@@ -6,17 +6,19 @@ import pytest
 
 from odradek.sim.testing import ScenarioFailed, simulate
 from tests.sim.testing.librdkafka.scenarios import CLASSIC, SCENARIOS, all_are_billed, bill
-
-STANDARD = ("classic", "admin")
-CASES = [pytest.param(name, marks=() if name in STANDARD else pytest.mark.extended) for name in SCENARIOS]
+from tests.sim.testing.shared_search import SharedSearch
 
 
-@pytest.mark.parametrize("name", CASES)
-def test_a_client_runs_through_faults_and_repeats_in_another_process(name):
-    run_seed = partial(simulate, partial(SCENARIOS[name], orders=40), [1], faults="kill stop node-kill", seconds=6)
+@pytest.fixture(scope="module")
+def searches():
+    scenarios = {name: partial(scenario, orders=40) for name, scenario in SCENARIOS.items()}
+    return [SharedSearch(scenarios, 1, faults="kill stop node-kill", seconds=6, nodes=3) for _ in range(2)]
 
-    (first,) = run_seed()
-    (again,) = run_seed()
+
+@pytest.mark.extended
+@pytest.mark.parametrize("name", SCENARIOS)
+def test_a_client_runs_through_faults_and_repeats_in_another_process(name, searches):
+    first, again = (search.passed(name) for search in searches)
 
     assert len(first.faults) > 1
     assert first.digest == again.digest

@@ -10,6 +10,7 @@ import pytest
 
 from odradek.sim.testing import ScenarioFailed, simulate
 from odradek.sim.testing.librdkafka.harmless import is_harmless
+from tests.sim.testing.shared_search import SharedSearch
 
 
 async def with_a_topic(scenario, world):
@@ -18,10 +19,18 @@ async def with_a_topic(scenario, world):
     scenario()
 
 
-def failure_of(scenario):
-    with pytest.raises(ScenarioFailed) as failed:
-        simulate(partial(with_a_topic, scenario), [0], faults="none", nodes=1)
-    return failed.value.run.failure
+@pytest.fixture(scope="module")
+def failure_of():
+    cases = (
+        on_another_system,
+        with_a_stripped_library,
+        starts_a_mock_cluster,
+        connects_elsewhere,
+        crashes,
+        deadlocks_with_the_gil,
+    )
+    search = SharedSearch({case: partial(with_a_topic, case) for case in cases})
+    return lambda case: search.failed(case).failure
 
 
 def new_producer(**settings):
@@ -34,7 +43,7 @@ def on_another_system():
     new_producer()
 
 
-def test_another_system_is_told_to_use_real_time():
+def test_another_system_is_told_to_use_real_time(failure_of):
     failure = failure_of(on_another_system)
 
     assert "needs Linux" in failure
@@ -46,7 +55,7 @@ def with_a_stripped_library():
     new_producer()
 
 
-def test_an_unknown_build_is_refused():
+def test_an_unknown_build_is_refused(failure_of):
     assert "is an unknown build" in failure_of(with_a_stripped_library)
 
 
@@ -54,7 +63,7 @@ def starts_a_mock_cluster():
     new_producer(**{"test.mock.num.brokers": 1})
 
 
-def test_a_call_of_a_function_that_is_not_simulated_is_named():
+def test_a_call_of_a_function_that_is_not_simulated_is_named(failure_of):
     assert "made librdkafka call bind(), which is not simulated" in failure_of(starts_a_mock_cluster)
 
 
@@ -67,7 +76,7 @@ def connects_elsewhere():
     new_producer(**{"bootstrap.servers": "localhost:1"}).list_topics(timeout=40)
 
 
-def test_an_unknown_address_names_the_line_that_created_the_client():
+def test_an_unknown_address_names_the_line_that_created_the_client(failure_of):
     failure = failure_of(connects_elsewhere)
 
     assert "connected to localhost:1" in failure
@@ -79,7 +88,7 @@ def crashes():
     ctypes.string_at(0)
 
 
-def test_a_crash_is_reported_with_its_stack():
+def test_a_crash_is_reported_with_its_stack(failure_of):
     failure = failure_of(crashes)
 
     assert "Segmentation fault" in failure
@@ -94,7 +103,7 @@ def deadlocks_with_the_gil():
         ctypes.PyDLL(None).pthread_mutex_lock(mutex)
 
 
-def test_a_deadlock_that_stops_all_python_code_is_reported():
+def test_a_deadlock_that_stops_all_python_code_is_reported(failure_of):
     assert "is in a deadlock" in failure_of(deadlocks_with_the_gil)
 
 

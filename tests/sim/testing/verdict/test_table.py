@@ -20,7 +20,7 @@ pytestmark = pytest.mark.extended
 def test_the_verdict_is_right(kind, has_bug, faults, find_server):
     require(find_server)
 
-    options = f"--untraced --nodes 1 --instances 1 --count 20 --seeds 1 --faults {faults}"
+    options = f"--untraced --nodes 1 --instances 1 --count 20 --seconds 5 --quiet-seconds 3 --seeds 1 --faults {faults}"
 
     is_right, output = verdict(kind, has_bug, options.split())
 
