@@ -5,9 +5,13 @@
 
 With atheris, coverage of odradek.core guides it; without, the bytes are random.  `--seed` seeds both.  A failure is a
 traceback and a file with the bytes (`crash-…`), which `--replay` runs again.
+
+To instrument all of odradek.core takes more than a minute.  For a short run, `FUZZ_PACKAGES='wire requests'` names the
+packages whose coverage counts.  The others still run, and are checked in the same way.
 """
 
 import argparse
+import os
 import sys
 import time
 from pathlib import Path
@@ -18,8 +22,18 @@ try:
 except ImportError:
     atheris = None
 
+
+def uninstrumented_modules():
+    """Return the modules whose coverage does not count.  atheris can include only all of `odradek`."""
+    root = Path(__file__).parents[2]
+    guiding = [root / "core" / name for name in os.environ.get("FUZZ_PACKAGES", "").split()] or [root / "core"]
+    sources = [path for name in ("core", "io", "sim") for path in (root / name).rglob("*.py")]
+    others = [path.relative_to(root) for path in sources if not any(map(path.is_relative_to, guiding))]
+    return [".".join(("odradek", *path.with_suffix("").parts)).removesuffix(".__init__") for path in others]
+
+
 if atheris is not None:
-    with atheris.instrument_imports(include=["odradek.core"]):
+    with atheris.instrument_imports(include=["odradek"], exclude=uninstrumented_modules()):
         from tests.fuzz.drawn import frames_from
         from tests.fuzz.guarded_world import GuardedWorld
         from tests.fuzz.world import World
