@@ -15,6 +15,10 @@ from tests.docs.scenarios.records import AWKWARD, read, values, write, write_unt
 from tests.support.losses import SHORT_SESSIONS, cut_after_an_election
 from tests.support.node_errors import expect_errors
 from tests.support.releases import MADE_UP
+from tests.support.scraping import wait_until
+
+HEALTH_AFTER_A_DISK_FAULT = "odradek cluster health --ignore machine-fault --wait"
+"""A lost or damaged disk is reported for a minute, also after its replicas are in sync again."""
 
 
 def node(page):
@@ -285,6 +289,7 @@ def add_remove_nodes(page):
 
 
 def replace_disk(page):
+    page.replace("odradek cluster health --wait", HEALTH_AFTER_A_DISK_FAULT)
     _quorum_that_can_change(page)
     page.shell("kill ${servers[2]}; wait ${servers[2]}; rm -r data3")
     page.shell("for n in 0 1 2 3; do echo without-3 | odradek produce events -p $n; done")
@@ -297,7 +302,7 @@ def replace_disk(page):
     for node in (1, 3):  # The reader formats again, once on the wrong machine.
         page.shell(f'odradek format --config node{node}.properties --cluster-id "$CLUSTER_ID" -N && exit 1 || true')
     page.shell(f"{remove_controller}\n{add_controller.replace('FILE', 'node3.properties')}")
-    page.wait_for("HEALTHY", "odradek cluster health")
+    assert "HEALTHY" in page.shell(f"{HEALTH_AFTER_A_DISK_FAULT} 100")
     page.run("If the node was a voter")  # The reader does it once more, from the page.
     assert "HEALTHY" in page.run()
 
@@ -316,8 +321,13 @@ def disk_full(page):
     cluster = page.cluster(small_disks=True)
     # A follower's disk may be full although none of its writes has failed.  It keeps deleted files for this delay.
     page.shell("until odradek topic create events -c file.delete.delay.ms=5000 --if-not-exists; do sleep 0.2; done")
-    acknowledged = write_until_refused(cluster.bootstrap_servers, "events")
-    page.wait_for("disk-full", "odradek cluster health")
+    acknowledged = []
+
+    def fills_a_disk():  # A write also times out if a node stalls.
+        acknowledged.extend(write_until_refused(cluster.bootstrap_servers, "events"))
+        return "disk-full" in page.shell("odradek cluster health || true")
+
+    wait_until(fills_a_disk, "no disk is full")
 
     page.run("Find what takes the space")
     page.lines("odradek topic alter")  # Too early, and of no use now.
@@ -353,6 +363,7 @@ def upgrades(page):
 
 
 def damage(page):
+    page.replace("odradek cluster health --wait", HEALTH_AFTER_A_DISK_FAULT)
     _damage_without_a_copy(page)
     page.stop_servers()
     _damage_in_a_cluster(page)
@@ -409,7 +420,7 @@ def _damage_in_a_cluster(page):
     assert values(broker, "orders") == acknowledged[:100]
     write(broker, "orders", [{"value": value} for value in acknowledged[100:]])
     assert "HEALTHY" in page.run("Wait for the copy")
-    assert _has_all(directory / f"data{leader}", acknowledged)
+    wait_until(lambda: _has_all(directory / f"data{leader}", acknowledged), "the damaged replica is not copied")
 
     page.shell("kill ${pids[3]}; wait ${pids[3]}")
     assert _overwrite(directory / "data3", b"orders")
@@ -419,7 +430,7 @@ def _damage_in_a_cluster(page):
     page.shell("odradek log repair data3 --execute || true")  # The step for a single node.
     assert "HEALTHY" in page.run("An empty directory")
     assert _has_all(directory / "data3.damaged", acknowledged)
-    assert _has_all(directory / "data3", acknowledged)
+    wait_until(lambda: _has_all(directory / "data3", acknowledged), "the empty directory is not filled")
     assert values(broker, "orders") == acknowledged
 
 
@@ -455,6 +466,7 @@ def no_quorum(page):
         in_sync() { until [[ $(odradek topic describe events) =~ Isr:.[0-9],[0-9],[0-9] ]]; do sleep 0.2; done; }
         until odradek topic create events --if-not-exists; do sleep 0.2; done
         echo before | odradek produce events
+        in_sync
         kill ${pids[1]}; wait ${pids[1]}
         odradek topic create unknown -r 2 -b node2:9092  # The survivor never learns of this topic.
         echo lost | odradek produce events -b node2:9092  # Nor of this record, which is acknowledged.
