@@ -21,6 +21,7 @@ GROUPS = {"billing": 100, "audit": 7}
 
 SETTINGS = ("retention.ms", "segment.bytes", "message.timestamp.type")
 ANSWER_S = 30
+LEADER_CHANGES = (KafkaError.OFFSET_NOT_AVAILABLE, KafkaError.NOT_LEADER_FOR_PARTITION, KafkaError.LEADER_NOT_AVAILABLE)
 
 Found = dict[str, Any]
 Value = TypeVar("Value")
@@ -142,12 +143,12 @@ def reader(servers: str, group: str, more: dict[str, str] | None = None) -> Cons
 
 
 def patiently(ask: Callable[[], Value]) -> Value:
-    """Ask again while a new leader does not know yet how far its partition is committed: librdkafka does not."""
+    """Repeat a request while the leader changes, or does not know its high watermark yet: librdkafka does not."""
     by = time.monotonic() + ANSWER_S
     while True:
         try:
             return ask()
         except KafkaException as error:
-            if error.args[0].code() != KafkaError.OFFSET_NOT_AVAILABLE or time.monotonic() > by:
+            if error.args[0].code() not in LEADER_CHANGES or time.monotonic() > by:
                 raise
             time.sleep(0.05)

@@ -4,6 +4,7 @@ They make no assumption about which request writes what, and send the controller
 """
 
 import subprocess
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -39,6 +40,7 @@ OWN = BrokerRegistrationRequestFeature(
 )
 
 
+@cache
 def asked_for_everything(reached: int) -> list[Metadata]:
     """The records of a cluster at a level, of which every setting was changed in every way that is accepted."""
     cluster = Cluster(0, limits=Limits(level_max=reached))

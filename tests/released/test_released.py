@@ -4,6 +4,7 @@ The stored data is in the archives beside this file.
 """
 
 import json
+import os
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -20,11 +21,17 @@ from odradek.io.testing import Broker, BrokerFailed, Cluster
 from tests.released import contents, contents_2, contents_3, contents_4
 from tests.released.make import BACKUP, RELEASE, keep_single_node
 from tests.support.releases import earlier, unpack
+from tests.support.scraping import wait_until
 
 HERE = Path(__file__).parent
 FORMATS = sorted(HERE.glob("format-*"))
 DIRECTORIES = ("cluster-stopped", "single-killed", "single-stopped")
 KEPT = [folder / f"{name}.tar.xz" for folder in FORMATS for name in DIRECTORIES]
+DOWNGRADED = [
+    folder / f"{'cluster' if folder == FORMATS[-1] or os.environ.get('ALL_CASES') else 'single'}-stopped.tar.xz"
+    for folder in FORMATS
+]
+"""A cluster returns to the last release, and a single node to each older one.  With ALL_CASES, all are clusters."""
 UNEXPIRING = {"offsets.retention.minutes": str(2**30)}
 """The samples grow old."""
 
@@ -50,7 +57,11 @@ def upgrade(running: Broker | Cluster) -> None:
     done = subprocess.run(command, capture_output=True, text=True, check=True, timeout=COMMAND_TIMEOUT_S)
     assert f"{level.FEATURE} was upgraded to {level.NEWEST}." in done.stdout
     with Client(running.bootstrap_servers) as client:
-        assert {one.name: one.level for one in describe_cluster(client).features}["transaction.version"] == 2
+
+        def levels() -> dict[str, int]:
+            return {feature.name: feature.level for feature in describe_cluster(client).features}
+
+        wait_until(lambda: levels().get("transaction.version") == 2, "transaction.version is not raised")
 
 
 def nodes(of: Broker | Cluster) -> tuple[Broker, ...]:
@@ -89,7 +100,7 @@ def test_all_that_a_release_stored_is_found(kept: Broker | Cluster, request: pyt
 
 
 @pytest.mark.extended
-@of_each([path for path in KEPT if path.name.startswith("cluster")])
+@of_each(DOWNGRADED)
 def test_the_earlier_release_opens_what_was_written_at_its_level(
     kept: Broker | Cluster, request: pytest.FixtureRequest, tmp_path: Path
 ) -> None:

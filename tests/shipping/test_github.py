@@ -90,6 +90,8 @@ def test_the_action_installs_starts_and_exports(source, tmp_path):
         job = assignments(tmp_path / "GITHUB_ENV") | {"PATH": (tmp_path / "GITHUB_PATH").read_text().strip()}
         output_of("odradek", "produce", "orders", input="tea\n", env=job)
         assert output_of("odradek", "consume", "orders", "--from-beginning", "-e", env=job) == "tea\n"
+        (wheel,) = tmp_path.glob("odradek.*/venv/lib/*/site-packages/odradek-*.dist-info/WHEEL")
+        assert "Tag: py3-none-any" in wheel.read_text(), "the pure wheel must run on every platform"
         assert "12345678" in output_of("odradek", "broker", "describe", "1", env=job)
         listing = ("kafka-topics.sh", "--list", "--bootstrap-server", job["KAFKA_BOOTSTRAP_SERVERS"])
         assert "prices" in output_of(*listing, env=job)

@@ -5,10 +5,14 @@ import sys
 import tomllib
 import venv
 from pathlib import Path
+from zipfile import ZipFile
 
 from tests.shipping.programs import ROOT, output_of
 from tests.support.peers import need
 from tests.support.releases import unpack
+
+PACKAGES = ("core", "io", "sim", "specs")
+SHIPPED = (".py", ".pyi", ".pxd", ".typed", ".tla", ".cfg", ".html", ".css", ".js", ".svg")
 
 
 def test_the_sdist_builds_from_a_git_url_and_its_compiled_wheel_installs_without_a_compiler(source, tmp_path):
@@ -22,6 +26,9 @@ def test_the_sdist_builds_from_a_git_url_and_its_compiled_wheel_installs_without
     pip = (sys.executable, "-m", "pip")
     output_of(*pip, "wheel", "--no-deps", "--no-build-isolation", f"git+{repository.as_uri()}", cwd=tmp_path)
     (wheel,) = tmp_path.glob("*.whl")
+    shipped = [path for name in PACKAGES for path in (source / name).rglob("*") if path.suffix in SHIPPED]
+    with ZipFile(wheel) as archive:
+        assert {f"odradek/{path.relative_to(source)}" for path in shipped} - set(archive.namelist()) == set()
 
     venv.create(tmp_path / "venv", symlinks=True)
     python = tmp_path / "venv/bin/python"
