@@ -22,7 +22,8 @@ from odradek.sim.report.corpus import Corpus
 from odradek.sim.report.exploration import exploration_lines
 from odradek.sim.report.marks import marks
 from odradek.sim.report.reached import unreached
-from odradek.sim.run import OK, Outcome, perform
+from odradek.sim.run import OK, UNFINISHED, Outcome, perform
+from odradek.sim.workloads import dense
 from odradek.sim.workloads.walkthroughs import NOTE_PREFIX
 from odradek.sim.world import TOOK_EFFECT
 from odradek.sim.world.aiming import PAIR
@@ -37,6 +38,8 @@ class SeedResult(NamedTuple):
     outcome: Outcome
     beyond: bool
     cpu_ns: int
+    is_dense: bool = False
+    """Whether its plan is dense, and so not meant to reach the minimums of the standard profile."""
 
 
 def quickly(plan: Plan, hashed: bool = False) -> Outcome:
@@ -57,7 +60,7 @@ def run_one(seed: str, safety_ms: int, nodes: int = 1, workloads: tuple[str, ...
     """Run a seed."""
     began = time.process_time_ns()
     plan = draw_plan(seed, safety_ms, nodes=nodes, workloads=workloads)
-    return SeedResult(seed, quickly(plan), plan.beyond, time.process_time_ns() - began)
+    return SeedResult(seed, quickly(plan), plan.beyond, time.process_time_ns() - began, dense.NAME in plan.workloads)
 
 
 def workers(jobs: int, *, fresh: bool = False) -> ProcessPoolExecutor:
@@ -113,7 +116,6 @@ def table(results: list[SeedResult], jobs: int, nodes: int, wall_s: float) -> li
     ops = tallies.get("client operations", 0)
     acked = tallies.get("operations acknowledged", 0)
     effective = sum(map(effective_faults, results))
-    standard = sum(map(is_standard, results))
     failed = [result.seed for result in results if result.outcome.code != OK]
     beyond = sum(result.beyond for result in results)
     rows = [
@@ -122,12 +124,7 @@ def table(results: list[SeedResult], jobs: int, nodes: int, wall_s: float) -> li
             f"{len(results)}, of which {beyond} beyond the fault budget, {len(failed)} failed {' '.join(failed)}",
         ),
         ("commit", commit()),
-        (
-            "standard profile",
-            f"{standard} of {len(results)} seeds had >= {STANDARD_OPS} client operations, >= {STANDARD_FAULTS}"
-            f" faults that took effect and >= {STANDARD_MS // 1000} simulated s; all healed and were read to the end",
-        ),
-        ("short of it", "; ".join(missed_by(results)) or "none"),
+        *profile_rows(results),
         ("seeds / CPU-hour", f"{len(results) / cpu_h:,.0f}   (aim: >= 1,000)"),
         (
             "speed-up",
@@ -161,6 +158,25 @@ def table(results: list[SeedResult], jobs: int, nodes: int, wall_s: float) -> li
     lines.append(f"\nmarks: {len(known) - len(missed)} of {len(known)} notes of the core were reached; never:")
     lines += [f"  {known[text]:<28} {text}" for text in missed]
     return lines
+
+
+def profile_rows(results: list[SeedResult]) -> list[tuple[str, str]]:
+    """Return the rows that compare the seeds with the standard profile. Dense seeds get a row of their own instead."""
+    compared = [result for result in results if not result.is_dense]
+    unfinished = sum(result.outcome.code != OK or UNFINISHED in result.outcome.tallies for result in compared)
+    profile = (
+        f"{sum(map(is_standard, compared))} of {len(compared)} seeds had >= {STANDARD_OPS} client operations,"
+        f" >= {STANDARD_FAULTS} faults that took effect and >= {STANDARD_MS // 1000} simulated s"
+    )
+    if unfinished:
+        profile += f"; {unfinished} failed or had clients that did not finish"
+    elif compared:
+        profile += "; all healed and were read to the end"
+    rows = [("standard profile", profile), ("short of it", "; ".join(missed_by(compared)) or "none")]
+    if dense_count := len(results) - len(compared):
+        remark = "the standard profile and its aims for seeds and speed-up do not apply to them"
+        rows.append(("dense plans", f"{dense_count} of {len(results)} seeds, included in the rows below; {remark}"))
+    return rows
 
 
 def terms(nodes: int) -> str:

@@ -5,9 +5,9 @@ import ast
 import pytest
 
 from odradek.sim.report import fleet as fleets
-from odradek.sim.report.fleet import SeedResult, effective_faults, is_standard, missed_by, run_one, table
+from odradek.sim.report.fleet import SeedResult, effective_faults, is_standard, missed_by, profile_rows, run_one, table
 from odradek.sim.report.marks import marks, texts
-from odradek.sim.run import OK, WRONG, Outcome
+from odradek.sim.run import OK, UNFINISHED, WRONG, Outcome
 
 
 def one(seed: str = "1", code: int = OK, **tallies: int) -> SeedResult:
@@ -60,6 +60,24 @@ def test_a_fleet_says_why_seeds_are_not_of_the_standard_profile():
 
     assert missed_by([one(**busy), calm, calmer]) == ["2 had too few faults that took effect (seed 9: 7)"]
     assert missed_by([one(**busy)]) == []
+
+
+def test_dense_seeds_are_counted_apart_from_the_standard_profile():
+    standard = one(**{"client_operations": 1000, "fault took effect: kill": 30})
+
+    rows = dict(profile_rows([standard, run_one("3", 4000, workloads=("dense",))]))
+
+    assert rows.pop("dense plans").startswith("1 of 2 seeds")
+    assert rows == dict(profile_rows([standard]))
+    assert rows["standard profile"].startswith("1 of 1 seeds")
+
+
+@pytest.mark.parametrize("unfinished", [one(code=WRONG), one(**{UNFINISHED: 1})])
+def test_a_fleet_claims_that_all_seeds_healed_only_if_they_did(unfinished):
+    assert "; all healed and were read to the end" in dict(profile_rows([one()]))["standard profile"]
+    assert dict(profile_rows([one(), unfinished]))["standard profile"].endswith(
+        "simulated s; 1 failed or had clients that did not finish"
+    )
 
 
 @pytest.mark.extended
