@@ -4,7 +4,8 @@ In the other plans, most steps are heartbeats and empty fetches of a cluster tha
 third as long. It has few partitions, busy clients that retry soon, short timeouts, and a short ending. Its faults
 overlap, and come in chains that aim at roles and at open windows (see `world/aiming.py`).
 
-Invariant: a dense plan is within the fault budget, and all checkers apply to it.
+Invariant: a dense plan is within the fault budget, because none of its faults damages or loses a disk. So all checkers
+apply to it.
 """
 
 from random import Random
@@ -20,29 +21,36 @@ from odradek.sim.world.randomness import between, chosen
 
 NAME: Final = "dense"
 SHORTER: Final = 3
+"""The phase with faults (`Plan.safety_ms`) is divided by this, but lasts at least `LENGTH_MS_MIN`."""
 LENGTH_MS_MIN: Final = 4000
 FIRST_FAULT_MS: Final = 1500
 CHAIN_EVERY_MS: Final = 500
-"""Chains are planned this often. Most begin later, when the cluster has recovered, and the last ones never do."""
+"""Chains are planned this often. Each waits until the cluster has recovered from the one before it, so the run ends
+before the last chains have begun."""
+PARTITION_NUMBERS: Final = 60
+"""A fault selects its partition by one of this many numbers, modulo the number of partitions."""
 QUORUM_FETCH_TIMEOUT_MS: Final = 700
 """An idle quorum leader responds to a fetch after 500 ms, so a timeout below that would never let it rest."""
 
 CLIENT_SHARES: Final = {"idempotent": 1.0, "registrar": 1.0, "plain": 0.7, "consumer": 0.7, "member": 0.2, "mover": 0.2}
-"""For each kind of client that a dense plan may keep, the share of plans that do."""
+"""For each kind of client that a dense plan may keep, the share of plans that do. `idempotent` and `plain` are
+producers, the `registrar` changes the set of voters, and the `mover` reassigns partitions."""
 BUSY: Final = ("idempotent", "plain", "consumer")
 
 FAULT_WEIGHTS: Final = {
     **{"kill": 8, aiming.HOLD: 8, "power": 4, "alone": 4, "pause": 3, "stop": 2, "part": 2, "reset": 2},
     **{"hang": 1, "full": 1, "write_back": 1, "fsync_fail": 0.5, "write_eio": 0.5},
 }
+"""How often each kind of `world/faults.py` is drawn. `alone` cuts a node off from all others, and `part` from one.
+`pause` halts its process for a while, `hang` halts its disk, and `stop` is a clean shutdown."""
 DEPOSING: Final = ("kill", "power", "alone")
-"""The kinds of faults that depose a leader at once, whatever it is doing."""
+"""The kinds of faults that can depose a leader, whatever it is doing."""
 OFF_SHARE: Final = 0.3
 """The share of plans that leave out a kind of fault, so that the other kinds meet each other more often."""
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """Return the dense form of a drawn plan. It keeps the plan's nodes, limits and the habits of its clients."""
+    """Return the dense form of a drawn plan. It keeps the nodes and some topics and clients, but no fault."""
     length_ms = max(LENGTH_MS_MIN, plan.safety_ms // SHORTER)
     session_ms = chosen(rng, (400, 600))
     first, *others = plan.topics
@@ -106,7 +114,7 @@ def _faults(plan: Plan, session_ms: int, rng: Random) -> list[FaultPlan]:
     deposing = [kind for kind in kinds if kind in DEPOSING]
     faults = []
     for at_ms in range(FIRST_FAULT_MS, plan.safety_ms, CHAIN_EVERY_MS):
-        partition = between(rng, 0, 59)
+        partition = between(rng, 0, PARTITION_NUMBERS - 1)
         chain = rng.choices(kinds, weights, k=chosen(rng, (1, 1, 2, 2, 3, 4)))
         if deposing and rng.random() < 0.5:
             chain[0] = chosen(rng, deposing)
@@ -125,15 +133,17 @@ def _options(kind: str, session_ms: int, rng: Random) -> Options:
         options["ms"] = between(rng, session_ms // 2, chosen(rng, (2, 3, 8 if kind == aiming.HOLD else 3)) * session_ms)
     if "down_ms" in options:
         down_ms = between(rng, 10, chosen(rng, (50, 2 * session_ms)))
+        # The window decides when the node dies, so the fault does not wait for a pending disk effect itself.
         options |= {"down_ms": down_ms, "pending": False, "lag_us": 0}
-    if "way" in options:
+    if "way" in options:  # Only faults of the network have a direction.
         options["overlaps"] = True
     return options
 
 
 def _aim(plan: Plan, kind: str, rng: Random, is_first: bool) -> Options:
-    """Draw the window and the target of a fault. The first of a chain mostly begins a fail-over, and the others strike
+    """Draw the window and the target of a fault. The first of a chain often begins a fail-over, and the others strike
     the windows that this opens."""
+    # Changes of role have twice the weight. The empty name means that the fault waits for no window.
     groups = windows.HOLDABLE if kind == aiming.HOLD else (*windows.GROUPS, windows.ROLE, "")
     # A single node sends no requests, and changes no role.
     group = chosen(rng, [name for name in groups if len(plan.nodes) > 1 or name not in (windows.REQUEST, windows.ROLE)])

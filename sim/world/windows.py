@@ -1,6 +1,6 @@
 """A window is a short time in which a node has something half done. Most races need a fault inside a window.
 
-The watchers of this module see windows open without knowing any feature of the broker. A new API, disk effect or log
+The watchers of this module see windows open in the events, effects and roles of a node. A new API, disk effect or log
 message therefore gets its faults without a change here.
 
 Invariant: the watchers only read. A run takes the same steps with and without them, until a window's `hold` is called.
@@ -40,7 +40,9 @@ ELECTIONS_IN_FLIGHT: Final = "elections with records in flight"
 """The counter of new leaders of a partition whose predecessor had records above its high watermark."""
 
 UNANSWERED_MAX: Final = 8
-"""How many requests of a connection are remembered, to name the API of each response."""
+"""How many requests of a connection are remembered, to name the API of each response. With more requests in
+flight, or after a request that gets no response, a name can be wrong. Names only spread the faults, and no check uses
+them."""
 
 
 class Window(NamedTuple):
@@ -62,7 +64,7 @@ class RoleChanges:
     def __init__(self, on_window: Callable[[Window], None]) -> None:
         self._on_window = on_window
         self._progress: dict[str, object] = {}
-        """By host: the values without whose change the roles stay the same."""
+        """By host: the state of its metadata at the last comparison. Roles are compared again only when it changes."""
         self._controllers: set[str] = set()
         self._led: dict[str, dict[str, Leader]] = {}
         """By host and log: the replicas that lead."""
@@ -76,7 +78,7 @@ class RoleChanges:
     def dies(self, host: Host, power: bool) -> None: ...
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
-        if host.node is None or host.node.stage not in AMONG_NODES:
+        if host.node is None or host.node.stage not in AMONG_NODES:  # It is not running as a part of the cluster.
             return
         broker = host.node.broker
         is_controller = broker.metadata.controller is not None
@@ -142,8 +144,9 @@ class Traffic:
         socket = host.sockets.get(effect.conn)
         if socket is None or socket.conn is None:
             return
-        pipe = socket.conn.pipes[not socket.server]
+        pipe = socket.conn.pipes[not socket.server]  # The outgoing direction; its path is (sender, receiver).
         if effect.conn < 0:
+            # The API key follows the four bytes of the frame's length.
             api = _api_name(b"".join(effect.chunks)[4:6])  # type: ignore[arg-type]
             self._on_window(Window(REQUEST, api, host, pipe.path[1], pipe.delay))
         elif unanswered := self._unanswered.get(effect.conn):

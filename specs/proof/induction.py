@@ -1,12 +1,14 @@
 """The proof by induction of the invariants that a configuration names.
 
-The module defines `Inductive`, a conjunction of lemmas. Three kinds of obligation make up the proof: the initial states
-satisfy each lemma, each action preserves each lemma if all of them held before, and the lemmas imply each invariant.
-An obligation is proved when z3 finds its negation unsatisfiable, for constants of any size.
+The TLA+ module defines `Inductive`, a conjunction of lemmas. Three kinds of obligation make up the proof: the initial
+states satisfy each lemma, each action preserves each lemma if all of them held before, and the lemmas imply each
+invariant. An obligation is proved when z3 finds its negation unsatisfiable, for constants of any size. A counterexample
+refutes only the induction: its first state satisfies the lemmas, but may be unreachable.
 
 Contradictory premises would prove anything. So the premises of every obligation must also have an example in the
-configuration's finite instance, and so must each witness of the configuration. The evaluator, which shares only the
-parser with the translation, confirms every example and counterexample.
+configuration's finite instance, and so must each witness, which is a step that the configuration declares possible. The
+model checker's evaluator of TLA+ shares only the parser with the translation. It confirms that every example and
+counterexample satisfies its premises, where it takes all of `Next` in place of the single action.
 
 The formulas are not in a decidable fragment. Each query therefore has a limit in z3's units of work, which unlike a
 timeout does not depend on the speed or the load of the machine.
@@ -37,7 +39,7 @@ class Verdict(Enum):
     POSSIBLE = "has an example"
     REFUTED = "has a counterexample"
     UNDECIDED = "is not proved, and no counterexample was found in the sets of the configuration"
-    VACUOUS = "has no example in the sets of the configuration, so the proof may be vacuous"
+    VACUOUS = "has no example that z3 finds in the sets of the configuration, so the proof may be vacuous"
 
 
 @frozen
@@ -94,6 +96,7 @@ class Proof:
         self.next = spec.next.definition.body
         self.instance = Instance(self.translator, spec)
         self.restrictions = z3.And(list(self.instance.restrictions()))
+        """The formula that limits a query to the finite sets of the configuration."""
 
     def outcomes(self) -> Iterator[Outcome]:
         """Yield the outcome of each obligation, and then of each search for an example."""
@@ -125,6 +128,7 @@ class Proof:
     def _prove(
         self, cases: Sequence[tuple[str, Premises]], goals: Sequence[Expr], names: Environment
     ) -> Iterator[Outcome]:
+        """Prove each goal in each case. `names` says whether goals refer to the current state or to the next one."""
         for goal in goals:
             violation = z3.Not(self.translator.formula(goal, names))
             for text, premises in cases:
