@@ -148,7 +148,10 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.log.lookup", "if self._is_misplaced(header):", "if False:", "ReadersFindDamage"
     ),
     "untiered-replica-waits-for-the-bucket": _without(
-        "sim.checkers.refinement.replication", "if may_have_uploads and", "if log.tier is not None and", "StepAllowed"
+        "sim.checkers.refinement.replication", "if may_have_uploads and", "if is_tiered and", "StepAllowed"
+    ),
+    "waits-for-the-bucket-before-any-upload": _without(
+        "sim.checkers.refinement.replication", "log.config.tiered or log.tier", "log.tier", "StepAllowed"
     ),
     "emptied-before-it-led": _without(
         "sim.checkers.refinement.tied", " or walk.has_lost_unsynced_records(log)", "", "StepAllowed"

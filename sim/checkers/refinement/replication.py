@@ -216,8 +216,9 @@ class Replication(Tie):
         log = replica.log
         state = host.node.broker.metadata.image.topics_by_id[replica.partition.topic_id]
         ctl = control(state.partitions[replica.partition.partition])
-        # A recovered quorum may have forgotten that a topic is tiered, so its other topics wait for the bucket too.
-        may_have_uploads = log.tier is not None or (host.bucket is not None and self.recovered_end >= 0)
+        # The metadata may have forgotten all uploads of a tiered topic, and after a recovery even that it is tiered.
+        is_tiered = log.config.tiered or log.tier is not None
+        may_have_uploads = is_tiered or (host.bucket is not None and self.recovered_end >= 0)
         if may_have_uploads and ctl["leader"] == here and isinstance(replica, Follower):
             self._leave(log.name, "an elected replica must first read the bucket")
             return
