@@ -51,7 +51,9 @@ class Lags:
                 if replica.log.config.flush_ms < NEVER:
                     logs[replica.log.name] = replica.log
         if logs or full:
-            self.check(logs, host.mono, max(host.longest_pause, host.timed_disk.slowest), full)
+            # A disk that hangs adds that delay to `slowest` only when it resumes. Until then it is in `overdue_ns`.
+            disk = host.timed_disk
+            self.check(logs, host.mono, max(host.longest_pause, disk.slowest, disk.overdue_ns), full)
 
     def check(self, logs: dict[str, Log], now: Instant, slowest: Instant, full: bool) -> None:
         """Check that the written records of these logs have become durable in time.

@@ -4,10 +4,14 @@ from types import SimpleNamespace
 
 import pytest
 
+from odradek.core.effects import Sync
 from odradek.core.log.config import NEVER, Durability, LogConfig
 from odradek.core.types import MS
+from odradek.sim.checkers.changes import Changes
 from odradek.sim.checkers.lag import FLUSHES, SLACK_MS, Lags
-from odradek.sim.world import Violation
+from odradek.sim.world import Violation, World
+from odradek.sim.world.disk import Disk
+from odradek.sim.world.disk_timing import TimedDisk
 
 BOUND_MS = 100
 
@@ -34,6 +38,32 @@ def test_a_slow_disk_is_given_the_time_it_takes():
     lags.check(log(5, 0), (BOUND_MS + SLACK_MS + FLUSHES * 10) * MS, 10 * MS, False)
     with pytest.raises(Violation):
         lags.check(log(5, 0), (BOUND_MS + SLACK_MS + FLUSHES * 10 + 1) * MS, 10 * MS, False)
+
+
+def check_during_a_hang(requests_sync: bool) -> None:
+    """Run the checker when a record is written, and again long after its bound. The disk hangs all the while."""
+    world = World("hang")
+    disk = TimedDisk(world, "n1", Disk(world.stream("disk")), {"append_us_max": 9, "sync_us_max": 9}, lambda _: None)
+    store = SimpleNamespace(logs=log(5, 0), committer=SimpleNamespace(fullness=SimpleNamespace(full=False)))
+    lags = Lags()
+
+    def step() -> None:
+        lags.stepped(SimpleNamespace(mono=world.now, longest_pause=0, timed_disk=disk), store, Changes())
+
+    disk.suspend(only_syncs=True)
+    world.at(MS, "n1", step)
+    if requests_sync:
+        world.at(BOUND_MS * MS, "n1", lambda: disk.submit(Sync("t/0.log", None)))
+    world.at(10 * BOUND_MS * MS, "n1", step)
+    while world.next is not None:
+        world.pop()
+
+
+def test_a_disk_that_still_hangs_is_given_time_only_if_the_node_waits_for_it():
+    check_during_a_hang(requests_sync=True)
+
+    with pytest.raises(Violation, match=r"^IntervalKept"):
+        check_during_a_hang(requests_sync=False)
 
 
 def test_what_was_cut_off_is_not_waited_for():
