@@ -754,9 +754,10 @@ class Log:
         self._emit_truncation(effects, was_durable, now, out)
         self._roll_back_producers(to, now, out)
 
-    def reset(self, start: Offset, now: Now, out: Out) -> None:
+    def reset(self, start: Offset, now: Now, out: Out, *, stays_empty: bool = True) -> None:
         """Remove everything.  The log is then empty and begins at `start`, which may be any offset.  Ends a
-        quarantine."""
+        quarantine.  If its end moves, the log takes no batches until the journal has recorded that.  A caller that
+        appends the batch around the old end in this same step avoids that wait with `stays_empty=False`."""
         self.directory.before_reset(self, now, out)
         self.generation = next(self.directory.generations)
         self.lagging = False
@@ -782,7 +783,7 @@ class Log:
         self.directory.recorder.started(self)
         self.directory.recorder.expedite_removals(self, now)
         # Only the journal records where an empty log ends: nothing may rely on it before that is durable.
-        if effects or end_moves:
+        if effects or (end_moves and stays_empty):
             self._emit_truncation(effects, True, now, out)
         self.directory.steady(self, now, out)
 

@@ -290,7 +290,7 @@ class Follower:
                     if log.segments:
                         self._begin_at(log.end, now, out)
                         return False
-                    log.reset(first, now, out)
+                    log.reset(first, now, out, stays_empty=False)
             log.append_as_follower(buffer, now, out, self.epoch)
         except Refused as refused:
             if not self._append_refused:

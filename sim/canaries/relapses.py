@@ -315,6 +315,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "deleted-into-a-batch": _without(
         "core.replica.follower", "self._begin_at(log.end, now, out)", "log.reset(first, now, out)", "HighWithinLog"
     ),
+    "first-batch-never-copied": _without("core.replica.follower", ", stays_empty=False", "", "EveryoneFinishes"),
     "disowned-while-stopping": _without("core.metadata.backing", "if self.log.closed:", "if False:", "HaltsForAReason"),
     "elected-while-writing": _without(
         "core.replica.leader", "self.log.end, self.log.written)", "self.log.end, self.log.end)", "EveryoneFinishes"

@@ -266,14 +266,20 @@ def _power_cut_behind_a_full_disk(plan: Plan) -> Plan:
     return scene.plan
 
 
-def _full_behind_a_deletion(plan: Plan) -> Plan:
-    """Return a plan in which a follower restarts after the leader's log start offset has moved into the middle of a
-    batch, and the follower's disk has no space for that batch."""
-    scene = Scene(plan.seed, 3, 7000, 3, {"retention.bytes": "1048576"})
+def _behind_a_deletion(seed: str) -> Scene:
+    """Return a scene in which a follower restarts after the leader's log start offset has moved into the middle of a
+    batch."""
+    scene = Scene(seed, 3, 7000, 3, {"retention.bytes": "1048576"})
     scene.client("plain", 50, ops=30, start_ms=2000, records_max=20, pad_max=100)
     scene.client("consumer", 100, ops=40)
     scene.client("admin", 100, ops=20, start_ms=3000, acts=["delete_records"])
     scene.fault(1500, "kill", chosen(scene.rng, scene.names), down_ms=4000)
+    return scene
+
+
+def _full_behind_a_deletion(plan: Plan) -> Plan:
+    """Return the plan of `_behind_a_deletion`, in which the follower's disk has no space for the first batch."""
+    scene = _behind_a_deletion(plan.seed)
     scene.aimed(5000, "log of a replica reset", 0, "full", ms=500, room=400)
     return scene.plan
 
@@ -777,6 +783,7 @@ SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
     "created-while-stopping": _stopped_while_creating,
     "cut-after-a-damaged-journal": _damaged_journal_and_log,
     "deleted-into-a-batch": _start_beyond_the_files,
+    "first-batch-never-copied": lambda plan: _behind_a_deletion(plan.seed).plan,
     "disowned-while-stopping": _reconnected_while_its_marker_hangs,
     "elected-while-writing": _elected_again_while_writing,
     "empty-heir": _moved_while_both_replicas_are_away,

@@ -159,6 +159,19 @@ def test_a_batch_in_whose_middle_the_leaders_log_begins_is_taken_whole() -> None
     assert (bench.log.start, bench.log.end, bench.follower.high_watermark) == (5, 6, 6)
 
 
+def test_the_acknowledged_batch_around_the_log_start_survives_a_power_cut() -> None:
+    bench = FollowerBench()
+    bench.answer(error_code=ErrorCode.OFFSET_OUT_OF_RANGE, log_start_offset=5)
+    bench.run()
+    bench.answer(records=records(4), log_start_offset=5, high_watermark=6)
+    bench.run()
+    assert bench.at == (6, 4)
+
+    recovered = bench.world.power().log("t")
+
+    assert (recovered.start, recovered.end, recovered.quarantined) == (5, 6, "")
+
+
 def test_an_empty_log_keeps_its_start_and_takes_the_batch_around_it_from_a_leader_that_starts_earlier() -> None:
     replica = FollowerBench()
     replica.log.reset(5, replica.now, Out())
