@@ -212,6 +212,8 @@ class Decided:
         first = min(high_watermark, *[apply(seen, broker) for broker in self.brokers])
         while first > 1 and not (last["leaving"] - last["fenced"]).isdisjoint(log[first - 1]["leaving"]):
             first -= 1  # Go reads the decision with which the shutdown began.
+        while first > 1 and log[first - 2]["pepoch"] == log[first - 1]["pepoch"]:
+            first -= 1  # An AlterPartition request in flight may rest on any state of its partition epoch.
         gone = first - 1
         if gone:
             del self.ends[:gone]

@@ -93,6 +93,23 @@ def test_an_isr_may_have_been_asked_for_before_one_of_it_was_fenced_and_came_bac
     assert case.counted[-1] == "spec Controller.AlterIsr"
 
 
+def test_the_state_in_which_an_isr_was_requested_is_not_dropped_from_a_long_log(case):
+    """Seed 701258 of three nodes."""
+    case.becomes(isr=(1, 2))
+    case.decided("AlterIsr", 1, 0, case.asked((1, 2)))
+    case.broker(3, fenced=True)
+    case.decided("Fence", 3)
+    for _ in range(DECISIONS_MAX):
+        case.known(*NODES)
+        case.decided("Ease")
+    case.broker(3, fenced=False)
+    case.decided("Unfence", 3)
+    case.becomes(isr=NODES)
+    case.decided("AlterIsr", 1, 1, case.asked(NODES))
+
+    assert case.counted[-1] == "spec Controller.AlterIsr"
+
+
 def test_an_isr_with_a_broker_that_was_fenced_all_the_time_is_refused(case):
     case.broker(3, fenced=True)
     case.becomes(isr=(1, 2))
