@@ -103,7 +103,9 @@ def _losses_are_listed(sandbox: Sandbox) -> None:
     topic.compare("log.set.aside.ms")
 
     topic.lose({0: 1})
-    host.disk.remove(topic.losses()[0][-1].file)
+    removed = topic.losses()[0][-1].file
+    host.disk.remove(removed)
+    host.disk.sync(removed)  # A later power cut would otherwise bring the file back.
     topic.drop_files()
     topic.node.restart()
     topic.compare("the removal of a file")

@@ -4,6 +4,7 @@ from typing import Final
 
 from odradek.core.base.notes import RECOVERING
 from odradek.core.effects import Append, Sync
+from odradek.core.log.trash_names import TRASH_FOLDER
 from odradek.sim.walkthroughs.client import SandboxClient
 from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.walkthroughs.storage.cluster import Ending, StorageCluster, tiny_limits
@@ -187,7 +188,8 @@ def every_crash_point_is_safe(sandbox: Sandbox) -> None:
     for log in (*logs, cached):
         log.check()
     sandbox.expect("the last record of the table", cluster.client.read(table.partition)[-1:], table.records[-1:])
-    folders = {file.partition("/")[0] for file in cluster.files(suffix=".log")}
+    # Recovery may have moved the torn tail of a log to the trash.
+    folders = {file.partition("/")[0] for file in cluster.files(suffix=".log") if not file.startswith(TRASH_FOLDER)}
     others = folders - {log.folder for log in (*logs, table, cached)}
     sandbox.expect("the number of other logs, which is the metadata log", len(others), 1)
     sandbox.expect("the number of journals at rest", len(cluster.files("journal/")), 1)
