@@ -30,6 +30,7 @@ KNOWN_FAILURES = {
     "damaged-epoch-and-journal": ("NeverWrongData", "wrong for too long"),
     "gap-of-a-repair-is-copied": ("AckedSurvives", "is missing; disks with it: n.*loss of the disk"),
     "gap-of-a-repair-is-uploaded": ("AckedSurvives", "is missing.*forced repair"),
+    "expected-after-an-unclean-election": ("CandidateCompleteness", "count.unclean is false"),
     "damaged-during-a-compaction": ("AckedSurvives", "is missing.*faults that struck it: none"),
     "compacted-record-taken-for-lost": ("LossIsSetAside", "unsaved, after unclean election"),
     "offsets-topic-created-again": ("NoDoubleOwnership", "in generation 1 "),
@@ -108,7 +109,7 @@ def test_a_known_failure_breaks_its_rule(name):
 
 
 def test_every_known_failure_is_listed_with_its_rule_and_its_cause():
-    rows = re.findall(r"\| `(\S+)\.json` \| `(\S+)` \| (?:limit of the broker|mistake of a checker) \|", STORY)
+    rows = re.findall(r"\| `(\S+)\.json` \| `(\S+)` \| (?:limit of the broker|mistake of a checker|unknown) \|", STORY)
 
     assert dict(rows) == {name: rule for name, (rule, _) in KNOWN_FAILURES.items()}
     assert {path.stem for path in OPEN.glob("*.json")} == set(KNOWN_FAILURES)
