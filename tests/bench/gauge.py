@@ -4,6 +4,8 @@ import contextlib
 import math
 import os
 import time
+from functools import cache
+from pathlib import Path
 
 MB = 1_000_000
 
@@ -37,6 +39,27 @@ def threads_s(pid: int) -> dict[str, float]:
         with contextlib.suppress(OSError), open(f"/proc/{pid}/task/{thread}/schedstat", encoding="utf-8") as schedstat:
             found[thread] = int(schedstat.read().split()[0]) / 1e9
     return found
+
+
+def jit_s(pid: int) -> float:
+    """Seconds that the compiler threads of a JVM ran, or 0 for another process.  The JVM must keep these threads."""
+    return sum(int((thread / "schedstat").read_text().split()[0]) for thread in _compiler_threads(pid)) / 1e9
+
+
+@cache
+def _compiler_threads(pid: int) -> list[Path]:
+    found = []
+    for thread in Path(f"/proc/{pid}/task").iterdir():
+        with contextlib.suppress(OSError):
+            if "CompilerThre" in (thread / "comm").read_text():  # Linux keeps 15 characters of a name.
+                found.append(thread)
+    return found
+
+
+def idle_s() -> float:
+    """Seconds for which the cores of the machine had nothing to run, summed over all cores."""
+    idle, waiting_for_disk = Path("/proc/stat").read_text().split()[4:6]
+    return (int(idle) + int(waiting_for_disk)) / os.sysconf("SC_CLK_TCK")
 
 
 def own_least_s(before: dict[str, float]) -> float:

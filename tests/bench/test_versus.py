@@ -1,4 +1,4 @@
-"""The comparison with Apache Kafka starts both brokers, and has a figure for each side."""
+"""The comparison with Apache Kafka starts the brokers, and has a figure for each side."""
 
 import subprocess
 import sys
@@ -7,15 +7,42 @@ from pathlib import Path
 from tests.support.jvm import jars
 
 
-def test_every_side_has_figures_for_the_chosen_rows():
+def quick_output(*arguments):
     jars()
-    called = [sys.executable, "-m", "tests.bench.versus", "--quick", "--rows", "compacted,librdkafka"]
-    called += ["--sides", "sync,kafka"]
-
+    called = [sys.executable, "-m", "tests.bench.versus", "--quick", *arguments]
     done = subprocess.run(called, cwd=Path(__file__).parents[2], capture_output=True, text=True, check=False)
-
     assert done.returncode == 0, done.stderr
-    head, _, *rows = (line[2:-2].split(" | ") for line in done.stdout.splitlines() if line.startswith("|"))
-    assert head[1:3] == ["sync", "kafka"]
-    assert [row[0] for row in rows] == ["produce compacted", "produce librdkafka", "consume librdkafka"]
-    assert all(float(cell.split()[0].replace(",", "")) > 0 for row in rows for cell in row[1:3])
+    return done.stdout
+
+
+def tables(output):
+    """Yield each table as a list of rows, which map headings to cells."""
+    for paragraph in output.split("\n\n"):
+        if paragraph.startswith("|"):
+            head, _, *rows = (line[2:-2].split(" | ") for line in paragraph.splitlines())
+            yield [dict(zip(head, row, strict=True)) for row in rows]
+
+
+def number(cell):
+    return float(cell.split()[0].replace(",", ""))
+
+
+def test_every_side_has_figures_for_the_chosen_rows():
+    (rows,) = tables(quick_output("--rows", "compacted,librdkafka", "--sides", "sync,kafka"))
+
+    loads = [row["load: thousand records/s (µs each)"] for row in rows]
+    assert loads == ["produce compacted", "produce librdkafka", "consume librdkafka"]
+    assert all(number(row[side]) > 0 for row in rows for side in ("sync", "kafka"))
+
+
+def test_production_measures_and_counts_the_records_that_reach_the_group():
+    output = quick_output("production", "--rows", "fixed", "--sides", "sync", "--counts")
+
+    (times,), (counts,) = tables(output)
+    assert (times["load"], times["side"]) == ("fixed", "sync")
+    assert all(number(times[name]) > 0 for name in ("records/s", "µs/record", "p50 ms", "commits/s"))
+    assert all(number(counts[name]) > 0 for name in ("requests", "Produce", "FetchFollower", "steps"))
+    if "System calls and syncs were not counted" in output:
+        assert counts["system calls"] == counts["syncs"] == "not counted"
+    else:
+        assert number(counts["system calls"]) > number(counts["syncs"]) > 0

@@ -20,7 +20,7 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
 
 /**
  * One JVM for all loads, so that it stays warm. It runs one for each line of its input, and answers with a line of
- * numbers: KIND TOPIC SECONDS RECORD_BYTES RECORDS_PER_SECOND SETTING=VALUE...
+ * numbers. Tabs separate the input: KIND TOPIC SECONDS RECORD_BYTES RECORDS_PER_SECOND SETTING=VALUE...
  *
  * <p>A load fails unless every record was acknowledged, or read.
  */
@@ -30,11 +30,12 @@ public class Load {
     static final int KEYS = 100_000;
     static final byte[] TRACE = "0af7651916cd43dd".getBytes(), TYPE = "order".getBytes();
     static final Map<String, byte[][]> POOLS = new HashMap<>();
+    static final Map<String, Traffic> TRAFFIC_BY_TOPIC = new HashMap<>();
 
     public static void main(String[] none) throws Exception {
         var input = new BufferedReader(new InputStreamReader(System.in));
         for (String line; (line = input.readLine()) != null; ) {
-            String[] words = line.split(" ");
+            String[] words = line.split("\t");
             var settings = new HashMap<String, Object>();
             for (int i = 5; i < words.length; i++) settings.put(words[i].split("=")[0], words[i].split("=", 2)[1]);
             String kind = words[0], topic = words[1];
@@ -43,6 +44,9 @@ public class Load {
             System.out.println(switch (kind) {
                 case "consume" -> consume(settings, topic);
                 case "paced" -> paced(settings, topic, nanos, size, rate);
+                case "connect" -> TRAFFIC_BY_TOPIC.computeIfAbsent(topic, name -> new Traffic(settings, name)).connect();
+                case "traffic" -> TRAFFIC_BY_TOPIC.get(topic).trial(nanos, size, rate);
+                case "disconnect" -> TRAFFIC_BY_TOPIC.remove(topic).disconnect();
                 default -> produce(kind, settings, topic, nanos, size);
             });
         }

@@ -10,7 +10,7 @@ public class Scraped {
     public static void main(String[] arguments) throws Exception {
         var server = HttpServer.create(new InetSocketAddress("127.0.0.1", Integer.getInteger("scraped.port")), 0);
         server.createContext("/metrics", exchange -> {
-            byte[] page = page().getBytes();
+            byte[] page = page(exchange.getRequestURI().getQuery()).getBytes();
             exchange.sendResponseHeaders(200, page.length);
             try (var body = exchange.getResponseBody()) {
                 body.write(page);
@@ -20,10 +20,12 @@ public class Scraped {
         kafka.Kafka.main(arguments);
     }
 
-    static String page() {
+    /** Returns the MBeans whose names contain `wanted`, or all if that is null. */
+    static String page(String wanted) {
         var beans = ManagementFactory.getPlatformMBeanServer();
         var page = new StringBuilder();
         for (var name : beans.queryNames(null, null)) {
+            if (wanted != null && !name.getCanonicalName().contains(wanted)) continue;
             try {
                 var names = Arrays.stream(beans.getMBeanInfo(name).getAttributes()).map(MBeanFeatureInfo::getName);
                 for (var one : beans.getAttributes(name, names.toArray(String[]::new)).asList()) {

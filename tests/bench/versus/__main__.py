@@ -2,6 +2,7 @@
 
     python -m tests.bench.versus              the highest rates on one node (about half an hour)
     python -m tests.bench.versus replicas     the same with three replicas on three nodes
+    python -m tests.bench.versus production   three nodes with TLS, a login and ACLs, and a group that commits
     python -m tests.bench.versus tails        p99 and p99.9 from produce to consume, at half of the highest rate
     python -m tests.bench.versus idle         start-up and idle memory, beside an earlier commit of Odradek
     python -m tests.bench.versus --rows 1k,compacted --sides replicated,kafka --trials 5 --seconds 4
@@ -15,10 +16,17 @@ from contextlib import closing
 
 from tests.bench import terms
 from tests.bench.plan import listed
-from tests.bench.versus import idle, rates, tails
+from tests.bench.versus import builds, idle, production, rates, tails
 from tests.bench.versus.brokers import SIDES, JavaClient
 
-WITH_JAVA = {"rates": rates.measure, "replicas": rates.replicated, "tails": tails.measure}
+WITH_JAVA = {
+    "rates": rates.measure,
+    "replicas": rates.replicated,
+    "tails": tails.measure,
+    "production": production.measure,
+}
+DEFAULTS = {"sides": "replicated,sync,kafka,kafka-flush", "seconds": 1.5, "warm_s": 8}
+PRODUCTION_DEFAULTS = {"sides": [name for name in SIDES if name != "kafka-flush"], "seconds": 4, "warm_s": 360}
 
 
 def chosen_options() -> argparse.Namespace:
@@ -26,19 +34,30 @@ def chosen_options() -> argparse.Namespace:
         prog="python -m tests.bench.versus", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     parser.add_argument("measure", nargs="?", choices=(*WITH_JAVA, "idle"), default="rates")
-    for name, allowed, usual in (
-        ("--rows", rates.ROWS, rates.ROWS),
-        ("--sides", SIDES, SIDES),
-        ("--during", tails.DISTURBANCES, tails.DISTURBANCES),
-    ):
-        parser.add_argument(name, type=listed(tuple(allowed)), default=list(usual), help=", ".join(allowed))
+    parser.add_argument("--rows", help=f"{', '.join(rates.ROWS)}; of production: {', '.join(production.ROWS)}")
+    for name, allowed in (("--sides", SIDES), ("--during", tails.DISTURBANCES)):
+        parser.add_argument(name, type=listed(tuple(allowed)), default=list(allowed), help=", ".join(allowed))
     parser.add_argument("--runs", type=int, default=3, help="of rates and replicas, each with new brokers (3)")
     parser.add_argument("--trials", type=int, default=3, help="of each load on each side in a run (3)")
-    parser.add_argument("--seconds", type=float, default=1.5, help="of one trial; tails take five times as long (1.5)")
-    parser.add_argument("--warm-s", type=float, default=8, help="for which Kafka gets each load before its trials (8)")
-    parser.add_argument("--earlier", default="ba1a444", help="the commit for idle (ba1a444)")
+    parser.add_argument("--seconds", type=float, help="of one trial (1.5, production 4); tails take five times as long")
+    parser.add_argument(
+        "--warm-s",
+        type=float,
+        help="for which Kafka gets each load before its trials (8); production: the limit for all warming (360)",
+    )
+    parser.add_argument("--counts", action="store_true", help="production counts requests, steps and system calls")
+    parser.add_argument("--earlier", default=builds.RELEASE, help=f"the commit for idle ({builds.RELEASE})")
     parser.add_argument("--quick", action="store_true", help="tiny sizes: shows that it works, measures nothing")
+    is_production = parser.parse_args().measure == "production"
+    rows = tuple(production.ROWS if is_production else rates.ROWS)
+    parser.set_defaults(rows=",".join(rows), **(PRODUCTION_DEFAULTS if is_production else DEFAULTS))
     options = parser.parse_args()
+    try:
+        options.rows = listed(rows)(options.rows)
+    except argparse.ArgumentTypeError as error:
+        parser.error(f"argument --rows: {error}")
+    if options.counts and not is_production:
+        parser.error("--counts is an option of the measure production")
     if min(options.runs, options.trials) < 1 or not 0 < options.seconds <= 60 or options.warm_s < 0:
         parser.error("--runs and --trials must be 1 or more, --seconds above 0 and at most 60, --warm-s 0 or more")
     if options.quick:

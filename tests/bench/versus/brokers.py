@@ -1,6 +1,10 @@
 """This module starts Odradek and Apache Kafka side by side, and the Java client that puts load on them.
 
-Invariant: both brokers get the same listeners and topics. A side is a broker with some settings of its topics.
+Each node and the Java client run in a session of their own. Linux can divide busy cores among sessions before it
+divides them among threads (autogroup), so nodes that shared a session would get a different share than those that did
+not.
+
+Invariant: all brokers get the same listeners and topics. A side is a broker with some settings of its topics.
 """
 
 import subprocess
@@ -11,30 +15,41 @@ from contextlib import ExitStack, contextmanager
 from itertools import count
 from pathlib import Path
 from typing import NamedTuple
+from unittest.mock import patch
 
 from odradek.io.client import Client
 from odradek.io.client.admin.topics import create_topics, delete_topics
 from odradek.io.testing import Broker, Cluster, held_port
 from tests.bench import gauge, sides
-from tests.support import jvm
+from tests.bench.versus import builds
+from tests.support import apache_kafka, jvm
 from tests.support.apache_kafka import ApacheKafka
 from tests.support.pki import Authority
 
-SOURCES = [Path(__file__).with_name(name) for name in ("Load.java", "Scraped.java")]
+SOURCES = [Path(__file__).with_name(name) for name in ("Load.java", "Scraped.java", "Traffic.java")]
 KAFKA_FLAGS = (
     *("-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35"),
     *("-XX:+ExplicitGCInvokesConcurrent", "-XX:MaxInlineLevel=15"),
 )
 """Those of `kafka-server-start.sh`."""
 
+KEEP_COMPILERS = "-XX:-UseDynamicNumberOfCompilerThreads"
+"""With this flag no compiler thread of a JVM ends, so `gauge.jit_s` can read the time of all."""
+
 CLIENT_FLAGS = ("-Xms1g", "-Xmx1g", "-XX:+UseParallelGC")
-SETTINGS = {"log.segment.delete.delay.ms": "0", "log.trash.ms": "0", "log.cleaner.backoff.ms": "500"}
+SETTINGS = {
+    "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_SSL:SASL_SSL,CONTROLLER:PLAINTEXT",
+    "log.segment.delete.delay.ms": "0",
+    "log.trash.ms": "0",
+    "log.cleaner.backoff.ms": "500",
+}
 KAFKA_SETTINGS = {
-    "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT",
     "log.initial.task.delay.ms": "0",  # Otherwise the files of deleted topics stay for 30 s after the start.
 }
 
 GLANCE_S, REST_S_MAX, RESTING_SHARE = 0.03, 1.0, 0.15
+LISTED_S_MAX = 60
+TOPIC_PREFIX = "bench-"
 
 
 class Side(NamedTuple):
@@ -47,19 +62,52 @@ SIDES = {
     "sync": Side("odradek", {"durability": "sync"}),
     "kafka": Side("kafka", {}),
     "kafka-flush": Side("kafka", {"flush.messages": "1"}),
+    f"{builds.RELEASE}-replicated": Side(builds.RELEASE, {"durability": "replicated"}),
+    f"{builds.RELEASE}-sync": Side(builds.RELEASE, {"durability": "sync"}),
 }
 
 _numbers = count()
 
 
+def baselines(side: str, names: list[str]) -> list[str]:
+    """Return those of `names` that a side is compared with: Kafka, and the last release with the same durability."""
+    if SIDES[side].broker == "kafka":
+        return []
+    return [name for name in ("kafka", f"{builds.RELEASE}-{side}") if name in names]
+
+
+class Setup(NamedTuple):
+    """A `Setup` describes how a broker is started."""
+
+    nodes: int
+    settings: Mapping[str, str] = {}
+    protocol: str = "SSL"
+    """The security protocol of each node's second listener for clients. The first has `PLAINTEXT`."""
+    metrics: bool = False
+    """Whether each node serves its metrics over HTTP."""
+    tiered: bool = False
+    """Whether Odradek gets a bucket. Kafka would need a plug-in for one."""
+    main: tuple[str, ...] = builds.MAIN
+    """The arguments with which Python runs the command `odradek`."""
+    quick: bool = False
+    """Whether Kafka starts sooner, and is then too slow to be measured."""
+
+
+class Ports(NamedTuple):
+    """The ports of a node's listener with TLS, and of its metrics."""
+
+    tls: int
+    http: int
+
+
 class Running(NamedTuple):
     """A broker of one node or of several.  `secured` has the settings of a Java client for its listener with TLS.
-    `bucket` is the directory for its tiered topics, if it has one."""
+    `metrics` has a URL for each node that serves them.  `bucket` is the directory for its tiered topics, if any."""
 
     address: tuple[str, int]
     pids: tuple[int, ...]
     secured: Mapping[str, str]
-    metrics: str
+    metrics: tuple[str, ...]
     bucket: Path | None
 
     @property
@@ -69,9 +117,9 @@ class Running(NamedTuple):
     def cpu_s(self) -> float:
         return sum(map(gauge.cpu_s, self.pids))
 
-    def rest(self) -> None:
+    def rest(self, limit_s: float = REST_S_MAX) -> None:
         """Wait a little until it is idle, so that its background work does not slow the next trial."""
-        end = time.monotonic() + REST_S_MAX
+        end = time.monotonic() + limit_s
         while time.monotonic() < end:
             before = self.cpu_s()
             time.sleep(GLANCE_S)
@@ -81,7 +129,7 @@ class Running(NamedTuple):
     @contextmanager
     def topic(self, partitions: int, settings: Mapping[str, str], replicas: int = 1) -> Iterator[str]:
         """A new topic, which is deleted afterwards."""
-        name = f"bench-{next(_numbers)}"
+        name = f"{TOPIC_PREFIX}{next(_numbers)}"
         with Client(self.servers) as client:
             # Some loads have prebuilt records with an old timestamp.
             configs = {"retention.ms": "-1", **settings}
@@ -97,25 +145,42 @@ class Running(NamedTuple):
 def started(
     names: list[str], nodes: int = 1, tiered: bool = False, quick: bool = False
 ) -> Iterator[dict[str, Running]]:
-    """The brokers of these sides, by their names.  `tiered`: Odradek gets a bucket.  Kafka needs a plug-in for one.
-    `quick`: Kafka starts sooner, and is too slow to be measured."""
+    """The brokers of these sides, by their names.  `Setup` explains the other arguments."""
+    setup = Setup(nodes, metrics=nodes == 1 and not quick, tiered=tiered, quick=quick)
     with ExitStack() as stack:
-        home = stack.enter_context(sides.scratch())
-        authority = Authority(home)
-        keys = {"ssl.keystore.type": "PEM", "ssl.keystore.location": authority.issue("node")}
-        running = {}
-        for broker in dict.fromkeys(SIDES[name].broker for name in names):
-            tls, http = (stack.enter_context(held_port()).getsockname()[1] for _ in range(2))
-            bucket = home / "bucket" if tiered and broker == "odradek" else None
-            if broker == "kafka":
-                processes = _kafka(stack, nodes, keys, tls, http, quick)
-            else:
-                processes = _odradek(stack, nodes, keys | (_tiering(bucket) if bucket else {}), tls, http)
-            secured = {"bootstrap.servers": f"127.0.0.1:{tls}", "security.protocol": "SSL"}
-            secured |= {"ssl.truststore.type": "PEM", "ssl.truststore.location": authority.file}
-            address, pids = (processes[0].host, processes[0].port), tuple(one.pid for one in processes)
-            running[broker] = Running(address, pids, secured, f"http://127.0.0.1:{http}/metrics", bucket)
-        yield running
+        yield {broker: start(stack, broker, setup) for broker in dict.fromkeys(SIDES[name].broker for name in names)}
+
+
+def start(stack: ExitStack, broker: str, setup: Setup) -> Running:
+    """Start a broker, which runs until `stack` is closed."""
+    home = stack.enter_context(sides.scratch())
+    authority = Authority(home)
+    keys = {"ssl.keystore.type": "PEM", "ssl.keystore.location": authority.issue("node")}
+    settings = {**SETTINGS, **keys, **setup.settings}
+    ports = [Ports(tls=_port(stack), http=_port(stack)) for _ in range(setup.nodes)]
+    bucket = home / "bucket" if setup.tiered and broker != "kafka" else None
+    if broker == "kafka":
+        nodes = _kafka(stack, setup, settings, ports)
+    else:
+        nodes = _odradek(stack, broker, setup, settings | (_tiering(bucket) if bucket else {}), ports)
+    _wait_until_listed(nodes[0].bootstrap_servers, setup.nodes)
+    secured = {"bootstrap.servers": f"127.0.0.1:{ports[0].tls}", "security.protocol": setup.protocol}
+    secured |= {"ssl.truststore.type": "PEM", "ssl.truststore.location": authority.file}
+    metrics = tuple(f"http://127.0.0.1:{port.http}/metrics" for port in ports if setup.metrics)
+    return Running((nodes[0].host, nodes[0].port), tuple(node.pid for node in nodes), secured, metrics, bucket)
+
+
+def _port(stack: ExitStack) -> int:
+    return stack.enter_context(held_port()).getsockname()[1]
+
+
+def _wait_until_listed(servers: str, nodes: int) -> None:
+    deadline = time.monotonic() + LISTED_S_MAX
+    with Client(servers) as client:
+        while len(client.nodes()) < nodes:
+            if time.monotonic() > deadline:
+                raise SystemExit(f"{servers} does not list {nodes} brokers after {LISTED_S_MAX} s")
+            time.sleep(GLANCE_S)
 
 
 def _tiering(bucket: Path) -> dict[str, str]:
@@ -123,32 +188,47 @@ def _tiering(bucket: Path) -> dict[str, str]:
     return {"remote.storage.url": bucket.as_uri(), "remote.log.manager.task.interval.ms": "200"}
 
 
-def _odradek(stack: ExitStack, nodes: int, settings: dict[str, str], tls: int, http: int) -> list[Broker]:
-    if nodes > 1:
-        return list(stack.enter_context(Cluster(nodes, config=SETTINGS)).nodes)
-    listeners = {"listeners": f"PLAINTEXT://127.0.0.1:0,SSL://127.0.0.1:{tls}", "http.listener": f"127.0.0.1:{http}"}
-    return [stack.enter_context(Broker(config=SETTINGS | settings | listeners))]
+def _odradek(stack: ExitStack, broker: str, setup: Setup, settings: dict[str, str], ports: list[Ports]) -> list[Broker]:
+    python = builds.present() if broker == "odradek" else builds.earlier(broker)
+    command = (*python, *setup.main, "serve")
+    cluster = Cluster(setup.nodes, config=settings, command=command) if setup.nodes > 1 else None
+    nodes = list(cluster.nodes) if cluster else [Broker(config=settings, command=command)]
+    for node, port in zip(nodes, ports, strict=True):
+        for_clients = f"PLAINTEXT://127.0.0.1:{node.port},{setup.protocol}://127.0.0.1:{port.tls}"
+        node.config["listeners"] = f"{for_clients},{node.config['listeners']}" if cluster else for_clients
+        if setup.metrics:
+            node.config["http.listener"] = f"127.0.0.1:{port.http}"
+    stack.enter_context(cluster or nodes[0])
+    return nodes
 
 
-def _kafka(stack: ExitStack, nodes: int, keys: dict[str, str], tls: int, http: int, quick: bool) -> list[ApacheKafka]:
-    made = [ApacheKafka(SETTINGS | KAFKA_SETTINGS | {"node.id": str(n + 1)}, quick=quick) for n in range(nodes)]
-    voters = [f"{n + 1}@{one.config['controller.quorum.voters'].partition('@')[2]}" for n, one in enumerate(made)]
-    for one in made:
-        one.config["controller.quorum.voters"] = ",".join(voters)
-        one.flags += () if quick else KAFKA_FLAGS
-    first = made[0]
-    first.class_path, first.main = jvm.compiled(*SOURCES), "Scraped"
-    first.flags += (f"-Dscraped.port={http}",)
-    first.config |= keys | {"listeners": f"{first.config['listeners']},SSL://127.0.0.1:{tls}"}
-    with ThreadPoolExecutor(nodes) as pool:  # No node of a quorum gets ready alone.
-        return list(pool.map(stack.enter_context, made))
+def _kafka(stack: ExitStack, setup: Setup, settings: dict[str, str], ports: list[Ports]) -> list[ApacheKafka]:
+    ids = range(1, setup.nodes + 1)
+    nodes = [ApacheKafka(settings | KAFKA_SETTINGS | {"node.id": str(n)}, quick=setup.quick) for n in ids]
+    voters = [f"{node.config['node.id']}@{node.config['controller.quorum.voters'].partition('@')[2]}" for node in nodes]
+    for node, port in zip(nodes, ports, strict=True):
+        node.config["controller.quorum.voters"] = ",".join(voters)
+        node.config["listeners"] += f",{setup.protocol}://127.0.0.1:{port.tls}"
+        node.flags += (KEEP_COMPILERS,) if setup.quick else (KEEP_COMPILERS, *KAFKA_FLAGS)
+        if setup.metrics:
+            node.class_path, node.main = jvm.compiled(*SOURCES), "Scraped"
+            node.flags += (f"-Dscraped.port={port.http}",)
+    with patch.object(apache_kafka, "java", _java), ThreadPoolExecutor(setup.nodes) as pool:
+        return list(pool.map(stack.enter_context, nodes))  # No node of a quorum gets ready alone.
+
+
+def _java(class_path: str, main: str, *arguments: object, flags: tuple[str, ...], quick: bool = True) -> list[str]:
+    """Return the command of `jvm.java`. A JVM that is measured, and so not `quick`, begins a session."""
+    command = jvm.java(class_path, main, *arguments, flags=flags, quick=quick)
+    return command if quick else ["setsid", *command]
 
 
 class JavaClient:
     """`Load.java` as a process."""
 
     def __init__(self, quick: bool) -> None:
-        command = jvm.java(jvm.compiled(*SOURCES), "Load", flags=() if quick else CLIENT_FLAGS, quick=quick)
+        flags = (KEEP_COMPILERS,) if quick else (KEEP_COMPILERS, *CLIENT_FLAGS)
+        command = _java(jvm.compiled(*SOURCES), "Load", flags=flags, quick=quick)
         self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
     def run(
@@ -156,11 +236,11 @@ class JavaClient:
     ) -> list[float]:
         """The numbers of one load."""
         words = (f"{name}={value}" for name, value in settings.items())
-        print(kind, topic, seconds, size, rate, *words, file=self.process.stdin, flush=True)
-        numbers = self.process.stdout.readline().split()
-        if not numbers:
+        print(kind, topic, seconds, size, rate, *words, sep="\t", file=self.process.stdin, flush=True)
+        line = self.process.stdout.readline()
+        if not line:
             raise SystemExit(f"the Java client failed in the load {kind}")
-        return list(map(float, numbers))
+        return list(map(float, line.split()))
 
     def close(self) -> None:
         self.process.kill()

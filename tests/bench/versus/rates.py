@@ -1,6 +1,6 @@
 """The highest rate of each load on each side, and the broker's processor time for a record.
 
-A run starts both brokers anew, warms them on each load just before its trials, and keeps the median of these trials.
+A run starts the brokers anew, warms them on each load just before its trials, and keeps the median of these trials.
 
 Invariant: the sides take turns, each trial has a new topic, and a ratio is the median of the runs' own ratios.
 """
@@ -18,7 +18,7 @@ from tests.bench import clients, gauge, sides
 from tests.bench.plan import progress
 from tests.bench.stream import RECORD_BYTES
 from tests.bench.table import figure, markdown, ratio, share
-from tests.bench.versus.brokers import SIDES, JavaClient, Running, started
+from tests.bench.versus.brokers import SIDES, JavaClient, Running, baselines, started
 
 BATCH_BYTES, IN_FLIGHT = 16_384, 5
 NATIVE_MB_PER_S = WARM_MB_PER_S = 600
@@ -134,15 +134,16 @@ def turns(names: list[str], number: int) -> list[str]:
     return [name for name in names if name != "kafka-flush" or not number][:: -1 if number % 2 else 1]
 
 
-def one_run(java: JavaClient, options: Namespace, rows: dict[str, Row], nodes: int, found: Results) -> str:
+def one_run(java: JavaClient, options: Namespace, run: int, rows: dict[str, Row], nodes: int, found: Results) -> str:
     """Start the brokers, measure these loads, and add the results to `found`.  Returns their memory at the end."""
+    order = options.sides[:: -1 if run % 2 else 1]  # The side that comes first has the coldest client.
     with started(options.sides, nodes, quick=options.quick) as brokers:
         warm(java, brokers, next(iter(rows.values())), options.warm_s, nodes)  # A new JVM needs twice as long.
         for name, row in rows.items():
             warm(java, brokers, row, options.warm_s, nodes)
             trials: dict[tuple[str, str], list[Trial]] = {}
             for number in range(options.trials):
-                for side in turns(options.sides, number):
+                for side in turns(order, number):
                     results = trial(java, brokers[SIDES[side].broker], side, row, options.seconds, nodes)
                     for verb, result in zip(("produce", "consume"), results, strict=False):
                         trials.setdefault((f"{verb} {name}", side), []).append(result)
@@ -157,26 +158,29 @@ def measure(java: JavaClient, options: Namespace) -> str:
     """One node of each broker."""
     found: Results = {}
     limits = {f"produce {name}": figure(disk_limit(ROWS[name]) / 1000) for name in options.rows}
-    for _ in range(options.runs):
-        memory = one_run(java, options, {name: ROWS[name] for name in options.rows}, 1, found)
+    for run in range(options.runs):
+        memory = one_run(java, options, run, {name: ROWS[name] for name in options.rows}, 1, found)
     lines = [table(found, options.sides, limits), "", *summary(found, options.sides)]
     return "\n".join([*lines, f"resident memory at the end: {memory}"])
 
 
+def comparisons(names: list[str]) -> list[tuple[str, str]]:
+    """Each side of Odradek, with each side that it is compared with."""
+    return [(name, baseline) for name in names for baseline in baselines(name, names)]
+
+
 def summary(found: Results, names: list[str]) -> Iterator[str]:
-    """For each side of Odradek, its worst and its median ratio to Kafka over all loads."""
-    for name in names:
-        if SIDES[name].broker != "odradek" or "kafka" not in names:
-            continue
+    """For each comparison, the worst and the median ratio over all loads."""
+    for name, baseline in comparisons(names):
         rates, times = {}, {}
         for load, by_side in found.items():
-            pairs = list(zip(by_side[name], by_side["kafka"], strict=True))
-            rates[load] = median(own.per_s / kafka.per_s for own, kafka in pairs)
-            times[load] = median(own.cpu_us / kafka.cpu_us if kafka.cpu_us else 0 for own, kafka in pairs)
+            pairs = list(zip(by_side[name], by_side[baseline], strict=True))
+            rates[load] = median(own.per_s / other.per_s for own, other in pairs)
+            times[load] = median(own.cpu_us / other.cpu_us if other.cpu_us else 0 for own, other in pairs)
         slowest, costliest = min(rates, key=rates.get), max(times, key=times.get)
         yield (
-            f"{name} / kafka: median rate {median(rates.values()):.2f}, worst rate {rates[slowest]:.2f} ({slowest}), "
-            f"worst processor time {times[costliest]:.2f} ({costliest})"
+            f"{name} / {baseline}: median rate {median(rates.values()):.2f}, "
+            f"worst rate {rates[slowest]:.2f} ({slowest}), worst processor time {times[costliest]:.2f} ({costliest})"
         )
 
 
@@ -184,22 +188,26 @@ def replicated(java: JavaClient, options: Namespace) -> str:
     """Three nodes of each broker: a topic with three replicas beside one with one replica on a single node."""
     found: Results = {}
     row = ROWS["1k"]._replace(reads=False)
-    for _ in range(options.runs):
+    for run in range(options.runs):
         for nodes in (1, 3):
-            one_run(java, options, {f"1k, replicas: {nodes}": row}, nodes, found)
+            one_run(java, options, run, {f"1k, replicas: {nodes}": row}, nodes, found)
     alone, three = ({side: [one.cpu_us for one in made] for side, made in each.items()} for each in found.values())
-    factors = ", ".join(f"{side} {share(ratio(three[side], alone[side]))}" for side in options.sides)
-    return f"{table(found, options.sides, {})}\n\nprocessor time with three replicas / with one: {factors}"
+    lines = [table(found, options.sides, {}), "", "processor time with three replicas / with one:"]
+    for side in options.sides:
+        factors = [with_three / with_one for with_three, with_one in zip(three[side], alone[side], strict=True)]
+        lines.append(f"{side} {median(factors):.2f} ({min(factors):.2f} to {max(factors):.2f})")
+    return "\n".join(lines)
 
 
 def table(found: Results, names: list[str], limits: dict[str, str]) -> str:
     """For each side thousands of records per second, and in brackets the broker's microseconds for a record."""
-    ours = [name for name in names if SIDES[name].broker == "odradek" and "kafka" in names]
-    rows = [["load: thousand records/s (µs each)", *names, "disk's limit", *(f"{name} / kafka" for name in ours)]]
+    pairs = comparisons(names)
+    rows = [["load: thousand records/s (µs each)", *names, "disk's limit", *map(" / ".join, pairs)]]
     for load, by_side in found.items():
         middle = [[median(column) for column in zip(*by_side[name], strict=True)] for name in names]
         cells = [f"{figure(per_s / 1000)} ({figure(cpu_us)})" for per_s, cpu_us in middle]
-        rows.append([load, *cells, limits.get(load, ""), *(_ratios(by_side[name], by_side["kafka"]) for name in ours)])
+        ratios = [_ratios(by_side[name], by_side[baseline]) for name, baseline in pairs]
+        rows.append([load, *cells, limits.get(load, ""), *ratios])
     return markdown(rows)
 
 

@@ -42,7 +42,7 @@ def scrapes(broker: Running, settings: Mapping[str, str]) -> Iterator[float]:
     opener = build_opener(ProxyHandler({}))
     with broker.topic(SCRAPED_PARTITIONS, settings):
         while True:
-            with opener.open(broker.metrics, timeout=60) as page:
+            with opener.open(broker.metrics[0], timeout=60) as page:
                 page.read()
             yield 1.0
 

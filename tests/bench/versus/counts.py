@@ -1,0 +1,94 @@
+"""This module counts the work of all nodes of a broker: requests, steps, system calls and syncs.
+
+Requests come from the broker's metrics, steps from `counted_node.py`, and system calls from the kernel's tracepoints
+through `perf stat`. None of these stops a process, as a tracer would.
+
+Invariant: what cannot be counted is absent from the result, and is never reported as zero.
+"""
+
+import re
+import subprocess
+import sys
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import cache
+from pathlib import Path
+from urllib.request import ProxyHandler, build_opener
+
+from tests.bench.versus.brokers import Running
+from tests.support.peers import missing
+
+LAUNCHER = Path(__file__).with_name("counted_node.py")
+TIMEOUT_S = 60
+
+REQUESTS = ("Produce", "FetchConsumer", "FetchFollower", "OffsetCommit")
+TRACEPOINTS = {
+    "raw_syscalls:sys_enter": "system calls",
+    "syscalls:sys_enter_futex": "futex calls",
+    "syscalls:sys_enter_fsync": "syncs",
+    "syscalls:sys_enter_fdatasync": "syncs",
+}
+COLUMNS = ("requests", *REQUESTS, "steps", *dict.fromkeys(TRACEPOINTS.values()))
+PERF = ("env", "LC_ALL=C", "perf", "stat", "--field-separator=,", f"--event={','.join(TRACEPOINTS)}")
+
+KAFKA_QUERY = "?kafka.network:name=RequestsPerSec,"
+KAFKA_SAMPLE = re.compile(r"request=(\w+)\S* Count = (\d+)")
+ODRADEK_SAMPLE = re.compile(r'requestmetrics_requests_total\{request="(\w+)"\S* (\d+)')
+
+
+@cache
+def perf_failure() -> str | None:
+    """Return why system calls cannot be counted on this machine, or None if they can."""
+    if reason := missing("perf"):
+        return reason
+    done = subprocess.run([*PERF, "true"], capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
+    return f"perf stat failed: {' '.join(done.stderr.split())[:300]}" if done.returncode else None
+
+
+@contextmanager
+def counting(broker: Running, steps_directory: Path, is_kafka: bool) -> Iterator[Counter[str]]:
+    """Count during the block. Afterwards the yielded counter has the results, under the names in `COLUMNS`."""
+    counts: Counter[str] = Counter()
+
+    def totals() -> dict[str, int]:
+        if is_kafka:
+            return _requests(broker, KAFKA_QUERY, KAFKA_SAMPLE)
+        steps = sum(int.from_bytes((steps_directory / str(pid)).read_bytes(), sys.byteorder) for pid in broker.pids)
+        return {"steps": steps, **_requests(broker, "", ODRADEK_SAMPLE)}
+
+    counts.subtract(totals())
+    with _system_calls(broker.pids, counts):
+        yield counts
+    counts.update(totals())
+
+
+def _requests(broker: Running, query: str, sample: re.Pattern[str]) -> dict[str, int]:
+    by_api: Counter[str] = Counter()
+    for url in broker.metrics:
+        with build_opener(ProxyHandler({})).open(url + query, timeout=TIMEOUT_S) as page:
+            for api, count in sample.findall(page.read().decode()):
+                by_api[api] += int(count)
+    if not by_api:
+        return {}
+    counted_twice = by_api["FetchConsumer"] + by_api["FetchFollower"]  # They are also counted as Fetch.
+    return {"requests": by_api.total() - counted_twice, **{api: by_api[api] for api in REQUESTS}}
+
+
+@contextmanager
+def _system_calls(pids: tuple[int, ...], counts: Counter[str]) -> Iterator[None]:
+    """Add the system calls that all threads of these processes make during the block to `counts`."""
+    if perf_failure():
+        yield
+        return
+    # perf counts while its command runs. This one reports its start, and ends when its input is closed.
+    command = [*PERF, f"--pid={','.join(map(str, pids))}", "--", "sh", "-c", "echo; exec cat"]
+    pipe = subprocess.PIPE
+    with subprocess.Popen(command, stdin=pipe, stdout=pipe, stderr=pipe, text=True) as perf:
+        perf.stdout.readline()
+        yield
+        _, report = perf.communicate(timeout=TIMEOUT_S)
+    if perf.returncode:
+        raise SystemExit(f"perf stat failed:\n{report}")
+    for count, tracepoint in re.findall(r"^(\d+),,([\w:]+),", report, re.MULTILINE):
+        counts[TRACEPOINTS[tracepoint]] += int(count)
