@@ -1,4 +1,4 @@
-"""The comparison with Apache Kafka starts the brokers, and has a figure for each side."""
+"""The measures of `tests.bench.versus` print their figures. Kafka and 0.4.0 are left out: they take long to start."""
 
 import subprocess
 import sys
@@ -27,12 +27,12 @@ def number(cell):
     return float(cell.split()[0].replace(",", ""))
 
 
-def test_every_side_has_figures_for_the_chosen_rows():
-    (rows,) = tables(quick_output("--rows", "compacted,librdkafka", "--sides", "sync,kafka"))
+def test_each_chosen_row_has_a_rate():
+    (rows,) = tables(quick_output("--rows", "compacted,librdkafka", "--sides", "sync"))
 
     loads = [row["load: thousand records/s (µs each)"] for row in rows]
     assert loads == ["produce compacted", "produce librdkafka", "consume librdkafka"]
-    assert all(number(row[side]) > 0 for row in rows for side in ("sync", "kafka"))
+    assert all(number(row["sync"]) > 0 for row in rows)
 
 
 def test_production_measures_and_counts_the_records_that_reach_the_group():

@@ -121,9 +121,10 @@ class Traffic {
                 long delay = now - ByteBuffer.wrap(record.headers().lastHeader("due").value()).getLong();
                 delays.incrementAndGet((int) Math.min(delays.length() - 1, delay / BUCKET_NS));
             }
-            received.addAndGet(records.count());
-            if (scheduled ? now >= commitDue : !records.isEmpty()) {
-                commits.incrementAndGet();
+            boolean committing = scheduled ? now >= commitDue : !records.isEmpty();
+            if (committing) commits.incrementAndGet();
+            received.addAndGet(records.count()); // This may end the trial, so it comes after the other counters.
+            if (committing) {
                 consumer.commitSync();
                 commitDue += commitIntervalNs;
             }

@@ -232,9 +232,10 @@ def measured_trial(traffic: Traffic, options: Namespace, steps_directory: Path) 
 def measure_row(
     java: JavaClient, clusters: Mapping[str, Running], row: str, options: Namespace, steps_directory: Path
 ) -> dict[str, list[Trial]]:
+    load = ROWS[row]._replace(partitions=NODES, producers=1, consumers=1) if options.quick else ROWS[row]
     trials: dict[str, list[Trial]] = {side: [] for side in clusters}
     with ExitStack() as stack:
-        traffic = {side: stack.enter_context(connected(java, clusters, side, ROWS[row])) for side in clusters}
+        traffic = {side: stack.enter_context(connected(java, clusters, side, load)) for side in clusters}
         for side in clusters:
             traffic[side].trial(min(FIRST_TRIAL_S, options.seconds))
             clusters[side].rest()

@@ -119,14 +119,16 @@ def disk_limit(row: Row) -> float:
 
 def warm(java: JavaClient, brokers: dict[str, Running], row: Row, seconds: float, replicas: int = 1) -> None:
     """A JVM compiles only the code that ran.  So Kafka gets the load for about so long, in several trials, because one
-    is bounded in bytes.  Odradek gets it briefly, to load its modules."""
+    is bounded in bytes.  Odradek gets it briefly, to load its modules.  Without Kafka, the other brokers share
+    that time, because the client is a JVM too."""
     for name, broker in brokers.items() if seconds else ():
         if name == "kafka":
             trials = math.ceil(seconds / WARM_TRIAL_S)
             for _ in range(trials):
                 trial(java, broker, "kafka", row, seconds / trials, replicas, measured=False)
         else:
-            trial(java, broker, "replicated", row, 0.2, replicas, measured=False)
+            own_s = 0.2 if "kafka" in brokers else seconds / len(brokers)
+            trial(java, broker, "replicated", row, own_s, replicas, measured=False)
 
 
 def turns(names: list[str], number: int) -> list[str]:
