@@ -52,7 +52,9 @@ def earlier(revision: str) -> Command:
 
     def compile_request_path(into: Path) -> None:
         progress(f"compiling the request path of {commit}")
-        run([*_python(path), *MAIN, "compile", into], BUILD_TIMEOUT_S)
+        # mypyc takes imported modules from the present installation, unless MYPYPATH has a regular package.
+        (home / "odradek/__init__.pyi").touch()
+        run([*_python(path, f"MYPYPATH={home}"), *MAIN, "compile", into], BUILD_TIMEOUT_S)
 
     return _python(path, f"ODRADEK_COMPILED={cached(f'bench-{commit}-requests', interpreter, compile_request_path)}")
 
