@@ -68,9 +68,11 @@ class Inbox:
 class Receiver:
     """A `Receiver` reads frames from sockets, through one buffer that all its connections share."""
 
-    def __init__(self, limits: Limits, frame_bytes_min: int = FRAME_BYTES_MIN) -> None:
+    def __init__(self, limits: Limits, frame_bytes_min: int = FRAME_BYTES_MIN, shared: bytearray | None = None) -> None:
+        """`shared` is the buffer of another receiver of the same thread.  No bytes stay in it between two reads."""
         assert limits.receive_buffer_bytes > limits.partial_bytes_first + LENGTH_BYTES
-        self.shared = bytearray(limits.receive_buffer_bytes)
+        self.shared = bytearray(limits.receive_buffer_bytes) if shared is None else shared
+        assert len(self.shared) == limits.receive_buffer_bytes
         self.view = memoryview(self.shared)
         self.frame_bytes_min = frame_bytes_min
         self.frame_bytes_max = limits.frame_bytes_max

@@ -137,7 +137,8 @@ class Network:
         self.tell = log
         self.poller = system.poller()
         self.receiver = Receiver(limits)
-        self.answers = Receiver(attrs.evolve(limits, frame_bytes_max=limits.answer_bytes_max), ANSWER_BYTES_MIN)
+        response_limits = attrs.evolve(limits, frame_bytes_max=limits.answer_bytes_max)
+        self.answers = Receiver(response_limits, ANSWER_BYTES_MIN, self.receiver.shared)
         """The receiver for responses, on the connections that this node opened."""
         self.dialler = Dialler(self.poller, limits.dial_ms_max, ring, self._dialled, self._dial_failed)
         self.events: list[Event] = []
