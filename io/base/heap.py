@@ -7,6 +7,6 @@ from contextlib import suppress
 def trim() -> None:
     """Call glibc's `malloc_trim`. Does nothing with other C libraries, or in a Python without ctypes."""
     with suppress(ImportError, OSError, AttributeError):
-        import ctypes  # noqa: PLC0415 - most starts do not need it
+        import ctypes  # noqa: PLC0415 - a Python may lack it
 
         ctypes.CDLL(None).malloc_trim(ctypes.c_size_t(0))

@@ -30,6 +30,7 @@ from odradek.core.kernel.machine_settings import bounded_by
 from odradek.core.limits import Limits
 from odradek.core.quorum.identity import Identity, new_identity
 from odradek.core.types import VERSION
+from odradek.io.base import heap
 from odradek.io.base.errors import Failed
 from odradek.io.base.parent import end_with_parent
 from odradek.io.base.properties import BadProperties, read_properties
@@ -414,7 +415,7 @@ class _NodeRunner:
     def _ready(self) -> None:
         gc.freeze()
         gc.set_threshold(*GC_THRESHOLDS)
-        gc.enable()
+        heap.trim()  # Imports and recovery have freed much of what they allocated.
         self.report()
         self._serving.set()
         if self.populate is None:

@@ -78,6 +78,12 @@ NEED_UNIX = (
 )
 """The commands that work only on Unix, because they run a node or use its data directory."""
 
+STARTING_GC_THRESHOLDS = (2_000, 1_000_000)
+"""The thresholds of the garbage collector until a node is ready: it checks each new object once, and no old ones.
+
+Most objects of the start stay.  But the decorators of `attrs` and of the wire messages replace the declared class, and
+only the collector frees a class.  It must do so while later imports can still reuse that memory."""
+
 
 def main(argv: list[str] | None = None) -> int:
     """Run one subcommand, and return its exit code, which is 2 for an invalid command line.
@@ -113,7 +119,7 @@ def main(argv: list[str] | None = None) -> int:
     if name == "serve":
         if own_process and not _use_build():
             return 1
-        gc.disable()  # Until the node is ready: the objects created at the start stay.
+        gc.set_threshold(*STARTING_GC_THRESHOLDS)
         if own_process:  # Signals wait until a node can handle them.
             signal.pthread_sigmask(signal.SIG_BLOCK, endings())
     try:
