@@ -22,9 +22,6 @@ class Poller(Protocol):
         """Return the descriptors that become ready within `timeout` seconds, each with its events. A descriptor may
         occur twice."""
 
-    def fileno(self) -> int:
-        """A descriptor that is readable while `poll` has something to report."""
-
     def close(self) -> None: ...
 
 

@@ -59,9 +59,6 @@ class Poller:
     def poll(self, timeout: float, /) -> list[tuple[int, int]]:
         return [(key.fd, events) for key, events in self.selector.select(timeout)]
 
-    def fileno(self) -> int:
-        return self.selector.fileno()
-
     def close(self) -> None:
         self.selector.close()
 

@@ -150,7 +150,7 @@ class Disk:
             return
         if file is not None:
             file.pins += 1
-        jobs[file or effect.file] = SyncJob(file, 0, (), [effect.then])
+        jobs[file or effect.file] = made(SyncJob, (file, 0, (), [effect.then]))
 
     def read(self, effect: Read) -> None:
         """Read a range of a file. A missing file reads as empty."""
@@ -298,8 +298,20 @@ class Disk:
     # Called by the hub -------------------------------------------------------------------------------------------
 
     def flush(self) -> None:
-        """Write the queued appends, and submit the queued syncs. The hub calls this at the end of each batch of
-        effects."""
+        """Write the queued appends, and start the queued syncs."""
+        self.perform()
+        self.hand_over()
+
+    def hand_over(self) -> None:
+        """Wake the sync threads for the jobs that `perform` has submitted. This is the second half of `flush`."""
+        if self.commit.submitted:
+            self.commit.hand_over()
+        if self.behind.submitted:
+            self.behind.hand_over()
+
+    def perform(self) -> None:
+        """Write the queued appends, and submit the queued syncs. This is the first half of `flush`, which the hub calls
+        after each batch of effects."""
         while True:
             if self.waiting:
                 self.system_exhausted = False
@@ -348,9 +360,11 @@ class Disk:
         for file in self.full:
             file.full = False
         self.full.clear()
-        for jobs, syncer in zip(self.syncs, (self.commit, self.behind), strict=True):
-            if jobs:
-                self._submit(jobs, syncer)
+        commits, background_syncs = self.syncs
+        if commits:
+            self._submit(commits, self.commit)
+        if background_syncs:
+            self._submit(background_syncs, self.behind)
         if self.replaces:
             self.commit.submit(self.replaces)
             self.replaces = []
@@ -468,7 +482,7 @@ class Disk:
             if not directories and (file is None or file.clean):
                 self._synced(job, "EIO" if self.health.dead else "")
                 continue
-            to_submit.append(SyncJob(file, 0 if file is None else file.written, directories, job.thens))
+            to_submit.append(made(SyncJob, (file, 0 if file is None else file.written, directories, job.thens)))
         jobs.clear()
         if to_submit:
             syncer.submit(to_submit)
@@ -484,7 +498,8 @@ class Disk:
             self.events.extend(Failed(then, why) for then in job.thens)
             return
         self.files.entries_durable(job.directories)
-        self.events.extend(Done(then) for then in job.thens)
+        for then in job.thens:
+            self.events.append(made(Done, (then, None)))
 
     def _replaced(self, job: ReplaceJob, why: str) -> None:
         self.files.forget(job.name)

@@ -1,19 +1,18 @@
-"""The hub is the one trio task that feeds events to a node and performs the node's effects.
+"""The hub is the event loop that feeds events to a node and performs the node's effects.
 
 The hub works in rounds.  A round reads the sockets that are ready, steps the node, writes the resulting appends, feeds
 their completions and sends the responses.  Requests that arrive together therefore share writes and syncs.  The hub has
-its own poller for all sockets, and waits in trio only when it is idle, because a wake-up through trio costs as much as
-a small request.
+one poller for all sockets, and sleeps in it. The node's trio tasks run between two rounds (`guest.py`).
 
-Invariant: no completion reaches the node within the step that requested it.  A round has no await and one `Now`, and at
+Invariant: no completion reaches the node within the step that requested it.  A round has one `Now`, and at
 its end everything that can be done is done.
 """
 
 import os
 import socket
 import time
-from collections.abc import Callable, Sized
-from contextlib import suppress
+from collections.abc import Awaitable, Callable, Sized
+from contextlib import closing, suppress
 from typing import TYPE_CHECKING, Any, Protocol
 
 import trio
@@ -28,6 +27,7 @@ from odradek.io.base import heap
 from odradek.io.base.clock import now as look
 from odradek.io.base.system import system
 from odradek.io.broker.disk import Disk
+from odradek.io.broker.guest import Guest
 from odradek.io.broker.net import BROKEN, READ, WRITE, Connection, Network
 from odradek.io.broker.request_time import RequestTime
 
@@ -35,17 +35,11 @@ if TYPE_CHECKING:
     from odradek.io.broker.cleaning import Cleaning
     from odradek.io.broker.objects.transfers import Transfers
 
-ROUNDS_PER_TURN = 8
-"""After this many rounds (iterations of the event loop) without a pause, the loop checks its timers. It then also
-yields to the other trio tasks, if they have waited for `TURN_MS`."""
+OVERDUE_ROUNDS_MAX = 8
+"""Input is served before a timer that is due, but for at most this many rounds."""
 
-LINGER_MS = 3
-"""While requests follow one another within this time, the event loop blocks in its own poller for the next request,
-instead of yielding to trio. The reason is that a wake-up through trio costs as much as a small request."""
-
-TURN_MS = 5
-"""How long the event loop (`Hub`) may work, or block in its own poller, before it yields to the other trio tasks, which
-cannot run meanwhile."""
+SLEEP_S_MAX = 86_400
+"""The longest wait in the poller, which rejects very large timeouts."""
 
 GATHERED_MAX = 64
 """Once this many frames have been read, they are delivered to the node before another connection is read."""
@@ -94,9 +88,6 @@ class Hub:
         self.tell = tell
         self.on_ready = on_ready
         self.busy_poll_us = busy_poll_us
-        self.rounds_per_turn = ROUNDS_PER_TURN
-        """How many rounds (iterations of the event loop) a busy hub runs before it gives other trio tasks a chance to
-        run. A task that must run often lowers this number while it is active."""
         self.after_round: Callable[[Instant], None] | None = None
         """A hook that is called at the end of each round, with the instant at which the round began."""
         self.after_frames: Callable[[Instant, int], None] | None = None
@@ -123,9 +114,6 @@ class Hub:
         """The deadline for a stop that was requested."""
         self.measure_from: Instant = 0
         """When the free disk space is to be measured again."""
-        self.timer = trio.CancelScope()
-        self.armed: Instant | None = None
-        """The instant for which `timer` is set."""
         self.cleaning: Cleaning | None = None
         self.transfers: Transfers | None = None
         """The transfers to and from the object store. The caller sets this for a node with a bucket."""
@@ -155,16 +143,15 @@ class Hub:
         """
         self.net.listeners.add(sock, quorum, name)
 
-    async def run(self) -> str:
-        """Run until the node halts; returns the reason, '' after a clean stop.  The hub cannot be used again."""
+    def run(self, tasks: Callable[[], Awaitable[object]] = trio.sleep_forever) -> str:
+        """Run until the node halts; returns the reason, '' after a clean stop.  The hub cannot be used again.
+
+        `tasks` runs in trio beside the hub, and is cancelled at the end. If it fails, this raises its exception.
+        """
         try:
-            self._round([], Started(system.boot_id(), cleans=True, links=True))
-            while self.why is None:
-                with trio.CancelScope() as self.timer:
-                    self.armed = None
-                    await self._run_rounds()
-            self.net.flush(self.now.mono)
-            return self.why
+            with closing(Guest(tasks, self.ring)) as guest:
+                self._round([], Started(system.boot_id(), cleans=True, links=True))
+                return self._run_rounds(guest)
         finally:
             if self.cleaning is not None:
                 self.cleaning.close()
@@ -180,51 +167,27 @@ class Hub:
             self.stop_by = time.monotonic_ns() + self.limits.stop_ms_max * MS
             self.net.listeners.no_more_clients()
             self._round([], Stopping())
-            self.ring()
 
-    async def _run_rounds(self) -> None:
-        """Run rounds as long as there is work, and sleep when there is none.  Timers are checked before sleeping or, if
-        there is always work, every few rounds."""
-        poll = self.net.poller.poll
-        rounds = linger_until = 0
+    def _run_rounds(self, guest: Guest) -> str:
+        """Wait for input or for the next deadline, and run a round for it, until the node halts. Returns the reason."""
+        poll = self._busy_poll if self.busy_poll_us else self.net.poller.poll
+        overdue_rounds = 0
         while self.why is None:
-            ready = poll(0)
-            if not ready and self.busy_poll_us and rounds:
-                ready = self._busy_poll()
+            due = self._deadline()
+            wait_s = SLEEP_S_MAX if due is None else min(SLEEP_S_MAX, (due - time.monotonic_ns()) / 1e9)
+            # A sync thread needs the interpreter's lock, so it is woken just before the hub releases that.
+            self.disk.hand_over()
+            ready = poll(wait_s if wait_s > 0 else 0)
             if ready:
                 self._round(ready)
-                rounds += 1
-                if rounds < self.rounds_per_turn:
-                    continue
-            due, mono = self._deadline(), time.monotonic_ns()
-            if due is not None and due <= mono:
+                overdue_rounds = 0 if wait_s > 0 else overdue_rounds + 1
+            if not ready or overdue_rounds >= OVERDUE_ROUNDS_MAX:
                 self._expire()
-                rounds += 1
-            elif not ready:
-                wait_ns = LINGER_MS * MS if due is None else min(LINGER_MS * MS, due - mono)
-                if mono < linger_until and (ready := poll(wait_ns / 1e9)):
-                    self._round(ready)
-                    rounds = 1
-                else:
-                    linger_until = await self._sleep(due, mono)
-                    rounds = 0
-            if rounds >= self.rounds_per_turn:
-                rounds = 0
-                if mono >= linger_until:
-                    await trio.lowlevel.checkpoint()
-                    linger_until = self._turn_end(time.monotonic_ns())
-
-    async def _sleep(self, due: Instant | None, idle_since: Instant) -> Instant:
-        """Yield to other trio tasks until the hub has work. Returns the time until which the hub may then wait for
-        events without yielding again."""
-        self._arm(due)
-        await trio.lowlevel.wait_readable(self.net.poller.fileno())
-        mono = time.monotonic_ns()
-        return self._turn_end(mono) if mono - idle_since < LINGER_MS * MS else 0
-
-    def _turn_end(self, began: Instant) -> Instant:
-        """Return the instant until which a busy hub may run without yielding to other tasks."""
-        return began + TURN_MS * MS if self.rounds_per_turn == ROUNDS_PER_TURN else 0
+                overdue_rounds = 0
+            if not guest.callbacks.empty():
+                guest.run_tasks()
+        self.net.flush(self.now.mono)
+        return self.why
 
     def _round(self, ready: list[tuple[int, int]], *events: Event) -> None:
         """Run one iteration of the event loop: pass `events` to the node, serve the descriptors that the poller
@@ -317,7 +280,7 @@ class Hub:
         the node causes no further work that can be done at once."""
         disk, net = self.disk, self.net
         while True:
-            disk.flush()
+            disk.perform()
             if disk.events:
                 events, disk.events = disk.events, []
                 cumulated, disk.cumulated = disk.cumulated, 0
@@ -382,20 +345,16 @@ class Hub:
             self._halt(Halt(f"not stopped within {self.limits.stop_ms_max} ms"))
         self._settle(mono)
 
-    def _arm(self, due: Instant | None) -> None:
-        """Set the hub's single timer to `due`, unless it is already set earlier: an early wake-up costs less than
-        moving the timer."""
-        if due is not None and (self.armed is None or due < self.armed):
-            self.armed = due
-            self.timer.deadline = trio.current_time() + max(0, due - time.monotonic_ns()) / 1e9
-
-    def _busy_poll(self) -> list[tuple[int, int]]:
-        poll, end = self.net.poller.poll, time.monotonic_ns() + self.busy_poll_us * 1000
-        ready = poll(0)
-        while not ready and time.monotonic_ns() < end:
+    def _busy_poll(self, wait_s: float, /) -> list[tuple[int, int]]:
+        """Wait up to `wait_s` for input, like the poller, but stay awake for the first `busy_poll_us`."""
+        poll = self.net.poller.poll
+        awake_s = min(wait_s, self.busy_poll_us / 1e6)
+        sleep_from = time.monotonic() + awake_s
+        while time.monotonic() < sleep_from:
+            if ready := poll(0):
+                return ready
             os.sched_yield()
-            ready = poll(0)
-        return ready
+        return poll(wait_s - awake_s)
 
     def _clean(self, effect: Clean) -> None:
         if self.cleaning is None:

@@ -184,12 +184,12 @@ class Files:
 
     def unsynced(self, directories: tuple[str, ...]) -> tuple[tuple[str, int], ...]:
         """Those of the directories whose entries may not be durable, each with its current count of changes."""
-        changed, synced = self.changed, self.synced
-        return tuple(
-            (directory, changed.get(directory, 1))
-            for directory in directories
-            if synced.get(directory, 0) < changed.get(directory, 1)
-        )
+        unsynced: tuple[tuple[str, int], ...] = ()
+        for directory in directories:
+            changes = self.changed.get(directory, 1)
+            if self.synced.get(directory, 0) < changes:
+                unsynced += ((directory, changes),)
+        return unsynced
 
     def entries_durable(self, directories: tuple[tuple[str, int], ...]) -> None:
         """Record that these directories were synced, each up to the given count of changes."""

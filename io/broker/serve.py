@@ -390,11 +390,17 @@ class _NodeRunner:
     def run(self, clients: NamedSockets, quorum: NamedSockets, owned: bool, to_delete: str | None) -> str:
         for sock, name in (clients | quorum).items():
             self.hub.listen(sock, sock in quorum, name)
-        return trio.run(self._run, owned, to_delete)
+        self.report()
+        why = self.hub.run(lambda: self._run_tasks(owned, to_delete))
+        for number in endings():
+            signal.signal(number, signal.SIG_IGN)  # Unlike a handler, this still holds while the interpreter exits.
+        return why or self._failure
 
-    async def _run(self, owned: bool, to_delete: str | None) -> str:
-        why = ""
+    async def _run_tasks(self, owned: bool, to_delete: str | None) -> None:
         stop_signals = endings()
+        for number in stop_signals:
+            # trio restores this handler at the end, so that a late signal does not interrupt the clean-up.
+            signal.signal(number, lambda *_: None)
         with trio.open_signal_receiver(*stop_signals) as signals:
             signal.pthread_sigmask(signal.SIG_UNBLOCK, stop_signals)
             async with trio.open_nursery() as nursery:
@@ -406,11 +412,6 @@ class _NodeRunner:
                     nursery.start_soon(self._populate, self.populate)
                 for task in self.tasks:
                     nursery.start_soon(task)
-                self.report()
-                why = await self.hub.run()
-                signal.pthread_sigmask(signal.SIG_BLOCK, stop_signals)
-                nursery.cancel_scope.cancel()
-        return why or self._failure
 
     def _ready(self) -> None:
         gc.freeze()

@@ -110,6 +110,8 @@ class Syncer:
         self.files = files
         self.health = health
         self.wake = wake
+        self.submitted: list[Job] = []
+        """The jobs that the thread has not got yet."""
         self.queue: SimpleQueue[list[Job] | None] = SimpleQueue()
         self.finished: deque[tuple[Job, str]] = deque()
         """Finished jobs, each with the errno name of its failure or ''."""
@@ -126,12 +128,16 @@ class Syncer:
         """The threads for parallel syncs. They start at their first use, and stay."""
 
     def submit(self, jobs: list[Job]) -> None:
-        """Queue jobs for the thread, which is started at the first call."""
-        assert jobs
+        """Add jobs to those that the thread gets at the next `hand_over`."""
+        self.waiting += len(jobs)
+        self.submitted += jobs
+
+    def hand_over(self) -> None:
+        """Pass the submitted jobs to the thread, which is started at the first call."""
         if self.thread is None:
             self.thread = Thread(target=self._run, name=self.name, daemon=True)
             self.thread.start()
-        self.waiting += len(jobs)
+        jobs, self.submitted = self.submitted, []
         self.queue.put(jobs)
 
     def take(self) -> list[tuple[Job, str]]:
@@ -146,6 +152,8 @@ class Syncer:
 
     def close(self) -> None:
         """Finish the submitted jobs, then end the thread."""
+        if self.submitted:
+            self.hand_over()
         if self.thread is not None:
             self.queue.put(None)
             self.thread.join()
@@ -181,7 +189,8 @@ class Syncer:
         syncs = [job for job in group if isinstance(job, SyncJob)]
         if syncs:
             why = self._sync(syncs)
-            self.finished.extend((job, why) for job in syncs)
+            for sync in syncs:
+                self.finished.append((sync, why))
         for job in group:
             if isinstance(job, ReplaceJob):
                 self.finished.append((job, self._replace(job)))
@@ -192,17 +201,25 @@ class Syncer:
     def _sync(self, jobs: list[SyncJob]) -> str:
         """Sync each file and directory that these jobs name, once each. Returns '' or the errno name of a failure,
         which fails all of the jobs."""
-        files = list({job.file: None for job in jobs if job.file is not None})
-        for _ in range(PASSES if self.paced else 0):
-            for file in files:
+        distinct: dict[OpenFile, None] = {}
+        directories: list[tuple[str, int]] = []
+        for job in jobs:
+            directories += job.directories
+            if job.file is not None:
+                distinct[job.file] = None
+        files = [*distinct]
+        if self.paced:
+            for file in files * PASSES:
                 self._write_back(file)
+        why = ""
         if len(files) <= SYNCS_IN_TURN:
             for file in files[1:]:
                 self._start_write_back(file)
-            why = next(filter(None, map(self._sync_file, files)), "")
+            for file in files:
+                why = why or self._sync_file(file)
         else:
             why = max(self._pool.map(self._sync_file, files))
-        return why or self._sync_directories(tuple(directory for job in jobs for directory in job.directories))
+        return why or self._sync_directories(tuple(directories))
 
     def _write_back(self, file: OpenFile) -> None:
         """Write a file back in pieces. A failure counts as a failed sync (see `_sync_fd`), and the sync that follows

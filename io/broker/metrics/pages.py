@@ -12,7 +12,7 @@ import trio
 from odradek.core.features import metric_tables
 from odradek.core.metrics.readiness import why_not_ready
 from odradek.core.node import Node
-from odradek.io.broker.driver import ROUNDS_PER_TURN, Hub
+from odradek.io.broker.driver import Hub
 from odradek.io.broker.metrics import meter, process
 from odradek.io.broker.metrics.exposition import CONTENT_TYPE, Exposition
 from odradek.io.broker.metrics.server import Page, Server, line
@@ -56,13 +56,8 @@ class Pages:
 
     async def metrics(self) -> Page:
         """Make the metrics page. It is complete before it is sent, so that a slow reader delays no other scrape."""
-        hub = self.meter.hub
         async with self._scraping:
-            hub.rounds_per_turn = 1  # Otherwise the scrape of a saturated node would time out.
-            try:
-                return Page(200, await self._scrape(), CONTENT_TYPE)
-            finally:
-                hub.rounds_per_turn = ROUNDS_PER_TURN
+            return Page(200, await self._scrape(), CONTENT_TYPE)
 
     async def _scrape(self) -> list[bytes]:
         chunks: list[bytes] = []

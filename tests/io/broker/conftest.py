@@ -72,10 +72,10 @@ class Running:
         async def live():
             self.token = trio.lowlevel.current_trio_token()
             self.live.set()
-            return await self.hub.run()
+            await trio.sleep_forever()
 
         try:
-            self.result = trio.run(live)
+            self.result = self.hub.run(live)
         except BaseException as error:
             self.result = error
 

@@ -113,6 +113,7 @@ class Bench:
 
     def turn(self) -> None:
         """Whatever is ready, or becomes so soon, or else is due."""
+        self.hub.disk.hand_over()
         ready = self.hub.net.poller.poll(0.01)
         if ready:
             self.hub._round(ready)

@@ -4,9 +4,11 @@ import os
 import threading
 
 import pytest
+import trio
 
 from odradek.core import effects as do
 from odradek.core import events as ev
+from odradek.core.limits import Limits
 from odradek.io.broker import driver
 from tests.io.broker.toy_node import ToyNode
 
@@ -268,14 +270,25 @@ def test_other_tasks_run_while_a_client_sends_one_request_after_the_other(serve)
     assert any(client.request("echo") and ran.is_set() for _ in range(2_000))
 
 
-def test_a_busy_hub_waits_for_the_next_request_without_trio(serve, monkeypatch):
-    monkeypatch.setattr(driver, "LINGER_MS", 20_000)
-    monkeypatch.setattr(driver, "TURN_MS", 60_000)
-    sleeps, sleep = [], driver.Hub._sleep
-    monkeypatch.setattr(driver.Hub, "_sleep", lambda *given: sleeps.append(given) or sleep(*given))
+def test_requests_and_timers_of_the_node_do_not_wake_trio(serve, monkeypatch):
     client = serve().client()
-
-    for _ in range(100):
+    for _ in range(10):
         client.request("echo")
+    runs, run_tasks = [], driver.Guest.run_tasks
+    monkeypatch.setattr(driver.Guest, "run_tasks", lambda guest: runs.append(guest) or run_tasks(guest))
 
-    assert len(sleeps) <= 1
+    for _ in range(10):
+        client.request("later", b"5")
+
+    assert runs == []
+
+
+def test_the_failure_of_a_task_ends_the_run_with_its_exception(tmp_path):
+    async def failing():
+        await trio.sleep(0.001)
+        raise LookupError
+
+    hub = driver.Hub(ToyNode(), str(tmp_path), Limits(), tell=lambda *_, **__: None, on_ready=lambda: None)
+
+    with pytest.raises(LookupError):
+        hub.run(failing)
