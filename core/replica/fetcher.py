@@ -121,7 +121,7 @@ class Fetcher:
 
         Called when more of the log is written or durable, when it was truncated, or when it accepts appends again.
         """
-        if follower.position(now.mono) is not None:
+        if follower.may_fetch(now.mono):
             self._awaiting_write.pop(follower.partition, None)
             self._changed[follower.partition] = None
             self.fetch_if_due(now, out)
@@ -226,7 +226,7 @@ class Fetcher:
             return
         follower.on_response(sent.position, data, now, out)
         position = follower.position(now.mono)
-        if position == sent.position:
+        if position is not None and position == sent.position:
             return
         self._changed[partition] = None
         if follower.backoff_until > now.mono:

@@ -153,19 +153,26 @@ class Follower:
 
     # Fetch requests ----------------------------------------------------------------------------------------------
 
-    def position(self, now: Instant) -> FetchPartition | None:
-        """Return this partition's entry for the next Fetch request, or None while the partition must not be fetched.
+    def may_fetch(self, now: Instant) -> bool:
+        """Whether this partition may be in the next Fetch request.
 
         The fetch offset acknowledges all records below it: they must be as safe on this node as the topic's durability
         requires.
         """
         log = self.log
         if self.fenced or self.backoff_until > now:
+            return False
+        if log.quarantined:
+            return True
+        return log.acked_end >= log.end and self.failure is None and self.cut_to is None and log.steady
+
+    def position(self, now: Instant) -> FetchPartition | None:
+        """Return this partition's entry for the next Fetch request, or None while the partition must not be fetched."""
+        log = self.log
+        if not self.may_fetch(now):
             return None
         if log.quarantined:
             return self._build_position(self._leader_start, self._leader_start, NO_EPOCH, 0)
-        if self.failure is not None or self.cut_to is not None or not log.steady or log.acked_end < log.end:
-            return None
         # A follower that requests no bytes leaves the ISR, and still gets the other fields of the response.
         size = 0 if self.context.disk_full else self.context.config.fetch_bytes
         return self._build_position(log.end, log.kept_earliest, log.latest_epoch, size)

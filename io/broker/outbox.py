@@ -11,7 +11,7 @@ from collections import deque
 from typing import TYPE_CHECKING, NamedTuple, Protocol, TypeAlias
 
 from odradek.core.effects import Chunks, FileSlice
-from odradek.core.types import Buffer, FileName
+from odradek.core.types import Buffer, FileName, made
 from odradek.io.base.system import system
 from odradek.io.broker.disk import read_at
 from odradek.io.broker.files import OpenFile
@@ -99,12 +99,13 @@ class Outbox:
                 if file is None:
                     self.lost = True
                     break
-                put(Held(file, chunk.at, chunk.size))
+                held = made(Held, (file, chunk.at, chunk.size))
+                put(held)
                 self.slices += 1
                 self.size += chunk.size
                 if disk.scarce(file):
                     with contextlib.suppress(Lost):  # `flush` reports it.
-                        self.queue[-1] = self._read(Held(file, chunk.at, chunk.size), disk)
+                        self.queue[-1] = self._read(held, disk)
         self.size += size
         self.memory += size
 
