@@ -102,6 +102,7 @@ class BrokerConfig(NamedTuple):
     replica_fetch_response_max_bytes: int
     replica_fetch_backoff_ms: int
     replica_socket_timeout_ms: int
+    produce_yield_max_ms: int
     replica_selector_class: str
     leader_replication_throttled_rate: int
     follower_replication_throttled_rate: int

@@ -72,6 +72,13 @@ class Limits:
     requests_in_flight_per_conn: int = 64
     """Requests of one connection that wait for their response before the node stops reading from it."""
 
+    bulk_request_bytes: int = 16 * KIB
+    """A Produce request of at least this size, which is that of one full batch of the Java client, may have to wait
+    for offset commits (see `connections/commit_priority.py`)."""
+
+    bulk_slow_ms: int = 30
+    """If a request of `bulk_request_bytes` takes this long, offset commits go first for a while."""
+
     queued_request_bytes: int = 256 * MIB
     """The maximum bytes of all requests that await a response, including their decoded objects. At this limit, the node
     stops reading from the connections that have such requests."""

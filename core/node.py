@@ -41,6 +41,7 @@ from odradek.core.log.tokens import Appended, Copied, ProducersRead
 from odradek.core.maintenance.scrub import SCRUB_FILE
 from odradek.core.metadata.metadata_log import FACTS, METADATA_LOG, TOKENS, is_metadata
 from odradek.core.quorum.identity import Identity
+from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.core.replica.leader import Leader
 from odradek.core.requests import repeated
 from odradek.core.requests.declaration import Api
@@ -324,8 +325,11 @@ class Node:
     def _log_moved(self, fact: log_facts.LogMoved, now: Now, out: Out) -> None:
         if fact.name == METADATA_LOG:
             self.broker.metadata.moved(now, out)
-        else:
-            self.broker.replicas.moved(fact.name, now, out)
+            return
+        replica = self.broker.replicas.by_log.get(fact.name)
+        if replica is not None and replica.name == OFFSETS_TOPIC:
+            self.broker.commit_priority.offsets_written_at = now.mono
+        self.broker.replicas.moved(fact.name, now, out)
 
     def _start_kept(self, fact: log_facts.StartKept, now: Now, out: Out) -> None:
         self.broker.replicas.deleted(fact.name, now, out)

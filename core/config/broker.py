@@ -222,6 +222,12 @@ _REPLICAS = (
         1000,
         "Milliseconds that a follower waits after an error before it fetches the partition again.",
     ),
+    _int(
+        "produce.yield.max.ms",
+        500,
+        "Milliseconds for which a large produce request may wait in a saturated cluster, so that consumers that are "
+        "behind can commit their offsets; 0: it never waits. An Odradek setting.",
+    ),
     _int("replica.socket.timeout.ms", 30_000, "Milliseconds that a follower waits for the response to a fetch.", 1),
     Setting(
         "replica.selector.class",

@@ -24,6 +24,7 @@ from odradek.core.cluster.controllers import Controllers
 from odradek.core.cluster.links import Links
 from odradek.core.cluster.producer_ids import ProducerIds
 from odradek.core.configs import BrokerConfig
+from odradek.core.connections.commit_priority import CommitPriority
 from odradek.core.connections.fetch_sessions import FetchSessions, Key
 from odradek.core.connections.session import Backlog, Call, Handlers, Parked, Session
 from odradek.core.connections.throttling import Throttler
@@ -101,6 +102,7 @@ class Broker:
         "clocked",
         "closed",
         "cluster_id",
+        "commit_priority",
         "compaction_enabled",
         "config",
         "controllers",
@@ -216,6 +218,7 @@ class Broker:
         self.topics: dict[str, Topic] = {}
         self.topics_by_id: dict[TopicId, Topic] = {}
         self.fetch_sessions, self.replica_sessions = _fetch_sessions(limits, Random(rng.getrandbits(64)))
+        self.commit_priority = CommitPriority(self)
         self.read_ahead = ReadAhead(self)
         self.deleted_traffic = Traffic()
         """The client traffic of deleted topics, kept so that the node's totals never fall."""

@@ -24,7 +24,7 @@ from odradek.core.records.batch import parse
 from odradek.core.records.build import Record, build
 from odradek.core.replica.context import ReplicaContext
 from odradek.core.replica.followers import Followers, PartitionState
-from odradek.core.replica.progress import Clock, Progress
+from odradek.core.replica.progress import NEVER, Clock, Progress
 from odradek.core.replica.throttle import Throttle
 from odradek.core.replica.view import ReadListener, check, divergence
 from odradek.core.types import NO_EPOCH, NO_PRODUCER, Instant, NodeId, Now, Offset, TopicPartition
@@ -68,6 +68,7 @@ class Leader:
     """A leader serves one partition in one leader epoch. After an election there is a new object."""
 
     __slots__ = (
+        "consumed_at",
         "context",
         "epoch",
         "epoch_start_offset",
@@ -126,6 +127,8 @@ class Leader:
         """The leader that this replica followed in sync until its election, and the high watermark at that time."""
         self.leading_since: Instant = 0
         """When this node began to lead in this epoch."""
+        self.consumed_at: Instant = NEVER
+        """The arrival time of the last fetch of a consumer that has found records."""
         self.reports_high_watermark = False
         """Whether to notify the rest of the node of each change of the high watermark, because a state machine of the
         broker keeps its state in this partition."""

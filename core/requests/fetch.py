@@ -271,6 +271,8 @@ class FetchCall:
             raise Refused(ErrorCode.OFFSET_OUT_OF_RANGE)
         if partition.fetch_offset >= end:
             return 0
+        if is_client and isinstance(replica, Leader):
+            replica.consumed_at = self.call.received
         bytes_left = min(self.body.max_bytes, self.broker.limits.fetch_bytes_max) - taken
         partition_max_bytes = max(0, partition.partition_max_bytes)
         budget, at_least_one = max(0, min(bytes_left, partition_max_bytes)), taken == 0

@@ -193,12 +193,24 @@ def serve(broker: Broker, call: Call, now: Now, out: Out, guard: TxnGuard | None
     if body.transactional_id is not None and guard is None:
         broker.delegates[call.api_key](broker, call, now, out)
         return
+    if call.size >= broker.limits.bulk_request_bytes and body.acks == -1 and body.topic_data:
+        _yield_to_commits(broker, call, now, out)
     task = ProduceTask(broker, call, guard)
     if broker.scheduler.run(call.session.conn, task, now, out):
         return
     if guard is not None:
         guard.pause()
     task.crowded = not broker.park(call, task, None)
+
+
+def _yield_to_commits(broker: Broker, call: Call, now: Now, out: Out) -> None:
+    """Let offset commits go ahead of a large request, if they need to (see `commit_priority`)."""
+    data = call.body.topic_data[0]
+    topic = broker.topic_of(data.name, data.topic_id, call.version >= TOPIC_IDS_SINCE)
+    if topic is not None and data.partition_data:
+        leader = broker.local_leader(topic.name, data.partition_data[0].index)
+        if leader is not None and broker.commit_priority.concerns(leader, now):
+            broker.commit_priority.admit(call, leader, now, out)
 
 
 class ProduceTask:

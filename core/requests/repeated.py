@@ -5,7 +5,8 @@ The form of a request is the bytes that stay the same from one request to the ne
 `acks` and the topic (`ProduceForm`).  A frame that matches it is not decoded, and gets a prepared response.
 
 The fast path handles no errors.  A request that would be rejected takes the general path (`produce.py`).  So does a
-request whose records cannot be checked within the current turn, and any response that is not a plain success.
+request whose records cannot be checked within the current turn, a large request that may have to wait for offset
+commits, and any response that is not a plain success.
 
 Invariant: a client and the disk get the same bytes on both paths.  Only the form is cached: topic, leader, rights and
 quotas are looked up in each step.
@@ -125,6 +126,8 @@ class ExpectedProduce:
             rules = topic.rules
             try:
                 leader = broker.leader_at(topic, index)
+                if len(frame) >= broker.limits.bulk_request_bytes and broker.commit_priority.concerns(leader, now):
+                    break
                 header = check_header(records, rules)
                 work = quick_check(records, header, rules, now.wall, scheduler.left)
                 if work == UNDECIDED:

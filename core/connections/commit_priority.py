@@ -1,0 +1,131 @@
+"""This module lets offset commits go ahead of bulk data while a cluster is saturated.
+
+The problem. A consumer that waits for its offset commit after each poll reads one poll, 500 records by default, in the
+time that the cluster needs to replicate a write. In the same time a producer writes all the requests that it has in
+flight, which can be ten times as much. So under full load the consumer falls behind without bound. Kafka avoids this by
+serving only one request of a connection at a time, always. Odradek serves them together, so that they share syncs and
+fetches, and in return makes them take turns with the commits.
+
+The rule. When a *bulk request*, which is a large Produce with acks=all for a replicated partition, was slow, a *pause*
+begins. During the pause, new bulk requests wait if the consumers of their partition are behind. Replication is then
+quick, and the consumers catch up. The pause ends as soon as they have caught up or no offsets are committed any more,
+and at the latest after `PAUSE_FACTOR` times the duration of the slow request, or after `produce.yield.max.ms`.
+
+Each node decides by itself. It sees the commits of the groups for whose partition of `__consumer_offsets` it has a
+replica, and does not know which group reads which partition.
+
+Invariant: a request waits for at most one pause, and the requests of a connection keep their order.
+"""
+
+from typing import Any, Final
+
+from odradek.core.base.machine import Out
+from odradek.core.base.work import Scheduler, Sliced
+from odradek.core.connections.session import Call
+from odradek.core.replica.leader import Leader
+from odradek.core.replica.progress import NEVER
+from odradek.core.services import NodeServices
+from odradek.core.types import MS, ConnId, Instant, Now
+
+PAUSE_FACTOR: Final = 3
+"""A producer is served for at least a quarter of the time. With the usual five requests in flight, that is still more
+than one request for each round trip of replication."""
+
+CHECK_INTERVAL_MS: Final = 10
+"""How often a pause checks whether it can end."""
+
+RECENT_MS: Final = 10_000
+"""Consumers count as active for this long after they got records or committed offsets. A consumer that is behind
+fetches seldom, because each response lasts for many polls."""
+
+
+class Gate:
+    """A gate is a task of the node's scheduler that holds back the later tasks of one connection until it is opened."""
+
+    def __init__(self, scheduler: Scheduler, conn: ConnId, leader: Leader) -> None:
+        self.leader = leader
+        """The partition whose consumers were behind when the gate was made."""
+        self.partial: Sliced[Any] | None = None
+        """Always None, because a gate computes nothing (see `work.Task`)."""
+        self._scheduler = scheduler
+        self._conn = conn
+        self._is_open = False
+        self._has_suspended = False
+
+    def advance(self, now: Now, out: Out) -> bool:
+        """Return True if the gate is open, and otherwise suspend the tasks of the connection."""
+        if not self._is_open:
+            self._has_suspended = True
+            self._scheduler.suspend(self._conn)
+        return self._is_open
+
+    def open(self) -> None:
+        """Let the tasks of the connection continue."""
+        self._is_open = True
+        if self._has_suspended:
+            self._scheduler.resume(self._conn)
+
+
+class CommitPriority:
+    """This machine measures the bulk requests of one node, and holds them back during a pause."""
+
+    def __init__(self, broker: NodeServices) -> None:
+        self._broker = broker
+        self.offsets_written_at: Instant = NEVER
+        """When a replica of `__consumer_offsets` on this node was last written or synced. The node sets this."""
+        self._gates: dict[ConnId, Gate] = {}
+        """The connections that wait for the end of the pause."""
+        self._pause_until: Instant | None = None
+        """The latest end of the pause; None while there is no pause."""
+        self._pause_ended_at: Instant = 0
+        self._served_since: Instant = 0
+        """When the node began to serve the bulk request that got the last response. A wait in a pause is left out."""
+        self._slow_request_ns = 0
+        """The duration of the request that began the pause. If no offset is committed for this long, the pause ends."""
+
+    def concerns(self, leader: Leader, now: Now) -> bool:
+        """Whether the bulk requests for this partition must be passed to `admit`: the partition is replicated and has
+        consumers, and offsets are being committed."""
+        active_at = min(leader.consumed_at, self.offsets_written_at)
+        return leader.followers is not None and now.mono - active_at < RECENT_MS * MS
+
+    def admit(self, call: Call, leader: Leader, now: Now, out: Out) -> None:
+        """Begin to measure a bulk request, whose first partition is that of `leader`. If the request must wait, this
+        puts a gate into the scheduler, so call it before the task of the request is given to the scheduler."""
+        call.response_hooks += (self._responding,)
+        conn = call.session.conn
+        if self._pause_until is not None and conn not in self._gates and _consumers_are_behind(leader):
+            gate = self._gates[conn] = Gate(self._broker.scheduler, conn, leader)
+            self._broker.scheduler.run(conn, gate, now, out)
+            out.note("a producer waits for offset commits", level="debug", conn=conn, topic=leader.name)
+
+    def _responding(self, call: Call, response: object, out: Out) -> None:
+        # A hook does not get the time. The timer does, and one timer serves any number of responses.
+        if self._pause_until is None:
+            self._served_since = max(call.received, self._pause_ended_at)
+            self._broker.timers.set(self, call.received)
+
+    def expire(self, now: Now, out: Out) -> None:
+        """Handle the timer: begin a pause if the last bulk request was slow, or check whether the pause can end."""
+        if self._pause_until is None:
+            self._slow_request_ns = now.mono - self._served_since
+            if self._slow_request_ns < self._broker.limits.bulk_slow_ms * MS:
+                return
+            longest_ns = self._broker.config.produce_yield_max_ms * MS
+            self._pause_until = now.mono + min(PAUSE_FACTOR * self._slow_request_ns, longest_ns)
+        end = min(self._pause_until, self.offsets_written_at + self._slow_request_ns)
+        has_caught_up = self._gates and not any(_consumers_are_behind(gate.leader) for gate in self._gates.values())
+        if now.mono < end and not has_caught_up:
+            self._broker.timers.set(self, min(end, now.mono + CHECK_INTERVAL_MS * MS))
+            return
+
+        self._pause_until = None
+        self._pause_ended_at = now.mono
+        for gate in self._gates.values():
+            gate.open()
+        self._gates.clear()
+
+
+def _consumers_are_behind(leader: Leader) -> bool:
+    """Whether no consumer waits for new records at the end of the partition."""
+    return not leader.listeners

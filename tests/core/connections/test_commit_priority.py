@@ -1,0 +1,130 @@
+"""Large Produce requests wait for offset commits only in a saturated cluster whose consumers are behind."""
+
+import pytest
+
+from odradek.core.types import MS
+from odradek.core.wire.membership import FindCoordinatorRequest
+from tests.support.exchanges import batch, committing, creation, fetching, produced, production
+from tests.support.lab_cluster import LabCluster
+
+LARGE = batch(bytes(20_000))
+COMMIT_INTERVAL_MS = 10
+
+
+class Shop:
+    """Three nodes with one partition, its producer, and a consumer that has fetched and committed once."""
+
+    def __init__(self, consumed=True, **settings):
+        self.cluster = cluster = LabCluster(3, **settings)
+        assert cluster.run(10_000, lambda: cluster.ready)
+        request = creation("t", 1)
+        request.topics[0].replication_factor = 3
+        cluster.request(1, request)
+        for _ in range(2):  # The first request creates the topic of the offsets.
+            self.coordinator = cluster.request(1, FindCoordinatorRequest(key="g"), 3).node_id
+            cluster.run(500)
+        self.leader = next(node for node, lab in cluster.labs.items() if lab.node.broker.local_leader("t", 0))
+        self.producer = cluster.client(self.leader)
+        self.produce_in(0)
+        if consumed:
+            cluster.request(self.leader, fetching("t", (0, 0)), 12)
+        self.commit()
+
+    def commit(self):
+        assert (
+            self.cluster.request(self.coordinator, committing("g", "t", 1), 9).topics[0].partitions[0].error_code == 0
+        )
+
+    def send(self, data=LARGE, **more):
+        self.producer.send(production("t", data, **more), 12)
+
+    def produce_in(self, duration_ms):
+        """Produce a large batch whose replication takes this long. An offset is committed meanwhile."""
+        self.send()
+        self.cluster._clock(self.cluster.mono + duration_ms * MS)
+        self.commit()
+        self.cluster.run(0)
+        assert produced(self.producer.take()).error_code == 0
+
+    def response_delay_ms(self, commits=True):
+        began = self.cluster.mono
+        for _ in range(100):
+            if self.cluster.run(COMMIT_INTERVAL_MS, self.producer.responses_waiting):
+                return (self.cluster.mono - began) // MS
+            if commits:
+                self.commit()
+        raise AssertionError("the producer gets no response")
+
+
+@pytest.mark.parametrize(("duration_ms", "pause_ms"), [(20, 0), (50, 150), (400, 500)])
+def test_a_pause_lasts_three_times_as_long_as_the_slow_request_up_to_the_setting(duration_ms, pause_ms):
+    shop = Shop()
+    shop.produce_in(duration_ms)
+
+    shop.send()
+
+    assert shop.response_delay_ms() == pause_ms
+
+
+def test_a_pause_ends_when_no_offsets_are_committed():
+    shop = Shop()
+    shop.produce_in(50)
+
+    shop.send()
+
+    assert shop.response_delay_ms(commits=False) == 50
+
+
+def test_a_pause_ends_when_the_consumer_has_caught_up():
+    shop = Shop()
+    shop.produce_in(50)
+    shop.send()
+
+    shop.cluster.client(shop.leader).send(fetching("t", (0, 2), wait_ms=500), 12)
+
+    assert shop.response_delay_ms() == 10
+
+
+@pytest.mark.parametrize(
+    ("setup", "request_fields"),
+    [
+        ({"consumed": False}, {}),
+        ({"produce_yield_max_ms": "0"}, {}),
+        ({}, {"data": batch(b"small")}),
+        ({}, {"acks": 1}),
+    ],
+    ids=["no consumer", "switched off", "small request", "acks=1"],
+)
+def test_other_requests_do_not_wait(setup, request_fields):
+    shop = Shop(**setup)
+    shop.produce_in(50)
+
+    shop.send(**request_fields)
+
+    assert shop.response_delay_ms() == 0
+
+
+def test_waiting_requests_keep_their_order_and_begin_no_further_pause():
+    shop = Shop()
+    shop.produce_in(50)
+    for data in (LARGE, batch(b"small"), LARGE):
+        shop.send(data)
+
+    assert shop.response_delay_ms() == 150
+    shop.cluster.run(0)
+    assert [produced(shop.producer.take()).base_offset for _ in range(3)] == [2, 3, 4]
+    shop.send()
+    assert shop.response_delay_ms() == 0
+
+
+def test_a_connection_that_closes_during_a_pause_leaves_nothing_behind():
+    shop = Shop()
+    shop.produce_in(50)
+    shop.send()
+
+    shop.producer.close()
+    shop.cluster.run(200)
+
+    broker = shop.cluster.labs[shop.leader].node.broker
+    assert broker.local_leader("t", 0).log.end == 2
+    assert broker.scheduler.suspended == broker.scheduler.lanes == {}

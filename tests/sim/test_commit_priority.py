@@ -1,0 +1,19 @@
+"""Producers that wait for offset commits, under faults and with all checkers."""
+
+import pytest
+
+from odradek.sim.plans.draw import draw_plan
+from odradek.sim.plans.plan import configured
+from odradek.sim.report.fleet import quickly
+from odradek.sim.run import OK
+
+pytestmark = pytest.mark.extended
+
+
+def test_all_rules_hold_if_every_produce_counts_as_large_and_slow():
+    plan = draw_plan("1", 15_000, nodes=3, workloads=("transactions",))
+
+    outcome = quickly(configured(plan, {}, {"bulk_request_bytes": 1, "bulk_slow_ms": 1}))
+
+    assert outcome.code == OK, outcome.what
+    assert outcome.notes["a producer waits for offset commits"] > 0
