@@ -3,18 +3,21 @@
 The problem. A consumer that waits for its offset commit after each poll reads one poll, 500 records by default, in the
 time that the cluster needs to replicate a write. In the same time a producer writes all the requests that it has in
 flight, which can be ten times as much. So under full load the consumer falls behind without bound. Kafka avoids this by
-serving only one request of a connection at a time, always. Odradek serves them together, so that they share syncs and
-fetches, and in return makes them take turns with the commits.
+serving only one request of a connection at a time, always. Odradek serves the requests of a producer together, so that
+they share syncs and fetches. In return, it must sometimes hold the producer back.
 
-The rule. When a *bulk request*, which is a large Produce with acks=all for a replicated partition, was slow, a *pause*
-begins. During the pause, new bulk requests wait if the consumers of their partition are behind. Replication is then
-quick, and the consumers catch up. The pause ends as soon as they have caught up or no offsets are committed any more,
-and at the latest after `PAUSE_FACTOR` times the duration of the slow request, or after `produce.yield.max.ms`.
+The rule. A *bulk request* is a Produce with acks=all of at least `Limits.bulk_request_bytes`, for a partition that is
+replicated and has consumers. A request with several partitions is judged by its first one. When any bulk request has
+taken `Limits.bulk_slow_ms`, a *pause* of the node's producers begins. During the pause, a new bulk request waits while
+the consumers of its partition are *behind*, which means that none of them waits for new records. Replication is then
+quick, and the consumers catch up. The pause ends when the last waiting request goes on, or when no offsets are
+committed any more. It lasts at most `PAUSE_FACTOR` times as long as the slow request, and at most
+`produce.yield.max.ms`.
 
 Each node decides by itself. It sees the commits of the groups for whose partition of `__consumer_offsets` it has a
 replica, and does not know which group reads which partition.
 
-Invariant: a request waits for at most one pause, and the requests of a connection keep their order.
+Invariant: a request waits for at most one pause, and later requests of its connection wait behind it.
 """
 
 from typing import Any, Final
@@ -78,8 +81,9 @@ class CommitPriority:
         self._pause_until: Instant | None = None
         """The latest end of the pause; None while there is no pause."""
         self._pause_ended_at: Instant = 0
+        """When the last pause has ended."""
         self._served_since: Instant = 0
-        """When the node began to serve the bulk request that got the last response. A wait in a pause is left out."""
+        """When the node began to serve the bulk request that is measured next. A wait in a pause is left out."""
         self._slow_request_ns = 0
         """The duration of the request that began the pause. If no offset is committed for this long, the pause ends."""
 
@@ -100,13 +104,14 @@ class CommitPriority:
             out.note("a producer waits for offset commits", level="debug", conn=conn, topic=leader.name)
 
     def _responding(self, call: Call, response: object, out: Out) -> None:
-        # A hook does not get the time. The timer does, and one timer serves any number of responses.
-        if self._pause_until is None:
+        """Have the duration of a bulk request measured, unless the timer is set for a pause or an earlier response.
+        This hook does not get the time, so it sets a timer that is already due."""
+        if self not in self._broker.timers:
             self._served_since = max(call.received, self._pause_ended_at)
             self._broker.timers.set(self, call.received)
 
     def expire(self, now: Now, out: Out) -> None:
-        """Handle the timer: begin a pause if the last bulk request was slow, or check whether the pause can end."""
+        """Handle the timer: begin a pause if the measured bulk request was slow, or check whether the pause can end."""
         if self._pause_until is None:
             self._slow_request_ns = now.mono - self._served_since
             if self._slow_request_ns < self._broker.limits.bulk_slow_ms * MS:
@@ -114,18 +119,18 @@ class CommitPriority:
             longest_ns = self._broker.config.produce_yield_max_ms * MS
             self._pause_until = now.mono + min(PAUSE_FACTOR * self._slow_request_ns, longest_ns)
         end = min(self._pause_until, self.offsets_written_at + self._slow_request_ns)
-        has_caught_up = self._gates and not any(_consumers_are_behind(gate.leader) for gate in self._gates.values())
-        if now.mono < end and not has_caught_up:
+        is_over = now.mono >= end
+        released = [conn for conn, gate in self._gates.items() if is_over or not _consumers_are_behind(gate.leader)]
+        for conn in released:
+            self._gates.pop(conn).open()
+        if is_over or (released and not self._gates):
+            self._pause_until = None
+            self._pause_ended_at = now.mono
+        else:
             self._broker.timers.set(self, min(end, now.mono + CHECK_INTERVAL_MS * MS))
-            return
-
-        self._pause_until = None
-        self._pause_ended_at = now.mono
-        for gate in self._gates.values():
-            gate.open()
-        self._gates.clear()
 
 
 def _consumers_are_behind(leader: Leader) -> bool:
-    """Whether no consumer waits for new records at the end of the partition."""
+    """Whether no consumer waits for new records at the end of the partition. `Leader.listeners` has the waiting
+    fetches of consumers, and not those of followers."""
     return not leader.listeners

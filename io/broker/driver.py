@@ -45,12 +45,12 @@ GATHERED_MAX = 64
 """Once this many frames have been read, they are delivered to the node before another connection is read."""
 
 LARGE_APPEND_BYTES = 8 << 10
-"""After an append of at least this size, the node delays its next commit while more requests can be read
+"""After an append of at least this size, the node delays its next sync while more requests can be read
 (`Limits.large_append_bytes`). That needs a driver that wakes the node promptly, and the `Hub` does: it checks timers as
 soon as it has nothing to read.
 
 The size is half of the Java client's `batch.size`.  A producer that fills its batches has further requests in flight,
-and a commit costs about as much processor time as one of them."""
+and a sync costs about as much processor time as one of them."""
 
 SPACE_MEASURED_MS = 1_000
 """Maximum age of the node's information about free disk space when a request arrives."""
@@ -97,6 +97,7 @@ class Hub:
         """The requests whose durations are being measured. `after_frames` is called only if there are any after the
         step."""
         self.request_time: RequestTime | None = None
+        """Measures the time that each connection takes, while a quota `request_percentage` needs that."""
         self.on_note: dict[str, Callable[[dict[str, Any]], None]] = {}
         """Maps the text of a note (a log message of the node) to a function that is called with the note's fields
         whenever the node logs it."""
@@ -162,7 +163,8 @@ class Hub:
             self.bell.close()
 
     def stop(self) -> None:
-        """Begin to stop the node; `run` returns when it has stopped, or after `limits.stop_ms_max`."""
+        """Begin to stop the node; `run` returns when it has stopped, or after `limits.stop_ms_max`. This runs a round,
+        so call it from a trio task, and not from another thread."""
         if self.stop_by is None and self.why is None:
             self.stop_by = time.monotonic_ns() + self.limits.stop_ms_max * MS
             self.net.listeners.no_more_clients()

@@ -1,6 +1,6 @@
 """This module runs the trio tasks of a node, such as its HTTP server, as a guest of the hub (`driver.py`).
 
-A wake-up through trio costs as much as a small request, and a replicated record causes about ten wake-ups. So the hub
+A wake-up through trio costs as much as a small request, and every request and every sync causes one. So the hub
 sleeps in its own poller, and trio runs in its *guest mode*: a thread of trio waits for the sockets and timers of the
 tasks, and wakes the hub when one of them can continue.
 
@@ -30,7 +30,7 @@ class Guest:
         """Is held during each call of `wake_hub`, so that none is in progress when `close` returns."""
         self._scope = trio.CancelScope()
         self._outcome: Outcome[None] | None = None
-        """The result or the exception of `main`; None while it runs."""
+        """How the run has ended; None while it runs. If `main` returns, the hub goes on without tasks."""
         trio.lowlevel.start_guest_run(self._run, main, run_sync_soon_threadsafe=self._queue, done_callback=self._ended)
 
     def run_tasks(self) -> None:
@@ -47,7 +47,8 @@ class Guest:
             while self._outcome is None:
                 self.run_tasks()
         finally:
-            self._waking.acquire()
+            with self._waking:
+                pass  # The thread of trio has left `wake_hub`, so the hub may close its descriptors.
 
     async def _run(self, main: Callable[[], Awaitable[object]]) -> None:
         with self._scope:
