@@ -23,7 +23,6 @@ from odradek.core.effects import Clean, Effect, Halt, Note, StopCleaning, Taken
 from odradek.core.events import AllDone, Event, Offered, Received, SpaceMeasured, Started, Stopping, Woke
 from odradek.core.limits import Limits
 from odradek.core.types import MS, ConnId, Instant, Now, made
-from odradek.io.base import heap
 from odradek.io.base.clock import now as look
 from odradek.io.base.system import system
 from odradek.io.broker.disk import Disk
@@ -379,8 +378,6 @@ class Hub:
                 self.ready = True
                 if self.stop_by is None:
                     self.net.listeners.serve()
-                if note.fields.get("clean") is False:
-                    heap.trim()  # Recovery held the whole journal in memory.
                 self.on_ready()
         except OSError as error:
             self._halt(Halt(f"cannot listen: {error.strerror}"))
