@@ -1,7 +1,8 @@
 """What every test shares: how Hypothesis draws, and what the report says of a leg that was left out.
 
-Three plugins in `support/` do the rest.  `selection.py` decides which tests a command runs, `scheduling.py` spreads
-them over the cores, and `node_errors.py` fails a test in which a real node logs an ERROR line that it did not declare.
+Four plugins in `support/` do the rest.  `selection.py` decides which tests a command runs, `scheduling.py` spreads
+them over the cores, `forked_nodes.py` shortens the start of real nodes, and `node_errors.py` fails a test in which a
+real node logs an ERROR line that it did not declare.
 
 In CI (CI=true) Hypothesis draws the same examples in every run, so that a commit is judged for itself; elsewhere it
 draws new ones.
@@ -71,6 +72,7 @@ def pytest_addoption(pluginmanager: pytest.PytestPluginManager) -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     config.pluginmanager.import_plugin("tests.support.node_errors")
+    config.pluginmanager.import_plugin("tests.support.forked_nodes")
     if config.getoption("--quick"):
         settings.register_profile("quick", settings(), max_examples=10)
         settings.load_profile("quick")
@@ -129,7 +131,6 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 def pytest_collection_finish() -> None:
     """What was collected is there to stay: the collector need not look through it for every few objects of a test."""
-    gc.collect()
     gc.freeze()
     gc.set_threshold(20_000, 2, 2)  # Dead nodes are cycles: a full collection must come within a file.
 

@@ -1,0 +1,65 @@
+"""This program imports the code of a node once, and then forks a node for each request of `forked_nodes.py`.
+
+Its standard input is a socket.  A request has the working directory and the arguments of `odradek` as JSON, and the
+node's three standard streams.  The response is the node's process id.  The program ends when the socket is closed.
+"""
+
+import gc
+import json
+import os
+import socket
+import sys
+import time
+from importlib import import_module
+
+PRELOADED = ("odradek.io.main", "odradek.io.cli.serve", "odradek.core.node")
+"""Every node imports these modules.  A forked node still imports the others when it needs them."""
+REQUEST_BYTES_MAX = 1 << 16
+
+
+def fork_orphan() -> int:
+    """Like `os.fork`, but the new process is a grandchild, and its parent has ended when the call returns."""
+    reading, writing = os.pipe()
+    if parent := os.fork():
+        os.close(writing)
+        os.waitpid(parent, 0)
+        with open(reading) as pipe:
+            return int(pipe.read())
+    parent = os.getpid()
+    if orphan := os.fork():
+        os.write(writing, b"%d" % orphan)
+        os._exit(0)
+    os.setsid()
+    os.close(reading)
+    os.close(writing)
+    while os.getppid() == parent:
+        time.sleep(0.001)
+    return 0
+
+
+def serve_requests() -> list[str]:
+    """Fork nodes.  This returns only in a new node, with its arguments."""
+    with socket.socket(fileno=os.dup(0)) as connection:
+        connection.send(b"ready")
+        while True:
+            request, streams, _, _ = socket.recv_fds(connection, REQUEST_BYTES_MAX, 3)
+            if not request:
+                sys.exit()
+            pid = fork_orphan()
+            for number, stream in enumerate(streams):
+                if not pid:
+                    os.dup2(stream, number)
+                os.close(stream)
+            if not pid:
+                directory, *arguments = json.loads(request)
+                os.chdir(directory)
+                return arguments
+            connection.send(b"%d" % pid)
+
+
+if __name__ == "__main__":
+    gc.disable()  # As in `odradek serve`, until the node is ready.
+    for name in PRELOADED:
+        import_module(name)
+    sys.argv[1:] = serve_requests()
+    sys.exit(import_module("odradek.io.main").main())
