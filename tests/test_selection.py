@@ -74,6 +74,18 @@ def test_plain_pytest_runs_the_standard_tests_in_workers_and_names_the_command_f
     assert run.last_line.endswith(": pytest --extended")
 
 
+def test_one_background_worker_becomes_a_foreground_worker_when_nothing_is_left_to_compute(tmp_path, monkeypatch):
+    for number in range(2 * scheduling.FOREGROUND_WORKERS_MAX):
+        monkeypatch.setitem(FILES, f"jvm/test_{number}.py", "def test_waiting(): pass")
+    for computing in ("sim/test_whole.py", "core/test_node.py"):
+        monkeypatch.setitem(FILES, computing, "")
+
+    run = Run(tmp_path, "--extended")
+
+    assert run.workers & {"gw0", "gw1"} == {"gw1"}
+    assert run.in_background == set()
+
+
 def test_the_two_sets_are_disjoint_and_together_are_everything(tmp_path):
     standard = Run(tmp_path / "standard", "-n0").tests
     extended = Run(tmp_path / "extended", "-n0", "--extended").tests

@@ -7,6 +7,9 @@ that only computes does neither.  So there are two kinds of workers:
 * `BACKGROUND_WORKERS` more run at a low priority, and take only files that compute.  They use the time in which the
   foreground workers wait.
 
+When no such file is left, that time would be lost.  So one background worker then returns to the usual priority, and
+goes on as a foreground worker.  It does so only where the system lets a process raise its priority, as it lets root.
+
 The tests of a file run in one worker and in order, so they can share a server.  A run stays in one process if it names
 a file, or has `-x`, `-s`, `--pdb` or `-n 0`.  With `-n N` there are N foreground workers and no others.
 """
@@ -65,11 +68,22 @@ class Scheduler(LoadFileScheduling):
 
     def _assign_work_unit(self, node: WorkerController) -> None:
         file = next_file(list(self.workqueue), background=node.workerinput.get("background", False))
+        if file is None and node.workerinput.get("may_become_foreground"):
+            file = next_file(list(self.workqueue), background=False)
         if file is None:
             node.shutdown()  # The worker first finishes the tests that it has.
             return
         self.workqueue.move_to_end(file, last=False)
         super()._assign_work_unit(node)
+
+
+def may_raise_priority() -> bool:
+    try:
+        os.nice(-1)
+    except PermissionError:
+        return False
+    os.nice(1)
+    return True
 
 
 def wants_one_process(config: pytest.Config) -> bool:
@@ -107,6 +121,7 @@ def pytest_configure_node(node: WorkerController) -> None:
     if node.config.stash.get(_background_to_start, 0):
         node.config.stash[_background_to_start] -= 1
         node.workerinput["background"] = True
+        node.workerinput["may_become_foreground"] = not node.config.stash[_background_to_start] and may_raise_priority()
 
 
 @pytest.hookimpl(wrapper=True)
@@ -133,4 +148,14 @@ def pytest_collection_finish(session: pytest.Session) -> None:
     if getattr(session.config, "workerinput", {}).get("background"):
         os.nice(BACKGROUND_NICENESS)
         for item in session.items:
-            item.add_marker(pytest.mark.timeout(BACKGROUND_TIMEOUT_S), append=False)
+            if only_computes(item.nodeid):
+                item.add_marker(pytest.mark.timeout(BACKGROUND_TIMEOUT_S), append=False)
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    """A background worker becomes a foreground worker with its first test that depends on real time."""
+    worker = getattr(item.config, "workerinput", {})
+    if worker.get("background") and not only_computes(item.nodeid):
+        os.nice(-BACKGROUND_NICENESS)
+        worker["background"] = False
