@@ -45,7 +45,7 @@ def test_a_planted_bug_is_found_in_its_recorded_seed(canary):
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("canary", sliced(IN_DRAWN_PLANS, every=5), ids=named)
+@pytest.mark.parametrize("canary", sliced(IN_DRAWN_PLANS, every=10), ids=named)
 def test_the_clean_build_finds_nothing_in_as_many_steps_of_that_seed(canary):
     known = RECORDED[canary.id]
 

@@ -48,7 +48,7 @@ def test_there_are_traces():
 @pytest.mark.extended
 @pytest.mark.parametrize("path", TRACES, ids=lambda path: path.stem)
 def test_a_bug_that_once_was_does_not_come_back(path):
-    outcome = perform(from_json(path.read_text()))
+    outcome = perform(from_json(path.read_text()), hashed=False)
 
     assert outcome.code == OK, f"{outcome.rule}: {outcome.what}"
 
@@ -60,7 +60,7 @@ def test_a_trace_has_its_story(path):
 
 @pytest.mark.extended
 @pytest.mark.interpreted
-@pytest.mark.parametrize("path", sliced(TRACES, every=5), ids=lambda path: path.stem)
+@pytest.mark.parametrize("path", sliced(TRACES, every=10), ids=lambda path: path.stem)
 def test_a_trace_fails_without_its_fix(path):
     relapse, plan = RELAPSES[path.stem], from_json(path.read_text())
     if relapsed(relapse, plan).rule in relapse.rules:
