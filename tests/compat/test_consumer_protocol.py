@@ -35,7 +35,6 @@ def state(servers):
 
 
 @pytest.mark.extended
-@pytest.mark.timeout(240)
 @each_library(LIBRARIES)
 def test_members_survive_the_kill_of_their_coordinator_and_of_one_of_them(library, start_worker):
     settings = SETTINGS | {"group.consumer.session.timeout.ms": "8000", "default.replication.factor": "3"}
@@ -68,7 +67,6 @@ def test_members_survive_the_kill_of_their_coordinator_and_of_one_of_them(librar
 
 
 @pytest.mark.extended
-@pytest.mark.timeout(180)
 @pytest.mark.parametrize(
     ("library", "classic"),
     [

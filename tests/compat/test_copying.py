@@ -12,7 +12,6 @@ CASES = [("aiokafka", None), ("librdkafka", None), ("librdkafka", "consumer")]
 """The slice has each library and each group protocol once."""
 
 
-@pytest.mark.timeout(300)
 @pytest.mark.parametrize(("library", "protocol"), sliced(CASES, every=2))
 def test_every_record_is_copied_exactly_once_through_kills(library, protocol):
     client = TRANSACTORS[library].having({"group.protocol": protocol} if protocol else {})

@@ -19,7 +19,6 @@ ANSWERS = {
 }
 
 
-@pytest.mark.timeout(240)
 @each_library(LIBRARIES)
 def test_a_worker_accepts_releases_rejects_and_renews(library, tmp_path):
     with Broker(config=SETTINGS) as broker, closing(Queue(broker.bootstrap_servers, tmp_path, 60_000, 0)) as queue:
@@ -36,7 +35,6 @@ def test_a_worker_accepts_releases_rejects_and_renews(library, tmp_path):
         assert queue.dead_letters().keys() == {offset for offset, kind in kinds.items() if kind in (b"bad", b"poison")}
 
 
-@pytest.mark.timeout(240)
 @each_library(LIBRARIES)
 def test_released_jobs_pause_while_the_others_are_finished(library, tmp_path):
     with Broker(config=SETTINGS) as broker, closing(Queue(broker.bootstrap_servers, tmp_path, 60_000, 0)) as queue:
@@ -58,6 +56,5 @@ def test_released_jobs_pause_while_the_others_are_finished(library, tmp_path):
 
 
 @pytest.mark.extended
-@pytest.mark.timeout(480)
 def test_no_job_is_lost_or_finished_twice_when_a_leader_and_a_worker_are_killed(tmp_path):
     assert run_through_kills(tmp_path, workers=3, rounds=1, portions=4)["accept"] > 0

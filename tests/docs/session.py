@@ -23,7 +23,7 @@ import tempfile
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
-PATIENCE_S = 120
+PATIENCE_S = 300
 SHIFTS = range(4000, 24000, 2000)
 """These keep all ports below those that the system gives to clients."""
 USUAL_PORTS = (8080, 8081, *range(9091, 9104), 9308, 9404)

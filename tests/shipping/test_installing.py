@@ -13,6 +13,8 @@ from tests.support.releases import unpack
 
 PACKAGES = ("core", "io", "sim", "specs")
 SHIPPED = (".py", ".pyi", ".pxd", ".typed", ".tla", ".cfg", ".html", ".css", ".js", ".svg")
+QUICK_CC = """sh -c 'exec cc "$@" -Og' cc"""
+"""A compiler that hardly optimises.  The image, and the installation that all other tests use, have the usual build."""
 
 
 def test_the_sdist_builds_from_a_git_url_and_its_compiled_wheel_installs_without_a_compiler(source, tmp_path):
@@ -24,7 +26,8 @@ def test_the_sdist_builds_from_a_git_url_and_its_compiled_wheel_installs_without
     for command in (["init"], ["add", "."], ["commit", "--no-gpg-sign", "--message=Copy"]):
         output_of("git", "-c", "user.name=tests", "-c", "user.email=", *command, cwd=repository)
     pip = (sys.executable, "-m", "pip")
-    output_of(*pip, "wheel", "--no-deps", "--no-build-isolation", f"git+{repository.as_uri()}", cwd=tmp_path)
+    building = ("wheel", "--no-deps", "--no-build-isolation", f"git+{repository.as_uri()}")
+    output_of(*pip, *building, cwd=tmp_path, env=os.environ | {"CC": QUICK_CC})
     (wheel,) = tmp_path.glob("*.whl")
     shipped = [path for name in PACKAGES for path in (source / name).rglob("*") if path.suffix in SHIPPED]
     with ZipFile(wheel) as archive:

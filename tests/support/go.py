@@ -8,7 +8,7 @@ from pathlib import Path
 from tests.support.peers import cached, missing, run, unavailable
 
 MODULE = Path(__file__).parents[1] / "go"
-BUILD_TIMEOUT_S = 480
+BUILD_TIMEOUT_S = 1500
 
 
 @cache

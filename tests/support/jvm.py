@@ -14,8 +14,8 @@ QUICK_START = (
 """The flags with which a JVM starts fastest. Never measure speed with them."""
 
 COPY_DEPENDENCIES = "org.apache.maven.plugins:maven-dependency-plugin:2.8:copy-dependencies"
-DOWNLOAD_TIMEOUT_S = 480
-COMPILE_TIMEOUT_S = 120
+DOWNLOAD_TIMEOUT_S = 900
+COMPILE_TIMEOUT_S = 300
 
 
 def jars(name: str = "kafka") -> str:

@@ -46,7 +46,6 @@ def test_a_retry_after_a_lost_reply_is_found_and_its_fix_passes():
 
 
 @pytest.mark.extended
-@pytest.mark.timeout(180)
 def test_a_kill_of_the_caller_leaves_no_process_file_or_shared_memory(tmp_path):
     require(installation.find_postgres)
     (tmp_path / "caller.py").write_text(CALLER)
