@@ -31,7 +31,7 @@ STARTING_AFRESH = (
     *("tests/io/test_testing.py", "tests/io/broker/test_serve.py", "tests/bench/", "tests/soak/", "tests/shipping/"),
     *("tests/security/test_sockets.py", "tests/security/test_sasl.py", "tests/security/test_tls.py"),
 )
-"""These tests are about how a node starts, or they measure its process."""
+"""These tests are about how a node starts, measure its process, or move to a network namespace of their own."""
 
 PR_SET_CHILD_SUBREAPER = 36
 FORK_TIMEOUT_S = 120
