@@ -20,17 +20,9 @@ MODULES: Final = (
     *("core.records.batch", "core.records.validate", "core.requests.produce_run"),
     *("core.log.log", "core.log.segment", "core.log.store", "core.log.window"),
     *("io.broker.disk", "io.broker.inbox", "io.broker.net", "io.broker.outbox"),
-    *("core.requests.produce", "core.log.producers", "core.log.epochs", "core.kernel.broker"),
-    *("core.requests.fetch", "core.requests.fetch_views", "core.requests.wide_fetch", "core.requests.replication"),
-    *("core.connections.fetch_sessions", "core.log.checked", "core.log.reader", "core.replica.view"),
-    *("core.replica.followers", "core.replica.progress", "core.replica.replicas", "core.replica.following"),
-    *("core.replica.fetcher", "core.replica.follower", "core.replica.subscription", "core.log.following"),
-    *("core.cluster.links", "core.log.commit", "io.broker.driver", "io.broker.files", "io.broker.syncing"),
     *("core.cluster.controllers", "core.requests.forward", "core.requests.pieces"),
 )
-"""The modules that are compiled: those through which a record passes when it is produced, synced, replicated and
-fetched, and those with subclasses of their classes.
-
+"""The modules that are compiled: those that serve a small produce request, and those with subclasses of their classes.
 A class and its base must both be compiled, or neither: mypyc refuses an interpreted subclass, and corrupts memory in a
 subclass of an interpreted exception."""
 

@@ -161,11 +161,11 @@ class Files:
             fd = self.open_directory(above)
             try:
                 os.mkdir(last, 0o755, dir_fd=fd)
-                self.changed_entry(above)
             except FileExistsError:
-                pass
+                continue
             finally:
                 os.close(fd)
+            self.changed_entry(above)
 
     def open_directory(self, path: str) -> int:
         """A descriptor of a directory below the root, opened without following links.  The caller closes it."""

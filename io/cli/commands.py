@@ -62,7 +62,7 @@ COMMANDS_BY_TASK = {
         "profile": ("odradek.io.cli.profile", "save clusters under names, and choose one"),
         "completion": ("odradek.io.cli.completion", "print the script with which bash, zsh or fish completes commands"),
         "shims": ("odradek.io.cli.shims.install", "write kafka-topics.sh and Kafka's other tools, without Java"),
-        "compile": ("odradek.io.cli.compile", "compile the request path, for a faster broker"),
+        "compile": ("odradek.io.cli.compile", "compile the path of small requests, for a faster broker"),
         "version": ("odradek.io.cli.version", "show the release of this command, or of each node of a cluster"),
     },
 }

@@ -34,7 +34,7 @@ def main(argv: list[str]) -> int:
 
 
 def _compile(argv: list[str]) -> int:
-    parser = Parser("odradek compile", "Compile the request path.  It needs a C compiler.", EXAMPLES)
+    parser = Parser("odradek compile", "Compile the path of small requests.  It needs a C compiler.", EXAMPLES)
     parser.add_argument("directory", metavar="DIR", help="where the compiled modules are written")
     home = Path(parser.parse_args(argv).directory).absolute()
     if find_spec("mypyc") is None or find_spec("setuptools") is None:
@@ -43,7 +43,7 @@ def _compile(argv: list[str]) -> int:
     try:
         home.mkdir(parents=True, exist_ok=True)
         with tempfile.TemporaryDirectory(prefix="build-", dir=home) as work:
-            print(f"compiling {len(MODULES)} modules; this takes a few minutes", file=sys.stderr)
+            print(f"compiling {len(MODULES)} modules; this takes a minute or two", file=sys.stderr)
             _build(Path(work))
             _publish(Path(work), home)
     except OSError as error:
