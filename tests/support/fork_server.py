@@ -58,8 +58,10 @@ def serve_requests() -> list[str]:
 
 
 if __name__ == "__main__":
-    gc.disable()  # As in `odradek serve`, until the node is ready.
+    gc.disable()  # The objects of an import stay.
     for name in PRELOADED:
         import_module(name)
+    gc.freeze()  # A collection in a node would copy the pages of these objects.
+    gc.enable()
     sys.argv[1:] = serve_requests()
     sys.exit(import_module("odradek.io.main").main())
