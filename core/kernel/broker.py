@@ -198,8 +198,7 @@ class Broker:
         """The number of accepted connections that have been closed, by listener."""
         self.backlog = Backlog(limits.queued_request_bytes)
         self.links = Links(limits, Random(config.node_id), f"node-{config.node_id}")
-        """Connections to other nodes.  Their randomness only keeps nodes from acting at the same time, so the node's id
-        is enough as a seed."""
+        """Connections to other nodes.  Their randomness only spreads actions in time, so the node's id seeds it."""
         self.timers = Timers()
         """The deadlines of parked calls, and of all objects with a method `expire`."""
         self.observations = Observations(self.timers)

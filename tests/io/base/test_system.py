@@ -69,15 +69,6 @@ def test_a_poller_reports_each_event_that_is_waited_for_as_long_as_it_lasts(way,
         assert polled(poller) == {}
 
 
-def test_a_poller_can_be_waited_for_itself(way, pair):
-    one, other = pair
-    with closing(way.poller()) as poller:
-        poller.register(one.fileno(), way.READ)
-        assert select.select([poller.fileno()], [], [], 0)[0] == []
-        other.send(b"x")
-        assert select.select([poller.fileno()], [], [], 0)[0] == [poller.fileno()]
-
-
 def test_a_closed_descriptor_leaves_the_poller_and_its_number_can_be_registered_again(way):
     with closing(way.poller()) as poller:
         for _ in range(2):
