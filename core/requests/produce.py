@@ -193,7 +193,7 @@ def serve(broker: Broker, call: Call, now: Now, out: Out, guard: TxnGuard | None
     if body.transactional_id is not None and guard is None:
         broker.delegates[call.api_key](broker, call, now, out)
         return
-    if call.size >= broker.limits.bulk_request_bytes and body.acks == -1 and body.topic_data:
+    if call.size >= broker.limits.bulk_request_bytes and body.acks == -1 and not broker.config.alone:
         _yield_to_commits(broker, call, now, out)
     task = ProduceTask(broker, call, guard)
     if broker.scheduler.run(call.session.conn, task, now, out):
@@ -205,6 +205,8 @@ def serve(broker: Broker, call: Call, now: Now, out: Out, guard: TxnGuard | None
 
 def _yield_to_commits(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Let offset commits go ahead of a large request, if they need to (see `commit_priority`)."""
+    if not call.body.topic_data:
+        return
     data = call.body.topic_data[0]
     topic = broker.topic_of(data.name, data.topic_id, call.version >= TOPIC_IDS_SINCE)
     if topic is not None and data.partition_data:

@@ -51,6 +51,9 @@ soon as it has nothing to read.
 The size is half of the Java client's `batch.size`.  A producer that fills its batches has further requests in flight,
 and a sync costs about as much processor time as one of them."""
 
+READ_ON_MS_MAX = 5
+"""A round that has lasted this long does not look for further large requests (`Hub._read_on`)."""
+
 SPACE_MEASURED_MS = 1_000
 """Maximum age of the node's information about free disk space when a request arrives."""
 
@@ -121,6 +124,8 @@ class Hub:
         """The frames of each connection that were read in this round of the event loop, and are not yet delivered to
         the node."""
         self.gathered_count = 0
+        self.has_read_large_frame = False
+        """Whether a frame of at least `LARGE_APPEND_BYTES` was read since the last poll."""
         self.taken: list[int] = []
         """The node's reply to the last `Offered` event, which offers it the frames of several connections at once: for
         each of these connections, how many frames the node accepted."""
@@ -199,6 +204,17 @@ class Hub:
             self._feed(event)
         if mono >= self.measure_from:
             self._measure_disk_space(mono)
+        self._serve_descriptors(ready, mono)
+        if self.has_read_large_frame:
+            self._read_on(mono)
+        self._settle(mono)
+        if self.request_time is not None and (spent := self.request_time.round_ended(mono)):
+            for event in spent:
+                self._feed(event)
+            self._settle(mono)
+
+    def _serve_descriptors(self, ready: list[tuple[int, int]], mono: Instant) -> None:
+        """Read the sockets that are ready and deliver their frames, accept clients, and collect what threads did."""
         by_fd = self.net.by_fd
         for fd, mask in ready:
             conn = by_fd.get(fd)
@@ -223,11 +239,25 @@ class Hub:
                 self.net.ready(fd, mono)
         if self.gathered:
             self._deliver()
-        self._settle(mono)
-        if self.request_time is not None and (spent := self.request_time.round_ended(mono)):
-            for event in spent:
-                self._feed(event)
-            self._settle(mono)
+
+    def _read_on(self, mono: Instant) -> None:
+        """Read further large requests that have arrived, before the appends of the earlier ones are written.
+
+        Followers fetch each write at once, and their fetches cost more than the write. So the requests that a producer
+        has in flight should share one write. This never waits for a request.
+        """
+        net = self.net
+        until = mono + READ_ON_MS_MAX * MS
+        while self.has_read_large_frame:
+            self.has_read_large_frame = False
+            if not self.disk.dirty or self.why is not None or time.monotonic_ns() >= until:
+                return
+            if net.touched:
+                net.flush(mono)
+            if net.events or net.resumed:
+                return  # No frame may overtake the `Opened` of its connection, or the frames in its backlog.
+            if ready := net.poller.poll(0):
+                self._serve_descriptors(ready, mono)
 
     def _measure_disk_space(self, mono: Instant) -> None:
         """Report the free disk space to the node.  If it cannot be determined, a write will fail with the reason."""
@@ -243,6 +273,8 @@ class Hub:
             if frames:
                 self.gathered[conn.id] = frames
                 self.gathered_count += len(frames)
+                if len(frames[-1]) >= LARGE_APPEND_BYTES:
+                    self.has_read_large_frame = True
             if conn.inbox.gone:
                 self._deliver()
                 self.net.drop(conn, conn.inbox.gone)

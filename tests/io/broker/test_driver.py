@@ -292,3 +292,56 @@ def test_the_failure_of_a_task_ends_the_run_with_its_exception(tmp_path):
 
     with pytest.raises(LookupError):
         hub.run(failing)
+
+
+LARGE_APPEND = b"append  " + bytes(driver.LARGE_APPEND_BYTES)
+
+
+class Interrupted(ToyNode):
+    """While this node handles a frame, it calls the next function of `meanwhile`."""
+
+    def __init__(self):
+        super().__init__()
+        self.meanwhile = []
+
+    def command(self, conn, frame, now):
+        if self.meanwhile:
+            self.meanwhile.pop(0)()
+        return super().command(conn, frame, now)
+
+
+@pytest.mark.parametrize(
+    ("frame", "limit_ms", "share_a_write"),
+    [(LARGE_APPEND, 60_000, True), (LARGE_APPEND, 0, False), (b"append  x", 60_000, False)],
+    ids=["large", "out of time", "small"],
+)
+def test_a_request_that_arrives_during_a_large_one_shares_its_write(serve, monkeypatch, frame, limit_ms, share_a_write):
+    monkeypatch.setattr(driver, "READ_ON_MS_MAX", limit_ms)
+    hub = serve(Interrupted())
+    client = hub.client()
+    hub.node.meanwhile = [lambda: client.send(frame)]
+
+    client.send(frame)
+
+    assert [client.answer(), client.answer()] == [b"done", b"done"]
+    events = [kind for kind in kinds(hub) if kind in (ev.Received, ev.Done)]
+    assert events[1] is (ev.Received if share_a_write else ev.Done)
+
+
+def test_a_connection_that_is_accepted_among_large_requests_is_opened_before_it_is_read(serve, monkeypatch):
+    monkeypatch.setattr(driver, "READ_ON_MS_MAX", 60_000)
+    hub = serve(Interrupted())
+    producer = hub.client()
+    newcomers = []
+
+    def connect_and_send():
+        newcomers.append(hub.client())
+        newcomers[0].send(b"echo    new")
+        producer.send(LARGE_APPEND)
+
+    hub.node.meanwhile = [connect_and_send]
+    producer.send(LARGE_APPEND)
+
+    assert producer.answer() == b"done"
+    assert newcomers[0].answer() == b"echo    new"
+    assert [type(event) for event in hub.node.seen if getattr(event, "conn", None) == 2] == [ev.Opened, ev.Received]
