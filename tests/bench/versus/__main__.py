@@ -26,7 +26,7 @@ WITH_JAVA = {
     "production": production.measure,
 }
 DEFAULTS = {"sides": "replicated,sync,kafka,kafka-flush", "seconds": 1.5, "warm_s": 8}
-PRODUCTION_DEFAULTS = {"sides": [name for name in SIDES if name != "kafka-flush"], "seconds": 4, "warm_s": 360}
+PRODUCTION_DEFAULTS = {"sides": [name for name in SIDES if name != "kafka-flush"], "seconds": 4, "warm_s": 480}
 
 
 def chosen_options() -> argparse.Namespace:
@@ -43,7 +43,7 @@ def chosen_options() -> argparse.Namespace:
     parser.add_argument(
         "--warm-s",
         type=float,
-        help="for which Kafka gets each load before its trials (8); production: the limit for all warming (360)",
+        help="for which Kafka gets each load before its trials (8); production: at most so long (480)",
     )
     parser.add_argument("--counts", action="store_true", help="production counts requests, steps and system calls")
     parser.add_argument("--earlier", default=builds.RELEASE, help=f"the commit for idle ({builds.RELEASE})")

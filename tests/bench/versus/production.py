@@ -17,7 +17,7 @@ from argparse import Namespace
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
-from statistics import mean, median
+from statistics import median
 from typing import NamedTuple
 
 from odradek.core.security.acl import Acl, Operation, PatternType, Permission, ResourceType
@@ -196,24 +196,18 @@ def start_cluster(stack: ExitStack, side: str, options: Namespace, steps_directo
     return cluster
 
 
-def warm(java: JavaClient, clusters: Mapping[str, Running], side: str, options: Namespace) -> str:
-    """Run all loads on a side, until its JVMs and the client's are warm or `--warm-s` has passed. Returns a report."""
-    with ExitStack() as stack:
-        loads = [stack.enter_context(connected(java, clusters, side, ROWS[row])) for row in options.rows]
-        began = time.monotonic()
-        left_s = options.warm_s
-        while left_s > 0:
-            seconds = min(WARM_TRIAL_S, max(FIRST_TRIAL_S, left_s / len(loads)))
-            trials = [traffic.trial(seconds) for traffic in loads]
-            nodes = mean(trial.jit_percent for trial in trials)
-            client = mean(trial.client_jit_percent for trial in trials)
-            took_s = time.monotonic() - began
-            report = f"warmed on {side} for {took_s:.0f} s: JIT {nodes:.1f} %, client's JIT {client:.1f} %"
-            progress(report)
-            if max(nodes, client) < WARM_PERCENT:
-                break
-            left_s = options.warm_s - took_s
-    return report
+def warm(traffic: Traffic, limit_s: float) -> None:
+    """Run a load until the JVMs of its side and of the client are warm, or `limit_s` has passed.
+
+    The trials must use the same topic and clients. When those are replaced, the JVMs compile again for minutes.
+    """
+    began = time.monotonic()
+    while (left_s := began + limit_s - time.monotonic()) > 0:
+        trial = traffic.trial(min(WARM_TRIAL_S, max(FIRST_TRIAL_S, left_s)))
+        shares = f"JIT {trial.jit_percent:.1f} %, client's JIT {trial.client_jit_percent:.1f} %"
+        progress(f"warmed on {traffic.side} for {time.monotonic() - began:.0f} s: {shares}")
+        if max(trial.jit_percent, trial.client_jit_percent) < WARM_PERCENT:
+            return
 
 
 def measured_trial(traffic: Traffic, options: Namespace, steps_directory: Path) -> Trial:
@@ -239,6 +233,9 @@ def measure_row(
         for side in clusters:
             traffic[side].trial(min(FIRST_TRIAL_S, options.seconds))
             clusters[side].rest()
+        jvm_sides = [side for side in clusters if SIDES[side].broker == "kafka"]
+        for side in jvm_sides or options.sides[:1]:
+            warm(traffic[side], options.warm_s)
         for number in range(options.trials):
             for side in rates.turns(options.sides, number):
                 trial = measured_trial(traffic[side], options, steps_directory)
@@ -252,12 +249,8 @@ def measure_row(
 def measure(java: JavaClient, options: Namespace) -> str:
     with sides.scratch() as steps_directory, ExitStack() as stack:
         clusters = {side: start_cluster(stack, side, options, steps_directory) for side in options.sides}
-        parts = []
-        if options.warm_s:
-            jvm_sides = [side for side in clusters if SIDES[side].broker == "kafka"]
-            parts += [warm(java, clusters, side, options) for side in jvm_sides or options.sides[:1]]
         found = {row: measure_row(java, clusters, row, options, steps_directory) for row in options.rows}
-    parts += [f"medians of {options.trials} trials of {options.seconds:g} s", medians_table(found)]
+    parts = [f"medians of {options.trials} trials of {options.seconds:g} s", medians_table(found)]
     if any(baselines(side, options.sides) for side in options.sides):
         parts.append(ratios_table(found, options.sides))
     if options.counts:
