@@ -3,6 +3,7 @@
 Every plan in traces/open/ shows a limit of the broker or a mistake of a checker, and must fail.
 """
 
+import os
 import re
 import warnings
 from pathlib import Path
@@ -39,6 +40,8 @@ KNOWN_FAILURES = {
     "retry-of-a-record-lost-in-a-repair": ("duplicate", "'idempotent-.* held 2 offsets"),
 }
 """For each plan in `OPEN`, the rule that it breaks, and a pattern for the message."""
+SLOW_FAILURES = () if os.environ.get("ALL_CASES") else ("slow-move-under-tiny-limits",)
+"""This false alarm takes twice as long as all other plans in `OPEN` together."""
 
 
 def test_there_are_traces():
@@ -98,7 +101,7 @@ def test_the_faults_that_elect_the_shortest_log_lose_nothing_with_durability_syn
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("name", KNOWN_FAILURES)
+@pytest.mark.parametrize("name", [name for name in KNOWN_FAILURES if name not in SLOW_FAILURES])
 def test_a_known_failure_breaks_its_rule(name):
     rule, message = KNOWN_FAILURES[name]
 
