@@ -12,8 +12,8 @@ import sys
 import time
 from importlib import import_module
 
-PRELOADED = ("odradek.io.main", "odradek.io.cli.serve", "odradek.core.node")
-"""Every node imports these modules.  A forked node still imports the others when it needs them."""
+PRELOADED = ("odradek.io.main", "odradek.io.cli.serve", "odradek.core.node", "odradek.core.features.groups.shard")
+"""Most nodes import these modules.  A forked node still imports the others when it needs them."""
 REQUEST_BYTES_MAX = 1 << 16
 
 
