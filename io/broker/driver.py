@@ -241,7 +241,8 @@ class Hub:
             self._deliver()
 
     def _read_on(self, mono: Instant) -> None:
-        """Read further large requests that have arrived, before the appends of the earlier ones are written.
+        """After a large request, serve all ready descriptors again before the appends are written. Repeat that while
+        large requests arrive, for at most `READ_ON_MS_MAX`.
 
         Followers fetch each write at once, and their fetches cost more than the write. So the requests that a producer
         has in flight should share one write. This never waits for a request.

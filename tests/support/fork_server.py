@@ -18,7 +18,8 @@ REQUEST_BYTES_MAX = 1 << 16
 
 
 def fork_orphan() -> int:
-    """Like `os.fork`, but the new process is a grandchild, and its parent has ended when the call returns."""
+    """Like `os.fork`, but the new process is a grandchild, and its parent has ended when the call returns. So
+    the process of the tests can adopt it, and wait for it."""
     reading, writing = os.pipe()
     if parent := os.fork():
         os.close(writing)

@@ -42,7 +42,7 @@ REST_S_MAX = 3
 """After a trial, a JVM gets this long to finish the compilations that it has queued."""
 
 PAGE_CACHE_SHARE = 0.2
-"""The load `full` writes at most this share of what the loads in `rates.py` write in the same time."""
+"""The load `full` writes less than the loads of `rates.py`, so it needs only this share of their warmed memory."""
 
 LOGIN_MODULE = "org.apache.kafka.common.security.plain.PlainLoginModule required"
 NODE_SETTINGS = {
