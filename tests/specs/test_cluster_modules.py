@@ -13,7 +13,7 @@ from odradek.specs.checker import bfs, mutate
 from odradek.specs.checker.config import read_config
 from odradek.specs.checker.spec import Spec
 from odradek.specs.tla.parse import parse_file
-from tests.specs.long import LONG, UNFINISHED, in_this_run
+from tests.specs.long import UNFINISHED, in_this_run
 from tests.support.slices import sliced
 
 HOME = Path(specs.__path__[0])
@@ -212,10 +212,21 @@ PLANTED = sorted(
     for path in HOME.glob(f"{module}_*.cfg")
     if read_config(path).expect is not None and path.stem not in UNFINISHED
 )
+DISTINCT_STATES = {config: distinct for config, (_, distinct, _) in COUNTS.items()} | {
+    "KRaft_Q2": 6286,
+    "KRaftReconfig_Q9": 4941,
+    "KRaftReconfig_Q10": 6627,
+    "PartitionReplication_R2": 2565,
+    "PartitionReplication_R4": 8535,
+    "PartitionReplication_R8": 4289,
+    "PartitionReplication_R15L": 10_498,
+    "PartitionReplication_R16": 3694,
+}
+"""How many states each search visits. Of the planted bugs, only those that take seconds to find are listed."""
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("config", in_this_run(COUNTS))
+@pytest.mark.parametrize("config", in_this_run(COUNTS, DISTINCT_STATES))
 def test_a_configuration_of_the_cluster_holds_in_every_state(config):
     result = bfs.check(spec_of(config), None)
 
@@ -225,7 +236,7 @@ def test_a_configuration_of_the_cluster_holds_in_every_state(config):
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("config", in_this_run(PLANTED))
+@pytest.mark.parametrize("config", in_this_run(PLANTED, DISTINCT_STATES))
 def test_a_planted_bug_is_found(config):
     spec = spec_of(config)
     result = bfs.check(spec, None)
@@ -241,8 +252,8 @@ def test_every_configuration_of_the_cluster_is_checked_or_named_as_long():
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("config", sorted([*LONG, *UNFINISHED]))
-def test_a_long_configuration_holds_in_its_first_states(config):
+@pytest.mark.parametrize("config", sorted(UNFINISHED))
+def test_an_unfinished_configuration_holds_in_its_first_states(config):
     result = bfs.check(spec_of(config), 10)
 
     assert result.found is None

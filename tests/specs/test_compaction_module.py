@@ -12,6 +12,7 @@ from odradek.specs.checker import bfs, mutate, trace
 from odradek.specs.checker.config import read_config
 from odradek.specs.checker.spec import Spec
 from odradek.specs.tla.parse import parse_file
+from tests.specs.long import in_this_run
 from tests.support.slices import sliced
 
 pytestmark = pytest.mark.extended
@@ -24,18 +25,17 @@ DISTINCT = {
     "Compaction_tie": 826,
     "Compaction_txn": 18_295,
 }
+CONFIGS = ["Compaction", *(path.stem for path in HOME.glob("Compaction_*.cfg"))]
 
 
-@pytest.mark.parametrize(
-    "config", [HOME / "Compaction.cfg", *sorted(HOME.glob("Compaction_*.cfg"))], ids=lambda path: path.stem
-)
+@pytest.mark.parametrize("config", in_this_run(CONFIGS, DISTINCT))
 def test_a_configuration_holds_or_breaks_as_it_says(config):
-    spec = Spec.load(HOME / "Compaction.tla", config)
+    spec = Spec.load(HOME / "Compaction.tla", HOME / f"{config}.cfg")
 
     result = bfs.check(spec, None)
 
-    if config.stem in DISTINCT:
-        assert (result.found, result.complete, result.distinct) == (None, True, DISTINCT[config.stem])
+    if config in DISTINCT:
+        assert (result.found, result.complete, result.distinct) == (None, True, DISTINCT[config])
     else:
         assert result.found.what == spec.config.expect
 

@@ -9,6 +9,7 @@ from odradek.specs.checker import bfs, mutate
 from odradek.specs.checker.config import read_config
 from odradek.specs.checker.spec import Spec
 from odradek.specs.tla.parse import parse_file
+from tests.specs.long import in_this_run
 from tests.support.slices import sliced
 
 pytestmark = pytest.mark.extended
@@ -16,13 +17,14 @@ pytestmark = pytest.mark.extended
 HOME = Path(specs.__path__[0])
 COUNTS = {"GroupConsumer": (3018, 16), "GroupConsumer_two": (11428, 15)}
 """Distinct states and depth of the configurations that expect no violation."""
+CONFIGS = [path.stem for path in HOME.glob("GroupConsumer*.cfg")]
 
 
 def configured(module, config):
     return Spec(module, (HOME,), read_config(HOME / f"{config}.cfg"))
 
 
-@pytest.mark.parametrize("config", sorted(path.stem for path in HOME.glob("GroupConsumer*.cfg")))
+@pytest.mark.parametrize("config", in_this_run(CONFIGS, {name: distinct for name, (distinct, _) in COUNTS.items()}))
 def test_a_configuration_holds_or_violates_what_it_expects(config):
     spec = configured(parse_file(HOME / "GroupConsumer.tla"), config)
 

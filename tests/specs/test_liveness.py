@@ -23,7 +23,7 @@ DISTINCT_STATES = {
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("name", in_this_run(FAIR))
+@pytest.mark.parametrize("name", in_this_run(FAIR, DISTINCT_STATES))
 def test_a_model_of_liveness_has_the_states_that_tlc_has_checked(name):
     spec = Spec.load(module_of(FAIR[name]), FAIR[name])
 

@@ -9,7 +9,7 @@ from odradek import specs
 from odradek.specs.checker import bfs
 from odradek.specs.checker.mutate import Mutation, guards
 from odradek.specs.checker.spec import Spec
-from tests.specs.long import bounded_in_this_run, in_this_run
+from tests.specs.long import in_this_run
 from tests.support.slices import sliced
 
 HOME = Path(specs.__path__[0])
@@ -38,8 +38,8 @@ COUNTS = {
 UNCOUNTED = {"GroupClassic_offsets"}
 """Checked as far as STATES_MAX here: all of it (600,000 states) takes too long for each commit."""
 
-BOUNDED = UNCOUNTED | bounded_in_this_run()
 STATES_MAX = 6_000
+DISTINCT_STATES = {name: distinct for name, (_, distinct, _) in COUNTS.items()} | dict.fromkeys(UNCOUNTED, STATES_MAX)
 
 GUARDS = json.loads((Path(__file__).parent / "guards.json").read_text("utf-8"))
 """For each guard that is not marked as defensive the configuration, and the invariant, that its deletion breaks."""
@@ -47,11 +47,11 @@ GUARDS = json.loads((Path(__file__).parent / "guards.json").read_text("utf-8"))
 MODULES = sorted({name.partition("_")[0] for name in COUNTS})
 
 
-@pytest.fixture(scope="module", params=in_this_run([*COUNTS, *UNCOUNTED]))
+@pytest.fixture(scope="module", params=in_this_run([*COUNTS, *UNCOUNTED], DISTINCT_STATES))
 def visited(request):
     """One configuration with all its states; one is kept at a time, they are large."""
     module = HOME / f"{request.param.partition('_')[0]}.tla"
-    most = STATES_MAX if request.param in BOUNDED else None
+    most = STATES_MAX if request.param in UNCOUNTED else None
     return request.param, Mutation(module, [HOME / f"{request.param}.cfg"], most)
 
 
@@ -62,7 +62,7 @@ def test_a_configuration_holds_in_every_state(visited):
     result = checker.result
 
     assert result.found is None
-    if config in BOUNDED:
+    if config in UNCOUNTED:
         assert result.distinct > STATES_MAX
         assert not checker.witnesses
     else:
