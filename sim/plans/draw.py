@@ -23,7 +23,6 @@ from odradek.sim.plans.plan import (
     Plan,
     TopicPlan,
 )
-from odradek.sim.workloads.table import DRAWN, NONE, extended
 from odradek.sim.world import faults
 from odradek.sim.world.randomness import between, chosen, stream
 
@@ -70,6 +69,8 @@ def draw_plan(
 ) -> Plan:
     """Draw the plan of a seed, in the standard profile. With `within`, the plan never exceeds the fault budget. `nodes`
     is the number of brokers. `workloads` extend the plan; with `DRAWN`, the seed selects them."""
+    from odradek.sim.workloads.table import extended  # noqa: PLC0415 - `simulate` starts faster without the workloads
+
     plan = draw_fixed(seed, safety_ms, within, nodes)
     voters_change = nodes > 1 and not plan.beyond and stream(seed, CHANGES).random() < CHANGING_SHARE
     return extended(with_changing_voters(plan) if voters_change else plan, workloads)
@@ -204,6 +205,8 @@ def _with_bootstrap_servers(rng: Random, life: Life, names: tuple[str, ...]) -> 
 
 def command_options(safety_ms: int, nodes: int, workloads: tuple[str, ...] = ()) -> str:
     """The options that a command needs to draw the same plan from its seed."""
+    from odradek.sim.workloads.table import DRAWN, NONE  # noqa: PLC0415 - as in `draw_plan`
+
     length = "" if safety_ms == SAFETY_MS else f" --safety-ms {safety_ms}"
     more = "" if workloads == (DRAWN,) else f" --workload {','.join(workloads) or NONE}"
     return length + ("" if nodes == 1 else f" --nodes {nodes}") + more

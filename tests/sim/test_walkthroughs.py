@@ -20,6 +20,7 @@ def collect_garbage():
     """A run leaves its simulated disks behind in reference cycles. Those of all walkthroughs would take gigabytes."""
     yield
     gc.collect()
+    gc.freeze()  # What is left are modules and compiled codecs, which the next collection need not visit.
 
 
 @pytest.mark.parametrize("name", WALKTHROUGHS)
@@ -55,8 +56,9 @@ def test_a_plain_seed_draws_no_walkthrough():
 def test_neither_simulate_nor_a_run_imports_walkthroughs():
     program = """
 import sys
-from odradek.sim.main import main
 from odradek.sim.testing import simulate
+assert "odradek.sim.workloads.table" not in sys.modules
+from odradek.sim.main import main
 assert main(["run", "--seed", "1", "--safety-ms", "4000", "--workload", "mixed"]) == 0
 assert "odradek.sim.walkthroughs" not in sys.modules
 """
