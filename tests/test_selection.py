@@ -95,6 +95,14 @@ def test_the_two_sets_are_disjoint_and_together_are_everything(tmp_path):
     assert sorted(standard + extended) == everything == sorted(STANDARD | EXTENDED)
 
 
+def test_an_extended_test_that_the_extended_run_would_miss_is_an_error(tmp_path, monkeypatch):
+    monkeypatch.setitem(FILES, "marks.py", "slow = pytest.mark.extended")
+    monkeypatch.setitem(FILES, "io/test_hidden.py", "from tests.marks import slow\n@slow\ndef test_slow(): pass")
+
+    with pytest.raises(AssertionError, match="--extended would miss tests/io/test_hidden"):
+        Run(tmp_path, "-n0")
+
+
 def test_quick_runs_the_standard_tests_of_its_files(tmp_path):
     assert Run(tmp_path, "-n0", "--quick").tests == ["test_quick"]
 

@@ -97,6 +97,12 @@ def is_extended(item: pytest.Item) -> bool:
     return item.get_closest_marker(MARKER) is not None or has_extended_path(item.path)
 
 
+@cache
+def may_have_extended_tests(file: Path) -> bool:
+    """Whether `--extended` imports this file of tests. In `compat/`, the marker comes from `conftest.py`."""
+    return has_extended_path(file) or file.parent == TESTS / "compat" or MARKER in file.read_text("utf-8")
+
+
 def leads_to_quick_tests(path: Path) -> bool:
     """Whether this is one of the `QUICK_FILES`, or a folder that has one of them below it."""
     if path.is_dir():
@@ -123,6 +129,8 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
         return True
     if suite is Suite.QUICK and collection_path.is_relative_to(TESTS) and not leads_to_quick_tests(collection_path):
         return True
+    if suite is Suite.EXTENDED and collection_path.match("test_*.py") and not may_have_extended_tests(collection_path):
+        return True
     return None
 
 
@@ -132,6 +140,9 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         return
     extended = [item for item in items if is_extended(item)]
     standard = [item for item in items if not is_extended(item)]
+    for item in extended:
+        if not may_have_extended_tests(item.path):
+            raise pytest.UsageError(f"--extended would miss {item.nodeid}: name the marker `{MARKER}` in its file")
     config.hook.pytest_deselected(items=standard if suite is Suite.EXTENDED else extended)
     items[:] = extended if suite is Suite.EXTENDED else standard
 
