@@ -35,7 +35,6 @@ EXTREMES = {
 }
 NEVER_REPLICAS = ("replica_id",)
 BATCH = bytes(build([Record(0, 1_700_000_000_000, b"k", b"v")]))
-IDS = [f"{APIS[key].name}-v{version}" for key, version in VERSIONS]
 
 
 def whole(cls, version, topic_id, odd=(), value=None):

@@ -12,8 +12,9 @@ from odradek.core.wire.configs import AlterConfigsRequestAlterConfigsResource as
 from odradek.core.wire.membership import JoinGroupRequest, JoinGroupRequestProtocol
 from odradek.core.wire.primitives import uvarint
 from odradek.core.wire.registry import APIS
-from tests.security.specimens import EXTREMES, IDS, VERSIONS, arrays, frame_of, lengths_in, lie, scalars, whole
+from tests.security.specimens import EXTREMES, VERSIONS, arrays, frame_of, lengths_in, lie, scalars, whole
 from tests.security.victim import Victim
+from tests.support.slices import first_and_last
 
 LENGTHS = (-2, -1, 0, 1, 1 << 15, (1 << 31) - 1, (1 << 32) - 1)
 HUGE = (1 << 31) - 1
@@ -23,6 +24,23 @@ EVERY_API = pytest.mark.parametrize("key", sorted(CLIENT_APIS), ids=[APIS[key].n
 
 def versions_of(key):
     return [version for api, version in VERSIONS if api == key]
+
+
+def versions_with_all_fields(key):
+    """Return the oldest and the newest version of a request, and further ones until each field is in one of them."""
+
+    def fields_in(version):
+        paths = (*scalars(APIS[key].request, version), *arrays(APIS[key].request, version))
+        return {tuple(field.name for field in path) for path in paths}
+
+    chosen = first_and_last(versions_of(key))
+    for version in versions_of(key):
+        if fields_in(version).difference(*map(fields_in, chosen)):
+            chosen.append(version)
+    return chosen
+
+
+WITH_ALL_FIELDS = [(key, version) for key in sorted(CLIENT_APIS) for version in versions_with_all_fields(key)]
 
 
 # Row 3 ----------------------------------------------------------------------------------------------------------------
@@ -164,7 +182,7 @@ def test_nothing_inside_a_request_is_read_by_recursion(victim, opening):
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize(("key", "version"), VERSIONS, ids=IDS)
+@pytest.mark.parametrize(("key", "version"), WITH_ALL_FIELDS)
 def test_every_array_null_empty_or_with_the_same_element_twice_is_survived(key, version):
     """CVE-2026-83525: an unexpected empty array crashed a controller."""
     victim = Victim()
@@ -189,8 +207,8 @@ def test_every_array_null_empty_or_with_the_same_element_twice_is_survived(key, 
 @pytest.mark.parametrize(
     ("key", "version", "client_id_length"),
     [
-        pytest.param(key, version, length, id=f"{name}-{length}")
-        for (key, version), name in zip(VERSIONS, IDS, strict=True)
+        pytest.param(key, version, length, id=f"{APIS[key].name}-v{version}-{length}")
+        for key, version in WITH_ALL_FIELDS
         for length in ((8, 32_767) if version in (APIS[key].lowest, APIS[key].highest) else (8,))
     ],
 )

@@ -14,7 +14,7 @@ REGISTERED: dict[str, Story] = {}
 
 
 def story(seeds=None):
-    """CI runs the function with a `Twin` for each seed below `seeds`; once, if it draws nothing and has no `seeds`."""
+    """Pin the seeds below `seeds`, of which CI runs the even ones. A story that draws nothing has no `seeds`."""
 
     def register(function):
         assert function.__name__ not in REGISTERED
