@@ -148,6 +148,23 @@ def _garbage_collected() -> Iterator[None]:
     gc.collect()
 
 
+@pytest.fixture
+def one_core(pytestconfig: pytest.Config) -> Iterator[None]:
+    """Keep a test and its processes on one core, if other workers use the rest.
+
+    `simulate` runs a seed on each core that it may use, and discards the later seeds when one fails. In a test that
+    expects a failure, those runs would only take time from the other workers.
+    """
+    worker = getattr(pytestconfig, "workerinput", None)
+    if worker is None or sys.platform != "linux":
+        yield
+        return
+    cores = sorted(os.sched_getaffinity(0))
+    os.sched_setaffinity(0, [cores[int(worker["workerid"].removeprefix("gw")) % len(cores)]])
+    yield
+    os.sched_setaffinity(0, cores)
+
+
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
     """Say what did not run, and why.  In CI no test may be skipped, so a leg that cannot run there is left out."""
     skipped = defaultdict(Counter)

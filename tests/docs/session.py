@@ -96,6 +96,7 @@ class Session:
             "HOME": str(self.home),
             "TMPDIR": str(self.home),
             "no_proxy": "*",
+            "PYTEST_ADDOPTS": "-p no:trio -p no:anyio -p no:hypothesispytest",  # A reader need not have these plugins.
             "ODRADEK_BROKERS": self.broker,
             "ODRADEK_REGISTRY": self.local("http://127.0.0.1:8081"),
             "ODRADEK_ERROR_LOG": os.environ.get("ODRADEK_ERROR_LOG", ""),

@@ -31,7 +31,9 @@ def scenario_of(name):
 @pytest.mark.parametrize(
     "name", [pytest.param(name, marks=() if name in STANDARD else pytest.mark.extended) for name in WITH_EXAMPLES]
 )
-def test_the_examples_of_a_page_work(name):
+def test_the_examples_of_a_page_work(name, request):
+    if name == "README.md" or "/simulation" in name:
+        request.getfixturevalue("one_core")
     with ExitStack() as stack:
         page = Page(name, stack)
         scenario_of(name)(page)

@@ -28,7 +28,7 @@ T = TypeVar("T")
 
 PARTITIONS = 3
 KEYS = 7
-FEED_PAUSE_S = 0.01
+FEED_PAUSE_S = 0.04
 STALL_S = 150
 CLIENT = {"log_level": 0, "reconnect.backoff.max.ms": 300, "topic.metadata.refresh.interval.ms": 1000}
 
@@ -85,7 +85,7 @@ class Pipeline:
 
     def catch_up(self, when: str) -> None:
         """Wait until the output is longer than the input is now."""
-        self.read(self.fed + 50, when)
+        self.read(self.fed + 2 * KEYS, when)
 
     def read(self, count: int, when: str) -> None:
         def enough() -> bool:

@@ -14,7 +14,24 @@ from importlib import import_module
 
 PRELOADED = ("odradek.io.main", "odradek.io.cli.serve", "odradek.core.node", "odradek.core.features.groups.shard")
 """Most nodes import these modules.  A forked node still imports the others when it needs them."""
+USUAL_APIS = (
+    *("ApiVersions", "Metadata", "CreateTopics", "Produce", "Fetch", "ListOffsets", "InitProducerId"),
+    *("Vote", "BeginQuorumEpoch", "BrokerRegistration", "BrokerHeartbeat", "ControllerRegistration", "Envelope"),
+)
+"""Most nodes need the codecs of these APIs."""
 REQUEST_BYTES_MAX = 1 << 16
+
+
+def compile_usual_codecs() -> None:
+    """Compile the codecs of the newest versions, which the nodes use among themselves."""
+    from odradek.core.wire.compile import decoder, encoder  # noqa: PLC0415 - after `gc.disable`
+    from odradek.core.wire.registry import APIS  # noqa: PLC0415
+
+    for api in APIS.values():
+        if api.name in USUAL_APIS:
+            for message in (api.request, api.response):
+                decoder(message, api.settled)
+                encoder(message, api.settled)
 
 
 def fork_orphan() -> int:
@@ -62,6 +79,7 @@ if __name__ == "__main__":
     gc.disable()  # The objects of an import stay.
     for name in PRELOADED:
         import_module(name)
+    compile_usual_codecs()
     gc.freeze()  # A collection in a node would copy the pages of these objects.
     gc.enable()
     sys.argv[1:] = serve_requests()

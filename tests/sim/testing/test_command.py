@@ -91,6 +91,7 @@ def files(tmp_path, monkeypatch):
 
 
 @pytest.mark.extended
+@pytest.mark.usefixtures("one_core")
 def test_a_commit_before_the_flush_is_found_shrunk_and_explained(capsys):
     options = "--instances 2 --quiet-seconds 3 --env MODE=commits-first --shrink --junit ci.xml"
 
@@ -107,6 +108,7 @@ def test_a_commit_before_the_flush_is_found_shrunk_and_explained(capsys):
 
 
 @pytest.mark.extended
+@pytest.mark.usefixtures("one_core")
 def test_an_automatic_commit_without_a_flush_is_found(tmp_path, capsys):
     (tmp_path / "billing.py").write_text(NEVER_FLUSHES)
 
@@ -137,6 +139,7 @@ def test_a_correct_service_passes_with_a_warning_of_its_offset_reset(capsys):
         ("--env MODE=correct --records constant --output invoices", 3, r".*JSONDecodeError.*\n\n.*set-up"),
     ],
 )
+@pytest.mark.usefixtures("one_core")
 def test_the_verdict_opens_with_what_matters(options, code, beginning, capsys):
     result = main([*COMMAND, *SMALL, *options.split()])
 

@@ -40,20 +40,24 @@ async def resuming(servers):
             await asyncio.sleep(3)
 
 
-async def scenario(service, records, world):
+async def scenario(service, world):
     await world.create_topic("orders", len(PARTITIONS))
-    world.produce("orders", map(str, range(records)))
+    world.produce("orders", map(str, range(300)))
     world.spawn(service, world.bootstrap_servers)
     await world.settled("billing", stall_s=30)
 
 
 @pytest.mark.parametrize(
-    ("service", "records", "symptom", "cause"),
+    ("service", "first_seed", "symptom", "cause"),
     [
-        (replaying, 300, "no partition stalls", "keeps asking the old leader of orders-"),
-        (resuming, 300, "nothing skipped", "took the error NOT_COORDINATOR of OffsetFetch for 'nothing committed'"),
+        (replaying, 1, "no partition stalls", "keeps asking the old leader of orders-"),
+        (resuming, 9, "nothing skipped", "took the error NOT_COORDINATOR of OffsetFetch for 'nothing committed'"),
     ],
 )
-def test_a_defect_of_aiokafka_is_named_as_one(service, records, symptom, cause):
+@pytest.mark.usefixtures("one_core")
+def test_a_defect_of_aiokafka_is_named_as_one(service, first_seed, symptom, cause):
+    """The first seed meets the defect today. If a change of the broker shifts its steps, a later one does."""
+    seeds = range(first_seed, first_seed + 30)
+
     with pytest.raises(ScenarioFailed, match=f"(?s){symptom}.*{cause}.*defect of the library, not of your code"):
-        simulate(partial(scenario, service, records), range(30), faults="node-stop node-alone", seconds=8)
+        simulate(partial(scenario, service), seeds, faults="node-stop node-alone", seconds=8)

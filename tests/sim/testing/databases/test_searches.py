@@ -31,6 +31,7 @@ if __name__ == "__main__":
 
 
 @pytest.mark.extended
+@pytest.mark.usefixtures("one_core")
 def test_a_retry_after_a_lost_reply_is_found_and_its_fix_passes():
     require(installation.find_postgres)
 

@@ -20,6 +20,7 @@ def tracing():
         unavailable(reason)
 
 
+@pytest.mark.usefixtures("one_core")
 def test_the_command_finds_explains_and_repeats_the_bug_of_the_go_service():
     example = EXAMPLES["go"]
 
@@ -45,6 +46,7 @@ async def killed_at_its_last_commit(command, world):
 
 
 @pytest.mark.parametrize("name", ["node", "java"])
+@pytest.mark.usefixtures("one_core")
 def test_a_scenario_finds_explains_and_repeats_the_bug(name):
     with pytest.raises(ScenarioFailed, match=r"(?s)order-10.*Cause: \S+ committed past it") as failure:
         simulate(partial(killed_at_its_last_commit, EXAMPLES[name].command()), [0], faults="none", nodes=1)

@@ -24,6 +24,7 @@ def test_a_client_runs_through_faults_and_repeats_in_another_process(name, searc
     assert first.digest == again.digest
 
 
+@pytest.mark.usefixtures("one_core")
 def test_a_commit_before_processing_is_found():
     scenario = partial(all_are_billed, bill, (CLASSIC, True))
 

@@ -6,7 +6,7 @@ from odradek.sim.testing.databases.installation import find_postgres, find_redis
 from tests.sim.testing.databases.cases import require
 from tests.sim.testing.verdict.table import verdict
 
-pytestmark = pytest.mark.extended
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("one_core")]
 
 
 @pytest.mark.parametrize(
