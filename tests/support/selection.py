@@ -4,7 +4,8 @@
     pytest --extended    all the others: those with the marker `extended`, and those in `EXTENDED_PATHS`
     pytest --quick       the standard tests in `QUICK_FILES`
 
-A command that names its tests, with paths, `-k`, `-m` or `--lf`, runs them whichever set they belong to.
+A command that names its tests, with paths, `-k`, `-m` or `--lf`, runs them whichever set they belong to, unless
+it also has `--quick` or `--extended`.
 """
 
 import enum
@@ -23,7 +24,7 @@ EXTENDED_PATHS = (
     *("sim/testing/test_libraries.py", "sim/testing/test_real_time.py"),
     *("core/wire/test_hostile.py", "core/wire/test_interpret.py", "core/wire/test_kio_parity.py"),
 )
-"""Every test in these folders and files is an extended one, without a marker.  Other runs do not even import them."""
+"""Every test in these folders and files is an extended one, without a marker.  A standard run does not import it."""
 
 QUICK_FILES = {
     "core": "node errors limits",
@@ -154,6 +155,6 @@ def pytest_unconfigure(config: pytest.Config) -> None:
     if reporter is None or hasattr(config, "workerinput") or not reporter.stats:
         return
     if suite_of(config) is Suite.QUICK:
-        reporter.write_line("These were the quick tests.  To run all that need only Python: pytest")
+        reporter.write_line("These were the quick tests.  To run all standard tests: pytest")
     elif suite_of(config) is Suite.STANDARD:
         reporter.write_line("To run the rest (JVM, Go, Node.js, browser, soak, fleets, models): pytest --extended")
