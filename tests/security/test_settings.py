@@ -78,6 +78,7 @@ def comes_back(victim):
 
 
 @pytest.mark.parametrize("setting", sorted(TOPIC))
+@pytest.mark.extended
 def test_no_value_of_a_topics_setting_stops_the_node(setting):
     for value in worth_a_node(accepted(Victim().bystander, TOPIC_RESOURCE, "t", TOPIC[setting])):
         victim = Victim()

@@ -90,6 +90,7 @@ NEGLECTS = {
 
 
 @pytest.mark.parametrize("rule", NEGLECTS)
+@pytest.mark.extended
 def test_a_node_that_neglects_a_duty_is_found(rule):
     plan, module, old, new = NEGLECTS[rule]
     edit = Edit(f"odradek.core.{module}", old, new)
