@@ -26,6 +26,9 @@ from tests.docs.session import Session
 from tests.support.scraping import wait_until
 from tests.support.small_disk import on_a_small_disk
 
+PAUSE_S = 0.7
+"""The pause before a command is repeated. Without it, the starts of Python would occupy a core."""
+
 INSTALLS = "needs a package index; .ci/run installs the package in the same way"
 AS_PRINTED = "needs a package index; tests/shipping/test_readme.py runs it as printed"
 BUCKET = "a session runs no URL but those of local servers; tests/io/tools/test_from_bucket.py has these commands"
@@ -106,7 +109,7 @@ class Page:
 
     def wait_for(self, text: str, command: str) -> None:
         """Repeat a command, whatever its exit code, until it prints the text."""
-        wait_until(lambda: text in self.shell(f"{command} || true"), f"`{command}` does not print {text!r}")
+        wait_until(lambda: text in self.shell(f"{command} || true"), f"`{command}` does not print {text!r}", PAUSE_S)
 
     def advice(self, finding: str, broker: str = "localhost:9092") -> list[str]:
         """Wait for a finding of `odradek cluster health`, and return the commands that it recommends, as printed.
@@ -119,7 +122,7 @@ class Page:
             found.extend(row["commands"] for row in findings if row["finding"] == finding)
             return bool(found)
 
-        wait_until(is_reported, f"health does not report {finding}")
+        wait_until(is_reported, f"health does not report {finding}", PAUSE_S)
         return [f"ODRADEK_BROKERS= {command}" for command in found[0]]
 
     def serve(self, options: str = "") -> None:

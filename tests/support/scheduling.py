@@ -27,7 +27,7 @@ from tests.support.selection import Suite, names_paths, suite_of
 
 FOREGROUND_WORKERS_MAX = 8
 BACKGROUND_WORKERS = 2
-BACKGROUND_NICENESS = 10
+BACKGROUND_NICENESS = 13
 BACKGROUND_TIMEOUT_S = 1800
 
 COMPUTING = (

@@ -45,7 +45,7 @@ def scrape(port: int, timeout_s: float = WAIT_S_MAX) -> dict[str, float]:
     return parsed(page)
 
 
-def wait_until(holds: Callable[[], Any], what: str) -> None:
+def wait_until(holds: Callable[[], Any], what: str, pause_s: float = 0.1) -> None:
     """Poll until a condition holds, or raise TimeoutError. A connection error counts as false, because the server may
     not listen yet."""
     end = time.monotonic() + WAIT_S_MAX
@@ -53,5 +53,5 @@ def wait_until(holds: Callable[[], Any], what: str) -> None:
         with suppress(ConnectionError):
             if holds():
                 return
-        time.sleep(0.1)
+        time.sleep(pause_s)
     raise TimeoutError(what)
