@@ -6,7 +6,7 @@ from typing import NamedTuple, NewType, TypeVar
 
 import attrs
 
-VERSION = "0.5.0.dev0"
+VERSION = "0.6.0.dev0"
 """The version of this software, as in `pyproject.toml`."""
 
 NODE_STATE = "odradek.node.state"

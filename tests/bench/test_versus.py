@@ -1,4 +1,4 @@
-"""The measures of `tests.bench.versus` print their figures. Kafka and 0.4.0 are left out: they take long to start."""
+"""The measures of `tests.bench.versus` print their figures. Kafka and 0.5.0 are left out: they take long to start."""
 
 import subprocess
 import sys

@@ -1,10 +1,10 @@
 """Writes data with the installed release, to be kept for all that follow.
 
-    python -m tests.released.make tests/released/format-5
+    python -m tests.released.make tests/released/format-6
 
 The folder gets the directories of one node that was stopped, of one that was killed, and of three that were stopped,
 each with its bucket, and a backup, all as archives; `expected.json` with what clients must find in them; and the
-release itself, for tests that upgrade a running cluster of it.
+release itself with its Helm chart, for tests that upgrade a running cluster of it.
 """
 
 import json
@@ -17,10 +17,10 @@ import odradek.core.types
 from odradek.io.testing import Broker, Cluster
 from tests.released.contents import Found
 from tests.released.contents_2 import back_up, restored
-from tests.released.contents_3 import BUCKET, config, restored_from_bucket
-from tests.released.contents_4 import fill, found
+from tests.released.contents_3 import BUCKET, restored_from_bucket
+from tests.released.contents_5 import config, fill, found
 
-RELEASE, BACKUP = "release", "backup"
+RELEASE, BACKUP, CHART = "release", "backup", "chart"
 
 
 def make(folder: Path) -> None:
@@ -30,6 +30,7 @@ def make(folder: Path) -> None:
         expected = keep_single_node(folder, Path(home, "single")) | keep_cluster(folder, Path(home, "cluster"))
     packages = Path(odradek.core.types.__file__).parents[1]
     pack(folder, RELEASE, packages, *(str(path.relative_to(packages)) for path in sources(packages)))
+    pack(folder, CHART, Path(__file__).parents[2] / "io/deploy", CHART)
     (folder / "expected.json").write_text(json.dumps(expected, indent=1, sort_keys=True) + "\n")
 
 

@@ -4,7 +4,6 @@ The stored data is in the archives beside this file.
 """
 
 import json
-import os
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -18,7 +17,7 @@ from odradek.core.quorum import level
 from odradek.io.client import Client
 from odradek.io.client.admin.cluster import describe_cluster
 from odradek.io.testing import Broker, BrokerFailed, Cluster
-from tests.released import contents, contents_2, contents_3, contents_4
+from tests.released import contents, contents_2, contents_3, contents_4, contents_5
 from tests.released.make import BACKUP, RELEASE, keep_single_node
 from tests.support.releases import earlier, unpack
 from tests.support.scraping import wait_until
@@ -27,27 +26,33 @@ HERE = Path(__file__).parent
 FORMATS = sorted(HERE.glob("format-*"))
 DIRECTORIES = ("cluster-stopped", "single-killed", "single-stopped")
 KEPT = [folder / f"{name}.tar.xz" for folder in FORMATS for name in DIRECTORIES]
-DOWNGRADED = [
-    folder / f"{'cluster' if folder == FORMATS[-1] or os.environ.get('ALL_CASES') else 'single'}-stopped.tar.xz"
-    for folder in FORMATS
-]
-"""A cluster returns to the last release, and a single node to each older one.  With ALL_CASES, all are clusters."""
+DOWNGRADED = [folder / "cluster-stopped.tar.xz" for folder in FORMATS]
+CONTENTS = (contents, contents_2, contents_3, contents_4, contents_5)
+"""For each format, the module that stores and finds what it has."""
 UNEXPIRING = {"offsets.retention.minutes": str(2**30)}
 """The samples grow old."""
 
 COMMAND_TIMEOUT_S = 60
 
 
+def format_of(archive: Path) -> int:
+    """The number of the archive's format.  An archive outside the folders of the formats has the newest one."""
+    return FORMATS.index(archive.parent) + 1 if archive.parent in FORMATS else len(CONTENTS)
+
+
 def contents_of(archive: Path) -> ModuleType:
-    """The module that stores and finds what the format of this archive has."""
-    return {"format-1": contents, "format-2": contents_2, "format-3": contents_3}.get(archive.parent.name, contents_4)
+    return CONTENTS[format_of(archive) - 1]
 
 
 def opened(archive: Path, home: Path) -> Broker | Cluster:
     """A broker or a cluster on the unpacked data, not started."""
     unpack(archive.read_bytes(), home)
-    module = contents_of(archive)
-    config = contents_3.config(home) if module in (contents_3, contents_4) else getattr(module, "CONFIG", {})
+    if format_of(archive) >= 5:
+        config = contents_5.config(home)
+    elif format_of(archive) >= 3:
+        config = contents_3.config(home)
+    else:
+        config = getattr(contents_of(archive), "CONFIG", {})
     return (Cluster if (home / "node-1").exists() else Broker)(home=str(home), config=UNEXPIRING | config)
 
 
@@ -94,7 +99,7 @@ def test_all_that_a_release_stored_is_found(kept: Broker | Cluster, request: pyt
     kept.stop()
     kept.start()
     assert found(kept.bootstrap_servers) == expected
-    if contents_of(archive) in (contents_3, contents_4):
+    if format_of(archive) >= 3:
         assert contents_3.finish_the_jobs(kept.bootstrap_servers) == contents_3.UNFINISHED
     kept.stop()
 
@@ -108,7 +113,7 @@ def test_the_earlier_release_opens_what_was_written_at_its_level(
     fill, found = contents_of(archive).fill, contents_of(archive).found
     kept.start()
     admin = AdminClient({"bootstrap.servers": kept.bootstrap_servers})
-    if contents_of(archive) is contents_4:
+    if format_of(archive) >= 4:
         contents_4.end_protection(kept.bootstrap_servers)
     topics = [name for name in admin.list_topics(timeout=COMMAND_TIMEOUT_S).topics if not name.startswith("_")]
     for future in admin.delete_topics(topics).values():
@@ -177,6 +182,6 @@ def test_the_data_of_this_release_can_be_kept_the_same_way(tmp_path: Path) -> No
     broker = opened(tmp_path / "single-killed.tar.xz", tmp_path / "home")
     try:
         broker.start()
-        assert contents_4.found(broker.bootstrap_servers) == expected["single-killed"]
+        assert CONTENTS[-1].found(broker.bootstrap_servers) == expected["single-killed"]
     finally:
         broker.close()
