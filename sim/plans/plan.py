@@ -138,13 +138,22 @@ def configured(plan: Plan, config: dict[str, str], limits: dict[str, int]) -> Pl
 
 
 def to_json(plan: Plan) -> str:
-    """Encode the plan as JSON for a file, with sorted keys and one entry per line, so that diffs are readable."""
+    """Encode the plan as JSON for a file.  The keys are sorted, and each node, topic, client and fault has a line of its
+    own, so that a diff shows which of them has changed."""
     data = attrs.asdict(plan)
     if not plan.workloads:
         del data["workloads"]
     if not plan.short_ending:
         del data["short_ending"]
-    return json.dumps(data, indent=1, sort_keys=True) + "\n"
+    fields = (f" {json.dumps(name)}: {_field_to_json(data[name])}" for name in sorted(data))
+    return "{\n" + ",\n".join(fields) + "\n}\n"
+
+
+def _field_to_json(value: object) -> str:
+    """Encode a list of objects with one object on each line, and any other value on a single line."""
+    if isinstance(value, list | tuple) and value and isinstance(value[0], dict):
+        return "[\n" + ",\n".join(f"  {json.dumps(entry, sort_keys=True)}" for entry in value) + "\n ]"
+    return json.dumps(value, sort_keys=True)
 
 
 def from_json(text: str) -> Plan:

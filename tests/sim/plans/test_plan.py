@@ -1,5 +1,7 @@
 """Plans: drawn from a seed, written to a file, read again."""
 
+import json
+
 import attrs
 import pytest
 
@@ -20,6 +22,21 @@ def test_a_plan_comes_back_from_json_as_it_was():
     plan = draw_plan("5")
 
     assert from_json(to_json(plan)) == plan
+
+
+def test_each_client_and_fault_has_one_line_in_the_file():
+    plan = draw_plan("5")
+
+    entries = [json.loads(line.rstrip(",")) for line in to_json(plan).splitlines() if line.startswith("  {")]
+
+    assert plan.clients and plan.faults
+    assert len(entries) == len(plan.clients) + len(plan.faults) + len(plan.nodes) + len(plan.topics)
+
+
+def test_a_plan_in_the_layout_of_earlier_releases_is_read():
+    plan = draw_plan("5")
+
+    assert from_json(json.dumps(json.loads(to_json(plan)), indent=1, sort_keys=True)) == plan
 
 
 def test_what_is_no_plan_is_refused():
