@@ -26,6 +26,7 @@ from odradek.io.client.admin.topics import (
     delete_topics,
     eligible_replicas,
     grow_topic,
+    replication_factors,
     settings_of,
 )
 
@@ -156,16 +157,19 @@ def listing(argv: list[str]) -> int:
     with client(args) as connected:
         by_name = connected.metadata().topics
         sizes = _sizes(connected, by_name) if args.output == "text" and _on_terminal() else None
+        shows_only_names = args.output == "text" and sizes is None and not args.verbose
+        factors = {} if shows_only_names else replication_factors(connected, by_name)
     topics = [by_name[name] for name in sorted(by_name) if not (args.exclude_internal and by_name[name].internal)]
-    rows = [(topic.name, len(topic.partitions), _replicas(topic), topic.internal) for topic in topics]
+    if shows_only_names:
+        put("".join([f"{shown(topic.name)}\n" for topic in topics]))
+        return 0
+    rows = [(topic.name, len(topic.partitions), factors[topic.name][0], topic.internal) for topic in topics]
     if args.output == "json":
         show_rows(args.output, "TOPIC PARTITIONS REPLICAS INTERNAL", rows)
     elif sizes is not None:
         show_rows(args.output, "TOPIC PARTITIONS REPLICAS SIZE", [(*row[:-1], sizes[row[0]]) for row in rows])
-    elif args.verbose:
-        show_rows(args.output, "TOPIC PARTITIONS REPLICAS", [row[:-1] for row in rows])
     else:
-        put("".join([f"{shown(topic.name)}\n" for topic in topics]))
+        show_rows(args.output, "TOPIC PARTITIONS REPLICAS", [row[:-1] for row in rows])
     return 0
 
 
@@ -202,22 +206,24 @@ def describe(argv: list[str]) -> int:
         topics = named.succeeded if args.names else dict(sorted(connected.metadata().topics.items()))
         configs = read_configs(connected, TOPIC, topics)
         eligible = connected.retry(lambda: eligible_replicas(connected, list(topics)))
+        factors = replication_factors(connected, topics)
     settings = {name: settings_of(entries) for name, entries in configs.succeeded.items()}
     for name, topic in topics.items():
         wanted = [setting for setting in settings.get(name, ()) if args.all_configs or not setting.default]
-        fields = _object(topic, wanted) | ({} if name in settings else {"configs": None})
-        show_result(args.output, description(topic, wanted, eligible).removesuffix("\n"), **fields)
+        factor = factors[name][0]
+        fields = _object(topic, factor, wanted) | ({} if name in settings else {"configs": None})
+        show_result(args.output, description(topic, factor, wanted, eligible).removesuffix("\n"), **fields)
     return show_gaps("settings", configs.errors.values()) | show_errors(named.errors.values())
 
 
-def description(topic: Topic, settings: list[Setting], eligible: Eligible) -> str:
+def description(topic: Topic, factor: int, settings: list[Setting], eligible: Eligible) -> str:
     configs = ",".join([f"{setting.name}={'' if setting.value is None else setting.value}" for setting in settings])
     name = shown(topic.name)
     head = [
         f"Topic: {name}",
         f"TopicId: {id_of(topic)}",
         f"PartitionCount: {len(topic.partitions)}",
-        f"ReplicationFactor: {_replicas(topic)}",
+        f"ReplicationFactor: {factor}",
         f"Configs: {shown(configs)}",
     ]
     lines = ["\t".join(head)]
@@ -236,7 +242,7 @@ def description(topic: Topic, settings: list[Setting], eligible: Eligible) -> st
     return "\n".join(lines) + "\n"
 
 
-def _object(topic: Topic, settings: list[Setting]) -> dict[str, object]:
+def _object(topic: Topic, factor: int, settings: list[Setting]) -> dict[str, object]:
     partitions = [
         {"partition": p.number, "leader": p.leader, "replicas": list(p.replicas), "isr": list(p.isr)}
         for p in topic.partitions
@@ -246,14 +252,10 @@ def _object(topic: Topic, settings: list[Setting]) -> dict[str, object]:
         "topic": topic.name,
         "topic_id": id_of(topic),
         "internal": topic.internal,
-        "replication_factor": _replicas(topic),
+        "replication_factor": factor,
         "configs": configs,
         "partitions": partitions,
     }
-
-
-def _replicas(topic: Topic) -> int:
-    return len(topic.partitions[0].replicas) if topic.partitions else 0
 
 
 def id_of(topic: Topic) -> str:

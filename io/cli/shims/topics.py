@@ -10,7 +10,14 @@ from odradek.io.cli.terminal import int_range, pair
 from odradek.io.cli.topic import description, id_of
 from odradek.io.client import Client, Partition, Topic, TopicPartition
 from odradek.io.client.admin.partitions import reassignments
-from odradek.io.client.admin.topics import create_topics, delete_topics, eligible_replicas, grow_topic, topic_configs
+from odradek.io.client.admin.topics import (
+    create_topics,
+    delete_topics,
+    eligible_replicas,
+    grow_topic,
+    replication_factors,
+    topic_configs,
+)
 
 FILTERS = "under-replicated-partitions unavailable-partitions under-min-isr-partitions at-min-isr-partitions"
 
@@ -87,6 +94,7 @@ def _delete(client: Client, args: argparse.Namespace, topics: dict[str, Topic]) 
 def _describe(client: Client, args: argparse.Namespace, topics: dict[str, Topic]) -> None:
     configs = topic_configs(client, topics)
     eligible = client.retry(lambda: eligible_replicas(client, list(topics)))
+    factors = replication_factors(client, topics)
     filters = [getattr(args, name.replace("-", "_")) for name in FILTERS.split()]
     moving = reassignments(client) if args.under_replicated_partitions else {}
     for name, topic in topics.items():
@@ -94,7 +102,7 @@ def _describe(client: Client, args: argparse.Namespace, topics: dict[str, Topic]
         min_isr = next(
             (int(setting.value or 1) for setting in configs[name] if setting.name == "min.insync.replicas"), 1
         )
-        head, *lines = description(topic, overrides, eligible).splitlines()
+        head, *lines = description(topic, factors[name][0], overrides, eligible).splitlines()
         if not any(filters) and (overrides or not args.topics_with_overrides):
             print(head)
         for partition, line in () if args.topics_with_overrides else zip(topic.partitions, lines, strict=True):

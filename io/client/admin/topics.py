@@ -4,6 +4,7 @@ Invariant: each requested topic has a result; None means success.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from typing import NamedTuple
 
 from odradek.core.errors import ErrorCode
@@ -32,7 +33,7 @@ from odradek.core.wire.topics import (
     DeleteTopicsRequest,
     DeleteTopicState,
 )
-from odradek.io.client import Client
+from odradek.io.client import Client, Topic
 from odradek.io.client.admin.configs import TOPIC, ConfigEntry, change_request, describe_configs
 from odradek.io.client.errors import ADMIN_RETRIABLE, ClientError, check, error_of
 from odradek.io.client.retries import Results
@@ -40,6 +41,9 @@ from odradek.io.client.retries import Results
 TIMEOUT_MS = 30_000
 WAIT_S = TIMEOUT_MS / 1000 + 5
 """How long the client waits for the response to a request that carries `TIMEOUT_MS`."""
+
+REASSIGNMENTS_WAIT_S = 5.0
+"""How long `replication_factors` waits for the controller. Topics can be described while there is none."""
 
 Outcomes = Results[str, None]
 
@@ -190,6 +194,27 @@ def topic_configs(client: Client, names: Iterable[str]) -> dict[str, list[Settin
 def settings_of(entries: Iterable[ConfigEntry]) -> list[Setting]:
     """Convert config entries to `Setting`s, which lack the source of the value."""
     return [Setting(entry.name, entry.value, entry.default) for entry in entries]
+
+
+def replication_factors(client: Client, topics: Mapping[str, Topic]) -> dict[str, list[int]]:
+    """Return the distinct replication factors of each topic's partitions, the lowest first. A topic usually has one,
+    and a topic whose partitions are unknown has the factor 0.
+
+    During a reassignment, Metadata lists the old and the new replicas together (KIP-455). As in Kafka's tool, the
+    replicas that are being added do not count. They do count if this client cannot list the reassignments.
+    """
+    adding: dict[tuple[str, int], int] = {}
+    # A reassignment ends when its new replicas are in sync, so without a lagging replica no request is needed.
+    if any(partition.is_under_replicated() for topic in topics.values() for partition in topic.partitions):
+        from odradek.io.client.admin.partitions import reassignments  # noqa: PLC0415 - it imports this module
+
+        wait_s = min(REASSIGNMENTS_WAIT_S, client.deadline.left_s / 3)
+        with suppress(ClientError), client.twin(wait_s, wait_s) as brief:
+            adding = {moved: len(move.adding) for moved, move in reassignments(brief).items()}
+    return {
+        name: sorted({len(part.replicas) - adding.get((name, part.number), 0) for part in topic.partitions}) or [0]
+        for name, topic in topics.items()
+    }
 
 
 def eligible_replicas(client: Client, names: Sequence[str]) -> Eligible:

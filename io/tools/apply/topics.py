@@ -7,7 +7,7 @@ from odradek.core.errors import ErrorCode
 from odradek.io.base.errors import Failed
 from odradek.io.client import Client
 from odradek.io.client.admin.configs import TOPIC
-from odradek.io.client.admin.topics import create_topics, grow_topic
+from odradek.io.client.admin.topics import create_topics, grow_topic, replication_factors
 from odradek.io.client.errors import ClientError
 from odradek.io.tools.apply.changes import Change, Consent, Difference
 from odradek.io.tools.apply.lines import DeclaredSettings
@@ -30,7 +30,7 @@ def topic_changes(
         yield _creation(client, name, declared)
         return
 
-    factors = sorted({len(partition.replicas) for partition in topic.partitions})
+    factors = replication_factors(client, {name: topic})[name]
     if declared.replicas > 0 and factors != [declared.replicas]:
         difference = Difference(resource, "replicas", ",".join(map(str, factors)), str(declared.replicas))
         needs = Consent.FEWER_REPLICAS if any(declared.replicas < factor for factor in factors) else None

@@ -28,6 +28,7 @@ from odradek.io.client.admin.group_kinds import SHARE
 from odradek.io.client.admin.groups import Committed, committed_at
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, list_offsets, offsets_on
 from odradek.io.client.admin.share_groups import share_offsets_at
+from odradek.io.client.admin.topics import replication_factors
 from odradek.io.client.errors import RETRIABLE, ClientError, ServerError, TimedOut, error_of, is_denied
 from odradek.io.client.fetcher import Fetcher
 from odradek.io.client.retries import Results
@@ -77,6 +78,7 @@ def save(
     topics = connected.topics(
         selected((name for name, metadata in cluster.topics.items() if not metadata.internal), patterns)
     )
+    factors = replication_factors(connected, topics)
     configs = read_configs(connected, TOPIC, topics)
     for error in configs.errors.values():
         if not is_denied(error):
@@ -89,11 +91,11 @@ def save(
     home.mkdir(mode=0o700, parents=True, exist_ok=True)
     saved: dict[str, SavedTopic] = {}
     for number, (name, topic) in enumerate(topics.items()):
-        entries, replicas = configs[name], min(len(partition.replicas) for partition in topic.partitions)
+        entries = configs[name]
         logs = [spans.get(TopicPartition(name, partition.number), SavedLog(0, 0)) for partition in topic.partitions]
         settings = {} if isinstance(entries, ClientError) else _settings(entries)
         known_as = "" if topic.id == NO_TOPIC_ID else topic.id.hex()
-        planned = SavedTopic(folder_for(number, name), replicas, settings, logs, known_as)
+        planned = SavedTopic(folder_for(number, name), factors[name][0], settings, logs, known_as)
         usable = None if isinstance(entries, ClientError) else earlier  # It may be compacted.
         try:
             saved[name] = _copy_topic(connected, home, name, planned, usable, errors, progress, reporter)

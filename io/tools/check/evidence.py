@@ -18,6 +18,7 @@ from odradek.io.client import Client, Topic
 from odradek.io.client.admin.cluster import Quorum, brokers, quorum_at
 from odradek.io.client.admin.configs import BROKER, TOPIC, ConfigEntry, configs_at
 from odradek.io.client.admin.groups import GroupState, states_at
+from odradek.io.client.admin.topics import replication_factors
 from odradek.io.client.errors import ClientError, check, is_denied
 from odradek.io.client.retries import Results
 from odradek.io.tools.check.findings import CLUSTER, Unchecked, broker_resource, unchecked
@@ -79,6 +80,11 @@ class Evidence:
         probes = self._client.find_topics([_unused_name(), *sorted(mentioned)[:PROBED_NAMES_MAX]])
         denials = [error for error in probes.errors.values() if is_denied(error)]
         return [unchecked(CLUSTER, error, "Describe on all topics, so some may be hidden") for error in denials[:1]]
+
+    @cached_property
+    def replication_factors(self) -> dict[str, int]:
+        """The lowest replication factor among the partitions of each topic."""
+        return {name: factors[0] for name, factors in replication_factors(self._client, self.topics).items()}
 
     @cached_property
     def _topic_configs(self) -> Results[str, list[ConfigEntry]]:

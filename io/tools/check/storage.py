@@ -24,8 +24,8 @@ def replication_factor(evidence: Evidence) -> Findings:
     advice = "Add replicas. This copies the topic: on a busy cluster, add --throttle."
     if len(evidence.racks) < REPLICAS_MIN:
         advice = f"When {REPLICAS_MIN} brokers are running, add replicas."
-    for name, topic in evidence.topics.items():
-        if (replicas := _replica_count(topic)) < REPLICAS_MIN:
+    for name, replicas in evidence.replication_factors.items():
+        if replicas < REPLICAS_MIN:
             yield Gap(name, f"topic {name} has replication factor {replicas}", advice, [_add_replicas(name)])
     yield from evidence.hidden_topics
 
@@ -33,10 +33,11 @@ def replication_factor(evidence: Evidence) -> Findings:
 def min_insync_replicas(evidence: Evidence) -> Findings:
     for name, topic in evidence.topics.items():
         value = evidence.topic_value(name, "min.insync.replicas")
+        replicas = evidence.replication_factors[name]
         if not value.isdecimal():
             yield evidence.missing_setting(name, "min.insync.replicas")
-        elif not IN_SYNC_REPLICAS_MIN <= int(value) < _replica_count(topic):
-            yield _min_insync_gap(topic, int(value), len(evidence.racks))
+        elif not IN_SYNC_REPLICAS_MIN <= int(value) < replicas:
+            yield _min_insync_gap(topic, replicas, int(value), len(evidence.racks))
         elif count := sum(len(partition.isr) <= int(value) for partition in topic.partitions):
             text = f"topic {name} has {plural(count, 'partition')} with no in-sync replica to spare"
             yield Gap(name, text, "One more failure stops writes with acks=all. Bring the other replicas back in sync.")
@@ -50,8 +51,7 @@ def min_insync_remedy(configured: int, replicas: int) -> tuple[str, int]:
     return "Writes with acks=all fail while any one replica is down.", max(replicas, REPLICAS_MIN) - 1
 
 
-def _min_insync_gap(topic: Topic, configured: int, live_brokers: int) -> Gap:
-    replicas = _replica_count(topic)
+def _min_insync_gap(topic: Topic, replicas: int, configured: int, live_brokers: int) -> Gap:
     text = f"topic {topic.name} has min.insync.replicas={configured} with {plural(replicas, 'replica')}"
     risk, wanted = min_insync_remedy(configured, replicas)
     setting = f"min.insync.replicas={wanted}"
@@ -146,10 +146,6 @@ def partitions_per_broker(evidence: Evidence) -> Findings:
                 [rebalance],
             )
     yield from evidence.hidden_topics
-
-
-def _replica_count(topic: Topic) -> int:
-    return min(len(partition.replicas) for partition in topic.partitions)
 
 
 def _replicas_by_broker(evidence: Evidence) -> Counter[int]:
