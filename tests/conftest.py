@@ -1,8 +1,8 @@
 """What every test shares: how Hypothesis draws, and what the report says of a leg that was left out.
 
-Four plugins in `support/` do the rest.  `selection.py` decides which tests a command runs, `scheduling.py` spreads
-them over the cores, `forked_nodes.py` shortens the start of real nodes, and `node_errors.py` fails a test in which a
-real node logs an ERROR line that it did not declare.
+Three plugins in `support/` do the rest.  `scheduling.py` spreads the tests over the cores, `forked_nodes.py` shortens
+the start of real nodes, and `node_errors.py` fails a test in which a real node logs an ERROR line that it did not
+declare.
 
 In CI (CI=true) Hypothesis draws the same examples in every run, so that a commit is judged for itself; elsewhere it
 draws new ones.
@@ -65,17 +65,13 @@ schema_registry = pytest.fixture(pytest_odradek.schema_registry.__wrapped__, sco
 
 
 def pytest_addoption(pluginmanager: pytest.PytestPluginManager) -> None:
-    """These plugins take part in reading the command line, so they are loaded before `pytest_configure`."""
-    pluginmanager.import_plugin("tests.support.selection")
+    """This plugin takes part in reading the command line, so it is loaded before `pytest_configure`."""
     pluginmanager.import_plugin("tests.support.scheduling")
 
 
 def pytest_configure(config: pytest.Config) -> None:
     config.pluginmanager.import_plugin("tests.support.node_errors")
     config.pluginmanager.import_plugin("tests.support.forked_nodes")
-    if config.getoption("--quick"):
-        settings.register_profile("quick", settings(), max_examples=10)
-        settings.load_profile("quick")
 
 
 def pytest_report_header() -> str:
@@ -120,13 +116,6 @@ def pytest_collection() -> Generator[None, object, object]:
         return (yield)
     finally:
         gc.enable()
-
-
-def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """With compiled modules, the tests with the marker `interpreted` are deselected."""
-    if os.environ.get("ODRADEK_COMPILED"):
-        config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker("interpreted")])
-        items[:] = [item for item in items if not item.get_closest_marker("interpreted")]
 
 
 def pytest_collection_finish() -> None:

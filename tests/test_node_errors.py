@@ -6,8 +6,6 @@ import subprocess
 import sys
 from pathlib import Path
 
-import pytest
-
 TESTS = '''
 import os, subprocess
 import pytest
@@ -55,7 +53,6 @@ def test_quiet():
 '''
 
 
-@pytest.mark.extended
 def test_only_declared_error_lines_let_a_test_pass(tmp_path):
     (tmp_path / "test_nodes.py").write_text(TESTS)
     (tmp_path / "init.jsonl").write_text('{"create": "t", "configs": {"retention.ms": "never"}}\n')

@@ -110,7 +110,7 @@ def in_directory(home, timeout_ms=PATIENT_MS):
     return Real(home / "data", store, timeout_ms)
 
 
-@pytest.fixture(params=["simulated", "directory", pytest.param("s3", marks=pytest.mark.extended)])
+@pytest.fixture(params=["simulated", "directory", "s3"])
 def driver(request, tmp_path):
     if request.param == "s3":
         return s3(tmp_path, request.getfixturevalue("server"))
@@ -259,7 +259,6 @@ def test_only_a_put_that_may_wait_is_delayed(tmp_path, monkeypatch):
     transfers.time.sleep.assert_called_once_with(20.0)
 
 
-@pytest.mark.extended
 def test_an_object_that_was_cut_is_no_outage(tmp_path, server):
     for driver in (in_directory(tmp_path), s3(tmp_path, server)):
         done(driver, ef.PutObject, "a/b", (b"cut",))
@@ -272,7 +271,6 @@ def all_kinds(driver):
     return [ask(driver, *effect) for effect in (*effects, (ef.ListObjects, "a", "", 1))]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("wrong", ["key_id", "key_secret"])
 def test_wrong_keys_are_denied_and_not_shown(tmp_path, server, wrong):
     failures = all_kinds(s3(tmp_path, server, **{wrong: "hush"}))
@@ -281,14 +279,12 @@ def test_wrong_keys_are_denied_and_not_shown(tmp_path, server, wrong):
     assert {event.detail for event in failures} <= {"HTTP 403 InvalidAccessKeyId", "HTTP 403 SignatureDoesNotMatch"}
 
 
-@pytest.mark.extended
 def test_a_bucket_that_does_not_exist_is_not_a_missing_object(tmp_path, server):
     event = ask(s3(tmp_path, server, url="s3://other"), ef.GetObject, "a/b", 0, 1)
 
     assert event[1:] == (ev.UNAVAILABLE, "the bucket does not exist")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(("fate", "detail"), [("busy", "HTTP 503 SlowDown"), ("drop", "the connection broke")])
 def test_a_failed_request_is_not_repeated(tmp_path, server, fate, detail):
     with seaweed.Proxy(server) as proxy:
@@ -303,7 +299,6 @@ def test_a_server_that_does_not_answer_times_out(tmp_path):
         assert ask(s3(tmp_path, silent.getsockname()[1], 100), ef.GetObject, "a/b", 0, 1).why == ev.TIMED_OUT
 
 
-@pytest.mark.extended
 def test_variables_of_the_environment_are_not_used(tmp_path, server, monkeypatch):
     with seaweed.Proxy(server) as other:
         monkeypatch.setenv("AWS_ENDPOINT_URL_S3", f"http://127.0.0.1:{other.port}")
@@ -320,7 +315,6 @@ def service_account():
     return json.dumps({"private_key": text, "private_key_id": "1", "client_email": "tests@example.invalid"})
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(("scheme", "secret"), [("gs", service_account), ("az", lambda: b64encode(b"hush").decode())])
 def test_the_other_clouds_ask_the_configured_endpoint(tmp_path, server, scheme, secret):
     with seaweed.Proxy(server) as proxy:
@@ -330,7 +324,6 @@ def test_the_other_clouds_ask_the_configured_endpoint(tmp_path, server, scheme, 
         assert {event[1:] for event in all_kinds(driver)} == {(ev.UNAVAILABLE, "HTTP 503 SlowDown")}
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("url", "secret"), [("gs://b", "{hush"), ("az://b", "hush!"), ("s3://b", "hush\nhush"), ("s3://b", "")]
 )
@@ -342,7 +335,6 @@ def test_no_store_is_made_without_usable_keys(tmp_path, server, url, secret):
     assert "hush" not in refused.value.message
 
 
-@pytest.mark.extended
 def test_a_missing_extra_is_named(tmp_path, server, monkeypatch):
     monkeypatch.setattr(opening, "find_spec", lambda name: None)
 

@@ -13,7 +13,7 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
-  quick:
+  first-tier:
     strategy:
       fail-fast: false
       matrix:
@@ -30,7 +30,7 @@ jobs:
       - run: pip install '.[test]'
       - run: .ci/check
         if: matrix.os == 'ubuntu-latest' && matrix.python == '3.11'
-      - run: pytest --quick
+      - run: pytest
       - name: Real brokers on this system
         run: pytest tests/io/test_testing.py tests/io/cli/test_produce_consume.py tests/io/broker/test_disk.py
 
@@ -52,11 +52,11 @@ jobs:
         env:
           SERVERS: ${{ steps.odradek.outputs.bootstrap-servers }}
 
-  everything:
+  second-tier:
     runs-on: ubuntu-latest
     container:
       image: debian:12
-      options: --init --privileged --volume /tmp # The tests of the image create namespaces, and overlays in /tmp.
+      options: --init --privileged --volume /tmp # The tests create namespaces, and mount file systems in /tmp.
     timeout-minutes: 90
     steps:
       - run: apt-get update -qq && apt-get install -y -qq --no-install-recommends ca-certificates git python3

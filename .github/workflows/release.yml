@@ -40,6 +40,10 @@ jobs:
             echo "charts=$REGISTRY/${GITHUB_REPOSITORY_OWNER,,}/charts"
           } >>"$GITHUB_OUTPUT"
 
+  third-tier:
+    needs: names
+    uses: ./.github/workflows/nightly.yml
+
   sdist-and-pure-wheel:
     needs: names
     runs-on: ubuntu-latest
@@ -55,8 +59,8 @@ jobs:
       - run: python -P -m build --sdist
       - run: ODRADEK_BUILD=pure pip wheel --no-deps --no-cache-dir --wheel-dir dist dist/*.tar.gz
       - run: twine check --strict dist/*
-      - run: pip install dist/*.whl && python -P tests/shipping/installed.py pure
-      - run: pip install --force-reinstall --no-deps dist/*.tar.gz && python -P tests/shipping/installed.py kernel
+      - run: pip install dist/*.whl && python -P tests/wheel/installed.py pure
+      - run: pip install --force-reinstall --no-deps dist/*.tar.gz && python -P tests/wheel/installed.py kernel
       - uses: actions/upload-artifact@v4
         with:
           name: python-pure
@@ -140,7 +144,7 @@ jobs:
   # Nothing is published until everything has been built and tested.
   publish-wheels:
     if: github.event_name == 'push'
-    needs: [sdist-and-pure-wheel, compiled-wheels, images, chart]
+    needs: [third-tier, sdist-and-pure-wheel, compiled-wheels, images, chart]
     runs-on: ubuntu-latest
     timeout-minutes: 15
     environment: release

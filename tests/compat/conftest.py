@@ -1,8 +1,7 @@
 """Fixtures of the compatibility scenarios: a fresh broker process per test, and workers that never outlive it.
 
 A test that takes `client` runs once per client; `needs_verbs` keeps a test to the clients that offer those calls.
-With a client that is not a Python library it is an extended test.  A client that is absent here skips with the reason;
-under CI=true it fails.
+A client that is absent here skips with the reason; under CI=true it fails.
 """
 
 from collections.abc import Iterable
@@ -11,41 +10,26 @@ from contextlib import closing
 import pytest
 
 from odradek.io.testing import Broker
-from tests.compat.harness import ALL_CLIENTS, CLIENTS, REFERENCE, Client, Worker, Workers, why_absent
+from tests.compat.harness import ALL_CLIENTS, REFERENCE, Client, Worker, Workers, why_absent
 from tests.support.peers import unavailable
-
-PYTHON_MODULES = ("confluent_kafka", "kafka", "aiokafka")
 
 
 def pytest_generate_tests(metafunc):
-    wanted = metafunc.fixturenames
-    needed = getattr(metafunc.function, "needs_verbs", ())
-    able = [client for client in ALL_CLIENTS if not client.cannot_do & set(needed)]
-    able = [client for client in able if client.name not in getattr(metafunc.function, "not_with", ())]
-    if "client" in wanted:
-        is_slow = getattr(metafunc.function, "is_slow", False)
-        cases = []
-        for client in able:
-            marks = [pytest.mark.extended] if is_slow and client != REFERENCE else marks_of(client.name)
-            cases.append(pytest.param(client, id=client.name, marks=marks))
-        metafunc.parametrize("client", cases)
+    run_with_each(ALL_CLIENTS, metafunc)
 
 
-def slow(test):
-    """Mark a test that takes seconds for each client.  It is a standard test only with the reference client."""
-    test.is_slow = True
-    return test
-
-
-def marks_of(*libraries: str) -> list[pytest.MarkDecorator]:
-    """The marks of a test with these clients.  It is an extended test unless all of them are Python libraries."""
-    in_python = all(CLIENTS[library].needs in PYTHON_MODULES for library in libraries)
-    return [] if in_python else [pytest.mark.extended]
+def run_with_each(clients: Iterable[Client], metafunc: pytest.Metafunc) -> None:
+    """Run a test that takes `client` once for each of these clients that offers the calls which it needs."""
+    if "client" in metafunc.fixturenames:
+        needed = set(getattr(metafunc.function, "needs_verbs", ()))
+        excluded = getattr(metafunc.function, "not_with", ())
+        able = [client for client in clients if not client.cannot_do & needed and client.name not in excluded]
+        metafunc.parametrize("client", able, ids=lambda client: client.name)
 
 
 def each_library(libraries: Iterable[str]) -> pytest.MarkDecorator:
     """Run a test once for each of these clients, with its name as the argument `library`."""
-    return pytest.mark.parametrize("library", [pytest.param(name, marks=marks_of(name)) for name in libraries])
+    return pytest.mark.parametrize("library", list(libraries))
 
 
 def present(client: Client) -> None:

@@ -9,7 +9,6 @@ from tests.compat.conftest import each_library
 from tests.compat.harness import CLIENTS, REFERENCE, Rec, eventually
 from tests.compat.test_groups import PARTITIONS, READ_S, SESSION_MS, Group, committed_is, write
 from tests.compat.transactors import SHORT_SESSIONS
-from tests.support.slices import sliced
 
 SETTINGS = SHORT_SESSIONS | {
     "offsets.topic.num.partitions": "1",
@@ -17,7 +16,7 @@ SETTINGS = SHORT_SESSIONS | {
     "group.consumer.session.timeout.ms": "60000",  # The successor of a static member must join within a session.
 }
 NEW = {"group.protocol": "consumer"}
-LIBRARIES = sliced(["librdkafka", "java", "platformatic", "franz-go"], every=2)
+LIBRARIES = ["librdkafka", "java", "platformatic", "franz-go"]
 """The clients that go through kills.  Java and franz-go also use the protocol in the test of migration."""
 
 
@@ -34,7 +33,6 @@ def state(servers):
         return group_state(client, "g")
 
 
-@pytest.mark.extended
 @each_library(LIBRARIES)
 def test_members_survive_the_kill_of_their_coordinator_and_of_one_of_them(library, start_worker):
     settings = SETTINGS | {"group.consumer.session.timeout.ms": "8000", "default.replication.factor": "3"}
@@ -66,7 +64,6 @@ def test_members_survive_the_kill_of_their_coordinator_and_of_one_of_them(librar
         assert len(group.seen) == len(places), "all was committed before the kills, so nothing is read twice"
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("library", "classic"),
     [

@@ -4,15 +4,11 @@ import pytest
 
 from tests.compat.copying import copy_under_kills
 from tests.compat.transactors import TRANSACTORS
-from tests.support.slices import sliced
-
-pytestmark = pytest.mark.extended
 
 CASES = [("aiokafka", None), ("librdkafka", None), ("librdkafka", "consumer")]
-"""The slice has each library and each group protocol once."""
 
 
-@pytest.mark.parametrize(("library", "protocol"), sliced(CASES, every=2))
+@pytest.mark.parametrize(("library", "protocol"), CASES)
 def test_every_record_is_copied_exactly_once_through_kills(library, protocol):
     client = TRANSACTORS[library].having({"group.protocol": protocol} if protocol else {})
     verdict, wrong, events = copy_under_kills(client, records=2_000, kills=3, seed=1)

@@ -12,7 +12,6 @@ RECORDS = 1500
 HABITS = ({"acks": "all"}, {"acks": "all"}, {"acks": 1}, {"enable.idempotence": True})
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("durability", ["sync", "replicated"])
 def test_each_record_is_where_its_acknowledgement_says(durability):
     with Broker() as broker:

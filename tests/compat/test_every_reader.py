@@ -16,8 +16,6 @@ from tests.compat.harness import (
     why_absent,
 )
 
-pytestmark = pytest.mark.extended
-
 PARTITIONS = 3
 READ_BY_ALL = FEATURES - {WILD_HEADERS}
 

@@ -6,7 +6,6 @@ from functools import partial
 
 import pytest
 
-from tests.compat.conftest import slow
 from tests.compat.harness import FEATURES, TIMESTAMPS, ClientFailed, eventually, made_records
 
 PARTITIONS = 6
@@ -82,7 +81,6 @@ def committed_is(helper, expected):
     eventually(look, lambda found: found == wanted, READ_S, f"committed, not {expected}")
 
 
-@pytest.mark.extended
 def test_three_members_share_survive_a_crash_and_take_the_third_back(client, worker, helper):
     helper.create_topic(topic="t", partitions=PARTITIONS, configs={})
     places = set()
@@ -119,7 +117,6 @@ def test_three_members_share_survive_a_crash_and_take_the_third_back(client, wor
 test_three_members_share_survive_a_crash_and_take_the_third_back.not_with = ("kcat",)  # Its members are librdkafka's.
 
 
-@slow
 def test_a_group_goes_on_where_it_committed_and_can_be_deleted_only_without_members(client, worker, helper):
     deleter = helper if "delete_group" in client.cannot_do else worker(client)
     helper.create_topic(topic="t", partitions=PARTITIONS, configs={})

@@ -13,7 +13,6 @@ from odradek.io.client.admin.acls import create_acls
 from odradek.io.client.admin.topics import create_topics
 from odradek.io.client.admin.users import set_password
 from odradek.io.testing import Broker
-from tests.compat.conftest import slow
 from tests.compat.harness import ClientFailed
 from tests.support.logins import PLAIN_USERS, Issuer
 from tests.support.pki import Authority
@@ -116,7 +115,6 @@ def test_a_client_shows_why_it_is_refused(client, library, site):
         library.read(login=site.login("bob"), topic=ours, group=theirs)
 
 
-@slow
 def test_a_producer_outlives_its_session(client, library, site):
     """aiokafka connects again; the others log in again on the same connection."""
     before = len(site.broker.log())

@@ -2,8 +2,6 @@
 
 from contextlib import closing
 
-import pytest
-
 from odradek.io.client.admin.configs import GROUP as GROUP_RESOURCE
 from odradek.io.client.admin.share_waits import RETRY, waiting_records
 from odradek.io.testing import Broker
@@ -55,6 +53,5 @@ def test_released_jobs_pause_while_the_others_are_finished(library, tmp_path):
         queue.judge()
 
 
-@pytest.mark.extended
 def test_no_job_is_lost_or_finished_twice_when_a_leader_and_a_worker_are_killed(tmp_path):
     assert run_through_kills(tmp_path, workers=3, rounds=1, portions=4)["accept"] > 0

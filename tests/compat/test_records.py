@@ -6,7 +6,6 @@ from pathlib import Path
 
 import pytest
 
-from tests.compat.conftest import marks_of
 from tests.compat.harness import (
     CLIENTS,
     FEATURES,
@@ -19,7 +18,6 @@ from tests.compat.harness import (
     made_records,
     placed,
 )
-from tests.support.slices import sliced
 
 COUNT = 3000
 PARTITIONS = 3
@@ -74,12 +72,12 @@ ROUTES = [
     ("kafkajs", "kcat", "snappy"),
     ("aiokafka", "platformatic", "none"),
 ]
-"""CI takes the first route.  In `test_every_reader.py`, each client reads what each other client wrote."""
+"""In `test_every_reader.py`, each client reads what each other client wrote."""
 
 
 @pytest.mark.parametrize(
     ("source", "sink", "codec"),
-    [pytest.param(*route, id="-to-".join(route[:2]), marks=marks_of(*route[:2])) for route in sliced(ROUTES, every=5)],
+    [pytest.param(*route, id="-to-".join(route[:2])) for route in ROUTES],
 )
 def test_a_real_file_goes_in_through_one_client_and_comes_out_through_another(source, sink, codec, worker, helper):
     """The file: more than 1 MB of the standard library's own source, one JSON object per line."""

@@ -5,7 +5,6 @@ A producer without idempotence may write a record twice.
 
 from collections import Counter
 
-from tests.compat.conftest import slow
 from tests.compat.harness import REFERENCE, Rec, eventually
 
 COUNT = 3000
@@ -13,7 +12,6 @@ ACKED_BEFORE_THE_KILL = 600
 PROGRESS_S = 30
 
 
-@slow
 def test_a_kill_loses_nothing_acknowledged_and_doubles_nothing(client, broker, worker):
     worker(REFERENCE).create_topic(topic="t", partitions=1, configs={})
     records = [Rec(0, None, None, None, (b"record %d" % i).hex(), []) for i in range(COUNT)]

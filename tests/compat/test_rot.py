@@ -7,8 +7,6 @@ import pytest
 
 from odradek.io.testing import Broker, Cluster
 
-pytestmark = pytest.mark.extended
-
 confluent_kafka = pytest.importorskip("confluent_kafka")
 admin = pytest.importorskip("confluent_kafka.admin")
 

@@ -178,7 +178,6 @@ def test_python_schema_registry_client_works(kind, schema_registry):
     assert [client.delete_subject(subject), client.get_versions(subject)] == [[1], []]
 
 
-@pytest.mark.extended
 def test_the_client_of_kafkajs_works(schema_registry):
     if reason := why_absent(CLIENTS["kafkajs"]):
         unavailable(reason)

@@ -119,7 +119,6 @@ def test_only_a_serializer_with_the_strategy_of_the_topic_can_write(servers, pro
         assert error_of(producer, topic, *record) == (None if name == strategy else KafkaError.INVALID_RECORD)
 
 
-@pytest.mark.extended
 def test_an_instance_that_cannot_read_its_topic_gives_a_broker_no_verdict():
     with Broker(config=SMALL) as broker:
         connect = partial(Client, broker.bootstrap_servers)
@@ -184,7 +183,6 @@ def test_a_restored_topic_has_its_records_and_validates_again(servers, producer,
     assert error_of(producer, f"copy-{topic}", b"text") == KafkaError.INVALID_RECORD
 
 
-@pytest.mark.extended
 def test_an_idempotent_producer_keeps_its_order_through_an_outage_of_the_registry():
     with ExitStack() as stack:
         site = Site(stack.enter_context(bound("127.0.0.1:0")))  # It listens, but does not respond yet.

@@ -42,7 +42,6 @@ def test_a_producer_cannot_create_a_topic_against_a_rule(ruled):
     assert producer.list_topics("other", 30).topics["other"].error.name() == "POLICY_VIOLATION"
 
 
-@pytest.mark.extended
 def test_a_restore_follows_the_rules_and_keeps_the_protection(ruled, tmp_path, capsys):
     assert odradek(ruled, "topic create shop-saved -c deletion.protection=true") == 0
     assert odradek(ruled, f"backup {tmp_path}/saved --topic shop-saved") == 0
@@ -54,7 +53,6 @@ def test_a_restore_follows_the_rules_and_keeps_the_protection(ruled, tmp_path, c
     assert "deletion.protection" in capsys.readouterr().err
 
 
-@pytest.mark.extended
 def test_init_names_the_line_that_breaks_a_rule(tmp_path):
     (tmp_path / "init.jsonl").write_text('{"create": "other"}\n')
     (tmp_path / "rules").write_text(f"{NAME_RULE}=shop-.+\n")
@@ -69,7 +67,6 @@ def test_init_names_the_line_that_breaks_a_rule(tmp_path):
     assert NAME_RULE in ended.stderr
 
 
-@pytest.mark.extended
 def test_a_copy_is_promoted_although_the_default_of_its_source_breaks_a_rule(ruled, capsys):
     assert odradek(ruled, "topic create shop-copied") == 0
     source = f"--from {ruled} --topic shop-copied"

@@ -32,7 +32,6 @@ def lines(broker):
     return [line for line in broker.log().splitlines() if f"fault={SLOW_DISK.name}" not in line]
 
 
-@pytest.mark.extended
 @pytest.mark.expects_errors("replication.factor is larger than the number of brokers")
 def test_too_few_brokers_for_consumer_groups():
     with Broker(config={"offsets.topic.replication.factor": "3"}) as broker:
@@ -52,7 +51,6 @@ def test_too_few_brokers_for_consumer_groups():
         assert len(lines(broker)) == 1
 
 
-@pytest.mark.extended
 def test_one_node_of_three_alone():
     with Cluster(3) as cluster:
         cluster.stop()
@@ -66,7 +64,6 @@ def test_one_node_of_three_alone():
         assert len(lines(one)) == before + 2
 
 
-@pytest.mark.extended
 @pytest.mark.expects_errors("a controller belongs to another cluster")
 def test_a_node_of_another_cluster():
     with Cluster(3) as cluster:
@@ -84,7 +81,6 @@ def test_a_node_of_another_cluster():
         assert len([line for line in lines(stranger) if "belongs to another cluster" in line]) == 2
 
 
-@pytest.mark.extended
 def test_a_full_disk():
     with on_a_small_disk(Broker()) as broker:
         settings = {"bootstrap.servers": broker.bootstrap_servers, "retries": 0}

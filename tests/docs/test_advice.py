@@ -245,7 +245,6 @@ def test_the_commands_that_messages_recommend_succeed(odradek, node, tmp_path):
     assert not failures, "\n".join(f"{command}: {error[-300:]}" for command, error in failures.items())
 
 
-@pytest.mark.extended
 def test_the_advice_of_a_failed_command_runs_as_printed(odradek, node):
     """It must have the address and the login of the command that failed."""
     for mistake in (

@@ -13,8 +13,6 @@ from tests.docs.markdown import ROOT, blocks
 
 NAMES = ["README.md", *sorted(str(path.relative_to(ROOT)) for path in (ROOT / "docs").rglob("*.md"))]
 WITH_EXAMPLES = [name for name in NAMES if examples(name)]
-STANDARD = ("docs/using/getting-started.md", "docs/using/tests.md")
-"""The examples of the other pages are extended tests."""
 
 
 def scenarios(name):
@@ -28,9 +26,7 @@ def scenario_of(name):
     return scenarios(name).get(Path(name).stem.lower().replace("-", "_"), Page.serve)
 
 
-@pytest.mark.parametrize(
-    "name", [pytest.param(name, marks=() if name in STANDARD else pytest.mark.extended) for name in WITH_EXAMPLES]
-)
+@pytest.mark.parametrize("name", WITH_EXAMPLES)
 def test_the_examples_of_a_page_work(name, request):
     if name == "README.md" or "/simulation" in name:
         request.getfixturevalue("one_core")
@@ -52,7 +48,6 @@ def test_a_reason_not_to_run_is_for_one_block(name, beginning):
     assert sum(block.text.startswith(beginning) for block in blocks((ROOT / name).read_text("utf-8"))) == 1
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("block", "complaint"),
     [

@@ -19,7 +19,6 @@ def test_lines_are_short_except_in_tables():
     assert long == [], f"longer than {COLUMNS} columns; `python -m tests.docs --wrap FILE` fills paragraphs"
 
 
-@pytest.mark.extended
 def test_links_lead_to_files_and_headings_that_exist():
     headings = cache(lambda path: anchors(path.read_text("utf-8")))
     dead = []

@@ -13,8 +13,6 @@ from tests.fuzz.drawn import COSTLY, KEYS, WIDE_BYTE, Draw, struct_of, value_of
 from tests.fuzz.meter import TooCostly
 from tests.fuzz.world import World
 
-pytestmark = pytest.mark.extended
-
 
 def producing(data):
     topic = TopicProduceData(name="t", partition_data=(PartitionProduceData(index=0, records=data),))

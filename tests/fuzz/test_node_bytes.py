@@ -13,7 +13,6 @@ from odradek.core.wire.registry import APIS
 from tests.fuzz.drawn import KEYS, Draw, frames_from, request_of, spoiled
 from tests.fuzz.guarded_world import GuardedWorld
 from tests.fuzz.world import World
-from tests.support.slices import sliced
 
 VERSIONS = [(key, version) for key in KEYS for version in range(APIS[key].lowest, APIS[key].highest + 1)]
 NODES_PER_API = 4
@@ -33,14 +32,12 @@ def test_whatever_strangers_send_everyone_else_is_served(strangers):
     world.visit(*[frames_from(data, world.known()) for data in strangers])
 
 
-@pytest.mark.extended
 @settings(calm, max_examples=150)
 @given(st.lists(st.binary(max_size=200), max_size=6))
 def test_bytes_that_are_no_request_harm_nobody(frames):
     World().visit(frames)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("key", KEYS, ids=[APIS[key].name for key in KEYS])
 def test_any_values_in_the_fields_of_a_request_are_answered_or_end_the_connection(key):
     """Well-formed requests of one API in all of its versions, one after the other, some with a byte that is wrong.
@@ -50,7 +47,7 @@ def test_any_values_in_the_fields_of_a_request_are_answered_or_end_the_connectio
     """
     randomness = Random(key)
     versions = cycle(version for api, version in VERSIONS if api == key)
-    for _ in sliced(range(NODES_PER_API), every=2):
+    for _ in range(NODES_PER_API):
         world = World()
         for version in islice(versions, VISITS_PER_NODE):
             draw = Draw(randomness.randbytes(randomness.randrange(20, 120)))
@@ -59,7 +56,6 @@ def test_any_values_in_the_fields_of_a_request_are_answered_or_end_the_connectio
             world.visit([spoiled(frame, draw), frame] if randomness.random() < 0.5 else [frame, frame])
 
 
-@pytest.mark.extended
 @settings(calm, max_examples=40)
 @given(st.lists(st.binary(min_size=50, max_size=400), min_size=5, max_size=25))
 def test_what_many_visits_leave_behind_is_within_the_bounds_and_outlives_a_restart_unharmed(visits):
@@ -70,7 +66,6 @@ def test_what_many_visits_leave_behind_is_within_the_bounds_and_outlives_a_resta
     world.begin_anew(clean=len(visits) % 2 == 0)
 
 
-@pytest.mark.extended
 def test_with_authentication_no_stranger_gets_in_and_no_member_does_harm():
     world, chance = GuardedWorld(), Random(1)
     for _ in range(400):
@@ -80,7 +75,6 @@ def test_with_authentication_no_stranger_gets_in_and_no_member_does_harm():
     world.begin_anew(clean=False)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("state_partitions", ["2", "50"], ids=["with state", "without a share coordinator"])
 def test_a_member_of_a_share_group_leaves_nothing_behind(state_partitions):
     world = World({"share.coordinator.state.topic.num.partitions": state_partitions})

@@ -140,7 +140,6 @@ def test_a_node_that_ends_by_itself_fails_the_block():
                 assert eventually(lambda: node.exit_code is not None)
 
 
-@pytest.mark.extended
 def test_a_cluster_in_a_home_is_the_same_the_next_time(tmp_path):
     ids = []
     for _ in range(2):

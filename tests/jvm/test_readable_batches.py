@@ -6,14 +6,11 @@ import subprocess
 from contextlib import closing
 from pathlib import Path
 
-import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
 from odradek.core.records.batch import NONE
 from tests.support.jvm import compiled, java
 from tests.support.odd_batches import BODY, READABLE, UNREADABLE, VALUES, batch_of
-
-pytestmark = pytest.mark.extended
 
 BATCHES = {name: batch_of(*form) for name, form in (READABLE | UNREADABLE).items()}
 WAIT_S = 60

@@ -2,8 +2,6 @@
 
 from pathlib import Path
 
-import pytest
-
 from odradek.core.log.trash_names import TRASH_FOLDER
 from odradek.io.testing import SERVE, Cluster
 from tests.docs.scenarios.records import values
@@ -11,7 +9,6 @@ from tests.support.losses import SHORT_SESSIONS, cut_after_an_election, run_comm
 from tests.support.releases import earlier
 
 
-@pytest.mark.extended
 def test_the_last_release_reads_the_new_metadata_and_leaves_losses_alone(tmp_path):
     def restart(command):
         cluster.stop()

@@ -28,7 +28,6 @@ def write_transactions(broker):
         end(TIMEOUT_S)
 
 
-@pytest.mark.extended
 def test_the_mirror_of_the_last_release_makes_the_changes_that_other_clients_may_not(odradek, tmp_path):
     released = (*running(str(Path(__file__).parent / "format-3" / "release.tar.xz"), tmp_path), "odradek.io.main")
     with ExitStack() as stack:

@@ -13,7 +13,6 @@ from tests.support.releases import earlier
 from tests.support.scraping import wait_until
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("old_part", ["node", "commands"])
 def test_commands_and_nodes_of_different_releases_exchange_history_and_state(tmp_path, old_part):
     old_serve = earlier(str(Path(__file__).parent / "format-3" / "release.tar.xz"), tmp_path)

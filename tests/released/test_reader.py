@@ -27,8 +27,6 @@ from odradek.core.wire.configs import (
 from tests.core.quorum.controller_bench import Cluster
 from tests.support.releases import running
 
-pytestmark = pytest.mark.extended
-
 HERE = Path(__file__).parent
 RELEASES = sorted(HERE.glob("format-*/release.tar.xz"))
 TIMEOUT_S = 60

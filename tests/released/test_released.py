@@ -85,7 +85,6 @@ def of_each(archives: list[Path]) -> pytest.MarkDecorator:
     return pytest.mark.parametrize("kept", archives, indirect=True, ids=names)
 
 
-@pytest.mark.extended
 @of_each(KEPT)
 def test_all_that_a_release_stored_is_found(kept: Broker | Cluster, request: pytest.FixtureRequest) -> None:
     archive = request.node.callspec.params["kept"]
@@ -104,7 +103,6 @@ def test_all_that_a_release_stored_is_found(kept: Broker | Cluster, request: pyt
     kept.stop()
 
 
-@pytest.mark.extended
 @of_each(DOWNGRADED)
 def test_the_earlier_release_opens_what_was_written_at_its_level(
     kept: Broker | Cluster, request: pytest.FixtureRequest, tmp_path: Path
@@ -151,7 +149,6 @@ def test_the_bucket_of_a_release_is_restored(folder: Path, tmp_path: Path) -> No
     assert restored == json.loads((folder / "expected.json").read_text())[contents_3.BUCKET]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("folder", FORMATS, ids=lambda folder: folder.name)
 def test_the_earlier_release_refuses_data_of_a_newer_level(folder: Path, tmp_path: Path) -> None:
     broker = opened(folder / "single-stopped.tar.xz", tmp_path / "home")
@@ -175,7 +172,6 @@ def test_every_release_before_the_newest_level_has_left_its_data() -> None:
     ]
 
 
-@pytest.mark.extended
 def test_the_data_of_this_release_can_be_kept_the_same_way(tmp_path: Path) -> None:
     expected = keep_single_node(tmp_path, tmp_path / "made")
 

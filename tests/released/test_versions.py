@@ -3,8 +3,6 @@
 import json
 from pathlib import Path
 
-import pytest
-
 from odradek.core.types import VERSION
 from odradek.io.main import main
 from tests.released.test_released import opened
@@ -20,7 +18,6 @@ def test_without_a_cluster_the_command_names_its_own_release(capfd, monkeypatch)
     assert capfd.readouterr().out == f"odradek {VERSION}\n" * 2
 
 
-@pytest.mark.extended
 def test_each_node_of_a_mixed_cluster_is_shown_with_its_release(tmp_path, capfd):
     def releases(*words):
         assert main([*words, "-o", "json", "-b", cluster.nodes[2].bootstrap_servers]) == 0

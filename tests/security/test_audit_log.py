@@ -63,7 +63,6 @@ def test_changes_denials_and_failed_logins_are_logged_without_passwords():
         assert "hunter" not in broker.log()
 
 
-@pytest.mark.extended
 def test_a_client_without_a_certificate_is_a_failed_login(tmp_path):
     authority = Authority(tmp_path)
     listener = {"listeners": "SSL://127.0.0.1:0", "ssl.client.auth": "required"}
@@ -76,7 +75,6 @@ def test_a_client_without_a_certificate_is_a_failed_login(tmp_path):
         assert audit_lines(broker, "principal address action outcome")[0] == (None, "127.0.0.1", "Login", "failure")
 
 
-@pytest.mark.extended
 def test_a_change_through_any_node_of_a_cluster_has_one_line():
     with Cluster(config=AUDITING) as cluster:
         for name, node in zip("abc", cluster.nodes, strict=True):

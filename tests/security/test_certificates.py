@@ -89,7 +89,6 @@ def test_a_key_store_as_trust_store_trusts_only_its_own_certificate(ca, cipher):
     assert loaded({STORE: path, TRUST: path, "ssl.keystore.password": "secret", "ssl.truststore.password": "secret"})
 
 
-@pytest.mark.extended
 @pytest.mark.skipif(not shutil.which("keytool"), reason="needs Java's keytool")
 def test_a_key_store_also_trusts_what_keytool_imported_and_each_of_its_keys(ca):
     def keytool(*words):

@@ -1,4 +1,4 @@
-"""Security rows 3 to 8 on a whole node: frames that lie about their shape.  tests/core/wire/test_hostile.py has the
+"""Security rows 3 to 8 on a whole node: frames that lie about their shape.  exhaustive/wire/test_hostile.py has the
 decoder's side."""
 
 import tracemalloc
@@ -14,7 +14,6 @@ from odradek.core.wire.primitives import uvarint
 from odradek.core.wire.registry import APIS
 from tests.security.specimens import EXTREMES, VERSIONS, arrays, frame_of, lengths_in, lie, scalars, whole
 from tests.security.victim import Victim
-from tests.support.slices import first_and_last
 
 LENGTHS = (-2, -1, 0, 1, 1 << 15, (1 << 31) - 1, (1 << 32) - 1)
 HUGE = (1 << 31) - 1
@@ -33,7 +32,7 @@ def versions_with_all_fields(key):
         paths = (*scalars(APIS[key].request, version), *arrays(APIS[key].request, version))
         return {tuple(field.name for field in path) for path in paths}
 
-    chosen = first_and_last(versions_of(key))
+    chosen = sorted({versions_of(key)[0], versions_of(key)[-1]})
     for version in versions_of(key):
         if fields_in(version).difference(*map(fields_in, chosen)):
             chosen.append(version)
@@ -41,12 +40,12 @@ def versions_with_all_fields(key):
 
 
 WITH_ALL_FIELDS = [(key, version) for key in sorted(CLIENT_APIS) for version in versions_with_all_fields(key)]
+"""`long/inputs/test_frames.py` has the other versions."""
 
 
 # Row 3 ----------------------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.extended
 @EVERY_API
 def test_a_frame_cut_at_any_byte_ends_its_connection_and_changes_nothing(victim, key):
     for version in versions_of(key):
@@ -99,7 +98,7 @@ def test_a_varint_that_does_not_end_in_time_ends_the_connection(victim, size, fi
 
 @EVERY_API
 def test_a_count_that_the_frame_cannot_hold_allocates_nothing(victim, key):
-    for version in versions_of(key)[:: 4 if len(versions_of(key)) > 6 else 1]:
+    for version in versions_of(key):
         head, data, lengths = lengths_in(key, version, whole(APIS[key].request, version, victim.topic_id))
         for length in lengths:
             if length.field.kind == "array":
@@ -181,7 +180,6 @@ def test_nothing_inside_a_request_is_read_by_recursion(victim, opening):
 # CVE-2026-83525 -------------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(("key", "version"), WITH_ALL_FIELDS)
 def test_every_array_null_empty_or_with_the_same_element_twice_is_survived(key, version):
     """CVE-2026-83525: an unexpected empty array crashed a controller."""
@@ -203,7 +201,6 @@ def test_every_array_null_empty_or_with_the_same_element_twice_is_survived(key, 
 # Fields at the ends of their ranges ----------------------------------------------------------------------------------
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("key", "version", "client_id_length"),
     [

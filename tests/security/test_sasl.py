@@ -194,7 +194,6 @@ def test_a_provider_with_https_must_be_trusted(broker, provider, tmp_path):
         connect(broker, "", texts).any().close()
 
 
-@pytest.mark.extended
 def test_nodes_log_in_to_one_another_with_tokens_of_the_provider(provider):
     config = of_alice(provider) | {
         "listener.security.protocol.map": "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:SASL_PLAINTEXT",

@@ -5,7 +5,6 @@ import time
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
 from odradek.io.client import Client
@@ -102,7 +101,6 @@ class Moving:
         wait_for(lambda: all(node.log().count("certificates renewed") >= wanted[node] for node in nodes))
 
 
-@pytest.mark.extended
 def test_a_cluster_under_load_moves_to_tls_and_to_another_issuer_without_a_failed_operation(tmp_path):
     old, new = Authority(tmp_path), Authority(tmp_path, "new")
     both = Path(old.file).read_bytes() + Path(new.file).read_bytes()

@@ -15,7 +15,6 @@ from odradek.core.wire.metadata import MetadataRequest
 from odradek.core.wire.offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 from tests.security.victim import CONFIG, Victim
 from tests.support.lab import Lab
-from tests.support.slices import sliced
 
 NUMBERS = ("0", "1", "-1", "-2", "2147483647", "2147483648", "9223372036854775807", "9223372036854775808", "1024", "14")
 ODD = ("", " ", "١٢", "1e9", "0x10", "1_000", "+1", "1.0", "NaN", "null", "\0", "x" * 32_767, "9" * 4000, ",", "true")
@@ -46,12 +45,15 @@ def accepted(client, kind, name, setting):
     return taken
 
 
-def worth_a_node(values):
-    """The values that are each tried in a node of their own: the two lowest numbers, the highest, and all that are no
-    numbers.  The numbers between these are tried only with ALL_CASES."""
-    numbers = sorted((value for value in values if value in (*NUMBERS, "+1")), key=int)
-    others = [value for value in values if value not in numbers]
-    return [*others, *numbers[:2], *sliced(reversed(numbers[2:]), every=len(NUMBERS))]
+def middle_numbers(values):
+    """The numbers among these values, without the two lowest and the highest.  `long/inputs/test_settings.py` tries
+    each of them in a node of its own."""
+    return sorted((value for value in values if value in (*NUMBERS, "+1")), key=int)[2:-1]
+
+
+def extremes(values):
+    """All values but the `middle_numbers`.  The tests of this file try each of them in a node of its own."""
+    return [value for value in values if value not in middle_numbers(values)]
 
 
 def use(victim):
@@ -77,10 +79,9 @@ def comes_back(victim):
     return True
 
 
-@pytest.mark.parametrize("setting", sorted(TOPIC))
-@pytest.mark.extended
-def test_no_value_of_a_topics_setting_stops_the_node(setting):
-    for value in worth_a_node(accepted(Victim().bystander, TOPIC_RESOURCE, "t", TOPIC[setting])):
+def try_values_of_a_topic(setting, select):
+    """Set each accepted value that `select` returns in a new node, use the node, and restart it."""
+    for value in select(accepted(Victim().bystander, TOPIC_RESOURCE, "t", TOPIC[setting])):
         victim = Victim()
         assert change(victim.bystander, TOPIC_RESOURCE, "t", setting, value) == 0
         use(victim)
@@ -89,16 +90,17 @@ def test_no_value_of_a_topics_setting_stops_the_node(setting):
         assert comes_back(victim)
 
 
-@pytest.mark.extended
-@pytest.mark.parametrize("setting", sorted(BROKER))
-def test_no_value_of_a_brokers_setting_stops_the_node(setting):
-    """A value is set for the whole cluster or for this broker alone, in turn; if only one accepts it, for that one."""
+def try_values_of_a_broker(setting, select):
+    """Set each accepted value that `select` returns in a new node, use the node, and restart it.
+
+    A value is set for the whole cluster or for this broker alone, in turn; if only one accepts it, for that one.
+    """
     client = Victim().bystander
     scopes_by_value = {}
     for scope in ("", "0"):
         for value in accepted(client, BROKER_RESOURCE, scope, BROKER[setting]):
             scopes_by_value.setdefault(value, []).append(scope)
-    for number, value in enumerate(worth_a_node(scopes_by_value)):
+    for number, value in enumerate(select(scopes_by_value)):
         scopes = scopes_by_value[value]
         victim = Victim()
         assert change(victim.bystander, BROKER_RESOURCE, scopes[number % len(scopes)], setting, value) == 0
@@ -107,7 +109,16 @@ def test_no_value_of_a_brokers_setting_stops_the_node(setting):
         assert comes_back(victim)
 
 
-@pytest.mark.extended
+@pytest.mark.parametrize("setting", sorted(TOPIC))
+def test_no_value_of_a_topics_setting_stops_the_node(setting):
+    try_values_of_a_topic(setting, extremes)
+
+
+@pytest.mark.parametrize("setting", sorted(BROKER))
+def test_no_value_of_a_brokers_setting_stops_the_node(setting):
+    try_values_of_a_broker(setting, extremes)
+
+
 @pytest.mark.parametrize("setting", sorted(TOPIC))
 @pytest.mark.parametrize("operations", [[1], [2], [3], [4, -1, 127]], ids=["delete", "append", "subtract", "unknown"])
 def test_no_operation_on_a_setting_stops_the_node(setting, operations):
@@ -119,7 +130,6 @@ def test_no_operation_on_a_setting_stops_the_node(setting, operations):
     assert comes_back(victim)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "setting",
     ["sasl.jaas.config", "listener.name.x.sasl.jaas.config", "metric.reporters", "authorizer.class.name", "log.dirs",

@@ -151,7 +151,6 @@ FLOODS = {
 }
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("flood", FLOODS)
 def test_requests_whose_answers_are_never_read_do_not_fill_memory(attacked, flood):
     """Found here: one read of 256 KiB holds 8,000 Metadata requests, and all were answered before any was sent."""
@@ -169,7 +168,6 @@ def test_requests_whose_answers_are_never_read_do_not_fill_memory(attacked, floo
     assert healthy.is_served()
 
 
-@pytest.mark.extended
 def test_a_flood_that_is_read_late_is_answered_whole_and_in_order(attacked):
     broker, healthy = attacked()
     wide_topic(healthy)

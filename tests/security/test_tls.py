@@ -161,7 +161,6 @@ def test_a_broker_does_not_start_with_an_expired_certificate(ca):
         Broker(config=LISTENER | ca.settings("old", days=-1)).start()
 
 
-@pytest.mark.extended
 @pytest.mark.skipif(not shutil.which("openssl"), reason="needs the command openssl")
 def test_the_handshake_names_trusted_issuers_and_the_issuer_of_a_trusted_client(ca, tmp_path):
     trusted = Path(ca.file).read_text() + Path(Authority(tmp_path, "other").issue("pinned")).read_text()
@@ -172,7 +171,6 @@ def test_the_handshake_names_trusted_issuers_and_the_issuer_of_a_trusted_client(
     assert "Acceptable client certificate CA names\nCN=ca\nCN=pinned\nCN=other\n" in shown.stdout
 
 
-@pytest.mark.extended
 def test_no_warning_of_python_reaches_the_user_unless_it_is_asked_for(ca):
     rules = {"ssl.principal.mapping.rules": "RULE:^CN=([[a-z]+)$/$1/"}  # Python warns of a possible nested set.
     for options in ((), ("-W", "default")):

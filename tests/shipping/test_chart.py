@@ -83,13 +83,14 @@ def test_a_pipeline_may_use_digits_as_names_and_dots_in_settings():
 
 
 @pytest.mark.parametrize(("before", "after"), [(1, {}), (3, {}), (1, {"replicas": 3, "initialReplicas": 1})])
-def test_reused_values_of_0_4_0_keep_what_cannot_change(tmp_path, before, after):
+@pytest.mark.parametrize("released", ["format-4", "format-5"])
+def test_reused_values_of_an_earlier_chart_keep_what_cannot_change(tmp_path, released, before, after):
     def fixed_parts(values, chart):
         nodes = render(values, chart=chart)["StatefulSet/odradek"]
         variables = {variable["name"]: variable for variable in pod_of(nodes)["containers"][0]["env"]}
         return nodes["spec"]["selector"], nodes["spec"]["volumeClaimTemplates"], variables["CLUSTER_ID"]
 
-    unpack((ROOT / "tests/released/format-4/chart.tar.xz").read_bytes(), tmp_path)
+    unpack((ROOT / "tests/released" / released / "chart.tar.xz").read_bytes(), tmp_path)
     shutil.copytree(CHART, tmp_path / "new")
     shutil.copy(tmp_path / "chart/values.yaml", tmp_path / "new")  # `--reuse-values` also keeps the old defaults.
     values = {"replicas": before, "topics": [{"name": "orders"}]}

@@ -8,7 +8,6 @@ from tests.shipping import images
 from tests.shipping.containers import Container, private_network
 from tests.shipping.control_plane import wait_for
 from tests.shipping.programs import output_of
-from tests.support.slices import sliced
 
 BITNAMI = {
     "KAFKA_CFG_NODE_ID": "0",
@@ -52,7 +51,7 @@ CONTAINERS = {
 """Ways to run the image: the path of the volume, the folder of the tools, the command, and the container's options."""
 
 
-@pytest.mark.parametrize("name", sliced(CONTAINERS, every=2))
+@pytest.mark.parametrize("name", CONTAINERS)
 def test_compiled_code_runs_records_survive_a_new_container_and_sigterm_exits_with_0(start, tmp_path, name):
     path, tools, command, options = CONTAINERS[name]
     volume = tmp_path / "volume"

@@ -1,12 +1,10 @@
 """The chart and the built image, under Kubernetes' own API server and controllers.
 
-One node is installed with the chart of 0.4.0, and then goes through a series of changes under load. With the variable
-ALL_CASES, the upgrade is an update of its own, names lag as long as real ones, and the series also runs
-for a cluster that began with three nodes.
+One node, and in a second series three nodes, are installed with the chart of 0.5.0. They then go through a series of
+changes under load, while the names of pods lag as long as real ones do.
 """
 
 import json
-import os
 import re
 from contextlib import closing
 from pathlib import Path
@@ -26,12 +24,10 @@ from tests.shipping.release import Release
 from tests.support import seaweed
 from tests.support.pki import Authority
 from tests.support.releases import unpack
-from tests.support.slices import sliced
 
 PASSWORDS = {"admin": "a,b]c$(HOME)'\\@:/%ü\n", "shop": 'with "quotes"', "writer": "constant"}
-RELEASED = ROOT / "tests/released/format-4"
-ALL_CASES = bool(os.environ.get("ALL_CASES"))
-DNS_LAG_S = 25 if ALL_CASES else 1
+RELEASED = ROOT / "tests/released/format-5"
+DNS_LAG_S = 25
 NODES = ("odradek-0", "odradek-1", "odradek-2")
 
 pytestmark = pytest.mark.timeout(1200)
@@ -84,7 +80,7 @@ def key_pair(authority, names=()):
 
 
 class SecuredRelease(Release):
-    """A release with every feature of the chart. Its values are at first valid for the chart of 0.4.0."""
+    """A release with every feature of the chart. Its values are at first valid for the chart of 0.5.0."""
 
     def __init__(self, plane, home, replicas, bucket_port):
         super().__init__(plane, f"secured-{replicas}", DNS_LAG_S)
@@ -156,13 +152,13 @@ class SecuredRelease(Release):
         wait_for(lambda: subject in self.curl("admin", "console", "/schemas"), "the subject in the console")
 
 
-@pytest.fixture(scope="module", params=sliced([1, 3], every=2), ids="from-{}".format)
+@pytest.fixture(scope="module", params=[1, 3], ids="from-{}".format)
 def secured(plane, request, tmp_path_factory):
-    """Three nodes that were installed with the chart and the code of 0.4.0, as one node or as three."""
+    """Three nodes that were installed with the chart and the code of 0.5.0, as one node or as three."""
     home = tmp_path_factory.mktemp("secured")
     unpack((RELEASED / "chart.tar.xz").read_bytes(), home)
     with seaweed.seaweed(warm=False) as port, closing(SecuredRelease(plane, home, request.param, port)) as release:
-        release.images["odradek:0.4.0.dev0"] = images.of_release(RELEASED / "release.tar.xz", home / "release")
+        release.images["odradek:0.5.0.dev0"] = images.of_release(RELEASED / "release.tar.xz", home / "release")
         release.apply(release.values, home / "chart")
         release.odradek("produce", TOPIC, stdin="first\n")
         assert release.odradek("consume", TOPIC, "--group", "readers", "-n", "1") == "first\n"
@@ -173,12 +169,9 @@ def secured(plane, request, tmp_path_factory):
             "console": {"enabled": True},
             "alerts": {"enabled": True},
         }
-        if ALL_CASES:
-            release.update("the upgrade", {})
-            release.odradek("cluster", "upgrade")
-            release.update("three nodes with all features", features | {"replicas": 3})
-        else:
-            release.update("all at once", features | {"replicas": 3, "minReadySeconds": 1})
+        release.update("the upgrade", {})
+        release.odradek("cluster", "upgrade")
+        release.update("three nodes with all features", features | {"replicas": 3})
         yield release
 
 

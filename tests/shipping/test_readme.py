@@ -6,7 +6,6 @@ import select
 import shutil
 import signal
 import subprocess
-import sysconfig
 from contextlib import suppress
 from pathlib import Path
 
@@ -23,17 +22,6 @@ def fresh_variables():
     return inherited | {"PATH": "/usr/bin:/bin", "CC": "missing-cc", "PIP_QUIET": "1", "PIP_COMPILE": "0"}
 
 
-def lend_test_packages(environment):
-    """Let pip find the packages of the extra `test` in this run's own environment, if both have the same Python.
-
-    Unpacking them again would take most of the test's time. The variable ALL_CASES does that too.
-    """
-    packages = environment / f"lib/python{sysconfig.get_python_version()}/site-packages"
-    if packages.exists() and not os.environ.get("ALL_CASES"):
-        output_of(environment / "bin/pip", "install", "--no-deps", "pytest", env=fresh_variables())  # For its command.
-        (packages / "lent.pth").write_text(str(Path(pytest.__file__).parents[1]))
-
-
 @pytest.mark.timeout(3 * TIMEOUT_S)
 def test_the_first_command_starts_a_broker_and_the_second_runs_tests(source, tmp_path):
     if not list(Path("/usr/lib").glob("python3*/EXTERNALLY-MANAGED")):
@@ -42,7 +30,7 @@ def test_the_first_command_starts_a_broker_and_the_second_runs_tests(source, tmp
         shutil.copytree(ROOT / name, source / name, ignore=shutil.ignore_patterns("__pycache__", "node_modules"))
     serve, run_tests = [block.text for block in blocks((ROOT / "README.md").read_text("utf-8"))[:2]]
     # These variables differ from a usual run: a free port, and one test with a real client instead of all tests.
-    variables = fresh_variables() | {"PYTEST_ADDOPTS": "tests/docs/test_examples.py -k getting-started"}
+    variables = fresh_variables() | {"PYTEST_ADDOPTS": "tests/first/test_getting_started.py"}
     on_free_port = variables | {"ODRADEK_LISTEN": "127.0.0.1:0"}
 
     with subprocess.Popen(
@@ -55,8 +43,7 @@ def test_the_first_command_starts_a_broker_and_the_second_runs_tests(source, tmp
             with suppress(ProcessLookupError):
                 os.killpg(shell.pid, signal.SIGKILL)
 
-    lend_test_packages(source / ".venv")
     variables["ODRADEK_BUILD"] = "pure"  # The first command has found already that there is no compiler.
     assert " passed" in output_of("sh", "-c", run_tests, cwd=source, env=variables)
-    check = (source / ".venv/bin/python", "-P", Path(__file__).with_name("installed.py"), "pure")
+    check = (source / ".venv/bin/python", "-P", ROOT / "tests/wheel/installed.py", "pure")
     assert "serves records" in output_of(*check, cwd=tmp_path, env=variables)

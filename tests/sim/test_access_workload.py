@@ -12,7 +12,6 @@ def outcome_of(nodes):
     return perform(draw_plan("1", safety_ms=10_000, within=True, nodes=nodes, workloads=("access",)))
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("nodes", [1, 3])
 def test_changing_rights_and_quotas_break_no_rule(nodes):
     outcome = outcome_of(nodes)

@@ -243,6 +243,5 @@ def test_a_damaged_log_is_repaired_and_read_and_costs_at_most_one_batch():
 
 @pytest.mark.parametrize("is_careful", [True, False])
 @pytest.mark.parametrize(("incident", "act"), [("disks", "disks replaced"), ("quorum", "quorums recovered")])
-@pytest.mark.extended
 def test_every_record_is_accounted_for_after_an_incident(incident, act, is_careful):
     assert handled(incident, is_careful, 3).tallies[f"operator: {act}"]

@@ -31,7 +31,6 @@ def test_requests_are_allowed_and_refused_as_the_entries_say(nodes):
     assert min(outcome.tallies[ALLOWED], outcome.tallies[REFUSED]) > 0
 
 
-@pytest.mark.interpreted
 @pytest.mark.parametrize("bug", WRONG)
 def test_a_wrong_decision_is_found(bug):
     with edited(WRONG[bug].module, WRONG[bug].source()):

@@ -8,7 +8,6 @@ from odradek.sim.plans.draw import draw_plan
 from odradek.sim.run import OK, perform
 from odradek.sim.workloads.bad_machine import NAME
 from odradek.sim.world import TOOK_EFFECT
-from tests.support.slices import sliced
 
 
 def with_one_episode(fault):
@@ -18,8 +17,7 @@ def with_one_episode(fault):
     return attrs.evolve(plan, clients=tuple(clients))
 
 
-@pytest.mark.extended
-@pytest.mark.parametrize("fault", sliced(FAULTS, every=2))
+@pytest.mark.parametrize("fault", FAULTS)
 def test_a_fault_of_the_active_controller_costs_no_record(fault):
     outcome = perform(with_one_episode(fault), hashed=False)
 

@@ -12,7 +12,6 @@ from odradek.sim.canaries import CANARIES, planted, run_planted
 from odradek.sim.canaries.hunt import clean, hunt_once
 from odradek.sim.canaries.planted import TIED
 from odradek.sim.run import OK
-from tests.support.slices import sliced
 
 RECORDED = json.loads((Path(__file__).parent / "canaries.json").read_text())
 """By canary: the quickest find (seed, check, steps), and how many hunts found it in how many steps.  `sim canaries
@@ -22,7 +21,9 @@ STEPS_GROWN = 10
 HUNTS = 5
 BUGS = [canary for canary in CANARIES if canary.rules]
 IN_DRAWN_PLANS = [canary for canary in BUGS if canary.workloads != ("walkthroughs",)]
-"""`test_walkthroughs.py` plays the plans of the other bugs with the clean build."""
+"""`walkthroughs/test_walkthroughs.py` plays the plans of the other bugs with the clean build."""
+FIRST_CONTROLS = 10
+"""So many seeds of planted bugs are run with the clean build here.  `long/seeds/test_controls.py` runs the others."""
 NULLS = [canary for canary in CANARIES if not canary.rules]
 
 
@@ -30,9 +31,7 @@ def named(canary):
     return canary.id
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("canary", BUGS, ids=named)
-@pytest.mark.interpreted
 def test_a_planted_bug_is_found_in_its_recorded_seed(canary):
     """A change of the core shifts the steps of every plan.  Then it is enough that a new hunt finds the bug."""
     known = RECORDED[canary.id]
@@ -44,8 +43,7 @@ def test_a_planted_bug_is_found_in_its_recorded_seed(canary):
         warnings.warn(f"run `sim canaries --only {canary.id} --record tests/sim/canaries.json`", stacklevel=1)
 
 
-@pytest.mark.extended
-@pytest.mark.parametrize("canary", sliced(IN_DRAWN_PLANS, every=10), ids=named)
+@pytest.mark.parametrize("canary", IN_DRAWN_PLANS[:FIRST_CONTROLS], ids=named)
 def test_the_clean_build_finds_nothing_in_as_many_steps_of_that_seed(canary):
     known = RECORDED[canary.id]
 
@@ -54,15 +52,13 @@ def test_the_clean_build_finds_nothing_in_as_many_steps_of_that_seed(canary):
     assert outcome.code == OK, f"{outcome.rule}: {outcome.what}"
 
 
-@pytest.mark.extended
-@pytest.mark.parametrize("canary", sliced(NULLS, every=3), ids=named)
+@pytest.mark.parametrize("canary", NULLS, ids=named)
 def test_a_change_that_is_none_is_not_reported(canary):
     outcome = run_planted(canary, f"{canary.id}-test")
 
     assert outcome.code == OK, f"{outcome.rule}: {outcome.what}"
 
 
-@pytest.mark.interpreted
 def test_when_a_canary_flew_everything_is_as_it_was():
     before = (Log.__dict__["acked_end"], Store.__dict__["failed"])
     for canary in CANARIES:

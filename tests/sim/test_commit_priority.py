@@ -1,13 +1,9 @@
 """Producers that wait for offset commits, under faults and with all checkers."""
 
-import pytest
-
 from odradek.sim.plans.draw import draw_plan
 from odradek.sim.plans.plan import configured
 from odradek.sim.report.fleet import quickly
 from odradek.sim.run import OK
-
-pytestmark = pytest.mark.extended
 
 
 def test_all_rules_hold_if_every_produce_counts_as_large_and_slow():

@@ -8,12 +8,10 @@ from odradek.sim.plans.draw import command_options, draw_plan
 from odradek.sim.report.box import box
 from odradek.sim.report.fleet import quickly
 from odradek.sim.run import OK
-from tests.support.slices import sliced
 
 SAFETY_MS = 40_000
 ALONE, BOTH = ("compaction",), ("compaction", "transactions")
 RUNS = (("12", 1, ALONE), ("7", 1, ALONE), ("31", 1, BOTH), ("34", 3, BOTH), ("5", 3, ALONE))
-SLICE = sliced(RUNS, every=2)
 ACTIONS = ("Write", "Commit", "Truncate", "Delete", "Begin", "Abandon", "Swap", "Record", "Crash")
 
 
@@ -22,8 +20,7 @@ def outcome_of(seed, nodes, workloads):
     return quickly(draw_plan(seed, SAFETY_MS, nodes=nodes, workloads=workloads))
 
 
-@pytest.mark.extended
-@pytest.mark.parametrize(("seed", "nodes", "workloads"), SLICE)
+@pytest.mark.parametrize(("seed", "nodes", "workloads"), RUNS)
 def test_a_seed_breaks_no_rule(seed, nodes, workloads):
     outcome = outcome_of(seed, nodes, workloads)
 
@@ -32,12 +29,10 @@ def test_a_seed_breaks_no_rule(seed, nodes, workloads):
     )
 
 
-@pytest.mark.extended
 def test_the_seeds_take_every_action_and_crash_during_passes():
-    """The runs outside the slice take place only while something is missing."""
     missing = ["files left by compaction removed", "reads that began at a removed record"]
     missing += [f"spec Compaction.{action}" for action in ACTIONS]
-    for run in (*SLICE, *RUNS):
+    for run in RUNS:
         met = outcome_of(*run).tallies | outcome_of(*run).notes
         missing = [name for name in missing if not met.get(name)]
         if not missing:
@@ -46,7 +41,6 @@ def test_the_seeds_take_every_action_and_crash_during_passes():
     assert missing == []
 
 
-@pytest.mark.extended
 def test_a_run_without_topics_during_the_faults_is_not_reported():
     outcome = quickly(draw_plan("571", nodes=3, workloads=(*BOTH, "scrub")))
 

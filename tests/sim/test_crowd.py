@@ -19,7 +19,6 @@ def plan(nodes, *more, seed="5"):
     return draw_plan(seed, safety_ms=20_000, within=True, nodes=nodes, workloads=("crowd", *more))
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(("nodes", "more", "seed"), [(1, ("compaction", "access"), "2"), (3, (), "5")])
 def test_requests_that_share_their_work_break_no_rule(nodes, more, seed):
     outcome = perform(plan(nodes, *more, seed=seed))
@@ -31,7 +30,6 @@ def test_requests_that_share_their_work_break_no_rule(nodes, more, seed):
     assert outcome.tallies[POSTPONED] > 0
 
 
-@pytest.mark.extended
 def test_an_explanation_names_the_requests_that_were_taken():
     text = StringIO()
 
@@ -39,14 +37,12 @@ def test_an_explanation_names_the_requests_that_were_taken():
     assert any(line.count("Produce") > 1 for line in text.getvalue().splitlines())
 
 
-@pytest.mark.interpreted
 def test_batches_that_stay_staged_are_caught(monkeypatch):
     monkeypatch.setattr(ProduceRun, "begin", ProduceRun.wait)
 
     assert perform(plan(1)).code != OK
 
 
-@pytest.mark.interpreted
 def test_a_request_that_gets_the_offset_of_its_neighbour_is_caught(monkeypatch):
     joined = ProduceRun.try_add
     monkeypatch.setattr(ProduceRun, "try_add", lambda run, call, form, got: joined(run, call, form, run.calls[0][2]))
@@ -54,7 +50,6 @@ def test_a_request_that_gets_the_offset_of_its_neighbour_is_caught(monkeypatch):
     assert perform(plan(1)).code != OK
 
 
-@pytest.mark.extended
 def test_a_run_in_which_a_later_segment_is_synced_first_is_not_reported():
     drawn = draw_plan("141", nodes=1, workloads=("crowd",))
     found_with = {"large_append_bytes": Limits().large_append_bytes}
@@ -64,7 +59,6 @@ def test_a_run_in_which_a_later_segment_is_synced_first_is_not_reported():
     assert outcome.code == OK, f"{outcome.rule}: {outcome.what}"
 
 
-@pytest.mark.extended
 def test_a_run_whose_followers_cannot_keep_up_with_the_crowd_is_not_reported():
     """The network of this plan is so slow that the crowd needs most of the time that is allowed for it to finish.  The
     second seed chooses the order of events within the plan."""

@@ -7,15 +7,12 @@ from odradek.sim.checkers.waits import LONGEST
 from odradek.sim.plans.draw import draw_deaths
 from odradek.sim.report.box import box
 from odradek.sim.run import OK, WRONG, perform
-from tests.support.slices import sliced
-
-pytestmark = pytest.mark.extended
 
 SHORT_MS = 16_000
 """Two deaths."""
 
 
-@pytest.mark.parametrize("seed", sliced(["1", "2"], every=2))
+@pytest.mark.parametrize("seed", ["1", "2"])
 def test_after_a_death_every_partition_takes_the_next_record_soon(seed):
     outcome = perform(draw_deaths(seed, SHORT_MS))
 

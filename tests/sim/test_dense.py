@@ -67,7 +67,6 @@ def test_a_hold_delays_the_disk_effects_of_one_file():
     assert sum(end > run.world.now + 2000 * MS for end in ends) == 1
 
 
-@pytest.mark.extended
 def test_a_dense_plan_passes_reaches_fail_overs_and_repeats_from_its_file():
     outcome = perform(SHORT)
 
@@ -76,8 +75,6 @@ def test_a_dense_plan_passes_reaches_fail_overs_and_repeats_from_its_file():
     assert perform(from_json(to_json(SHORT))).digest == outcome.digest
 
 
-@pytest.mark.extended
-@pytest.mark.interpreted
 def test_plain_seeds_find_a_follower_that_truncates_to_its_high_watermark():
     (bug,) = [canary for canary in CANARIES if canary.id == "R1"]
 

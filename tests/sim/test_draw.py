@@ -42,7 +42,6 @@ def test_a_workload_that_does_not_fit_is_left_out():
     assert draw_plan("11", workloads=("controllers", "uneven")) == draw_plan("11")
 
 
-@pytest.mark.extended
 def test_a_cluster_with_dedicated_controllers_and_uneven_settings_breaks_no_rule():
     names = ("controllers", "uneven")
     plan = extended(draw_fixed("3", 12_000, within=True, nodes=3), names)

@@ -19,8 +19,6 @@ from odradek.sim.run import OK
 from odradek.sim.workloads.table import DRAWN
 from tests.support.releases import running
 
-pytestmark = pytest.mark.extended
-
 ROOT = Path(__file__).parents[2]
 RUN_TIMEOUT_S = 300
 COUNTS = {1: 2, 3: 1}

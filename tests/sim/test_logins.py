@@ -15,7 +15,6 @@ def plan_of(nodes):
     return draw_plan("1", safety_ms=10_000, within=True, nodes=nodes, workloads=("logins",))
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("nodes", [1, 3])
 def test_nodes_and_clients_log_in_under_all_faults(nodes):
     outcome = perform(plan_of(nodes))

@@ -22,7 +22,6 @@ def test_the_exit_codes_are_what_is_promised():
     assert (OK, CRASH, WRONG, STUCK) == (0, 1, 2, 3)
 
 
-@pytest.mark.extended
 def test_a_good_run_prints_its_plan_first_and_its_hash_last(capsys):
     assert command.main(["run", "--seed", "ab12", *FEW]) == OK
 
@@ -161,7 +160,6 @@ def test_a_run_without_a_seed_draws_one_and_names_it(capsys):
     assert told.split()[1].isdigit()
 
 
-@pytest.mark.extended
 def test_a_reader_who_has_seen_enough_is_no_error():
     explain = [sys.executable, "-m", "odradek.sim.main", "explain", "--seed", "3", *FEW]
     with subprocess.Popen(explain, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:

@@ -21,7 +21,6 @@ def outcome_of(seed):
     return perform(attrs.evolve(plan, clients=clients, tied=False), hashed=False)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_seed_breaks_no_rule(seed):
     outcome = outcome_of(seed)
@@ -29,7 +28,6 @@ def test_a_seed_breaks_no_rule(seed):
     assert outcome.code == OK, f"{outcome.rule}: {outcome.what}"
 
 
-@pytest.mark.extended
 def test_seeds_take_every_action_and_compare_both_sides():
     """What a seed meets changes with the code: further ones are tried until all was met."""
     wanted = ["copies compared with their source", *(f"spec Mirror.{action}" for action in ACTIONS)]

@@ -25,7 +25,6 @@ def members_alone(seed, nodes=1):
     return attrs.evolve(plan, clients=(static, *others), tied=True)
 
 
-@pytest.mark.extended
 def test_a_few_seeds_take_every_action_meet_every_mishap_and_converge():
     outcomes = [perform(members_alone(seed), hashed=False) for seed in range(3, 9)]
 
@@ -37,7 +36,6 @@ def test_a_few_seeds_take_every_action_meet_every_mishap_and_converge():
     assert any(one.notes.get(events.CONVERTED) for one in outcomes)
 
 
-@pytest.mark.extended
 def test_the_group_of_a_cluster_is_tied_and_converges():
     outcome = perform(members_alone(3, nodes=3), hashed=False)
 
@@ -47,7 +45,6 @@ def test_the_group_of_a_cluster_is_tied_and_converges():
 
 
 @pytest.mark.parametrize(("bug", "said"), [("G1", "the specification says"), ("G5", "Commit(")])
-@pytest.mark.interpreted
 def test_the_tie_refuses_the_step_of_a_planted_bug(bug, said):
     with planted(CANARIES[bug]):
         outcomes = (perform(CANARIES[bug].shape(members_alone(seed)), hashed=False) for seed in range(2, 10))

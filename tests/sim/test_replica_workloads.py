@@ -10,8 +10,6 @@ from odradek.sim.run import perform
 from odradek.sim.workloads import insync, racks, throttles
 from odradek.sim.workloads.table import extended
 
-pytestmark = pytest.mark.extended
-
 NEAREST, THROTTLE, LEADER = (f"odradek.core.replica.{name}" for name in ("nearest", "throttle", "leader"))
 WRONG = {
     "no follower is named": ("racks", racks.NEAREST, Edit(NEAREST, "or own.rack == rack", "or own.rack != rack")),
@@ -49,7 +47,6 @@ def test_a_correct_cluster_plays_every_scene(workload, tallies):
     assert ABANDONED not in outcome.tallies
 
 
-@pytest.mark.interpreted
 @pytest.mark.parametrize("bug", WRONG)
 def test_a_wrong_broker_is_found(bug):
     workload, rule, edit = WRONG[bug]

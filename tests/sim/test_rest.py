@@ -23,14 +23,12 @@ def calm():
     return attrs.evolve(plan, clients=(), faults=(), dead=(), tied=False, net=net)
 
 
-@pytest.mark.extended
 def test_a_cluster_comes_to_rest():
     outcome = perform(calm(), hashed=False)
 
     assert (outcome.what, outcome.tallies[JUDGED]) == ("", 3)
 
 
-@pytest.mark.interpreted
 def test_a_queue_that_grows_for_three_periods_and_then_shrinks_is_no_leak(monkeypatch):
     lengths = [0, 11, 19, 4]
     monkeypatch.setattr(rest, "sizes", lambda node: Counter({"Scrub._left": lengths.pop(0)}))
@@ -41,8 +39,6 @@ def test_a_queue_that_grows_for_three_periods_and_then_shrinks_is_no_leak(monkey
     assert (outcome.what, lengths) == ("", [])
 
 
-@pytest.mark.extended
-@pytest.mark.interpreted
 @pytest.mark.parametrize("rule", RESTLESS)
 def test_a_restless_node_is_found(rule):
     with edited(RESTLESS[rule].module, RESTLESS[rule].source()):
@@ -51,8 +47,6 @@ def test_a_restless_node_is_found(rule):
     assert outcome.rule == rule, outcome.what
 
 
-@pytest.mark.extended
-@pytest.mark.interpreted
 def test_a_fast_loop_is_found_without_the_workload():
     plan = attrs.evolve(calm(), workloads=(), net={"delay_us_min": 20, "delay_us_max": 100, "cuts": False})
     with edited(RESTLESS["LoopsProgress"].module, RESTLESS["LoopsProgress"].source()):

@@ -2,7 +2,6 @@
 it."""
 
 import attrs
-import pytest
 
 from odradek.core.log import checked, reader
 from odradek.core.types import MS
@@ -44,7 +43,6 @@ def test_a_flipped_bit_of_the_journal_is_noticed_and_all_before_it_is_judged():
     assert any("the commit journal is damaged: frames are missing" in run(str(seed)).notes for seed in range(20))
 
 
-@pytest.mark.extended
 def test_a_run_beyond_the_budget_has_every_rule_until_the_first_damage():
     late = FaultPlan(at_ms=9000, kind="flip_rest", on="n1", options={})
     plan = attrs.evolve(draw_plan("s1", safety_ms=10_000, within=True), beyond=True, faults=(late,))

@@ -41,12 +41,10 @@ def test_a_run_is_a_function_of_its_plan():
     assert one.steps == other.steps > 300
 
 
-@pytest.mark.extended
 def test_another_seed_takes_other_steps(reference):
     assert reference.digest != perform(attrs.evolve(SHORT, seed="8")).digest
 
 
-@pytest.mark.extended
 def test_a_listener_changes_nothing(reference):
     told = []
 
@@ -54,7 +52,6 @@ def test_a_listener_changes_nothing(reference):
     assert len(told) == reference.steps
 
 
-@pytest.mark.extended
 def test_a_run_without_a_digest_is_the_same_run(reference):
     other = perform(SHORT, hashed=False)
 

@@ -25,7 +25,6 @@ def rotting(seed, nodes):
     return extended(attrs.evolve(plan, beyond=True, tied=False, faults=(), dead=(), clients=writers), ["scrub"])
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("nodes", [1, 3])
 def test_scrubs_and_frequent_journals_break_no_rule(nodes, monkeypatch):
     monkeypatch.setattr(commit, "DESCRIPTION_SHARE", 8)
@@ -36,7 +35,6 @@ def test_scrubs_and_frequent_journals_break_no_rule(nodes, monkeypatch):
     assert outcome.tallies[JUDGED] > 0
 
 
-@pytest.mark.extended
 def test_damaged_replicas_are_found_and_copied_again():
     for seed in SEEDS:
         outcome = perform(rotting(seed, 3))

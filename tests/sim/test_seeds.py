@@ -1,4 +1,4 @@
-"""A slice of seeds of the standard profile; together they must take every action of the specifications that runs can
+"""Some seeds of the standard profile; together they must take every action of the specifications that runs can
 take.
 
 A failure prints the box with the command that repeats it.
@@ -15,18 +15,15 @@ from odradek.sim.report.fleet import quickly, total
 from odradek.sim.report.reached import unreached
 from odradek.sim.run import OK
 from tests.sim.rare_actions import TARGETS
-from tests.support.slices import sliced
 
-pytestmark = pytest.mark.extended
-
-SLICE = ("1", "2", "3", "4", "25", "29")
+SINGLE_NODES = ("1", "2", "3", "4", "25", "29")
 """Seeds of one node that always run.  25 replaces a static member, and in 29 a member never syncs."""
 
 RESERVE = (*map(str, range(5, 19)), "27", "28", *map(str, range(30, 58)))
 """What a seed meets changes with the code.  While an action has not been taken, the next of these seeds runs.  If none
 of them takes it, it cannot happen any more, or hardly."""
 
-CLUSTERS = sliced((("28", 3), ("23", 3), ("32", 3), ("29", 3), ("12", 5)), every=2)
+CLUSTERS = (("28", 3), ("23", 3), ("32", 3), ("29", 3), ("12", 5))
 """Seeds of clusters, with the number of nodes.  In 23, 28 and 29, voters come and go."""
 
 RESERVE_IN_CLUSTERS = (
@@ -77,13 +74,13 @@ def never_taken(tallies, reserve, nodes=1):
     return missing(tallies, nodes)
 
 
-@pytest.mark.parametrize("seed", SLICE)
+@pytest.mark.parametrize("seed", SINGLE_NODES)
 def test_a_seed_breaks_no_rule(seed):
     assert tallies_of(seed, 1)
 
 
 def test_the_seeds_take_every_action_and_branch_of_the_specifications():
-    assert never_taken([tallies_of(seed, 1) for seed in SLICE], RESERVE) == []
+    assert never_taken([tallies_of(seed, 1) for seed in SINGLE_NODES], RESERVE) == []
 
 
 @pytest.mark.parametrize(("seed", "nodes"), CLUSTERS)

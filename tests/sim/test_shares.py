@@ -2,8 +2,6 @@
 
 from collections import Counter
 
-import pytest
-
 from odradek.sim.canaries.shares import busy
 from odradek.sim.clients.sharers import DEAD_LETTERS, DRAINED, REDELIVERED
 from odradek.sim.plans.draw import draw_plan
@@ -29,7 +27,6 @@ def sharing(seed, nodes=1):
     return busy(draw_plan(str(seed), 20_000, within=True, nodes=nodes, workloads=("shares",)))
 
 
-@pytest.mark.extended
 def test_a_few_seeds_take_every_action_and_finish_every_record():
     seeds = [seed for seed in range(1, 30) if any(topic.name == DEAD_LETTERS for topic in sharing(seed).topics)]
 

@@ -23,7 +23,6 @@ def members_alone(seed, nodes=1, workloads=("streams",), tied=True):
     return attrs.evolve(plan, clients=(*others, static), tied=tied)
 
 
-@pytest.mark.extended
 def test_a_few_seeds_take_every_action_meet_every_mishap_and_converge():
     outcomes = [perform(members_alone(seed), hashed=False) for seed in range(1, 6)]
 
@@ -35,7 +34,6 @@ def test_a_few_seeds_take_every_action_meet_every_mishap_and_converge():
     assert [what for what in mishaps if not tallies[what]] == []
 
 
-@pytest.mark.extended
 def test_a_streams_group_and_a_mixed_group_of_one_cluster_are_tied_and_converge():
     outcome = perform(members_alone(3, nodes=3, workloads=("mixed", "streams")), hashed=False)
 
@@ -45,7 +43,6 @@ def test_a_streams_group_and_a_mixed_group_of_one_cluster_are_tied_and_converge(
 
 
 @pytest.mark.parametrize(("tied", "rule"), [(False, "NoDoubleOwnership"), (True, "StepAllowed")])
-@pytest.mark.interpreted
 def test_a_task_that_moves_before_it_is_revoked_is_found(monkeypatch, tied, rule):
     monkeypatch.setattr(reconciling, "_is_free", lambda group, member, duty: True)
 

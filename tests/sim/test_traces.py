@@ -3,7 +3,6 @@
 Every plan in traces/open/ shows a limit of the broker or a mistake of a checker, and must fail.
 """
 
-import os
 import re
 import warnings
 from pathlib import Path
@@ -16,7 +15,6 @@ from odradek.sim.canaries.relapses import RELAPSES, relapsed, renewed, variants
 from odradek.sim.canaries.scenes import SCENES
 from odradek.sim.plans.plan import from_json
 from odradek.sim.run import OK, perform
-from tests.support.slices import sliced
 
 ROOT = Path(__file__).parent.parent.parent
 TRACES = sorted((ROOT / "traces").glob("*.json"))
@@ -40,15 +38,12 @@ KNOWN_FAILURES = {
     "retry-of-a-record-lost-in-a-repair": ("duplicate", "'idempotent-.* held 2 offsets"),
 }
 """For each plan in `OPEN`, the rule that it breaks, and a pattern for the message."""
-SLOW_FAILURES = () if os.environ.get("ALL_CASES") else ("slow-move-under-tiny-limits",)
-"""This false alarm takes twice as long as all other plans in `OPEN` together."""
 
 
 def test_there_are_traces():
     assert TRACES
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("path", TRACES, ids=lambda path: path.stem)
 def test_a_bug_that_once_was_does_not_come_back(path):
     outcome = perform(from_json(path.read_text()), hashed=False)
@@ -61,9 +56,7 @@ def test_a_trace_has_its_story(path):
     assert f"| `{path.name}` |" in STORY
 
 
-@pytest.mark.extended
-@pytest.mark.interpreted
-@pytest.mark.parametrize("path", sliced(TRACES, every=10), ids=lambda path: path.stem)
+@pytest.mark.parametrize("path", TRACES, ids=lambda path: path.stem)
 def test_a_trace_fails_without_its_fix(path):
     relapse, plan = RELAPSES[path.stem], from_json(path.read_text())
     if relapsed(relapse, plan).rule in relapse.rules:
@@ -90,7 +83,6 @@ def test_a_fix_can_still_be_taken_back(name):
     assert all(compile(source, module, "exec") for module, source in RELAPSES[name].sources().items())
 
 
-@pytest.mark.extended
 def test_the_faults_that_elect_the_shortest_log_lose_nothing_with_durability_sync():
     plan = from_json(SHORTEST_LOG.read_text())
     topics = tuple(attrs.evolve(topic, config=topic.config | {"durability": "sync"}) for topic in plan.topics)
@@ -100,8 +92,7 @@ def test_the_faults_that_elect_the_shortest_log_lose_nothing_with_durability_syn
     assert (outcome.code, outcome.losses) == (OK, {})
 
 
-@pytest.mark.extended
-@pytest.mark.parametrize("name", [name for name in KNOWN_FAILURES if name not in SLOW_FAILURES])
+@pytest.mark.parametrize("name", KNOWN_FAILURES)
 def test_a_known_failure_breaks_its_rule(name):
     rule, message = KNOWN_FAILURES[name]
 

@@ -20,13 +20,12 @@ from odradek.sim.report.trace import walked
 from odradek.sim.run import OK, perform
 from odradek.specs.checker import bfs, trace
 from odradek.specs.checker.spec import Spec
-from tests.support.slices import sliced
 
 HOME = Path(specs.__path__[0])
 OPEN = Path(__file__).parents[2] / "traces" / "open" / "late-batch-of-version-1.json"
 WORKLOADS = ("transactions",)
 SAFETY_MS = 30_000
-SEEDS = sliced([("3", 1), ("1", 1), ("5", 1), ("6", 1), ("1", 3), ("3", 3)], every=2)
+SEEDS = [("3", 1), ("1", 1), ("5", 1), ("6", 1), ("1", 3), ("3", 3)]
 
 SITUATIONS = (
     "records copied exactly once",
@@ -55,7 +54,6 @@ def missing(tallies):
     return never + [what for what in SITUATIONS if not tallies.get(what)]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(("seed", "nodes"), SEEDS)
 def test_the_output_of_a_pipeline_is_exactly_its_input(seed, nodes):
     outcome = outcome_of(seed, nodes)
@@ -66,7 +64,6 @@ def test_the_output_of_a_pipeline_is_exactly_its_input(seed, nodes):
     assert outcome.tallies["records copied exactly once"]
 
 
-@pytest.mark.extended
 def test_runs_take_every_action_and_branch_and_meet_every_situation():
     tallies = total([outcome_of(*one).tallies for one in SEEDS])
     for seed in range(12):
@@ -92,7 +89,6 @@ def test_the_last_copier_finishes_although_its_id_expires_while_it_skips_aborted
     assert outcome.tallies["records copied exactly once"]
 
 
-@pytest.mark.interpreted
 def test_a_final_reading_may_take_as_long_as_it_gets_further(monkeypatch):
     monkeypatch.setattr(run, "FINAL_MS", 3000)
     plan = focused(draw_plan("1", 10_000, within=True, workloads=WORKLOADS), tied=False)
@@ -113,7 +109,6 @@ def test_version_1_commits_a_late_batch_of_an_aborted_transaction():
     assert outcome.what.endswith("is aborted")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("cure", [{"dialect": "v2"}, {"careless": False}], ids=str)
 def test_a_new_epoch_after_the_abort_fences_the_late_batch(cure):
     plan = from_json(OPEN.read_text())
@@ -125,7 +120,6 @@ def test_a_new_epoch_after_the_abort_fences_the_late_batch(cure):
     assert outcome.tallies["delayed Produce delivered"] > 10
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("module", TXN_MODULES)
 def test_a_trace_is_accepted_and_a_line_without_its_change_is_not(module, tmp_path):
     plan = hurried("1")
@@ -153,7 +147,6 @@ def test_a_module_of_transactions_needs_the_workload(tmp_path, capsys):
     assert "give --workload transactions" in capsys.readouterr().err
 
 
-@pytest.mark.extended
 def test_ids_that_are_forgotten_to_make_room_lose_and_double_nothing():
     plan = draw_plan("3", 15_000, nodes=3, workloads=WORKLOADS)
     outcome = quickly(configured(plan, {"transactional.id.expiration.ms": "600000"}, {"txn_bytes_total": 200}))

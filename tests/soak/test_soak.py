@@ -18,14 +18,13 @@ from odradek.sim.history import judge
 from tests.powercut.mounted import why_not_here
 from tests.sim.history.corruptions import CORRUPTIONS, corrupted
 from tests.soak.watch import HUNG
-from tests.support.slices import sliced
 
 ROOT = Path(__file__).parents[2]
 COURSES = {"librdkafka": "sync", "kafka-python": "interval", "aiokafka": "replicated"}
 SLICE = ("--seconds=0", "--rounds=1", "--every=0.7", "--json")
 ATTEMPTS = 2
 RELEASES = sorted(ROOT.glob("tests/released/format-*/release.tar.xz"))
-UPGRADED = sliced((RELEASES[-1], RELEASES[0]), every=2)
+UPGRADED = (RELEASES[-1], RELEASES[0])
 """The newest and the oldest release.  `tests/released` takes the data of every release to this one and back."""
 
 

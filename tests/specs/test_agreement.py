@@ -13,8 +13,6 @@ from odradek.specs.checker.config import Config
 from odradek.specs.checker.spec import Spec
 from odradek.specs.tla.parse import parse
 
-pytestmark = pytest.mark.extended
-
 SMALL = range(3)
 DEFINITIONS = r"""
 Total == x + y

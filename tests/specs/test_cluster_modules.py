@@ -13,8 +13,7 @@ from odradek.specs.checker import bfs, mutate
 from odradek.specs.checker.config import read_config
 from odradek.specs.checker.spec import Spec
 from odradek.specs.tla.parse import parse_file
-from tests.specs.long import UNFINISHED, in_this_run
-from tests.support.slices import sliced
+from tests.specs.searches import short_searches
 
 HOME = Path(specs.__path__[0])
 
@@ -199,11 +198,17 @@ GUARDS = [
 ]
 """Module, action, guard; the configuration and the invariant that its deletion breaks."""
 
+FIRST_GUARDS = 8
+"""So many of the `GUARDS` are deleted here.  `long/models/test_cluster_modules.py` deletes the others."""
+
 
 def spec_of(config, module=None):
     path = HOME / f"{config.partition('_')[0]}.tla"
     return Spec(module or parse_file(path), (HOME,), read_config(HOME / f"{config}.cfg"))
 
+
+UNFINISHED = {"PartitionReplication_R3", "PartitionReplication_large", "ReplicationRefinement_large"}
+"""A test visits only the first states of these configurations.  `specs/README.md` has a command that goes on."""
 
 MODULES = sorted({name.partition("_")[0] for name in COUNTS})
 PLANTED = sorted(
@@ -225,8 +230,7 @@ DISTINCT_STATES = {config: distinct for config, (_, distinct, _) in COUNTS.items
 """How many states each search visits. Of the planted bugs, only those that take seconds to find are listed."""
 
 
-@pytest.mark.extended
-@pytest.mark.parametrize("config", in_this_run(COUNTS, DISTINCT_STATES))
+@pytest.mark.parametrize("config", short_searches(COUNTS, DISTINCT_STATES))
 def test_a_configuration_of_the_cluster_holds_in_every_state(config):
     result = bfs.check(spec_of(config), None)
 
@@ -235,8 +239,7 @@ def test_a_configuration_of_the_cluster_holds_in_every_state(config):
     assert (result.generated, result.distinct, result.depth) == COUNTS[config]
 
 
-@pytest.mark.extended
-@pytest.mark.parametrize("config", in_this_run(PLANTED, DISTINCT_STATES))
+@pytest.mark.parametrize("config", short_searches(PLANTED, DISTINCT_STATES))
 def test_a_planted_bug_is_found(config):
     spec = spec_of(config)
     result = bfs.check(spec, None)
@@ -251,7 +254,6 @@ def test_every_configuration_of_the_cluster_is_checked_or_named_as_long():
     assert found == set(COUNTS) | set(PLANTED) | UNFINISHED
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("config", sorted(UNFINISHED))
 def test_an_unfinished_configuration_holds_in_its_first_states(config):
     result = bfs.check(spec_of(config), 10)
@@ -281,10 +283,7 @@ def test_the_later_initial_states_of_the_large_configuration_are_reachable(recor
     assert spec.run_labels(spec.initial()[0], labels) == [spec.initial()[records]]
 
 
-@pytest.mark.extended
-@pytest.mark.parametrize(
-    ("module", "action", "text", "config", "breaks"), sliced(GUARDS, every=3), ids=lambda value: value
-)
+@pytest.mark.parametrize(("module", "action", "text", "config", "breaks"), GUARDS[:FIRST_GUARDS])
 def test_without_this_guard_of_the_cluster_something_breaks(module, action, text, config, breaks):
     parsed = parse_file(HOME / f"{module}.tla")
     guard = next(

@@ -12,10 +12,7 @@ from odradek.specs.checker import bfs, mutate, trace
 from odradek.specs.checker.config import read_config
 from odradek.specs.checker.spec import Spec
 from odradek.specs.tla.parse import parse_file
-from tests.specs.long import in_this_run
-from tests.support.slices import sliced
-
-pytestmark = pytest.mark.extended
+from tests.specs.searches import short_searches
 
 HOME = Path(specs.__path__[0])
 DISTINCT = {
@@ -28,7 +25,7 @@ DISTINCT = {
 CONFIGS = ["Compaction", *(path.stem for path in HOME.glob("Compaction_*.cfg"))]
 
 
-@pytest.mark.parametrize("config", in_this_run(CONFIGS, DISTINCT))
+@pytest.mark.parametrize("config", short_searches(CONFIGS, DISTINCT))
 def test_a_configuration_holds_or_breaks_as_it_says(config):
     spec = Spec.load(HOME / "Compaction.tla", HOME / f"{config}.cfg")
 
@@ -44,7 +41,6 @@ def test_a_guard_is_needed_unless_it_is_marked_as_defensive():
     module, config = parse_file(HOME / "Compaction.tla"), read_config(HOME / "Compaction_any.cfg")
     guards = mutate.guards(Spec(module, (HOME,), config))
     assert len(guards) == 18
-    guards = sliced(guards, every=3)
 
     found = [bfs.check(Spec(mutate.deleted(module, guard), (HOME,), config), 3000).found for guard in guards]
 

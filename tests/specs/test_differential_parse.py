@@ -248,7 +248,6 @@ THEIRS = {
 }
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("path", MODULES, ids=lambda path: path.stem)
 def test_two_parsers_read_the_same_definitions(path):
     mine = parse_file(path)

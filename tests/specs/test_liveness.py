@@ -8,7 +8,7 @@ from odradek.specs.checker.spec import Spec
 from odradek.specs.main import main
 from odradek.specs.tla.syntax import SpecError
 from tests.specs.liveness import CONFIGS, module_of
-from tests.specs.long import in_this_run
+from tests.specs.searches import short_searches
 
 FAIR = {config.stem: config for config in CONFIGS if read_config(config).expect is None}
 
@@ -22,8 +22,7 @@ DISTINCT_STATES = {
 """The counts of TLC. If a change of a module alters one, run `python -m tests.specs.liveness` again."""
 
 
-@pytest.mark.extended
-@pytest.mark.parametrize("name", in_this_run(FAIR, DISTINCT_STATES))
+@pytest.mark.parametrize("name", short_searches(FAIR, DISTINCT_STATES))
 def test_a_model_of_liveness_has_the_states_that_tlc_has_checked(name):
     spec = Spec.load(module_of(FAIR[name]), FAIR[name])
 

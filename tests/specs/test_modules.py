@@ -9,8 +9,7 @@ from odradek import specs
 from odradek.specs.checker import bfs
 from odradek.specs.checker.mutate import Mutation, guards
 from odradek.specs.checker.spec import Spec
-from tests.specs.long import in_this_run
-from tests.support.slices import sliced
+from tests.specs.searches import short_searches
 
 HOME = Path(specs.__path__[0])
 
@@ -47,15 +46,18 @@ GUARDS = json.loads((Path(__file__).parent / "guards.json").read_text("utf-8"))
 MODULES = sorted({name.partition("_")[0] for name in COUNTS})
 
 
-@pytest.fixture(scope="module", params=in_this_run([*COUNTS, *UNCOUNTED], DISTINCT_STATES))
+def visit(config):
+    """Return the name of a configuration, and its `Mutation` with all the states of its search."""
+    module = HOME / f"{config.partition('_')[0]}.tla"
+    return config, Mutation(module, [HOME / f"{config}.cfg"], STATES_MAX if config in UNCOUNTED else None)
+
+
+@pytest.fixture(scope="module", params=short_searches(DISTINCT_STATES, DISTINCT_STATES))
 def visited(request):
     """One configuration with all its states; one is kept at a time, they are large."""
-    module = HOME / f"{request.param.partition('_')[0]}.tla"
-    most = STATES_MAX if request.param in UNCOUNTED else None
-    return request.param, Mutation(module, [HOME / f"{request.param}.cfg"], most)
+    return visit(request.param)
 
 
-@pytest.mark.extended
 def test_a_configuration_holds_in_every_state(visited):
     config, mutation = visited
     (checker,) = mutation.known.values()
@@ -70,10 +72,9 @@ def test_a_configuration_holds_in_every_state(visited):
         assert (result.generated, result.distinct, result.depth) == COUNTS[config]
 
 
-@pytest.mark.extended
 def test_without_its_guards_something_breaks(visited):
     config, mutation = visited
-    entries = sliced((entry for entry in GUARDS if entry["config"] == config), every=3)
+    entries = [entry for entry in GUARDS if entry["config"] == config]
     listed = {(entry["action"], entry["guard"]): entry["breaks"] for entry in entries}
     named = {(one.operator.definition.name, one.text): one for one in mutation.guards}
 

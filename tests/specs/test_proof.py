@@ -13,7 +13,6 @@ from odradek.specs.main import main
 from odradek.specs.proof.induction import WORK_MAX, Proof, Verdict, without_guard
 from odradek.specs.tla.parse import parse_file
 from odradek.specs.tla.values import ModelValue
-from tests.support.slices import sliced
 
 MODULE = Path(specs.__path__[0]) / "AbstractReplication.tla"
 R1, R2, X = ModelValue("r1"), ModelValue("r2"), ModelValue("x1")
@@ -31,9 +30,9 @@ LOSSES = {
 """For each named guard: the actions after which, without it, a candidate can lack a committed record."""
 
 
-@pytest.mark.extended
-@pytest.mark.parametrize("seed", sliced(range(8), every=8))
+@pytest.mark.parametrize("seed", [0])
 def test_every_candidate_has_every_committed_record(seed):
+    """`long/models/test_proof.py` has further seeds of z3."""
     proof = Proof(Spec.load(MODULE), seed=seed)
 
     verdicts = {outcome.claim: outcome.verdict for outcome in proof.outcomes()}
@@ -45,7 +44,6 @@ def test_every_candidate_has_every_committed_record(seed):
     assert proof.largest_work < WORK_MAX / 4
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("guard", "action"), [("HasMinIsr", "Commit"), ("ProposedIsrHas", "Commit"), ("ReachedEpochStart", "ProposeIsr")]
 )
@@ -74,7 +72,6 @@ def test_without_a_named_guard_a_reachable_state_violates_the_theorem(guard):
     assert not can_lose_a_record(module, LOSSES[guard])
 
 
-@pytest.mark.extended
 def test_the_model_checker_confirms_the_types_and_the_inductive_invariant():
     spec = Spec.load(MODULE)
     spec.config.invariants += ["TypeOK", "Inductive"]

@@ -26,7 +26,6 @@ def test_a_configuration_holds_or_violates_what_it_expects(config):
     assert result.found or result.distinct == COUNTS[config]
 
 
-@pytest.mark.extended
 def test_a_guard_is_needed_unless_it_is_marked_as_defensive():
     module = parse_file(HOME / "SharePartition.tla")
     guards = [it for it in mutate.guards(configured(module, "SharePartition")) if not it.defensive]

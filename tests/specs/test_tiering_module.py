@@ -13,8 +13,6 @@ from odradek.specs.checker.config import read_config
 from odradek.specs.checker.spec import Spec
 from odradek.specs.tla.parse import parse_file
 
-pytestmark = pytest.mark.extended
-
 HOME = Path(specs.__path__[0])
 DISTINCT = {"Tiering": 7_613, "Tiering_alone": 6_111, "Tiering_any": 6_111}
 

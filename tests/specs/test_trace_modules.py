@@ -160,7 +160,6 @@ def cluster_trace(module):
         return path.read_text().splitlines()
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("module", sim.CLUSTER_MODULES)
 def test_a_run_of_a_cluster_is_accepted_line_by_line(module, tmp_path):
     lines = cluster_trace(module)
@@ -175,7 +174,6 @@ def test_a_run_of_a_cluster_is_accepted_line_by_line(module, tmp_path):
 FAR = to_json((99, 99, 99))
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("module", "label", "change", "finding"),
     [
@@ -201,7 +199,6 @@ def test_a_changed_line_of_a_cluster_is_refused_by_its_number(module, label, cha
     assert (found.what, found.path[-1][-1]) == (finding, at if finding == "deadlock" else at + 1)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("label", "changed", "finding"),
     [
@@ -217,7 +214,6 @@ def test_labels_that_are_no_actions_have_rules_too(label, changed, finding, tmp_
     assert judged("KRaft", wrong, tmp_path).found.what == finding
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("module", sim.CLUSTER_MODULES)
 def test_a_trace_module_checks_every_rule_that_the_simulator_does(module):
     config, own = read_config(HOME / f"{module}Trace.cfg"), read_config(HOME / f"{module}.cfg")

@@ -14,7 +14,6 @@ from odradek.specs.proof.terms import SymbolicFunction, SymbolicSet
 from odradek.specs.proof.translate import Translator, conjuncts
 from odradek.specs.tla.syntax import SpecError
 from odradek.specs.tla.values import ModelValue, function
-from tests.support.slices import sliced
 
 DEFINITIONS = r"""
 TypeOK == /\ n \in Int /\ a \in Nodes /\ S \in SUBSET Nodes /\ P \in SUBSET (Int \X Nodes)
@@ -101,7 +100,7 @@ def comparison_of(spec_of):
     return lambda text: Comparison(spec_of(DEFINITIONS + text, list("naSPfg"), config, ["Nodes"], "Integers"))
 
 
-@pytest.mark.parametrize("seed", sliced(range(4), every=4))
+@pytest.mark.parametrize("seed", range(4))
 def test_random_formulas_have_the_value_that_the_evaluator_gives(comparison_of, seed):
     randomness = Random(seed)
     texts = {f"F{number}": random_expression(randomness, "TRUTH", 1 + number % 3) for number in range(120)}
@@ -139,7 +138,6 @@ BEHAVIOUR = [
 """Steps of AbstractReplication: the action, its arguments, and the values that select one of its next states."""
 
 
-@pytest.mark.extended
 def test_the_translation_of_replication_allows_the_same_steps_as_the_evaluator():
     spec = Spec.load(
         Path(specs.__path__[0]) / "AbstractReplication.tla", constants={"Replicas": {R1, R2}, "Records": {X, Y}}

@@ -10,8 +10,6 @@ from odradek.specs.checker.config import read_config
 from odradek.specs.checker.spec import Spec
 from odradek.specs.tla.parse import parse_file
 
-pytestmark = pytest.mark.extended
-
 HOME = Path(specs.__path__[0])
 CONFIGS = sorted(path.stem for path in HOME.glob("Txn*.cfg") if not path.stem.endswith("Trace"))
 

@@ -3,8 +3,8 @@
 Imports are nine tenths of the start of a node.  A forked node is a real process that runs `odradek serve`.  It is a
 child of the test's process, with its own session and the environment that `Broker` gives it.
 
-A node starts in the usual way if it has another `command`, if its test is in `STARTING_AFRESH`, if the variable
-ALL_CASES is set, or on another system than Linux.
+A node starts in the usual way if it has another `command`, if its test is in `STARTING_AFRESH`, or on another
+system than Linux.
 """
 
 import ctypes
@@ -141,7 +141,7 @@ class Launcher:
 
 def pytest_configure(config: pytest.Config) -> None:
     """A node of a full build must choose that build before it imports the core, so it cannot be forked."""
-    if sys.platform == "linux" and not os.environ.get("ALL_CASES") and not PREBUILT.exists():
+    if sys.platform == "linux" and not PREBUILT.exists():
         launcher = Launcher()
         config.add_cleanup(launcher.close)
         testing.subprocess = SimpleNamespace(**vars(subprocess) | {"Popen": launcher})

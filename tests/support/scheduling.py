@@ -23,26 +23,26 @@ import pytest
 from xdist.scheduler import LoadFileScheduling
 from xdist.workermanage import WorkerController
 
-from tests.support.selection import Suite, names_paths, suite_of
-
 FOREGROUND_WORKERS_MAX = 8
 BACKGROUND_WORKERS = 2
 BACKGROUND_NICENESS = 13
 BACKGROUND_TIMEOUT_S = 1800
 
 COMPUTING = (
-    *("tests/core/", "tests/specs/", "tests/sim/", "tests/fuzz/"),
+    *("tests/core/", "tests/walkthroughs/", "tests/exhaustive/", "tests/specs/", "tests/sim/", "tests/fuzz/"),
+    *("tests/long/models/", "tests/long/seeds/", "tests/long/inputs/"),
     *("tests/security/test_frames.py", "tests/security/test_settings.py"),
 )
 """The tests in these folders and files do not depend on real time, except those in `NOT_COMPUTING`."""
 NOT_COMPUTING = ("tests/sim/testing/",)
 
 LONG_FILES = (
-    "tests/shipping/",
+    *("tests/shipping/", "tests/wheel/", "tests/first/", "tests/walkthroughs/"),
     *("tests/docs/test_examples.py", "tests/jvm/", "tests/sim/testing/", "tests/soak/", "tests/released/"),
     *("tests/compat/", "tests/bench/", "tests/frameworks/", "tests/io/tools/health/", "tests/io/web/", "tests/io/"),
     *("tests/sim/test_seeds.py", "tests/specs/test_cluster_modules.py", "tests/specs/test_modules.py"),
-    *("tests/sim/test_canaries.py", "tests/sim/test_traces.py", "tests/sim/", "tests/fuzz/", "tests/specs/"),
+    *("tests/sim/test_canaries.py", "tests/sim/test_traces.py", "tests/exhaustive/"),
+    *("tests/sim/", "tests/fuzz/", "tests/specs/"),
 )
 """Files whose paths begin like this start first and in this order, so that the run does not end with one of them."""
 
@@ -93,7 +93,7 @@ def wants_one_process(config: pytest.Config) -> bool:
         return True
     if config.getoption("lf", False) or config.getoption("stepwise", False):
         return True
-    return names_paths(config) and not all(Path(config.invocation_params.dir, arg).is_dir() for arg in config.args)
+    return not all(Path(config.invocation_params.dir, arg).is_dir() for arg in config.args)
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -103,9 +103,8 @@ def pytest_cmdline_main(config: pytest.Config) -> None:
         return
     if config.option.numprocesses is None and not wants_one_process(config):
         cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
-        whole_suite = suite_of(config) in (Suite.STANDARD, Suite.EXTENDED) and not names_paths(config)
-        config.stash[_background_to_start] = BACKGROUND_WORKERS if whole_suite else 0
-        config.option.numprocesses = min(cores, FOREGROUND_WORKERS_MAX) + config.stash[_background_to_start]
+        config.stash[_background_to_start] = BACKGROUND_WORKERS
+        config.option.numprocesses = min(cores, FOREGROUND_WORKERS_MAX) + BACKGROUND_WORKERS
     if config.option.numprocesses and config.option.dist == "no":
         config.option.dist = "loadfile"
 

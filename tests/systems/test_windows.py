@@ -68,7 +68,6 @@ def test_the_other_commands_for_clusters_run(command):
     assert output(*ODRADEK, *command.split())
 
 
-@pytest.mark.extended
 def test_records_from_a_file_and_a_pipe_come_back_unchanged():
     data = "Žižkov 東京\r\n".encode() + b"\x1a\xff\n"
     Path("lines").write_bytes(data)
@@ -134,7 +133,6 @@ for kind in Broker, Cluster:
     assert output("-c", code).decode().splitlines() == [USE_WSL, USE_WSL]
 
 
-@pytest.mark.extended
 def test_a_seed_runs_and_its_history_can_be_checked():
     output(*SIM, "run", "--seed", "1", "--safety-ms", "4000", "--history", "history.jsonl")
     done = python(*HISTORY, "history.jsonl", "--figures")

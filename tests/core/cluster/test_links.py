@@ -516,6 +516,5 @@ class Network(RuleBasedStateMachine):
         assert not self.bench.links.links and self.bench.links.deadline is None
 
 
-@pytest.mark.extended
 def test_every_ask_ends_once_whatever_the_network_and_the_other_node_do() -> None:
     run_state_machine_as_test(Network, settings=settings(max_examples=150, stateful_step_count=50, deadline=None))

@@ -46,7 +46,7 @@ def after_the_power_cut(kept, partitions=1):
         (1, 1, 3, 2),
         (2, 1, 2, 2),
         (3, 1, 2, 3),
-        pytest.param(1, REPORTED_LOGS_MAX + 1, 3, 2, marks=pytest.mark.extended),
+        (1, REPORTED_LOGS_MAX + 1, 3, 2),
     ],
 )
 def test_the_longer_log_leads_after_the_last_leader_has_lost_power(kept, partitions, leader, end):

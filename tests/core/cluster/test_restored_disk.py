@@ -83,7 +83,6 @@ class Cluster(LabCluster):
 @pytest.mark.parametrize("restored", [1, 2, 3])
 @pytest.mark.parametrize("outage", ["only this node", "stopped", "killed", "killed at once"])
 @pytest.mark.parametrize("is_clean", [False, True])
-@pytest.mark.extended
 def test_a_restored_disk_costs_no_record(restored, outage, is_clean):
     cluster = Cluster()
     if is_clean:

@@ -3,8 +3,6 @@
 import subprocess
 import sys
 
-import pytest
-
 from odradek.core.config.kafka import DESCRIBED_AS, UNIMPLEMENTED
 from odradek.core.config.setting import ConfigType, canonical, default
 from odradek.core.configs import BROKER
@@ -27,7 +25,6 @@ def test_only_implemented_settings_are_described_in_another_way():
     assert DESCRIBED_AS.keys() <= BROKER.keys()
 
 
-@pytest.mark.extended
 def test_a_node_starts_without_the_table():
     code = (
         "import sys, odradek.io.broker.serve as serve, odradek.core.node; serve.parse_broker({'num.partitions': '2'});"

@@ -2,7 +2,6 @@
 
 from typing import Any
 
-import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -111,7 +110,6 @@ def test_answers_ready_after_the_end_was_asked_for_are_dropped() -> None:
     assert sent(out) == []
 
 
-@pytest.mark.extended
 @given(st.lists(st.sampled_from("abc"), min_size=1, max_size=12), st.data())
 def test_a_call_waits_only_for_those_it_must_see_the_effects_of(kinds: list[str], data: st.DataObject) -> None:
     """`a` waits for no `a` and no `b`, `b` for no `b`, `c` for all."""

@@ -57,7 +57,6 @@ def check(world: World, written: list[bytes], must: int) -> None:
     assert copies == [segment.file for segment in log.segments if segment.revision]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("durability", [Durability.SYNC, Durability.REPLICATED])
 def test_a_crash_leaves_the_newest_record_of_every_key(durability: Durability) -> None:
     assert sum(walk(seed, durability) for seed in range(SEEDS)) > 3 * SEEDS

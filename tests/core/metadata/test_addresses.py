@@ -11,7 +11,6 @@ from tests.support.logins import PLAIN_USERS
 PORTS = {"CONTROLLER": 9190, "SAFE": 9290}
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("dynamic", [False, True])
 def test_the_quorum_decides_after_each_restart(dynamic, monkeypatch):
     names = ["CONTROLLER"]

@@ -2,8 +2,6 @@
 
 from typing import Any
 
-import pytest
-
 from odradek.core.base.machine import Out
 from odradek.core.effects import Note
 from odradek.core.errors import ErrorCode
@@ -78,7 +76,6 @@ def test_a_node_that_stops_alone_does_not_note_a_new_leader() -> None:
     assert [text for text, _ in told(lab, NO_LEADER, HAS_LEADER)] == [NO_LEADER]
 
 
-@pytest.mark.extended
 def test_a_node_of_another_cluster_notes_that_once_for_each_controller() -> None:
     cluster = LabCluster(3)
     cluster.kill(3)

@@ -138,7 +138,6 @@ def replayed(records: Any) -> Image:
     return image
 
 
-@pytest.mark.extended
 @settings(max_examples=80, deadline=None)
 @given(steps=STEPS)
 def test_replaying_the_log_or_a_snapshot_gives_the_image_that_was_lived(

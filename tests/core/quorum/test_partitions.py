@@ -91,7 +91,6 @@ def partitions(draw: st.DrawFn) -> PartitionImage:
     return PartitionImage(replicas, isr, NodeId(leader), 5, 9, removing, adding, elr, last, draw(st.booleans()))
 
 
-@pytest.mark.extended
 @given(
     partitions(),
     NODES,

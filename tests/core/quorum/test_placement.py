@@ -38,7 +38,6 @@ def hold(image: Image, placed: list[PartitionImage], topic: int) -> None:
 RACKS = st.lists(st.sampled_from([None, "a", "b", "c"]), min_size=1, max_size=6).map(tuple)
 
 
-@pytest.mark.extended
 @given(RACKS, st.lists(st.sampled_from([None, "a", "b"]), max_size=3).map(tuple), st.integers(1, 20), st.data())
 def test_replicas_are_different_brokers_on_all_racks_and_the_leader_is_up(
     live: tuple[str | None, ...], fenced: tuple[str | None, ...], count: int, data: st.DataObject

@@ -23,7 +23,6 @@ def leader_of(world):
     return next(node for node in world.all() if isinstance(node.raft.role, RaftLeader))
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(14))
 def test_every_invariant_holds_under_the_faults_of_a_seed(seed):
     world = World(seed, drawn(seed, seconds=4)).run()

@@ -26,7 +26,6 @@ def body_of(batch: bytearray) -> bytes:
     return bytes(batch[HEADER_BYTES:])
 
 
-@pytest.mark.extended
 @given(batches_of_records(), st.sampled_from(CODECS))
 @settings(max_examples=150, deadline=None)
 def test_records_come_out_as_they_went_in(wanted: list[Record], codec: int) -> None:
@@ -48,7 +47,6 @@ def test_a_walk_finds_what_reading_finds(wanted: list[Record]) -> None:
     assert walk(memoryview(body_of(batch)), len(wanted)) == Walked(min(deltas), max(deltas), keyless)
 
 
-@pytest.mark.extended
 @given(batches_of_records(), st.data())
 @settings(max_examples=150, deadline=None)
 def test_what_a_walk_lets_pass_can_be_read(wanted: list[Record], data: st.DataObject) -> None:

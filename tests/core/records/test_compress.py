@@ -135,7 +135,6 @@ def test_junk_behind_the_data_is_refused(codec: int) -> None:
     assert refusal_of(bytes(pack(b"data", codec)) + b"junk!", codec) is ErrorCode.INVALID_RECORD
 
 
-@pytest.mark.extended
 @given(st.sampled_from(PACKED), st.binary(max_size=200), st.booleans(), st.data())
 @settings(max_examples=400, deadline=None)
 def test_arbitrary_bytes_are_unpacked_or_refused_and_nothing_else(

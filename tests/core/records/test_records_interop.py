@@ -56,7 +56,6 @@ def read_by(library: Any, batch: bytes) -> list[Record]:
     ]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(("name", "codec"), PAIRS)
 @given(wanted=RECORDS, txn=st.booleans())
 @settings(max_examples=25, deadline=None)

@@ -390,7 +390,6 @@ HEADERS = st.builds(
 )
 
 
-@pytest.mark.extended
 @given(HEADERS, st.binary(max_size=60) | st.just(bytes(three()[HEADER_BYTES:])), st.sampled_from(ANY_RULES))
 @settings(max_examples=400, deadline=None)
 def test_any_header_over_any_bytes_is_accepted_whole_or_refused(header: Header, body: bytes, rules: Rules) -> None:

@@ -1,7 +1,5 @@
 """What a client with some rights gets, and what it learns of the rest."""
 
-import pytest
-
 from odradek.core.base.notes import ACCESS_DENIED
 from odradek.core.security.authorizer import NOT_LOADED
 from odradek.core.types import HISTORY_QUERY
@@ -146,7 +144,6 @@ def test_a_forwarded_request_is_judged_as_its_client_on_every_node():
         assert {one.name: one.error_code for one in app.take().topics} == {f"mine{node}": 0, "other": 29}
 
 
-@pytest.mark.extended
 def test_nodes_that_are_no_super_users_say_why_they_form_no_cluster():
     town = LabCluster(**SETTINGS | {"super.users": "", "allow.everyone.if.no.acl.found": "true"})
     assert not town.run(10_000, lambda: town.ready)

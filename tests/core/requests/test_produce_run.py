@@ -168,7 +168,6 @@ def lived(seed, taken, short):
     return crowd.lab.sent, stored, len(crowd.broker.parked), crowd.broker.backlog.bytes
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(8))
 def test_offered_frames_send_and_store_the_same_as_single_ones_on_the_general_way(seed):
     taken = []

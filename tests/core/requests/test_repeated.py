@@ -55,7 +55,6 @@ def lived(seed, short=True):
     return (lab.sent, lab.files, topic.traffic.produces, len(lab.node.broker.parked)), general
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(14))
 def test_both_ways_send_and_store_the_same(seed):
     mixed, general = lived(seed)

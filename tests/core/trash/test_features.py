@@ -18,7 +18,6 @@ ACCEPT = 1
 
 
 @pytest.mark.parametrize("restart", [False, True])
-@pytest.mark.extended
 def test_a_tiered_topic_keeps_its_objects_and_goes_on_uploading(restart):
     lab, client = tiers.filled(60)
     assert tiers.log_of(lab).start > 0

@@ -43,7 +43,6 @@ def with_topic(is_controller=False, **settings):
     [(fault, True) for fault in ("hung writes", "slow syncs", "inbound", "new outbound", "clock")]
     + [(fault, False) for fault in ("hung syncs", "new inbound", "outbound", "clock")],
 )
-@pytest.mark.extended
 def test_a_faulty_node_gives_up_every_role_for_as_long_as_the_fault_lasts(fault, is_controller):
     cluster, bad, others = with_topic(is_controller, leader_imbalance_check_interval_seconds="5")
     cluster.create("followed", [*others, bad])

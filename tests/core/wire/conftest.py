@@ -8,33 +8,26 @@ import pytest
 
 from odradek.core.wire.registry import APIS
 from odradek.core.wire.schema import Field, shape
-from tests.support.slices import first_and_last
 
 INTS = {"int8": (8, True), "int16": (16, True), "uint16": (16, False), "int32": (32, True), "uint32": (32, False)}
 WORDS = ["", "a", "topic-1", "ünïcödé", "𝛀mega", "x" * 126, "x" * 127, "y" * 128, "z" * 300]
-ABOUT_THE_GENERATOR = ("test_hostile.py", "test_interpret.py")
-"""These files test the code that generates codecs, for which a further version is only a further example."""
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
-    """`body` runs over every (class, version); `api_version` over every (key, version).
-
-    The files in `ABOUT_THE_GENERATOR` take only the oldest and the newest version of each API.
-    """
-    chosen = first_and_last if metafunc.definition.path.name in ABOUT_THE_GENERATOR else list
+    """`body` runs over every (class, version); `api_version` over every (key, version)."""
     if "body" in metafunc.fixturenames:
         cases = [
             pytest.param((cls, version), id=f"{cls.__name__}-v{version}")
             for api in APIS.values()
             for cls in (api.request, api.response)
-            for version in chosen(range(api.lowest, api.highest + 1))
+            for version in range(api.lowest, api.highest + 1)
         ]
         metafunc.parametrize("body", cases)
     if "api_version" in metafunc.fixturenames:
         cases = [
             pytest.param((api.key, version), id=f"{api.name}-v{version}")
             for api in APIS.values()
-            for version in chosen(range(api.lowest, api.highest + 1))
+            for version in range(api.lowest, api.highest + 1)
         ]
         metafunc.parametrize("api_version", cases)
 

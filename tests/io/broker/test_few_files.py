@@ -1,7 +1,5 @@
 """A broker that may open fewer files than it has partitions."""
 
-import pytest
-
 from odradek.core.records.read import Record
 from odradek.io.client import Client, Place
 from odradek.io.client.admin.offsets import offsets_at
@@ -27,7 +25,6 @@ def ends(client):
     return set(offsets_at(client, {Place("t", n): LATEST for n in range(PARTITIONS)}).values())
 
 
-@pytest.mark.extended
 def test_more_partitions_than_descriptors_are_written_and_survive_a_kill():
     with Broker() as broker:
         broker.kill()

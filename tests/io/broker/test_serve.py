@@ -263,7 +263,6 @@ WRONG = [
 ]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(("options", "code", "message"), WRONG)
 def test_a_wrong_option_is_one_line_that_names_it(options, code, message):
     answer = ended(*options, env={"ODRADEK_LISTEN": "127.0.0.1:0"})

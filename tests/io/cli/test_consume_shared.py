@@ -121,7 +121,6 @@ def test_a_group_whose_state_cannot_be_stored_is_an_error_and_no_empty_queue(mon
             wait_until(lambda: list(consumer.poll()) or consumer.at_end(), "the error")
 
 
-@pytest.mark.extended
 def test_a_partition_that_got_no_state_is_an_error_and_no_end_of_the_queue(monkeypatch):
     with (
         Broker(config=SETTINGS | {"limits.shares.bytes": "1048576"}) as small,
@@ -286,7 +285,6 @@ def test_the_state_of_a_group_is_decoded_in_a_dump(odradek, broker, capfd, name)
     assert [row["value"]["start_offset"] for row in rows if row["key"]["group"] == name][-1] == 4
 
 
-@pytest.mark.extended
 def test_acknowledgements_are_sent_as_runs():
     found = runs({7: ACCEPT, 1: ACCEPT, 2: ACCEPT, 3: REJECT, 4: ACCEPT})
 

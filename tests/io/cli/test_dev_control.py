@@ -2,10 +2,7 @@
 
 import re
 
-import pytest
 
-
-@pytest.mark.extended
 def test_a_node_is_killed_started_and_restarted_alone(odradek, spawned):
     process = spawned("cluster", "dev", "--base-port", "0")
     first, second, _ = re.findall(r"127\.0\.0\.1:(\d+)", process.stdout.readline().decode())

@@ -39,7 +39,6 @@ def client(at_cluster, odradek):
     wait_until(lambda: all(map(reports_full_recovery, at_cluster.nodes)), "the cluster does not recover")
 
 
-@pytest.mark.extended
 def test_records_and_offsets_go_to_who_leads_and_coordinates_now(client, at_cluster, odradek):
     told = []
     producer = Producer(client, told=told.append)
@@ -67,7 +66,6 @@ def test_a_broker_that_says_nothing_is_left_for_another(client, at_cluster, monk
         silent.resume()
 
 
-@pytest.mark.extended
 def test_a_partition_moves_away_from_a_node_that_is_gone_with_a_throttle(client, at_cluster, odradek):
     odradek.ok("partition", "reassign", "on:0=1,2", "--wait")
     at_cluster.nodes[1].kill()

@@ -5,8 +5,6 @@ import subprocess
 import sys
 from pathlib import Path
 
-import pytest
-
 from odradek.core.log.losses import LOSSES_FILE, Loss, LossList
 from odradek.io.testing import Broker
 
@@ -16,7 +14,6 @@ def odradek(broker, *words):
     return subprocess.run(command, capture_output=True, text=True, timeout=120, check=False).stdout
 
 
-@pytest.mark.extended
 def test_health_reports_a_loss_until_it_is_dismissed():
     losses = LossList()
     losses.by_number[1] = Loss(1, "events", 0, 2, 5, 0)

@@ -56,7 +56,6 @@ def brokers(odradek):
     return {broker["broker"]: broker for broker in found["brokers"]}
 
 
-@pytest.mark.extended
 def test_a_quorum_grows_and_shrinks_and_a_dead_broker_is_forgotten(odradek, pair, monkeypatch):
     nodes, files = pair
     monkeypatch.setenv("ODRADEK_BROKERS", nodes[0].bootstrap_servers)

@@ -38,7 +38,6 @@ def started(*words):
             process.terminate()
 
 
-@pytest.mark.extended
 def test_the_command_finds_what_is_declared_and_its_exit_code_is_passed_on(tmp_path, scratch):
     (tmp_path / "s.avsc").write_text('"string"')
     (tmp_path / "init").write_text(

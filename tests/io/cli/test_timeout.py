@@ -182,7 +182,6 @@ def test_a_broker_that_hangs_leaves_time_for_the_next_one(odradek, cli_broker):
         )
 
 
-@pytest.mark.extended
 def test_a_command_that_streams_outlives_its_timeout(odradek, spawned, name):
     odradek.ok("topic", "create", name)
     odradek.ok("produce", name, stdin=b"first\n")

@@ -4,12 +4,9 @@ import json
 import subprocess
 import time
 
-import pytest
-
 from odradek.io.client import Client, TopicPartition
 from odradek.io.testing import Cluster
 
-pytestmark = pytest.mark.extended
 CONFIG = {
     "auto.create.topics.enable": "false",
     "group.initial.rebalance.delay.ms": "0",

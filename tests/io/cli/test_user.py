@@ -100,7 +100,6 @@ def test_an_invalid_first_user_is_refused_without_being_repeated(inside):
         first_users([f"SCRAM-SHA-512=[{inside}]"])
 
 
-@pytest.mark.extended
 @given(st.lists(st.sampled_from(["name=", "password=", "iterations=", "salt=", "a", "9", ",", '"', "]", "ü"])))
 def test_any_first_user_is_read_or_refused(parts):
     with suppress(ValueError):

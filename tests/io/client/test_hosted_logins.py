@@ -23,7 +23,6 @@ IAM_MODULE = "software.amazon.msk.auth.iam.IAMLoginModule required"
 OAUTH = {"sasl.jaas.config": "OAuthBearerLoginModule required unsecuredLoginStringClaim_sub=app;"}
 
 
-@pytest.mark.extended
 def test_the_iam_login_works_with_the_signer_of_aws(tmp_path):
     if not shutil.which("unshare") or subprocess.run([*OWN_NETWORK, "true"], check=False).returncode:
         pytest.skip("no network namespace can be created here")

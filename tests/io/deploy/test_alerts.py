@@ -94,7 +94,6 @@ def run(tmp_path, cases):
     assert ran.returncode == 0, (ran.stdout + ran.stderr).decode()
 
 
-@pytest.mark.extended
 def test_every_query_finds_its_series_on_the_real_pages(pages, tmp_path):
     queries = [target["expr"] for panel in PANELS for target in panel["targets"]]
     queries = [one.replace("$cluster", ".*").replace("$__rate_interval", "5m") for one in queries]
@@ -104,7 +103,6 @@ def test_every_query_finds_its_series_on_the_real_pages(pages, tmp_path):
     run(tmp_path, [case(inputs, [*selectors, *(one.removesuffix(" > 0") for one in queries)], at="5m")])
 
 
-@pytest.mark.extended
 def test_each_alert_fires_alone_and_none_for_a_healthy_cluster(pages, tmp_path):
     used = "|".join({one.partition("{")[0] for rule in RULES for one in SELECTOR.findall(rule["expr"])})
     healthy = exposition(Health(0))

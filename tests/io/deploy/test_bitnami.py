@@ -108,7 +108,6 @@ def test_a_mounted_file_is_read_and_init_scripts_run_once(container, address, tm
     assert (tmp_path / "runs").read_text() == "ran\n"
 
 
-@pytest.mark.extended
 def test_two_nodes_with_tls_sasl_and_initial_controllers_serve_kafkas_tools(container, address, tmp_path):
     authority = Authority(tmp_path)
     key, certificate = re.split("(?=-----BEGIN CERTIFICATE)", Path(authority.issue("node")).read_text())

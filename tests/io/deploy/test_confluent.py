@@ -53,7 +53,6 @@ def variables(clients: str, brokers: str, quorum: str, kraft: bool) -> dict[str,
     return found
 
 
-@pytest.mark.extended
 @pytest.mark.skipif(sys.platform != "linux", reason="the scripts use GNU sed")
 @pytest.mark.parametrize("module", MODULES)
 def test_a_module_starts_a_node(odradek, tmp_path, module):

@@ -20,8 +20,6 @@ from tests.docs.markdown import ROOT
 from tests.io.web.console.console_scene import record, topic, write
 from tests.support.scraping import get, http_port
 
-pytestmark = pytest.mark.extended
-
 RULES_FILE = ROOT / "io/deploy/cruise-control-rules.yml"
 RECORDS = 60
 RECORD_BYTES = 10_000

@@ -27,7 +27,6 @@ def ready(process):
     return lines[0]
 
 
-@pytest.mark.extended
 def test_the_nodes_of_the_compose_file_form_a_cluster(odradek, container, address, tmp_path):
     services = yaml.safe_load((DEPLOY / "compose.yaml").read_text("utf-8"))["services"]
     nodes = {name: one for name, one in services.items() if "healthcheck" in one}

@@ -138,7 +138,6 @@ def test_the_command_adds_lists_and_removes(faults, odradek, name):
     assert "needs its duration" in odradek("fault", "add", "delay").err
 
 
-@pytest.mark.extended
 def test_replication_is_not_struck_and_a_killed_node_is_no_obstacle(odradek):
     with Cluster(faults=True) as cluster:
         with cluster.faults.reset(api="Fetch") as fault:

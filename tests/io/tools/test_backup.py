@@ -246,7 +246,6 @@ def test_only_committed_records_are_saved_and_groups_skip_the_gaps(
     assert [committed_offsets(client, f"r{name}{old}")[f"r{name}", 0] for old in (1, 3, 8)] == positions
 
 
-@pytest.mark.extended
 def test_a_key_that_is_replaced_and_compacted_during_the_backup_is_not_lost(odradek, monkeypatch, tmp_path):
     def read(topic):
         return odradek.ok("consume", topic, "-e", "--null", "null", "-f", "%k=%v\\n").lines

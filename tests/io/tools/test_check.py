@@ -129,7 +129,6 @@ def polling_consumer(settings, topic_name):
         thread.join(60)
 
 
-@pytest.mark.extended
 def test_the_command_gives_idle_members_a_partition_and_a_group_name_stays_text(checker, cluster, admin, name):
     group = "$(reboot) `x`\x1b[2J\nREADY"
     topic(admin, name, [record(b"value")])
@@ -263,7 +262,6 @@ def test_no_check_passes_for_a_user_without_its_rights(odradek, secured):
     assert {entry["status"] for entry in report["checks"]} == {"failed", "not checked"}
 
 
-@pytest.mark.extended
 def test_a_broker_that_is_down_leaves_its_checks_open(checker, cluster, admin, name):
     topic(admin, name, [record(b"value")], assignment=[[3]])
     cluster.nodes[2].stop()

@@ -20,12 +20,10 @@ def gaps(client):
     return {gap.resource for result in report_of(client).results for gap in result.gaps}
 
 
-@pytest.mark.extended
 def test_drawn_clusters_that_are_ready_survive_the_kill_of_each_node():
     assert [experiment(seed) for seed in (0, 14, 67, 88)] == [Verdict.NOT_READY, *[Verdict.READY] * 3]
 
 
-@pytest.mark.extended
 def test_the_experiment_notices_a_queue_that_stands_still(monkeypatch):
     cluster = cluster_of("xxx", {"share.coordinator.state.topic.min.isr": "3"})
     users = Applications(cluster, connect(monkeypatch, cluster))

@@ -33,7 +33,6 @@ def test_two_replicas_never_share_a_machine() -> None:
         with_factor([Site(0, machine="a"), Site(1, machine="a"), Site(2)], [Load("t", 0, (0,))], "t", 3)
 
 
-@pytest.mark.extended
 def test_the_command_of_the_warning_gives_the_offsets_their_replicas(odradek, monkeypatch) -> None:
     name = "__consumer_offsets"
     with Cluster() as cluster, Client(cluster.bootstrap_servers) as client:

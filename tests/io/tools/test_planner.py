@@ -8,7 +8,6 @@ import pytest
 from odradek.io.tools.balance.execution import waves
 from odradek.io.tools.balance.model import Impossible, Load, Site, Wishes
 from odradek.io.tools.balance.planner import plan
-from tests.support.slices import sliced
 
 GB = 10**9
 THREE = [Site(1), Site(2), Site(3)]
@@ -32,9 +31,8 @@ def applied(loads, made):
     return [one._replace(replicas=new.get(one, one.replicas)) for one in loads]
 
 
-@pytest.mark.extended
 def test_a_plan_is_valid_harms_no_goal_and_leaves_nothing_for_a_second():
-    for seed in sliced(range(300), every=5):
+    for seed in range(300):
         sites, loads, wishes = drawn(Random(seed))
         made = plan(sites, loads, wishes)
         again = plan(sites, applied(loads, made)[::-1], wishes)

@@ -2,8 +2,6 @@
 
 from collections import Counter
 
-import pytest
-
 from odradek.io.client import Client
 from odradek.io.client.admin.partitions import reassignments
 from odradek.io.client.admin.throttles import throttled
@@ -15,7 +13,6 @@ from tests.support.scraping import wait_until
 REBALANCE = ("cluster", "rebalance", "--sample", "0", "--disk-percent", "100")
 
 
-@pytest.mark.extended
 def test_a_node_is_filled_in_an_interrupted_run_and_another_is_emptied(odradek, spawned, monkeypatch, tmp_path):
     with Cluster() as cluster, Client(cluster.bootstrap_servers) as client:
         monkeypatch.setenv("ODRADEK_BROKERS", cluster.bootstrap_servers)

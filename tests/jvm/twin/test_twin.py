@@ -9,9 +9,8 @@ from odradek.core.wire.registry import APIS, OWN_KEYS
 from tests.jvm.twin.differences import PATTERNS
 from tests.jvm.twin.pair import beside
 from tests.jvm.twin.stories import STORIES
-from tests.support.slices import sliced
 
-PINNED = [(name, seed) for name, story in STORIES.items() for seed in sliced(range(story.seeds), every=2)]
+PINNED = [(name, seed) for name, story in STORIES.items() for seed in range(story.seeds)]
 
 
 @pytest.fixture(scope="module")

@@ -111,7 +111,6 @@ def leading(epoch, applied=7, end=9):
     return SimpleNamespace(broker=SimpleNamespace(ready=True, replicas=replicas, metadata=metadata))
 
 
-@pytest.mark.interpreted
 def test_two_do_not_lead_a_partition_in_one_epoch_and_each_that_begins_is_told_of(agreement):
     told = []
     agreement.led = lambda place, node, epoch: told.append((place, node, epoch))
@@ -125,7 +124,6 @@ def test_two_do_not_lead_a_partition_in_one_epoch_and_each_that_begins_is_told_o
         agreement._successions("n2", 1, leading(3, applied=9))
 
 
-@pytest.mark.interpreted
 def test_nothing_is_committed_while_too_few_are_in_sync(agreement):
     node = leading(3)
     leader = node.broker.replicas.by_log["t-0"]
@@ -141,7 +139,6 @@ def test_nothing_is_committed_while_too_few_are_in_sync(agreement):
     agreement.stepped(host, None, [])
 
 
-@pytest.mark.interpreted
 def test_nobody_leads_an_epoch_in_two_of_its_lives(agreement):
     agreement._successions("n1", 1, leading(3))
     agreement.began(SimpleNamespace(name="n1"))
@@ -150,7 +147,6 @@ def test_nobody_leads_an_epoch_in_two_of_its_lives(agreement):
         agreement._successions("n1", 2, leading(3))
 
 
-@pytest.mark.interpreted
 def test_who_is_elected_has_all_that_was_committed(agreement):
     marks = agreement.marks["n1"] = Marks()
     marks.high_watermarks["t-0"] = 8
@@ -160,7 +156,6 @@ def test_who_is_elected_has_all_that_was_committed(agreement):
         agreement._successions("n3", 1, leading(5, end=7))
 
 
-@pytest.mark.interpreted
 def test_who_hears_late_of_an_election_that_others_have_followed_may_have_less(agreement):
     agreement.marks["n1"] = marks = Marks()
     agreement._successions("n1", 1, leading(5))
@@ -181,7 +176,6 @@ def test_a_fenced_broker_is_in_no_isr_but_its_own():
         check_fenced(image(1, 2))
 
 
-@pytest.mark.interpreted
 def test_a_replica_that_begins_to_lead_without_a_change_of_the_metadata_is_checked_too(agreement):
     marks = agreement.marks["n1"] = Marks()
     marks.high_watermarks["t-0"] = 8

@@ -23,7 +23,6 @@ def drawn(*voters):
     return attrs.evolve(plan, voters=voters or plan.voters)
 
 
-@pytest.mark.extended
 def test_every_step_of_a_quorum_is_explained():
     run = Run(drawn())
     run.all()
@@ -34,7 +33,6 @@ def test_every_step_of_a_quorum_is_explained():
     assert tallies["spec KRaftSnapshot.Commit"] > 5
 
 
-@pytest.mark.extended
 def test_nodes_that_join_know_the_feature_levels_of_the_first_voters():
     """Seed 7420008 of three nodes: the disks of the first voters were formatted with them."""
     run = Run(attrs.evolve(drawn("n1"), dead=(), faults=()))
@@ -64,7 +62,6 @@ def with_a_lost_disk():
     return run
 
 
-@pytest.mark.extended
 def test_controllers_are_judged_while_a_voter_is_replaced():
     run = with_a_lost_disk()
     run.all()

@@ -243,7 +243,6 @@ def test_what_everybody_knows_is_left_out_once_it_is_long(case):
     assert case.judge.walk["high"] == 2
 
 
-@pytest.mark.extended
 def test_the_controllers_of_a_cluster_are_judged_by_their_decisions():
     plan = draw_plan("10", 20_000, nodes=3)
     run = Run(attrs.evolve(plan, faults=tuple(one for one in plan.faults if one.kind != "wipe")))  # It ends that.
@@ -253,7 +252,6 @@ def test_the_controllers_of_a_cluster_are_judged_by_their_decisions():
         assert run.world.tallies[f"spec Controller.{action}"] > 0
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "bug",
     [

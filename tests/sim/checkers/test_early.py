@@ -18,8 +18,6 @@ from odradek.sim.plans.plan import FaultPlan, TopicPlan, configured
 from odradek.sim.run import perform
 from odradek.sim.world import Violation, World
 
-pytestmark = pytest.mark.interpreted
-
 SHARD = "core.features.transactions.shard"
 HASTY = {
     "DeletedForAReason": (1, "core.log.retention", "excess >= segment.size or", "excess > 0 or"),
@@ -54,7 +52,6 @@ def test_a_node_that_does_not_wait_is_found(rule):
     assert outcome.rule == rule, outcome.what
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("nodes", [1, 3])
 def test_the_same_plans_pass_with_a_node_that_waits(nodes):
     outcome = perform(hurried(nodes), hashed=False)

@@ -10,8 +10,6 @@ from odradek.sim.run import perform
 from odradek.sim.workloads.table import extended
 from odradek.sim.world.bucket import REFUSING
 
-pytestmark = pytest.mark.interpreted
-
 
 def alone():
     """Segments are deleted.  The disk fills up twice, and the second time the node is stopped."""
@@ -90,7 +88,6 @@ NEGLECTS = {
 
 
 @pytest.mark.parametrize("rule", NEGLECTS)
-@pytest.mark.extended
 def test_a_node_that_neglects_a_duty_is_found(rule):
     plan, module, old, new = NEGLECTS[rule]
     edit = Edit(f"odradek.core.{module}", old, new)
@@ -131,7 +128,6 @@ def test_a_replica_may_wait_for_as_long_as_its_bucket_refuses(refused_ms):
     assert outcome.rule == "", outcome.what
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("plan", [alone, cluster, damaged, damaged_and_tiered])
 def test_the_same_plans_pass_with_a_correct_node(plan):
     outcome = perform(plan(), hashed=False)

@@ -110,7 +110,6 @@ def test_a_cluster_is_judged_at_its_steps():
         ("6", (Leader, "_judge", lambda self, out: None)),  # It commits while too few are in sync.
     ],
 )
-@pytest.mark.interpreted
 def test_a_leader_that_commits_too_early_is_found(monkeypatch, seed, bug):
     """By what it decides, or by what is so then, whichever is seen first."""
     monkeypatch.setattr(*bug)

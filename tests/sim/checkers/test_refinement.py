@@ -47,7 +47,6 @@ def batch(base, epoch=0):
     return {"base": base, "next": base + 1, "epoch": epoch, "v": 7, "seg": 0, "ok": True}
 
 
-@pytest.mark.extended
 def test_a_run_is_allowed_and_its_actions_are_counted():
     tallies = run_of("1")
 
@@ -90,7 +89,6 @@ def test_a_crash_may_bring_an_undone_batch_back_only_until_the_truncation_is_syn
         log_walk().take([*undo, ("SyncCut", (0,)), (crash, (found,))], {})
 
 
-@pytest.mark.interpreted
 def test_an_acknowledgement_before_the_sync_is_found(monkeypatch):
     monkeypatch.setattr(Log, "acked_end", property(lambda log: log.written))
 
@@ -123,7 +121,6 @@ def test_a_generation_that_is_not_counted_is_found(monkeypatch):
     assert "gen is 0, the specification says 1" in found.what
 
 
-@pytest.mark.extended
 def test_an_answer_of_a_coordinator_that_does_not_wait_for_the_commit_is_found(monkeypatch):
     answer = ShardHost._hold_or_release
     monkeypatch.setattr(

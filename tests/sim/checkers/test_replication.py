@@ -1,7 +1,5 @@
 """Replicas that are moved, on their walk through PartitionReplication."""
 
-import pytest
-
 from odradek.sim.canaries.scene_builder import Scene
 from odradek.sim.checkers.refinement.replication import RETURNED
 from odradek.sim.run import perform
@@ -18,7 +16,6 @@ def moved_away_and_back(seed):
     return perform(scene.plan, hashed=False)
 
 
-@pytest.mark.extended
 def test_a_crash_may_undo_the_removal_of_a_replica():
     for outcome in map(moved_away_and_back, range(8)):
         assert outcome.what == ""

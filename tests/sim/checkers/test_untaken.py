@@ -1,14 +1,12 @@
 """A fetch response that a follower takes in several steps."""
 
 import attrs
-import pytest
 
 from odradek.sim.plans.draw import draw_plan
 from odradek.sim.plans.plan import FaultPlan, configured
 from odradek.sim.run import perform
 
 
-@pytest.mark.extended
 def test_each_partition_is_explained_by_the_response_that_brought_it():
     plan = draw_plan("untaken", 4000, within=True, nodes=3, workloads=())
     plan = configured(plan, {}, {"replica_batches_per_step": 1})

@@ -38,7 +38,6 @@ def test_a_history_in_which_the_broker_died_is_clean() -> None:
     assert judge(history).valid
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("name", sorted(CORRUPTIONS))
 @given(which=st.integers(0, HISTORIES - 1), seed=SEEDS)
 @settings(max_examples=10, deadline=None)

@@ -1,7 +1,6 @@
 """Schedules of faults that random drawing rarely produces."""
 
 import attrs
-import pytest
 
 from odradek.sim.plans.draw import draw_fixed, with_changing_voters
 from odradek.sim.plans.schedules import rare, removed_and_killed, stopped_while_cut_off
@@ -34,7 +33,6 @@ def test_some_clusters_get_the_schedule_that_fits_them():
     assert all(rare(attrs.evolve(plan, beyond=True)) == attrs.evolve(plan, beyond=True) for plan in plans)
 
 
-@pytest.mark.extended
 def test_a_cluster_whose_nodes_stop_while_they_are_cut_off_comes_back():
     """The first release did not: see `traces/disowned-while-stopping.json`."""
     outcome = perform(stopped_while_cut_off(draw_fixed("1", 25_000, within=True, nodes=3)))
@@ -43,7 +41,6 @@ def test_a_cluster_whose_nodes_stop_while_they_are_cut_off_comes_back():
     assert outcome.tallies["fault took effect: stop"] >= 2
 
 
-@pytest.mark.extended
 def test_a_quorum_whose_voters_come_and_go_while_nodes_are_killed_has_a_leader_in_the_end():
     outcome = perform(removed_and_killed(with_changing_voters(draw_fixed("1", 20_000, within=True, nodes=3))))
 

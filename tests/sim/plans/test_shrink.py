@@ -1,7 +1,6 @@
 """A failing plan is made small and still fails."""
 
 import attrs
-import pytest
 
 from odradek.sim.canaries import CANARIES, planted
 from odradek.sim.plans.draw import draw_plan
@@ -77,7 +76,6 @@ def test_no_more_runs_are_taken_than_allowed():
     assert len(runs) == 8
 
 
-@pytest.mark.extended
 def test_a_planted_bug_is_shrunk_and_still_found():
     (canary,) = [one for one in CANARIES if one.id == "S3"]
     plan = draw_plan("S3-0-0", 20_000, within=True)

@@ -29,7 +29,6 @@ def one(seed: str = "1", code: int = OK, **tallies: int) -> SeedResult:
     return SeedResult(seed, outcome, False, 2_000_000_000)
 
 
-@pytest.mark.extended
 def test_the_figures_are_sums_over_processor_time():
     text = "\n".join(table([one(client_operations=1500, operations_acknowledged=900)] * 2, 2, 1, 5.0))
 
@@ -39,7 +38,6 @@ def test_the_figures_are_sums_over_processor_time():
     assert "1 broker" in text
 
 
-@pytest.mark.extended
 def test_a_seed_that_failed_is_named():
     assert "1 failed 17" in "\n".join(table([one(), one("17", WRONG)], 1, 1, 1.0))
 
@@ -80,7 +78,6 @@ def test_a_fleet_claims_that_all_seeds_healed_only_if_they_did(unfinished):
     )
 
 
-@pytest.mark.extended
 def test_marks_that_were_never_reached_are_listed_with_their_file():
     lines = table([one()], 1, 1, 1.0)
 
@@ -88,7 +85,6 @@ def test_marks_that_were_never_reached_are_listed_with_their_file():
     assert not any(line.endswith(" ready") for line in lines)
 
 
-@pytest.mark.extended
 def test_notes_are_found_in_every_way_they_are_written():
     source = 'out.note("one")\nNote("two", {})\nout.do(note("three" if x else "four"))\nnote(text)\n'
 
@@ -103,7 +99,6 @@ def test_one_seed_of_a_fleet_leaves_its_history_behind():
     assert ran.cpu_ns > 0
 
 
-@pytest.mark.extended
 def test_the_exit_code_of_a_fleet_is_the_worst_of_its_seeds(monkeypatch, capsys):
     class Pool:
         def __init__(self, *_, **__) -> None: ...

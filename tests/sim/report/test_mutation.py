@@ -30,8 +30,6 @@ from odradek.sim.report.saved_results import SavedResults
 from odradek.sim.run import perform
 from odradek.sim.world import Violation
 
-pytestmark = pytest.mark.interpreted
-
 SOURCE = '''
 LIMIT = min(1, 2)
 
@@ -67,7 +65,6 @@ def test_every_mutant_is_a_module_with_the_same_lines(name):
         assert one.source(text).count("\n") == text.count("\n")
 
 
-@pytest.mark.extended
 def test_probes_change_no_step_and_choose_the_runs_in_which_a_mutant_matters():
     plan = attrs.evolve(draw_plan("7", 4000, within=True), faults=(), tied=False)
     name = "odradek.core.base.timers"
@@ -122,7 +119,6 @@ def test_a_small_place_has_as_many_of_the_sample_as_a_large_one():
     assert len(sample) == 10
 
 
-@pytest.mark.extended
 def test_the_report_has_a_row_for_each_place_and_the_lines_that_are_missed(capsys):
     words = ["--seeds", "7..7", "--safety-ms", "4000", "--workload", "none", "--sample", "1"]
 

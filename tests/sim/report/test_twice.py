@@ -3,11 +3,9 @@
 import pytest
 
 from odradek.sim.report.twice import divergence, twice
-from tests.support.slices import sliced
 
 
-@pytest.mark.extended
-@pytest.mark.parametrize("nodes", sliced([3, 1], every=2))
+@pytest.mark.parametrize("nodes", [3, 1])
 def test_a_seed_takes_the_same_steps_whatever_the_process(capsys, nodes):
     assert twice("7", 12_000, nodes) == 0
 

@@ -41,7 +41,6 @@ async def coordinator_is_down_for_a_minute(world):
     assert set(ledger) == set(IDS)
 
 
-@pytest.mark.extended
 def test_a_node_stays_down_for_a_minute_and_returns():
     simulate(coordinator_is_down_for_a_minute, [0], faults="none")
 

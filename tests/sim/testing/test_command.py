@@ -90,7 +90,6 @@ def files(tmp_path, monkeypatch):
     (tmp_path / "cut").write_text('[\n{"id": 1},\n')
 
 
-@pytest.mark.extended
 @pytest.mark.usefixtures("one_core")
 def test_a_commit_before_the_flush_is_found_shrunk_and_explained(capsys):
     options = "--instances 2 --quiet-seconds 3 --env MODE=commits-first --shrink --junit ci.xml"
@@ -107,7 +106,6 @@ def test_a_commit_before_the_flush_is_found_shrunk_and_explained(capsys):
     assert ElementTree.parse("ci.xml").find("testsuite/testcase/failure").text == report.rstrip()
 
 
-@pytest.mark.extended
 @pytest.mark.usefixtures("one_core")
 def test_an_automatic_commit_without_a_flush_is_found(tmp_path, capsys):
     (tmp_path / "billing.py").write_text(NEVER_FLUSHES)
@@ -128,7 +126,6 @@ def test_a_correct_service_passes_with_a_warning_of_its_offset_reset(capsys):
     assert "warning: auto.offset.reset is latest" in progress
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("options", "code", "beginning"),
     [
@@ -147,7 +144,6 @@ def test_the_verdict_opens_with_what_matters(options, code, beginning, capsys):
     assert (result, bool(re.match(beginning, verdict))) == (code, True), verdict
 
 
-@pytest.mark.extended
 def test_a_service_gets_topics_keys_headers_schemas_a_migration_and_http_replies(tmp_path, capsys):
     fields = '[{"name": "id", "type": "int"}, {"name": "item", "type": "string"}]'
     (tmp_path / "order.avsc").write_text(f'{{"type": "record", "name": "Order", "fields": {fields}}}')
@@ -172,7 +168,6 @@ def test_a_service_gets_topics_keys_headers_schemas_a_migration_and_http_replies
     ]
 
 
-@pytest.mark.extended
 def test_a_window_of_processing_time_is_not_taken_for_a_total(tmp_path, capsys):
     (tmp_path / "billing.py").write_text(WINDOWS)
 

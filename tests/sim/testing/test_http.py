@@ -78,7 +78,6 @@ async def shop(folder, world):
     assert list(log) == ["shut down"]
 
 
-@pytest.mark.extended
 def test_a_service_under_uvicorn_is_called_killed_and_stopped(tmp_path):
     (tmp_path / "shop.py").write_text(SHOP)
 

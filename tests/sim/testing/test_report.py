@@ -70,7 +70,6 @@ def test_the_timeline_opens_with_the_path_of_the_record_and_shows_a_pause_as_a_s
     assert float(re.search(r'was paused.*\n<rect class="span"[^>]* width="([\d.]+)"', page)[1]) > 50
 
 
-@pytest.mark.extended
 def test_a_stall_behind_a_join_that_a_power_cut_has_lost_is_explained():
     with pytest.raises(ScenarioFailed, match=r"(?s)sent JoinGroup for billing.*lost power.*Cause: .*max\.poll"):
         simulate(aimed_bugs.power_cut_during_a_join, [0], faults="none")

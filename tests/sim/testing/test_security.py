@@ -130,7 +130,6 @@ async def logging_in(own_authority, world):
     assert {message.value.decode() for message in await world.read("logins")} == set(accepted)
 
 
-@pytest.mark.extended
 def test_librdkafka_connects_with_its_production_settings_and_the_seed_repeats(authority):
     before = Path(authority.pem_file).read_bytes()
 

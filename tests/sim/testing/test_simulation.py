@@ -28,7 +28,6 @@ def test_it(kafka_seeds):
 """
 
 
-@pytest.mark.extended
 def test_a_failure_names_its_command_is_shrunk_and_kept(tmp_path):
     def run(*options):
         command = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", *options]

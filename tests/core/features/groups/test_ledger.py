@@ -1,4 +1,3 @@
-import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -43,7 +42,6 @@ def replay(records: list[tuple[bytes, bytes | None]]) -> GroupLedger:
     return ledger
 
 
-@pytest.mark.extended
 @settings(max_examples=150, deadline=None)
 @given(st.lists(OFFSETS | GENERATIONS | FOREIGN, max_size=25))
 def test_a_ledger_holds_the_last_record_of_each_key_and_its_snapshot_says_the_same(

@@ -71,7 +71,6 @@ def test_a_flood_of_random_ids_is_limited_and_does_not_hold_up_a_new_schema():
     assert len(lab.lookups) <= 1 + 50 + lookups.MISS_BURST + lookups.IN_FLIGHT_MAX
 
 
-@pytest.mark.interpreted
 def test_a_full_queue_gives_a_retriable_error_at_once(monkeypatch):
     monkeypatch.setattr(lookups, "QUEUED_MAX", 2)
     lab = ValidatingLab()
@@ -81,7 +80,6 @@ def test_a_full_queue_gives_a_retriable_error_at_once(monkeypatch):
     assert produce(lab.client, "t", batch(framed(1))).error_code == ErrorCode.REQUEST_TIMED_OUT
 
 
-@pytest.mark.interpreted
 def test_a_full_cache_drops_the_least_recently_used_id(monkeypatch):
     monkeypatch.setattr(lookups, "CACHED_MAX", 2)
     lab = ValidatingLab()

@@ -336,7 +336,6 @@ def served(member: Sharer, request=None) -> list[int]:
     return [one.partition_index for one in rows if one.acquired_records]
 
 
-@pytest.mark.interpreted
 @pytest.mark.parametrize("method", ["pick", "acknowledge", "release"])
 def test_a_session_of_many_partitions_is_served_in_many_steps(method, monkeypatch):
     monkeypatch.setattr(fetch_handlers, "PAGE_MAX", 10)
@@ -460,7 +459,6 @@ def test_a_wide_session_is_let_go_although_the_connection_closes_during_its_last
     )
 
 
-@pytest.mark.extended
 def test_one_record_for_more_groups_than_a_step_has_facts_does_not_halt_the_node():
     lab, client, a = queue(limits=Limits(facts_per_step=100))
     members = [Sharer(lab, a.topic_id, group=f"g{number}").join() for number in range(120)]

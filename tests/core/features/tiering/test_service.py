@@ -2,8 +2,6 @@
 
 import sys
 
-import pytest
-
 from odradek.core.errors import ErrorCode
 from odradek.core.features.tiering.feature import TIERING
 from tests.support.exchanges import (
@@ -73,7 +71,6 @@ def test_a_node_without_a_store_loads_nothing_of_tiering(monkeypatch):
     assert not [name for name in sys.modules if name.startswith("odradek.core.features.tiering")]
 
 
-@pytest.mark.extended
 def test_start_and_memory_do_not_grow_with_the_number_of_segments():
     costs = []
     for count in (100, 1500):

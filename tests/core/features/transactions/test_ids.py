@@ -34,7 +34,6 @@ def test_the_table_behaves_as_a_dictionary_and_gives_its_bytes_back() -> None:
     assert [room.used for room in rooms] == [0, 0]
 
 
-@pytest.mark.extended
 def test_a_million_idle_ids_fit_and_take_no_more_than_is_counted() -> None:
     assert 1_000_000 * idle_weight(f"{FLINK}-{uuid.UUID(int=0)}") < Limits().txn_bytes_total
     room = CoordinatorMemory(1)

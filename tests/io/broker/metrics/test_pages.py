@@ -71,7 +71,6 @@ def test_a_real_client_pushes_the_metrics_of_a_subscription():
         del producers, producer
 
 
-@pytest.mark.extended
 def test_a_node_that_waits_for_its_quorum_is_alive_and_says_why_it_is_not_ready():
     with held_port() as held, Cluster(2) as cluster:
         port, (first, second) = held.getsockname()[1], cluster.nodes

@@ -71,7 +71,6 @@ def is_free(path, node):
     return True
 
 
-@pytest.mark.extended
 @pytest.mark.expects_errors("a node ended and is started again")
 def test_a_single_node_grows_to_two_that_share_partitions_and_are_started_again(tmp_path):
     with Broker(home=str(tmp_path)) as single:
@@ -102,7 +101,6 @@ def test_a_single_node_grows_to_two_that_share_partitions_and_are_started_again(
     eventually(lambda: all(is_free(home, node) for node, home in homes.items()))
 
 
-@pytest.mark.extended
 def test_two_machines_never_have_two_replicas_of_a_partition_on_one(tmp_path):
     with ExitStack() as stack:
         port = stack.enter_context(held_port()).getsockname()[1]
@@ -124,7 +122,6 @@ def test_two_machines_never_have_two_replicas_of_a_partition_on_one(tmp_path):
         assert "2 machine(s)" in odradek("topic", "create", "u", "--replication-factor", 3, "-b", servers, code=1)
 
 
-@pytest.mark.extended
 def test_a_node_that_cannot_start_ends_all_with_its_reason(tmp_path):
     with socket.create_server(("127.0.0.1", 0)) as taken:
         file = tmp_path / "server.properties"

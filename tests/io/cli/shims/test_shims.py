@@ -179,7 +179,6 @@ def test_offsets_deletion_and_sizes(kafka, name):
     assert [one["partition"] for one in sizes["brokers"][0]["logDirs"][0]["partitions"]] == [f"{name}-0"]
 
 
-@pytest.mark.extended
 def test_reassignment_election_and_health_checks(kafka, monkeypatch):
     with Cluster() as cluster:
         monkeypatch.setenv("ODRADEK_BROKERS", cluster.bootstrap_servers)
@@ -395,7 +394,6 @@ def test_a_group_of_the_new_protocol_has_epochs_and_settings(kafka, at_broker, n
         assert [name, "Consumer", "consumer"] in map(str.split, kafka("groups --list --group-type consumer").lines)
 
 
-@pytest.mark.extended
 def test_a_controller_is_added_and_removed(kafka, pair, monkeypatch):  # noqa: F811 - the fixture
     nodes, files = pair
     monkeypatch.setenv("ODRADEK_BROKERS", nodes[0].bootstrap_servers)

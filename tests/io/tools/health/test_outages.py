@@ -133,7 +133,6 @@ def witness(odradek, monkeypatch):
         yield start
 
 
-@pytest.mark.extended
 def test_the_outages_of_a_cluster(odradek, witness):
     with Cluster(
         config={**SMALL, "broker.session.timeout.ms": "3000", "broker.heartbeat.interval.ms": "300"}
@@ -173,7 +172,6 @@ def test_the_outages_of_a_cluster(odradek, witness):
         wait_until(lambda: "voters 2 and 3 cannot" in odradek("cluster", "health", *at_controller).out, "no answer")
 
 
-@pytest.mark.extended
 @pytest.mark.expects_errors("a partition is damaged")
 def test_the_outages_of_one_node(odradek, witness, tmp_path):
     with Broker(config=SMALL, command=MADE_UP) as broker:
@@ -217,7 +215,6 @@ def test_the_outages_of_one_node(odradek, witness, tmp_path):
         expect("none")
 
 
-@pytest.mark.extended
 def test_a_full_disk(odradek, witness):
     with on_a_small_disk(Broker()) as broker:
         expect = witness([broker])

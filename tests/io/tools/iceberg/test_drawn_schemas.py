@@ -12,9 +12,7 @@ from odradek.io.web.registry.decoding import Decoder
 from tests.io.tools.values.drawn_values import CASES
 from tests.io.web.console.console_scene import topic
 from tests.io.web.registry.schema_kit import Machine, client_of
-from tests.support.slices import sliced
 
-pytestmark = pytest.mark.extended
 FIRST_SCHEMA = b"\0\0\0\0\1"
 
 
@@ -22,7 +20,7 @@ FIRST_SCHEMA = b"\0\0\0\0\1"
 def test_a_column_has_the_librarys_value_or_a_warning_names_it(lake, name, kind):
     compared = excused = 0
     with closing(connect(threads=1)) as database:
-        for seed in sliced(range(6), every=2):
+        for seed in range(6):
             case = CASES[kind](seed)
             lake.topic = f"{name}-{seed}"
             lake.table_name = f"drawn.seed{seed}"

@@ -16,7 +16,6 @@ from tests.support.lake import NO_CLOUD, catalog_properties, clickhouse, configu
 from tests.support.scraping import wait_until
 from tests.support.seaweed import BUCKET, seaweed
 
-extended = pytest.mark.extended
 COUNTS = "select count(), uniqExact(_kafka_partition, _offset), uniqExact(n) from TABLE"
 ANY_AGE = {"history.expire.max-snapshot-age-ms": "1"}
 KILLED_AT_COMMIT = """
@@ -97,7 +96,6 @@ def test_without_the_extra_the_command_says_how_to_install_it(odradek, monkeypat
     assert "pip install 'odradek[iceberg]'" in str(odradek("export", "orders", "--iceberg", "a.b").err)
 
 
-@extended
 def test_a_writer_that_is_overtaken_commits_only_the_rest_and_removes_its_files(lake):
     lake.write(*numbered(0, 2))
     lake.write(*numbered(2, 5))
@@ -114,7 +112,6 @@ def test_a_writer_that_is_overtaken_commits_only_the_rest_and_removes_its_files(
     assert len(lake.files("data/*")) == len(lake.files("metadata/snap-*")) == len(lake.table.snapshots())
 
 
-@extended
 @pytest.mark.parametrize("error", ["CommitStateUnknownException", "CommitFailedException"])
 @pytest.mark.parametrize("has_happened", [True, False])
 def test_after_an_error_of_the_catalog_the_table_tells_whether_the_commit_happened(lake, error, has_happened):
@@ -132,7 +129,6 @@ def test_after_an_error_of_the_catalog_the_table_tells_whether_the_commit_happen
     assert lake.column("n") == [0, 1, 2]
 
 
-@extended
 def test_kills_around_a_commit_and_of_two_writers_at_once_leave_each_record_once(lake, tmp_path):
     variables = configured(tmp_path, lake.properties)
     lake.write(*numbered(0, 10))
@@ -165,7 +161,6 @@ def test_kills_around_a_commit_and_of_two_writers_at_once_leave_each_record_once
     assert lake.clickhouse(COUNTS) == [[written] * 3]
 
 
-@extended
 def test_a_table_in_a_bucket(lake, tmp_path, monkeypatch):
     from pyarrow import fs  # noqa: PLC0415
     from pyiceberg.catalog.sql import SqlCatalog  # noqa: PLC0415
@@ -199,7 +194,6 @@ def test_a_table_in_a_bucket(lake, tmp_path, monkeypatch):
     assert clickhouse(COUNTS, copy, table.metadata_location) == [[8, 8, 8]]
 
 
-@extended
 def test_only_committed_records_are_exported_and_an_open_transaction_is_reported(lake, transact):
     transact(b'{"n": 0}')
     transact(b'{"n": -1}', end="abort")
@@ -211,7 +205,6 @@ def test_only_committed_records_are_exported_and_an_open_transaction_is_reported
     assert "from an open transaction on" in lake.warnings[0]
 
 
-@extended
 def test_a_topic_that_was_created_again_is_noticed_while_following_and_at_a_start(lake):
     lake.write(*numbered(0, 1))
     following = lake.job().run(0.01)
@@ -227,7 +220,6 @@ def test_a_topic_that_was_created_again_is_noticed_while_following_and_at_a_star
     assert lake.column("n") == [0]
 
 
-@extended
 def test_records_that_were_deleted_before_their_export_are_reported_once(lake, odradek):
     lake.export()
     lake.write(*numbered(0, 3))
@@ -243,7 +235,6 @@ def test_records_that_were_deleted_before_their_export_are_reported_once(lake, o
     assert lake.column("n") == [3]
 
 
-@extended
 def test_the_offsets_follow_a_rollback_and_outlive_the_snapshots_of_the_export(lake):
     for n in range(2):
         lake.write({"n": n})
@@ -260,7 +251,6 @@ def test_the_offsets_follow_a_rollback_and_outlive_the_snapshots_of_the_export(l
     assert lake.column("n") == [1, 2]
 
 
-@extended
 def test_a_table_with_other_data_is_left_alone(lake, name):
     import pyarrow as pa  # noqa: PLC0415
 
@@ -277,7 +267,6 @@ def test_a_table_with_other_data_is_left_alone(lake, name):
         lake.export()
 
 
-@extended
 def test_expiry_leaves_exactly_the_files_that_snapshots_name_and_spares_a_tag(lake):
     lake.write({"n": 0})
     following = lake.job().run(0.001)
@@ -301,7 +290,6 @@ def test_expiry_leaves_exactly_the_files_that_snapshots_name_and_spares_a_tag(la
     assert lake.clickhouse(COUNTS) == [[14] * 3]
 
 
-@extended
 def test_a_storage_that_refuses_to_delete_does_not_stop_the_export(lake, monkeypatch):
     def refuse(io, location):
         raise PermissionError("access denied")
@@ -317,7 +305,6 @@ def test_a_storage_that_refuses_to_delete_does_not_stop_the_export(lake, monkeyp
     assert lake.warnings == ["files that the table shop.orders no longer needs were not deleted: access denied"]
 
 
-@extended
 def test_metadata_grows_no_faster_than_the_number_of_files(lake):
     """This is a slice of `python -m tests.bench.iceberg --commits 1000`."""
     early, late = metadata_growth(lake.client, lake.topic, lake.catalog, [15, 25], snapshots=3)

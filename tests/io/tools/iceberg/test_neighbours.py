@@ -14,7 +14,6 @@ from tests.io.web.console.console_scene import record, topic, write
 from tests.support.lake import configured
 from tests.support.releases import running
 
-pytestmark = pytest.mark.extended
 RELEASE_0_4_0 = Path(__file__).parents[3] / "released" / "format-4" / "release.tar.xz"
 
 

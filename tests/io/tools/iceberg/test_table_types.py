@@ -15,8 +15,6 @@ from odradek.io.web.registry.encoding import Encoder
 from tests.io.tools.values.connect_data import AMOUNT, debezium, envelope, struct
 from tests.io.web.registry.schema_kit import Machine, client_of, field, record
 
-pytestmark = pytest.mark.extended
-
 
 @pytest.fixture
 def by_schema(lake):

@@ -86,7 +86,6 @@ def test_a_move_with_the_least_rights(sides, odradek, tmp_path):
     assert "the record at offset 3 differs in its value" in odradek("mirror", "verify", *both).err
 
 
-@pytest.mark.extended
 def test_acls_quotas_and_schemas_follow_and_passwords_are_named(sides, odradek, tmp_path):
     old, new = sides.old.admin, sides.new.admin
     writer = ("--allow-principal=User:shop", "--operation=Write", "--topic=stock")
@@ -130,7 +129,6 @@ def test_status_names_a_topic_that_the_target_refuses_to_create(sides, odradek, 
         assert "could not create wide" in status("--by-topic", "--wait=0.1").err
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("words", "code", "complaint"),
     [

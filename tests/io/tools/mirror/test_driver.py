@@ -7,7 +7,6 @@ from threading import Thread
 from time import monotonic, sleep
 
 import attrs
-import pytest
 
 from odradek.core.features.mirroring.client import flow
 from odradek.core.features.mirroring.client.machine import Mirror
@@ -55,7 +54,6 @@ class ImpatientMirror(Mirror):
         super().send(ask, then)
 
 
-@pytest.mark.extended
 def test_a_batch_is_fetched_and_appended_over_slow_links(odradek, monkeypatch):
     monkeypatch.setattr(flow, "TIMEOUT_MS", TIMEOUT_MS)
     mirror = ImpatientMirror(MirrorPlan(os.urandom(16), groups=NameChoice(excluded=["*"]), interval_ms=200))

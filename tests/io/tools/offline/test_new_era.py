@@ -40,7 +40,6 @@ def copies_of_three_moments(root, **settings):
 
 
 @pytest.mark.parametrize(("dynamic", "durability"), [(False, "replicated"), (True, "sync")])
-@pytest.mark.extended
 def test_a_copy_has_the_newest_metadata_and_records_of_its_disks(tmp_path, dynamic, durability):
     cluster = copies_of_three_moments(tmp_path, dynamic=dynamic, durability=durability)
     for _ in ("the first start", "a restart"):

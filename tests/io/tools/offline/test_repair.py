@@ -64,7 +64,6 @@ def broker_on(root):
     return broker
 
 
-@pytest.mark.extended
 def test_the_plan_changes_nothing_and_the_repair_keeps_the_damaged_file(log, copy):
     damaged = files(log, copy, "plain")[1]
     flip(damaged, 300)
@@ -140,7 +139,6 @@ def test_after_any_damage_only_the_named_offsets_are_lost(log, stored, tmp_path,
     assert len(lost) <= 8 or topic == "table"
 
 
-@pytest.mark.extended
 def test_a_repair_can_be_interrupted_at_every_sync(log, copy, tmp_path, monkeypatch):
     before = records(log, copy, "plain")
     damaged = set()

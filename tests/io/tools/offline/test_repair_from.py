@@ -49,7 +49,6 @@ def commit_two_transactions(servers):
         producer.commit_transaction(PATIENCE_S)
 
 
-@pytest.mark.extended
 def test_a_transaction_stays_committed_if_only_a_replica_outside_the_isr_has_its_marker(log):
     config = {"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1"}
     with Cluster(config=config) as cluster:

@@ -2,8 +2,6 @@
 
 from pathlib import Path
 
-import pytest
-
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.offsets import offsets_at
 from odradek.io.client.admin.tiers import remote_logs
@@ -26,7 +24,6 @@ def wait_until(broker, condition):
         eventually(lambda: condition(client), bool, PATIENCE_S, "the tier")
 
 
-@pytest.mark.extended
 def test_a_repair_at_the_tiered_end_keeps_the_records_that_are_not_uploaded(odradek, tmp_path):
     """The last uploaded batch is the first of its leader epoch.  A log without that epoch there would be emptied."""
 

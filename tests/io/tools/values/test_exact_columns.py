@@ -187,7 +187,6 @@ def test_decimals_and_dates_of_protobuf_have_sql_types(scene):
         ([{"a": {}}, {"a": {"b": 1}}], True),
     ],
 )
-@pytest.mark.extended
 def test_an_export_answers_as_its_topic_does(scene, odradek, tmp_path, values, is_rewritten):
     home = tmp_path / "lake"
     for value in values:

@@ -25,7 +25,6 @@ from odradek.io.web.site import Site, bound
 from tests.io.tools.values.drawn_values import CASES, exact_json
 from tests.io.web.console.console_scene import ask, record, register, topic, write
 from tests.io.web.registry.schema_kit import Machine, client_of
-from tests.support.slices import sliced
 
 PREFIX = b"\0\0\0\0\1"
 
@@ -36,7 +35,7 @@ def decoder_of(case):
     return Decoder(client_of(machine))
 
 
-@pytest.mark.parametrize("seeds", sliced([range(60), range(60, 160)], every=2), ids=str)
+@pytest.mark.parametrize("seeds", [range(60), range(60, 160)], ids=str)
 @pytest.mark.parametrize("kind", CASES)
 def test_decoding_and_encoding_gives_the_library_the_same_value(kind, seeds):
     for seed in seeds:
@@ -51,7 +50,7 @@ def test_decoding_and_encoding_gives_the_library_the_same_value(kind, seeds):
             assert (case.read(again[5:]), losses) == (case.read(payload), []), (seed, text)
 
 
-@pytest.mark.parametrize("seeds", sliced([range(15), range(15, 60)], every=2), ids=str)
+@pytest.mark.parametrize("seeds", [range(15), range(15, 60)], ids=str)
 @pytest.mark.parametrize("kind", CASES)
 def test_a_column_has_the_librarys_value_or_a_warning_names_it(kind, seeds):
     compared = excused = 0
@@ -88,7 +87,7 @@ def console_url(cli_broker, values_registry):
         yield server.url
 
 
-@pytest.mark.parametrize("seed", sliced((1, 2, 3, 4), every=4))
+@pytest.mark.parametrize("seed", (1, 2, 3, 4))
 @pytest.mark.parametrize("kind", CASES)
 def test_the_commands_the_export_and_the_console_agree(
     odradek, at_broker, values_registry, console_url, name, tmp_path, kind, seed

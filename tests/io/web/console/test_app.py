@@ -101,7 +101,6 @@ def test_hidden_and_masked_contents_are_on_no_page(serve):
     assert "0 matches" in ask(f"{masking}/messages?topic=orders&q=example.com").text
 
 
-@pytest.mark.extended
 def test_no_parameter_breaks_a_page_or_becomes_markup(serve):
     url, chance = serve(writable=True), Random(1)
     names = [*NAMES, "q", "at", "cursor", "until", "limit", "sort", "page", "tz", "view", "state", "near", "self"]

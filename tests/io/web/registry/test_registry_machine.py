@@ -333,7 +333,6 @@ def damaged(form, chance):
 
 
 @pytest.mark.parametrize("form", ["AVRO", "JSON", "PROTOBUF", "descriptor"])
-@pytest.mark.extended
 def test_a_damaged_schema_is_refused_or_stored_in_a_form_that_is_found_again(form):
     chance, first, outcomes = Random(form), Machine(), set()
     kind = form if form.isupper() else "PROTOBUF"

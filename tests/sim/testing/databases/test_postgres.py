@@ -18,8 +18,6 @@ from odradek.sim.testing.databases.installation import find_postgres
 from odradek.sim.testing.observed import CRASH, DATABASE_COMMIT, DATABASE_ROLLBACK, FAULT, STATEMENT
 from tests.sim.testing.databases.cases import events, outcomes, require
 
-pytestmark = pytest.mark.extended
-
 ACCOUNTS = "create table accounts (id int primary key, balance int); insert into accounts values (1, 0), (2, 0)"
 DEPOSIT = "update accounts set balance = balance + 1 where id = 1"
 

@@ -12,8 +12,6 @@ from odradek.sim.testing.databases.installation import find_redis
 from odradek.sim.testing.observed import DATABASE_COMMIT
 from tests.sim.testing.databases.cases import events, outcomes, require
 
-pytestmark = pytest.mark.extended
-
 
 async def expiry_and_blocking_take_simulated_time(world):
     server = world.redis("redis://:secret@cache/2")

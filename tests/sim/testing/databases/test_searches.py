@@ -30,7 +30,6 @@ if __name__ == "__main__":
 """
 
 
-@pytest.mark.extended
 @pytest.mark.usefixtures("one_core")
 def test_a_retry_after_a_lost_reply_is_found_and_its_fix_passes():
     require(installation.find_postgres)
@@ -46,7 +45,6 @@ def test_a_retry_after_a_lost_reply_is_found_and_its_fix_passes():
     assert {fault.kind for run in runs for fault in run.faults} == {"db-restart", "db-cut", "db-lost-reply", "kill"}
 
 
-@pytest.mark.extended
 def test_a_kill_of_the_caller_leaves_no_process_file_or_shared_memory(tmp_path):
     require(installation.find_postgres)
     (tmp_path / "caller.py").write_text(CALLER)

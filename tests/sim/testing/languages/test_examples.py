@@ -1,4 +1,4 @@
-"""This is a small slice of the table of services in other languages (`table.py`). All three use TLS and a login."""
+"""These are a few rows of the table of services in other languages (`table.py`). All three use TLS and a login."""
 
 import re
 import shlex
@@ -10,8 +10,6 @@ from odradek.sim.testing import ScenarioFailed, simulate
 from odradek.sim.testing.traced.probe import why_impossible
 from tests.sim.testing.languages.examples import EXAMPLES, SERVICES
 from tests.support.peers import unavailable
-
-pytestmark = pytest.mark.extended
 
 
 @pytest.fixture(autouse=True)

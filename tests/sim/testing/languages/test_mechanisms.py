@@ -91,21 +91,18 @@ def no_tracing(monkeypatch):
     monkeypatch.setattr(mechanism, "why_impossible", lambda: "ptrace is forbidden")
 
 
-@pytest.mark.extended
 def test_a_start_script_runs_and_its_seed_is_reported_if_it_does_not_repeat(sim_service, tracing):
     code, output = sim_service("--faults none --seeds 2 -- sh start.sh", COUNTS_ITS_STARTS)
 
     assert (code, "warning:     seed 0 does not repeat" in output) == (0, True), output
 
 
-@pytest.mark.extended
 def test_python_is_traced_so_that_no_library_keeps_state_across_a_kill(sim_service, tracing):
     code, output = sim_service("--seed 1000000 service.py", REGISTERS_WITH_A_LIBRARY)
 
     assert (code, "--untraced" in output) == (0, False), output
 
 
-@pytest.mark.extended
 def test_python_that_works_only_untraced_falls_back(sim_service, tracing, monkeypatch):
     monkeypatch.setenv("PINNED", issuer(False).authority_pem().decode())
 
@@ -114,7 +111,6 @@ def test_python_that_works_only_untraced_falls_back(sim_service, tracing, monkey
     assert (code, "so --untraced is tried" in output) == (0, True), output
 
 
-@pytest.mark.extended
 def test_python_falls_back_where_tracing_is_impossible(sim_service, no_tracing):
     code, output = sim_service("--faults none --seeds 1 service.py")
 
@@ -146,7 +142,6 @@ def test_real_time_refuses_an_address_at_which_another_server_listens(sim_servic
     assert (code, "--real cannot listen on" in output) == (BAD_COMMAND, True), output
 
 
-@pytest.mark.extended
 def test_real_time_finds_and_explains_a_loss_through_tls(sim_service):
     with held_port() as held:
         options = f"--real --cluster-address localhost:{held.getsockname()[1]} --env BUG=1 --env CA={{ca}}"
@@ -178,7 +173,6 @@ async def with_real_servers(urls, world):
     world.result = await postgres.query("select id from payments"), await redis.command("GET", "total")
 
 
-@pytest.mark.extended
 def test_real_time_attributes_commits_and_calls_and_its_databases_survive_a_crash():
     require(find_postgres)
     require(find_redis)
@@ -204,7 +198,6 @@ async def expects_no_loss(world):
     await world.nothing_lost()
 
 
-@pytest.mark.extended
 def test_a_scenario_in_real_time_cannot_pass_a_check_that_sees_nothing():
     with pytest.raises(ScenarioFailed, match="nothing_lost cannot see the requests"):
         simulate(expects_no_loss, [0], faults="none", nodes=1, real=Cluster)
@@ -216,6 +209,5 @@ async def prepares_a_poller(world):
     await world.produce("orders", ["tea"], seconds=0)
 
 
-@pytest.mark.extended
 def test_a_poller_that_is_never_used_as_in_celery_is_no_foreign_event_loop():
     assert simulate(prepares_a_poller, [0], faults="none", nodes=1)

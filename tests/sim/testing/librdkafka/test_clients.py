@@ -15,7 +15,6 @@ def searches():
     return [SharedSearch(scenarios, 1, faults="kill stop node-kill", seconds=6, nodes=3) for _ in range(2)]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_a_client_runs_through_faults_and_repeats_in_another_process(name, searches):
     first, again = (search.passed(name) for search in searches)

@@ -37,7 +37,6 @@ def outcomes_of(command, temporary: Path):
     return dict(map(json.loads, done.stdout.splitlines()))
 
 
-@pytest.mark.extended
 def test_all_cases_pass_and_repeat_as_in_docker_with_a_long_temporary_directory(tmp_path):
     (tmp_path / "scenario.py").write_text(SCENARIO)
     command = [sys.executable, str(tmp_path / "scenario.py")]

@@ -1,4 +1,4 @@
-"""This is a small slice of the table of services (`table.py`)."""
+"""These are a few rows of the table of services (`table.py`)."""
 
 import pytest
 
@@ -6,7 +6,7 @@ from odradek.sim.testing.databases.installation import find_postgres, find_redis
 from tests.sim.testing.databases.cases import require
 from tests.sim.testing.verdict.table import verdict
 
-pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("one_core")]
+pytestmark = pytest.mark.usefixtures("one_core")
 
 
 @pytest.mark.parametrize(

@@ -2,7 +2,6 @@
 
 from typing import Any
 
-import pytest
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import (
@@ -245,7 +244,6 @@ class Life(RuleBasedStateMachine):
             assert (group.state, group.members, group.pending) == (GroupState.EMPTY, {}, {})
 
 
-@pytest.mark.extended
 def test_a_group_keeps_its_promises_whatever_happens(make_lab: Any, subscribe: Any) -> None:
     LAB.update(make=make_lab, subscribe=subscribe)
     run_state_machine_as_test(Life, settings=settings(max_examples=60, stateful_step_count=40, deadline=None))

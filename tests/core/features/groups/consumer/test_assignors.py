@@ -26,7 +26,6 @@ def moved(members, targets):
     return sum(place not in one.target for one, places in zip(members, targets, strict=True) for place in places)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("name", ASSIGNORS)
 def test_every_partition_goes_to_one_subscriber_in_balance_and_stays_there(name):
     rng = Random(1)

@@ -91,7 +91,6 @@ def test_a_fenced_member_joins_again_with_its_id():
     assert scene.joined("a").numbers == [0, 1, 2, 3]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(3))
 def test_any_heartbeat_is_answered_and_leaves_the_group_as_its_rows_say(seed):
     rng, scene = Random(seed), Scene(group_consumer_assignment_interval_ms=500 * (seed % 2))

@@ -43,7 +43,6 @@ def test_a_group_whose_assignor_stores_data_is_not_upgraded():
     assert "custom assignor" in member.response.error_message and scene.listed() == [("classic", "Stable")]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(12))
 def test_no_partition_has_two_owners_whatever_members_and_the_log_do(seed, monkeypatch):
     rng, refusals, append = Random(seed), [], ShardHost._append

@@ -49,7 +49,6 @@ def odd_fields(rng):
     return {name: value for name, value in choices.items() if rng.random() < 0.1}
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(6))
 def test_after_odd_heartbeats_the_group_is_what_its_rows_say(seed):
     rng, scene = Random(seed), StreamsScene(group_streams_num_standby_replicas=1, message_max_bytes=100_000)

@@ -17,7 +17,6 @@ def test_a_task_changes_its_role_on_a_member_without_being_closed():
     assert (first.active, first.standby, second.active, second.standby) == ([0], [1], [], [0])
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(12))
 def test_tasks_are_exclusive_through_lost_responses_and_restarts_and_the_group_converges(seed):
     rng, scene, members = Random(seed), StreamsScene(7), []

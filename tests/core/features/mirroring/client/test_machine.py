@@ -83,7 +83,6 @@ def test_a_topic_that_has_replaced_a_copy_keeps_its_settings(two):
     assert "topic t is not copied: the target has a topic of this name" in said(mirror)
 
 
-@pytest.mark.extended
 def test_more_topics_than_one_request_takes_begin_where_their_sources_do():
     two = TwoClusters()
     for number in range(TOPICS_MAX + 1):

@@ -20,7 +20,6 @@ def queries(names):
             yield f"rate({metric}{{{matchers}}}[5m])" if use == "rate" else f"{metric}{{{matchers}}}"
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("names", JOBS)
 def test_a_panel_is_empty_only_for_a_known_reason(names):
     if not shutil.which("prometheus"):

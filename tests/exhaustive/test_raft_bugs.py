@@ -16,8 +16,6 @@ from odradek.core.raft.voters import ReplicaKey
 from tests.core.raft.raft_world import World, drawn
 from tests.support.walks import Bug, InvariantBroken, always, named
 
-pytestmark = pytest.mark.extended
-
 Patch = pytest.MonkeyPatch
 
 

@@ -18,7 +18,7 @@ QUICK_CC = """sh -c 'exec cc "$@" -Og' cc"""
 
 
 def test_the_sdist_builds_from_a_git_url_and_its_compiled_wheel_installs_without_a_compiler(source, tmp_path):
-    """`test_readme.py` builds in isolation, and without a compiler."""
+    """`shipping/test_readme.py` builds in isolation, and without a compiler."""
     need("git", "cc")
     output_of(sys.executable, "-P", "-m", "build", "--sdist", "--no-isolation", cwd=source)
     unpack(next(source.glob("dist/*.tar.gz")).read_bytes(), tmp_path)

@@ -19,7 +19,6 @@ from odradek.core.records.read import schema_prefixes
 from odradek.core.records.varint import VARINTS
 from odradek.core.records.walk import walking
 from tests.support.kernels import compare, compare_walks, installed, interpreted, stepped
-from tests.support.slices import sliced
 
 EDGES = [VARINTS[number] for bits in (0, 6, 30, 31, 32, 63) for number in ((1 << bits) - 1, -(1 << bits))]
 EDGES += [b"", b"\2", b"\x80", b"\x80\0", b"\x81\x80\0", b"\xff" * 11]
@@ -47,7 +46,7 @@ def test_encoded_records_read_back(kernel):
         assert stepped(kernel, kernel.encode(wanted, 0, 0), 70) == (wanted, None)
 
 
-@pytest.mark.parametrize("seed", sliced(range(30), every=2))
+@pytest.mark.parametrize("seed", range(30))
 def test_the_kernels_agree_on_valid_and_on_damaged_records(seed):
     rng = Random(seed)
     wanted = drawn(rng, rng.choice((1, 14, 40, 90, 600)))
@@ -117,7 +116,6 @@ def test_a_build_is_not_searched_after_its_source_has_changed(changed, tmp_path,
     assert built not in search_path()
 
 
-@pytest.mark.extended
 def test_a_seed_has_the_same_digest_with_both_kernels():
     program = (
         "from odradek.sim.plans.draw import draw_plan; from odradek.sim.run import perform;"

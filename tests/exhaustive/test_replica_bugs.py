@@ -17,10 +17,7 @@ import pytest
 from odradek.sim.canaries.clusters import CLUSTER_CANARIES
 from tests.core.replica.replica_truth import Controller
 from tests.core.replica.replica_world import World, drawn
-from tests.support.slices import sliced
 from tests.support.walks import Bug, InvariantBroken, always, named
-
-pytestmark = pytest.mark.extended
 
 Patch = pytest.MonkeyPatch
 
@@ -113,7 +110,6 @@ def found_by(bug: Bug, seed: int) -> str:
 
 
 @pytest.mark.parametrize("bug", BUGS, ids=named)
-@pytest.mark.interpreted
 def test_a_planted_bug_is_found_by_name(bug: Bug, monkeypatch: Patch) -> None:
     bug.plant(monkeypatch)
     seeds = sorted(range(bug.seeds), key=lambda seed: seed != LIKELY_SEEDS.get(bug.id))
@@ -121,6 +117,6 @@ def test_a_planted_bug_is_found_by_name(bug: Bug, monkeypatch: Patch) -> None:
     assert found in bug.names
 
 
-@pytest.mark.parametrize("bug", sliced(BUGS, every=4), ids=named)
+@pytest.mark.parametrize("bug", BUGS, ids=named)
 def test_the_same_faults_without_the_bug_are_harmless(bug: Bug) -> None:
     assert found_by(bug, 1) == ""

@@ -6,7 +6,6 @@ The model knows no batches, files, sessions or records of metadata: a partition 
 
 from typing import Any
 
-import pytest
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule, run_state_machine_as_test
@@ -282,6 +281,5 @@ class Node(RuleBasedStateMachine):
                 assert read_all(self.client, name, index, part.start) == part.values[part.start :]
 
 
-@pytest.mark.extended
 def test_every_answer_of_a_node_is_the_predicted_one_whatever_happens() -> None:
     run_state_machine_as_test(Node, settings=settings(max_examples=60, stateful_step_count=40, deadline=None))

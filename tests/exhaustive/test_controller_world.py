@@ -43,7 +43,6 @@ def wander(seed: int, durability: str, lives: int) -> tuple[int, str | None]:
     return lives * STEPS, None
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("durability", ["replicated", "sync"])
 def test_long_walks_find_nothing(durability: str) -> None:
     assert wander(1, durability, 50) == (50 * STEPS, None)
@@ -107,7 +106,6 @@ BUGS = (
 )
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("bug", BUGS, ids=named)
 def test_a_planted_bug_is_found_by_name(bug: Bug, monkeypatch: Patch) -> None:
     bug.plant(monkeypatch)

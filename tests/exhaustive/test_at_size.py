@@ -67,7 +67,6 @@ def test_a_node_starts_with_more_logs_than_a_step_has_facts() -> None:
     assert produce(lab.connect(), "t", batch(b"v"), 499).error_code == 0
 
 
-@pytest.mark.extended
 def test_an_idle_partition_takes_less_than_6_kb() -> None:
     count = 400
     first, client = booted()

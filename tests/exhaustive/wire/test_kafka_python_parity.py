@@ -44,7 +44,6 @@ def theirs(name: str) -> Any:
     raise LookupError(name)
 
 
-@pytest.mark.extended
 @pytest.mark.filterwarnings("ignore")
 @pytest.mark.parametrize("ending", ["Request", "Response"])
 @pytest.mark.parametrize("name", APIS)

@@ -3,12 +3,9 @@
 import pytest
 
 from tests.core.replica.replica_world import World, drawn
-from tests.support.slices import sliced
-
-pytestmark = pytest.mark.extended
 
 
-@pytest.mark.parametrize("seed", sliced(range(16), every=3))
+@pytest.mark.parametrize("seed", range(16))
 def test_all_invariants_hold_and_all_replicas_are_in_sync_again(seed: int) -> None:
     World(seed, drawn(seed, seconds=2)).run()
 

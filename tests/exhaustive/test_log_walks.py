@@ -4,7 +4,7 @@ from random import Random
 
 import pytest
 
-from tests.core.log.test_log_stateful import LOGS, LogMachine
+from tests.exhaustive.test_log_stateful import LOGS, LogMachine
 
 
 def walk(seed: int, steps: int) -> LogMachine:
@@ -56,7 +56,6 @@ def walk(seed: int, steps: int) -> LogMachine:
     return machine
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(25))
 def test_a_long_walk_with_few_crashes_keeps_what_was_acknowledged(seed: int) -> None:
     machine = walk(seed, 150)

@@ -1,0 +1,45 @@
+# The third tier of the tests, with one job for each part.  The release workflow calls it too.
+name: Nightly
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_call:
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  parts:
+    runs-on: ubuntu-latest
+    timeout-minutes: 5
+    outputs:
+      names: ${{ steps.parts.outputs.names }}
+    steps:
+      - uses: actions/checkout@v5
+      - id: parts
+        shell: bash
+        run: echo "names=$(.ci/release --list | jq --raw-input . | jq --slurp --compact-output .)" >>"$GITHUB_OUTPUT"
+
+  part:
+    needs: parts
+    strategy:
+      fail-fast: false
+      matrix:
+        part: ${{ fromJSON(needs.parts.outputs.names) }}
+    runs-on: ubuntu-latest
+    container:
+      image: debian:12
+      options: --init --privileged --volume /tmp # The tests create namespaces, loop devices, and overlays in /tmp.
+    timeout-minutes: 60
+    steps:
+      - run: apt-get update -qq && apt-get install -y -qq --no-install-recommends ca-certificates git python3
+      - uses: actions/checkout@v5
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: .ci/release "$PART"
+        env:
+          PART: ${{ matrix.part }}

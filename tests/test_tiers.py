@@ -1,0 +1,135 @@
+"""Which tests each tier has (`.ci/tiers`), and in which workers they run (`support/scheduling.py`).
+
+The runs of pytest take place in a small tree of tests that has a copy of that plugin.
+"""
+
+import json
+import shutil
+import subprocess
+import sys
+import tomllib
+from pathlib import Path
+
+from tests.support import scheduling
+
+ROOT = Path(__file__).parents[1]
+CONFTEST = """
+import json, os, pytest
+
+def pytest_addoption(pluginmanager):
+    pluginmanager.import_plugin("tests.support.scheduling")
+
+os.nice = lambda increment: 0  # At a low priority, these workers would wait long for a core of the outer run.
+
+@pytest.fixture(autouse=True)
+def record(request):
+    worker = getattr(request.config, "workerinput", {})
+    with open("ran.jsonl", "a") as file:
+        file.write(json.dumps([request.node.name, worker.get("workerid"), worker.get("background", False)]) + "\\n")
+"""
+FILES = {
+    "conftest.py": CONFTEST,
+    "core/test_node.py": "def test_computing(): pass",
+    "compat/test_clients.py": "def test_client(): pass",
+    "io/test_process.py": "def test_real(): pass",
+}
+
+
+class Run:
+    """One run of pytest in the small tree."""
+
+    def __init__(self, home: Path, *arguments: str) -> None:
+        for name, text in FILES.items():
+            (home / "tests" / name).parent.mkdir(parents=True, exist_ok=True)
+            (home / "tests" / name).write_text(text)
+        (home / "tests" / "support").mkdir()
+        shutil.copy(scheduling.__file__, home / "tests" / "support")
+        options = "--import-mode=importlib --disable-plugin-autoload -p xdist -p timeout"
+        (home / "pytest.ini").write_text(f"[pytest]\ntestpaths = tests\naddopts = {options}\n")
+        command = [sys.executable, "-m", "pytest", *arguments]
+        done = subprocess.run(command, cwd=home, capture_output=True, text=True, timeout=300, check=False)
+        assert done.returncode == 0, done.stdout + done.stderr
+        records = [json.loads(line) for line in (home / "ran.jsonl").read_text().splitlines()]
+
+        self.tests = sorted(name for name, _, _ in records)
+        self.workers = {worker for _, worker, _ in records}
+        self.in_background = {name for name, _, background in records if background}
+
+
+def folders_of(array: str) -> list[str]:
+    """The elements of an array of `.ci/tiers`."""
+    command = ["bash", "-c", f'source .ci/tiers && echo "${{{array}[@]}}"']
+    return subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=60, check=True).stdout.split()
+
+
+def release(*arguments: str) -> subprocess.CompletedProcess[str]:
+    return subprocess.run([ROOT / ".ci/release", *arguments], capture_output=True, text=True, timeout=60, check=False)
+
+
+def test_the_second_tier_leaves_out_exactly_the_folders_of_the_other_tiers():
+    settings = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))
+    others = settings["tool"]["pytest"]["ini_options"]["testpaths"] + folders_of("release_folders")
+
+    assert folders_of("second_tier") == ["tests", *(f"--ignore={folder}" for folder in others)]
+    assert [folder for folder in others if not any((ROOT / folder).rglob("test_*.py"))] == []
+
+
+def test_each_folder_of_the_third_tier_is_a_part_with_a_row_in_the_readme():
+    parts = release("--list").stdout.split()
+    readme = (ROOT / "tests/README.md").read_text("utf-8")
+
+    assert parts == [*(Path(folder).name for folder in folders_of("release_folders")), "macos", "compiled"]
+    assert len(set(parts)) == len(parts)
+    assert [part for part in parts if f"\n| `{part}` |" not in readme] == []
+
+
+def test_an_unknown_part_is_refused_before_anything_is_installed():
+    done = release("jvm", "jmv")
+
+    assert (done.returncode, done.stdout) == (2, "")
+    assert "there is no part 'jmv': the parts are jvm " in done.stderr
+
+
+def test_plain_pytest_runs_every_test_once_in_workers(tmp_path):
+    run = Run(tmp_path)
+
+    assert run.tests == ["test_client", "test_computing", "test_real"]
+    assert None not in run.workers
+    assert run.in_background <= {"test_computing"}
+
+
+def test_one_background_worker_becomes_a_foreground_worker_when_nothing_is_left_to_compute(tmp_path, monkeypatch):
+    for number in range(2 * scheduling.FOREGROUND_WORKERS_MAX):
+        monkeypatch.setitem(FILES, f"jvm/test_{number}.py", "def test_waiting(): pass")
+    monkeypatch.setitem(FILES, "core/test_node.py", "")
+
+    run = Run(tmp_path)
+
+    assert run.workers & {"gw0", "gw1"} == {"gw1"}
+    assert run.in_background == set()
+
+
+def test_named_files_run_in_one_process(tmp_path):
+    run = Run(tmp_path, "tests/core/test_node.py", "tests/io/test_process.py")
+
+    assert run.tests == ["test_computing", "test_real"]
+    assert run.workers == {None}
+
+
+def test_a_run_that_ends_at_the_first_failure_stays_in_one_process(tmp_path):
+    assert Run(tmp_path, "-x").workers == {None}
+
+
+def test_a_foreground_worker_takes_long_files_first_and_computes_last():
+    waiting = ["tests/sim/test_seeds.py", "tests/test_tidy.py", "tests/docs/test_examples.py"]
+
+    assert scheduling.next_file(waiting, background=False) == "tests/docs/test_examples.py"
+    assert scheduling.next_file(waiting[:2], background=False) == "tests/test_tidy.py"
+    assert scheduling.next_file(waiting[:1], background=False) == "tests/sim/test_seeds.py"
+
+
+def test_a_background_worker_takes_no_file_that_depends_on_real_time():
+    waiting = ["tests/docs/test_examples.py", "tests/sim/testing/test_world.py"]
+
+    assert scheduling.next_file(waiting, background=True) is None
+    assert scheduling.next_file([*waiting, "tests/core/test_node.py"], background=True) == "tests/core/test_node.py"
