@@ -14,6 +14,7 @@ from ipaddress import ip_network
 
 from odradek.io.base.errors import Usage
 from odradek.io.cli import profile_files
+from odradek.io.cli.letter_options import add_letter_option
 from odradek.io.cli.schema import add_registry_options, registry_client
 from odradek.io.cli.terminal import SECURITY, Parser, add_cluster_options, client, int_range, run
 from odradek.io.cli.web_options import add_server_options, site
@@ -117,6 +118,7 @@ def options_of(args: argparse.Namespace, loopback: bool) -> Options:
         hide_contents=args.hide_contents,
         interval_s=args.interval,
         base_path=args.base_path.rstrip("/"),
+        letter_headers=tuple(args.letter_headers),
     )
 
 
@@ -133,6 +135,7 @@ def parser() -> Parser:
     add("--cluster", action="append", default=[], metavar="PROFILE[=URL]", help=further)
     add("--interval", type=int_range(1, 3600), default=10, metavar="S", help="seconds between two snapshots (10)")
     add("--base-path", default="", metavar="PATH", help="the path of a proxy that does not remove it, such as /kafka")
+    add_letter_option(result)
     add_server_options(result, "127.0.0.1:8080")
     rights = result.add_argument_group("what visitors may do")
     add = rights.add_mutually_exclusive_group().add_argument

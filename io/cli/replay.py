@@ -7,31 +7,60 @@ import argparse
 import sys
 from collections import Counter
 from collections.abc import Iterator
-from itertools import islice
+from functools import partial
+from itertools import groupby, islice
 from time import time
 
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.text import plural, shown
+from odradek.io.cli.letter_options import add_letter_option
 from odradek.io.cli.listings import output_option, show_rows
 from odradek.io.cli.places import FORM, partitions_named
-from odradek.io.cli.terminal import Parser, add_cluster_options, client, int_range
+from odradek.io.cli.terminal import Parser, add_cluster_options, client, int_range, warn
 from odradek.io.client import Client, TopicPartition
-from odradek.io.client.admin.groups import commit, committed_offsets
+from odradek.io.client.admin.groups import commit, committed_offsets, read_commits
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
 from odradek.io.client.errors import ClientError
 from odradek.io.tools.dead_letters import REPEATED, Letter, Replay
 from odradek.io.tools.moments import FORMS, TIME, BadMoment, moment, resolved
+from odradek.io.tools.replay_conflicts import Conflict
+from odradek.io.tools.replay_progress import SentOffsets
 
 EXAMPLES = """examples:
   odradek topic replay dlq.jobs                              # shows what would be sent
   odradek topic replay dlq.jobs --group replayed --execute   # all that this group has not sent yet
   odradek topic replay dlq.jobs:0 --offset 17 --execute      # one letter
-  odradek topic replay orders-dlt --from @-2h --to orders-retry --execute"""
+  odradek topic replay orders-dlt --from @-2h --to orders-retry --execute
+  odradek topic replay orders-dlq --letter-headers topic=dead-letter-topic,drop=dead-letter-"""
 HEAD = "PARTITION OFFSET SOURCE TARGET KEY VALUE REASON ACTION"
 ROWS_AT_ONCE = 1000
 EXCERPT_CHARACTERS = 40
 STEP_LETTERS = 1000
 """With `--group`, the progress is committed after this many letters."""
+
+
+class _Totals:
+    """The numbers of the listed letters."""
+
+    def __init__(self) -> None:
+        self.listed = 0
+        self.sendable = 0
+        self.unsendable = 0
+        """The letters that have an obstacle, apart from repeated ones."""
+        self.conflicts: Counter[Conflict] = Counter()
+
+    def add(self, letter: Letter) -> None:
+        self.listed += 1
+        self.sendable += not letter.obstacle
+        self.unsendable += letter.obstacle not in ("", REPEATED)
+        if letter.conflict is not None:
+            self.conflicts[letter.conflict] += 1
+
+    def consequences(self, overwrite: bool) -> Iterator[str]:
+        """A sentence for each kind of conflict with a compacted target."""
+        for conflict, count in self.conflicts.items():
+            condition = "" if overwrite else "with --overwrite, "
+            yield f"{condition}{plural(count, 'record')} would {conflict.consequence}: {conflict.finding}"
 
 
 def replay(argv: list[str]) -> int:
@@ -43,26 +72,30 @@ def replay(argv: list[str]) -> int:
         if args.to:
             connected.topics([args.to])
         ranges = _ranges(connected, partitions, args)
-        obstacles = _show(Replay(connected, topic, args.to).in_ranges(ranges), args.output)
-        blocked = obstacles.total() - obstacles[""] - obstacles[REPEATED]
-        if args.offset is not None and not obstacles:
+        new_job = partial(Replay, connected, topic, args.to, conventions=args.letter_headers, overwrite=args.overwrite)
+        totals = _show(new_job().in_ranges(ranges), args.output)
+        if args.offset is not None and not totals.listed:
             raise Failed(f"{partitions[0]} has no committed record at offset {args.offset}")
+        warn(totals.consequences(args.overwrite))
         if not args.execute:
-            others = f", and {blocked:,} cannot be sent" if blocked else ""
-            print(f"With --execute, {plural(obstacles[''], 'record')} would be sent{others}.", file=sys.stderr)
+            if totals.sendable:
+                print("A record cannot be taken back, and every group that reads its target gets it.", file=sys.stderr)
+            others = f", and {totals.unsendable:,} cannot be sent" if totals.unsendable else ""
+            print(f"With --execute, {plural(totals.sendable, 'record')} would be sent{others}.", file=sys.stderr)
             return 0
-        if blocked and not args.skip_unsendable:
+        if totals.unsendable and not args.skip_unsendable:
             advice = "the list shows why; --to names a target, and --skip-unsendable sends the others"
-            raise Failed(f"nothing was sent, because {plural(blocked, 'record')} cannot be sent: {advice}")
-        sent = _send(connected, topic, ranges, args)
+            raise Failed(f"nothing was sent, because {plural(totals.unsendable, 'record')} cannot be sent: {advice}")
+        sent = _send(connected, new_job(), topic, ranges, args.group)
     print(f"Sent {plural(sent, 'record')}. The letters stay in {shown(topic)}.", file=sys.stderr)
-    if sent < obstacles[""]:
-        raise Failed(f"{obstacles[''] - sent:,} of the listed records were deleted before they could be sent")
+    if sent < totals.sendable:
+        reason = "they were deleted in the meantime, or their keys got newer values in a compacted target"
+        raise Failed(f"{totals.sendable - sent:,} of the listed records were not sent: {reason}")
     return 0
 
 
 def _arguments(argv: list[str]) -> argparse.Namespace:
-    text = "Send dead letters of share groups, Kafka Connect or Spring back to their source, or to another topic."
+    text = "Send dead letters of share groups, Connect, Streams or Spring back to their source, or to another topic."
     parser = Parser("odradek topic replay", text, EXAMPLES)
     parser.add_argument("topic", metavar=FORM, help="the dead-letter topic")
     parser.add_argument("--to", metavar="TOPIC", help="the target (the source that each letter's headers name)")
@@ -71,6 +104,9 @@ def _arguments(argv: list[str]) -> argparse.Namespace:
     parser.add_argument("--offset", type=int_range(0, 2**62), metavar="N", help="only the letter at this offset")
     parser.add_argument("--group", metavar="GROUP", help="begin at this group's offsets, and commit what was sent")
     parser.add_argument("--skip-unsendable", action="store_true", help="leave out the letters that cannot be sent")
+    overwrite = "also send letters that replace a newer value or a tombstone in a compacted topic"
+    parser.add_argument("--overwrite", action="store_true", help=overwrite)
+    add_letter_option(parser)
     parser.add_argument("--execute", action="store_true", help="send; without it, only show what would be sent")
     output_option(parser)
     add_cluster_options(parser, streams=True)
@@ -106,21 +142,28 @@ def _ranges(connected: Client, partitions: list[TopicPartition], args: argparse.
     return {at.partition: range(max(first[at], starts[at], done.get(at, 0)), stops[at]) for at in partitions}
 
 
-def _show(letters: Iterator[Letter], output: str) -> Counter[str]:
-    """Print a row for each letter, and count the letters by their obstacle."""
-    obstacles: Counter[str] = Counter()
+def _show(letters: Iterator[Letter], output: str) -> _Totals:
+    """Print a row for each letter, and count the letters."""
+    totals = _Totals()
 
     def row(letter: Letter) -> tuple[object, ...]:
-        obstacles[letter.obstacle] += 1
+        totals.add(letter)
         source = letter.source
-        action = f"skip: {letter.obstacle}" if letter.obstacle else f"send {letter.note}".strip()
         contents = _excerpt(letter.record.key), _excerpt(letter.record.value), (source and source.reason) or None
-        return letter.partition, letter.offset, source and str(source), letter.target or None, *contents, action
+        where = source and str(source), letter.target or None
+        return letter.partition, letter.offset, *where, *contents, _action(letter)
 
     while rows := list(map(row, islice(letters, ROWS_AT_ONCE))):
         show_rows(output, HEAD, rows)
     sys.stdout.flush()
-    return obstacles
+    return totals
+
+
+def _action(letter: Letter) -> str:
+    if letter.obstacle:
+        return f"skip: {letter.obstacle}"
+    consequence = "" if letter.conflict is None else f", and {letter.conflict.consequence}"
+    return f"send {letter.note}".strip() + consequence
 
 
 def _excerpt(data: bytes | None) -> str | None:
@@ -130,20 +173,36 @@ def _excerpt(data: bytes | None) -> str | None:
     return text[:EXCERPT_CHARACTERS] + "…" * (len(text) > EXCERPT_CHARACTERS)
 
 
-def _send(connected: Client, topic: str, ranges: dict[int, range], args: argparse.Namespace) -> int:
-    job = Replay(connected, topic, args.to)
-    for number, offsets in ranges.items():
-        letters = job.in_ranges({number: offsets})
-        position = offsets.start
-        try:
-            while position < offsets.stop:
-                if args.group:  # First, so that nothing is sent if the group cannot commit.
-                    commit(connected, args.group, {TopicPartition(topic, number): position})
-                last = job.send(islice(letters, STEP_LETTERS))
-                position = offsets.stop if last is None else last.offset + 1
-            if args.group and offsets:
-                commit(connected, args.group, {TopicPartition(topic, number): position})
-        except ClientError as error:
-            where = f"it had reached offset {position} of partition {number}, and may have sent some later letters"
-            raise Failed(f"{error}. The replay has sent {plural(job.sent, 'record')}: {where}") from None
+def _send(connected: Client, job: Replay, topic: str, ranges: dict[int, range], group: str | None) -> int:
+    """Send the letters in steps, and return their number. `group` commits before and after each step, so nothing is
+    sent if it cannot commit."""
+    earlier = read_commits(connected, group) if group else {}
+    sent = {at.partition: SentOffsets(found.metadata) for at, found in earlier.items() if at.topic == topic}
+    positions = {number: offsets.start for number, offsets in ranges.items() if offsets}
+
+    def commit_progress(number: int) -> None:
+        if group:
+            partition = TopicPartition(topic, number)
+            metadata = sent.setdefault(number, SentOffsets()).metadata()
+            commit(connected, group, {partition: positions[number]}, metadata={partition: metadata})
+
+    def noting(letters: Iterator[Letter]) -> Iterator[Letter]:
+        for letter in letters:
+            if group and not letter.obstacle:
+                sent[letter.partition].add(letter.offset)
+            yield letter
+
+    number = next(iter(positions), 0)
+    try:
+        for number, letters in groupby(job.in_ranges(ranges), key=lambda letter: letter.partition):
+            commit_progress(number)
+            while (last := job.send(noting(islice(letters, STEP_LETTERS)))) is not None:
+                positions[number] = last.offset + 1
+                commit_progress(number)
+        for number in positions:  # A partition may end with offsets that have no letter.
+            positions[number] = ranges[number].stop
+            commit_progress(number)
+    except ClientError as error:
+        where = f"it had reached offset {positions[number]} of partition {number}, and may have sent some later letters"
+        raise Failed(f"{error}. The replay has sent {plural(job.sent, 'record')}: {where}") from None
     return job.sent

@@ -47,6 +47,11 @@ SPLITTABLE = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE)
 SEQUENCE_LOST = (ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, ErrorCode.UNKNOWN_PRODUCER_ID)
 
 
+def partition_of_key(key: bytes, partition_count: int) -> int:
+    """The partition that Kafka's default partitioner chooses for a key."""
+    return (murmur2(key) & 0x7FFFFFFF) % partition_count
+
+
 class Delivery(NamedTuple):
     """A `Delivery` reports records that were written to one partition. `base_offset` is -1 with acks 0; `append_time`
     is -1 for a topic with CreateTime."""
@@ -227,7 +232,7 @@ class Producer:
                 raise ClientError(f"topic {topic} has no partition {partition}: it has {count}")
             return TopicPartition(topic, partition)
         if key is not None:
-            return TopicPartition(topic, (murmur2(key) & 0x7FFFFFFF) % self.partition_count(topic))
+            return TopicPartition(topic, partition_of_key(key, self.partition_count(topic)))
         chosen = self._sticky.get(topic)
         if chosen is None:
             chosen = self._sticky[topic] = randrange(self.partition_count(topic))

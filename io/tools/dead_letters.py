@@ -3,22 +3,28 @@
 A *dead letter* is a record that a consumer has failed on, stored in another topic with headers that name its source.
 It goes back with its key, its value and the application's own headers, and with a new timestamp.
 
-Connect and Spring always copy the record into its letter. The broker writes the letters of share groups, and may leave
-out the key and the value. Invariant: such a letter is never sent as it is, because it would be a tombstone.
+Connect and Spring always copy the record into its letter. The letters of share groups and of Kafka Streams may lack the
+key and the value. Invariant: such a letter is never sent as it is, because it would be a tombstone.
+
+Invariant: a letter that could replace a newer value or a tombstone in a compacted topic is sent only with `overwrite`.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from functools import lru_cache
 from hashlib import sha256
+from math import inf
 from time import time
 from typing import NamedTuple
 
 from odradek.core.errors import ErrorCode
-from odradek.core.records.read import Record, RecordHeader
+from odradek.core.records.read import Record
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.errors import ClientError, is_denied
 from odradek.io.client.fetcher import Fetcher
-from odradek.io.client.producer import Delivery, Producer
+from odradek.io.client.producer import Delivery, Producer, partition_of_key
+from odradek.io.client.unpack import weight
+from odradek.io.tools.letter_headers import SHARE_GROUP, STREAMS, Convention, Source, source_of
+from odradek.io.tools.replay_conflicts import CLOCK_SKEW_MS, Candidate, Conflict, ConflictCheck
 
 REMEMBERED_MAX = 100_000
 """A second letter for the same record is recognized among this many letters."""
@@ -26,53 +32,11 @@ CACHED_TOPICS_MAX = 1000
 """The partition counts of this many topics are cached."""
 CACHED_FETCHES_MAX = 8
 """The records of the last fetch are cached for this many partitions."""
-CLOCK_SKEW_MS = 60_000
-"""A record that is this much younger than a letter is not its original: the topic was created again."""
+BATCH_BYTES = 32 * 1024 * 1024
+"""Letters that take this much memory are checked with one reading of their compacted targets."""
+REFRESH_LETTERS = 1000
+"""After this many letters, the check reads what has arrived in the targets in the meantime."""
 REPEATED = "an earlier letter is for the same record"
-
-
-class Convention(NamedTuple):
-    """The headers that one kind of program gives its dead letters."""
-
-    prefix: bytes
-    """It is followed by `topic`, `partition` and `offset`."""
-    reason_header: bytes
-    """The name of the header that has the error message."""
-    added: tuple[bytes, ...] = ()
-    """The prefixes of its other headers, which are removed too."""
-    is_binary: bool = False
-    """Whether numbers are big-endian, and not text."""
-
-
-SHARE_GROUP = Convention(b"__dlq.errors.", b"__dlq.errors.message")
-SPRING_HEADERS = (
-    b"kafka_dlt-",
-    b"kafka_original-",
-    b"kafka_exception-",
-    b"kafka_key-exception-",
-    b"retry_topic-",
-    b"springDeserializerException",
-)
-CONVENTIONS = (
-    SHARE_GROUP,
-    Convention(b"__connect.errors.", b"__connect.errors.exception.message"),
-    Convention(b"kafka_dlt-original-", b"kafka_dlt-exception-message", SPRING_HEADERS, is_binary=True),
-    Convention(b"kafka_original-", b"kafka_exception-message", SPRING_HEADERS, is_binary=True),  # Retry topics.
-)
-
-
-class Source(NamedTuple):
-    """Where a dead letter came from, and why."""
-
-    topic: str
-    partition: int | None
-    offset: int | None
-    reason: str
-    """The beginning of the error message, or empty."""
-    convention: Convention
-
-    def __str__(self) -> str:
-        return self.topic if self.offset is None else f"{self.topic}:{self.partition}@{self.offset}"
 
 
 class Letter(NamedTuple):
@@ -88,31 +52,37 @@ class Letter(NamedTuple):
     obstacle: str = ""
     """Why it is not sent. It is empty for a letter that can be sent."""
     note: str = ""
-
-
-def source_of(headers: Iterable[RecordHeader]) -> Source | None:
-    """What the headers of a record say about its source, or None if it is not a dead letter."""
-    pairs = list(headers)
-    first = dict(reversed(pairs))  # Spring adds its headers again in each retry topic.
-    for convention in CONVENTIONS:
-        if topic := first.get(convention.prefix + b"topic"):
-            partition = _number(first.get(convention.prefix + b"partition") or b"", convention)
-            offset = _number(first.get(convention.prefix + b"offset") or b"", convention)
-            reason = (dict(pairs).get(convention.reason_header) or b"")[:300].decode(errors="replace")
-            return Source(topic[:250].decode(errors="replace"), partition, offset, reason, convention)
-    return None
+    conflict: Conflict | None = None
+    """What it would destroy in a compacted target. Without `overwrite`, that is also its obstacle."""
 
 
 class Replay:
     """The replay of records of the topic `topic` into `target` or, without one, into the source of each. The methods
-    raise `ClientError`."""
+    raise `ClientError`.
 
-    def __init__(self, client: Client, topic: str, target: str | None = None) -> None:
+    * `conventions`: the headers of frameworks that `letter_headers.py` does not know.
+    * `overwrite`: a `Conflict` is no obstacle.
+    * `read_s`: the time limit for reading the compacted targets. Letters that are not checked by then have a conflict.
+    """
+
+    def __init__(
+        self,
+        client: Client,
+        topic: str,
+        target: str | None = None,
+        *,
+        conventions: Sequence[Convention] = (),
+        overwrite: bool = False,
+        read_s: float = inf,
+    ) -> None:
         self.sent = 0
         """The number of records that the brokers have acknowledged."""
         self._client = client
         self._topic = topic
         self._target = target
+        self._conventions = conventions
+        self._overwrite = overwrite
+        self._check = ConflictCheck(client, read_s)
         self._seen: dict[bytes, None] = {}
         self._fetched: dict[TopicPartition, dict[int, Record]] = {}
         """The records of the last fetch from each of a few partitions, because letters mostly follow each other."""
@@ -120,24 +90,19 @@ class Replay:
 
     def in_ranges(self, ranges: dict[int, range]) -> Iterator[Letter]:
         """The committed letters at these offsets of each partition."""
-        for number, offsets in ranges.items():
-            position = offsets.start
-            while position < offsets.stop and (records := self._fetch(TopicPartition(self._topic, number), position)):
-                yield from (self._letter(number, record) for record in records if record.offset in offsets)
-                position = records[-1].offset + 1
+        return self._checked(self._unchecked_in(ranges))
 
-    def at(self, partition: int, offset: int) -> Letter:
-        """The letter at one offset."""
-        if (record := self._record(TopicPartition(self._topic, partition), offset)) is None:
-            obstacle = "it was deleted, or its transaction is not committed"
-            return Letter(partition, offset, None, Record(offset, -1, None, None), "", obstacle=obstacle)
-        return self._letter(partition, record)
+    def at_positions(self, positions: Iterable[tuple[int, int]]) -> Iterator[Letter]:
+        """The letter at each pair of a partition and an offset."""
+        return self._checked(self._unchecked_at(partition, offset) for partition, offset in positions)
 
     def send(self, letters: Iterable[Letter]) -> Letter | None:
         """Send the letters that have no obstacle, and wait for the acknowledgements. Return the last letter."""
 
         def count(delivery: Delivery) -> None:
             self.sent += len(delivery.records)
+            offsets = range(delivery.base_offset, delivery.base_offset + len(delivery.records))
+            self._check.note_write(delivery.place, offsets)
 
         producer = Producer(self._client, told=count)
         letter = None
@@ -149,8 +114,45 @@ class Replay:
         producer.flush()
         return letter
 
+    def _unchecked_in(self, ranges: dict[int, range]) -> Iterator[Letter]:
+        for number, offsets in ranges.items():
+            position = offsets.start
+            while position < offsets.stop and (records := self._fetch(TopicPartition(self._topic, number), position)):
+                yield from (self._letter(number, record) for record in records if record.offset in offsets)
+                position = records[-1].offset + 1
+
+    def _unchecked_at(self, partition: int, offset: int) -> Letter:
+        if (record := self._record(TopicPartition(self._topic, partition), offset)) is None:
+            obstacle = "it was deleted, or its transaction is not committed"
+            return Letter(partition, offset, None, Record(offset, -1, None, None), "", obstacle=obstacle)
+        return self._letter(partition, record)
+
+    def _checked(self, letters: Iterator[Letter]) -> Iterator[Letter]:
+        """Yield the letters with their conflicts."""
+        while batch := _next_batch(letters):
+            candidates = [self._candidate(letter) for letter in batch]
+            self._check.prepare([candidate for candidate in candidates if candidate is not None])
+            for index, (letter, candidate) in enumerate(zip(batch, candidates, strict=True)):
+                if index % REFRESH_LETTERS == 0:
+                    self._check.refresh()
+                if candidate is not None and (conflict := self._check.conflict_of(candidate)):
+                    yield letter._replace(conflict=conflict, obstacle="" if self._overwrite else conflict.finding)
+                elif not letter.obstacle and letter.record.key is None and self._check.is_compacted(letter.target):
+                    yield letter._replace(obstacle="it has no key, and the target is compacted")
+                else:
+                    yield letter
+
+    def _candidate(self, letter: Letter) -> Candidate | None:
+        """What must be checked for a letter. It is None if the letter cannot replace a value."""
+        if letter.obstacle or letter.record.key is None or self._check.is_compacted(letter.target) is False:
+            return None
+        partition = letter.target_partition
+        if partition is None:
+            partition = partition_of_key(letter.record.key, self._partition_count(letter.target))
+        return Candidate(letter.record, letter.source, letter.target, partition)
+
     def _letter(self, partition: int, record: Record) -> Letter:
-        source = source_of(record.headers)
+        source = source_of(record.headers, self._conventions)
         letter = Letter(partition, record.offset, source, record, self._target or (source.topic if source else ""))
         if not letter.target:
             return letter._replace(obstacle="no header names its source, so it needs a target topic")
@@ -160,20 +162,22 @@ class Replay:
             return letter._replace(obstacle="the target topic does not exist, or this user may not see it")
         if source is None:
             return letter
-        prefixes = (source.convention.prefix, *source.convention.added)
-        own_headers = tuple(header for header in record.headers if not header[0].startswith(prefixes))
+        own_headers = tuple(
+            (name, value) for name, value in record.headers if not source.convention.is_about_failure(name)
+        )
         letter = letter._replace(record=record._replace(headers=own_headers))
         if letter.target == source.topic and source.partition is not None and source.partition < count:
             letter = letter._replace(target_partition=source.partition)
-        if source.convention is SHARE_GROUP:
+        is_empty = record.key is None and record.value is None
+        if source.convention is SHARE_GROUP or (source.convention is STREAMS and is_empty):
             letter = self._with_original(letter, source)
         if source.offset is not None and not letter.obstacle and self._is_repeated(source, letter.record):
             return letter._replace(obstacle=REPEATED)
         return letter
 
     def _with_original(self, letter: Letter, source: Source) -> Letter:
-        """Complete a share group's letter from the original record in the source topic. The letter never has the
-        record's headers, and may lack its key and value."""
+        """Complete a letter from the original record in the source topic. A share group's letter never has the record's
+        headers, and may lack its key and value. Kafka Streams omits both if the failure came after a cache."""
         copy = letter.record
         original = None
         if source.partition is not None and source.offset is not None:
@@ -236,7 +240,10 @@ class Replay:
         raise found
 
 
-def _number(data: bytes, convention: Convention) -> int | None:
-    if convention.is_binary and len(data) in (4, 8) and not data.isdigit():
-        return int.from_bytes(data) if data[0] < 0x80 else None
-    return int(data) if data.isdigit() and len(data) <= 18 else None
+def _next_batch(letters: Iterator[Letter]) -> list[Letter]:
+    batch = []
+    budget_bytes = BATCH_BYTES
+    while budget_bytes > 0 and (letter := next(letters, None)) is not None:
+        batch.append(letter)
+        budget_bytes -= weight(letter.record) + (len(letter.source.reason) if letter.source else 0)
+    return batch

@@ -266,9 +266,15 @@ def committed_offsets(
 ) -> dict[TopicPartition, int]:
     """Return a group's committed offsets for the given partitions, or for all partitions if none are given (None).
     Partitions without a committed offset are left out."""
-    topics = None if places is None else by_topic(places)
-    commits = client.retry(lambda: _commits(group, _fetch_offsets(client, group, topics)))
-    return {partition: committed.offset for partition, committed in commits.items()}
+    return {partition: committed.offset for partition, committed in read_commits(client, group, places).items()}
+
+
+def read_commits(
+    client: Client, group: str, partitions: Iterable[TopicPartition] | None = None
+) -> dict[TopicPartition, Committed]:
+    """Like `committed_offsets`, but each offset comes with its metadata."""
+    topics = None if partitions is None else by_topic(partitions)
+    return client.retry(lambda: _commits(group, _fetch_offsets(client, group, topics)))
 
 
 def committed_epochs(client: Client, group: str) -> dict[TopicPartition, int]:

@@ -44,6 +44,7 @@ from odradek.io.web.console.pages import (
 )
 from odradek.io.web.console.pool import Pool
 from odradek.io.web.console.rendering import HERE
+from odradek.io.web.console.replayed import Replayed
 from odradek.io.web.console.visit import FAILURES, Backend, Visit
 from odradek.io.web.console.watch import Watch
 from odradek.io.web.guard import plain
@@ -179,7 +180,7 @@ def _backend(
         closing(Pool(connect)) as pool,
     ):
         decoder = None if registry is None else Decoder(registry)
-        yield Backend(options, watch, health, pool, registry, decoder, links, connection_options)
+        yield Backend(options, watch, health, pool, registry, decoder, Replayed(), links, connection_options)
 
 
 def _routes(backend: Backend) -> list[Route]:

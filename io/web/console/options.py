@@ -4,6 +4,8 @@ from ipaddress import IPv4Network, IPv6Network, ip_network
 
 from attrs import frozen
 
+from odradek.io.tools.letter_headers import Convention
+
 COLOURS = ("blue", "green", "amber", "red")
 LOOPBACK = (ip_network("127.0.0.0/8"), ip_network("::1"))
 
@@ -24,3 +26,5 @@ class Options:
     hide_contents: bool = False
     interval_s: float = 10.0
     base_path: str = ""
+    letter_headers: tuple[Convention, ...] = ()
+    """The dead-letter headers of further frameworks."""

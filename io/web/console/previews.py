@@ -11,7 +11,7 @@ from contextlib import suppress
 from itertools import islice
 from typing import Any, NamedTuple
 
-from odradek.io.tools.dead_letters import Source, source_of
+from odradek.io.tools.letter_headers import Convention, Source, source_of
 from odradek.io.tools.values.model import json_text
 from odradek.io.web.console.contents import Content, Message
 from odradek.io.web.console.errors import Rejected
@@ -60,9 +60,9 @@ def gist(content: Content) -> Gist:
     return Gist("", inner)
 
 
-def letter_source(message: Message) -> Source | None:
+def letter_source(message: Message, custom: Sequence[Convention]) -> Source | None:
     """The source of a message that is a dead letter."""
-    return source_of((name.data or b"", value.data) for name, value in message.headers)
+    return source_of(((name.data or b"", value.data) for name, value in message.headers), custom)
 
 
 def field_columns(text: str) -> list[FieldColumn]:

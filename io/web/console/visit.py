@@ -29,6 +29,7 @@ from odradek.io.web.console.errors import Rejected
 from odradek.io.web.console.options import Options
 from odradek.io.web.console.pool import Pool
 from odradek.io.web.console.rendering import TEMPLATES, url
+from odradek.io.web.console.replayed import Replayed
 from odradek.io.web.console.snapshot import Snapshot
 from odradek.io.web.console.watch import Watch
 from odradek.io.web.console.wording import sentence
@@ -64,6 +65,7 @@ class Backend(NamedTuple):
     pool: Pool
     registry: RegistryClient | None
     decoder: Decoder | None
+    replayed: Replayed
     others: dict[str, str]
     """The links to the other clusters, by name."""
     connection_options: Sequence[tuple[str, str]] = ()

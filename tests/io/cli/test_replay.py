@@ -3,6 +3,7 @@
 import pytest
 
 from odradek.io.client import TopicPartition
+from odradek.io.client.admin.groups import read_commits
 from odradek.io.client.fetcher import Fetcher
 from tests.io.web.console.console_scene import record, topic, write
 
@@ -33,8 +34,9 @@ def contents(client, name, partition=1):
             *spring(b"kafka_original-", "retry"),
             (b"retry_topic-attempts", b""),
         ],
+        lambda name: [*named("__streams.errors.", name), (b"__streams.errors.stacktrace", b"at Count.process")],
     ],
-    ids=["connect", "spring", "spring with retry topics"],
+    ids=["connect", "spring", "spring with retry topics", "streams"],
 )
 def test_a_letter_returns_to_its_partition_with_its_own_headers_after_a_preview(odradek, client, name, headers):
     topic(client, name, partitions=2)
@@ -82,9 +84,49 @@ def test_headers_cannot_create_a_topic_or_choose_an_internal_one(odradek, client
 
 
 def test_a_refused_record_is_reported_and_the_group_stays_before_it(odradek, client, name):
-    topic(client, name, [record(b"without a key")])
-    topic(client, f"{name}-table", cleanup_policy="compact")
-    command = ("topic", "replay", name, "--to", f"{name}-table", "--group", name)
+    topic(client, name, [record(bytes(2000))])
+    topic(client, f"{name}-small", max_message_bytes=1000)
+    command = ("topic", "replay", name, "--to", f"{name}-small", "--group", name)
 
     assert "has sent 0 records" in odradek(*command, "--execute").err
     assert "1 record would be sent" in odradek.ok(*command).err
+
+
+def test_an_empty_letter_of_streams_is_sent_as_its_original(odradek, client, name):
+    topic(client, name, [record(b"job", b"k", [OWN])])
+    topic(client, f"{name}-dlq", [record(None, None, named("__streams.errors.", name, 0, offset)) for offset in (0, 7)])
+
+    odradek.ok("topic", "replay", f"{name}-dlq", "--execute", "--skip-unsendable")
+
+    assert contents(client, name, 0) == [(b"k", b"job", (OWN,))] * 2
+
+
+def test_a_user_names_the_headers_of_another_framework(odradek, client, name):
+    topic(client, name, partitions=2)
+    failure = [(b"origin", name.encode()), (b"shard", b"\0\0\0\1"), (b"why", b"too cold"), (b"x-stack", b"at")]
+    topic(client, f"{name}-dlq", [record(b"v", b"k", [*failure, OWN, (b"original", b"stays")])])
+    headers = ("--letter-headers", "topic=origin,partition=shard,reason=why,drop=x-")
+
+    (row,) = odradek.ok("topic", "replay", f"{name}-dlq", *headers, "--execute", "--json").objects
+
+    assert (row["source"], row["reason"]) == (f"{name}:1", "too cold")
+    assert contents(client, name) == [(b"k", b"v", (OWN, (b"original", b"stays")))]
+
+
+@pytest.mark.parametrize("text", ["", "origin", "topic=", "reason=why", "topic=a,topic=b", "topic=a,offset=b", "t=a"])
+def test_headers_that_are_described_wrongly_are_refused(odradek, at_broker, text):
+    refused = odradek("topic", "replay", "letters", "--letter-headers", text)
+
+    assert (refused.code, "--letter-headers" in refused.err) == (2, True)
+
+
+def test_a_group_commits_which_letters_were_sent(odradek, client, name):
+    topic(client, name)
+    letter, stray = record(b"v", None, [(b"__connect.errors.topic", name.encode())]), record(b"no source")
+    topic(client, f"{name}-dlq", partitions=2)
+    for letters in ([letter, stray, letter, stray, stray], [letter, stray]):
+        write(client, f"{name}-dlq", letters, partitions=2)
+        odradek.ok("topic", "replay", f"{name}-dlq", "--group", name, "--skip-unsendable", "--execute")
+
+    commits = read_commits(client, name)
+    assert [commits[partition] for partition in sorted(commits)] == [(4, "replayed 0-1,3-3"), (3, "")]

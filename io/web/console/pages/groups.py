@@ -28,7 +28,8 @@ from odradek.io.web.console.wording import plural, sentence
 
 SORTS = ("-lag", "name", "state", "members", "status", "seconds")
 URGENCY = {Status.STALL: 4, Status.STOP: 3, Status.REWIND: 2, Status.WARN: 1}
-"""Unless the visitor sorts them, the partitions of a group are listed by this number, the highest first."""
+"""Unless the visitor sorts them, the partitions of a group are listed by this number, and then by their
+lag, the highest first."""
 TARGETS = {START: "The oldest message", END: "The end", TIME: "A time", AT: "An offset", SHIFT: "Shift by a number"}
 HISTORY_ROWS, HISTORY_WAIT_S = 30, 2.0
 WAITING_ROWS, WAITING_WAIT_S = 30, 2.0
@@ -45,7 +46,7 @@ def listed(visit: Visit) -> Response:
 
 def single(visit: Visit) -> Response:
     group = _row(visit)
-    rows = sorted(group.detail.partitions.values(), key=lambda lag: (-URGENCY.get(lag.status, 0), lag.place))
+    rows = sorted(group.detail.partitions.values(), key=lambda lag: (-URGENCY.get(lag.status, 0), -lag.lag, lag.place))
     table = listing(visit, rows, ("place", "lag", "seconds") if visit.text("sort") else (), lambda lag: str(lag.place))
     readers = Counter(partition for member in group.detail.group.members for partition in member.assigned or ())
     history = _history(visit, group)

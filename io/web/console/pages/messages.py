@@ -23,7 +23,8 @@ from odradek.io.web.console.errors import Rejected
 from odradek.io.web.console.filters import compiled
 from odradek.io.web.console.outcomes import Outcomes
 from odradek.io.web.console.pages.topics import topic_of
-from odradek.io.web.console.previews import field_columns, suggestions
+from odradek.io.web.console.previews import field_columns, letter_source, suggestions
+from odradek.io.web.console.replayed import Position, Sending
 from odradek.io.web.console.search import Found, Ranges, Search, Windows, find, windows
 from odradek.io.web.console.visit import FAILURES, INT32_MAX, INT64_MAX, Visit
 
@@ -59,6 +60,8 @@ def browse(visit: Visit) -> Response:
         columns = field_columns(visit.text("columns"))
         plan = _plan(visit, topic)
         found = _marked(visit, topic, plan, plan.ahead)
+        letters = _letter_positions(visit, found.messages)
+        sendings = sendings_of(visit, topic, letters)
     except FAILURES as error:
         return page(failure=error, found=None)
     backward = plan.search.backward
@@ -66,6 +69,8 @@ def browse(visit: Visit) -> Response:
         plan=plan,
         found=found,
         columns=columns,
+        letters=letters,
+        sendings=sendings,
         suggestions=suggestions(found.messages, columns),
         total=_count(plan.whole),
         left=_count(found.left),
@@ -118,7 +123,10 @@ def download(visit: Visit) -> Response:
 def single(visit: Visit) -> Response:
     topic = topic_of(visit)
     message, log = message_of(visit, topic, _lens(visit, topic))
-    return visit.render("message", topic=topic, message=message, log=log, views=VIEWS, decoders=DECODERS)
+    sendings = sendings_of(visit, topic, _letter_positions(visit, [message]))
+    return visit.render(
+        "message", topic=topic, message=message, log=log, views=VIEWS, decoders=DECODERS, sendings=sendings
+    )
 
 
 def raw(visit: Visit) -> Response:
@@ -149,6 +157,22 @@ def message_of(visit: Visit, topic: Topic, lens: Lens) -> tuple[Message, range]:
         reason = "compaction removed it, or the offset marks the end of a transaction" if offset in log else reason
         raise Rejected(f"Partition {number} of {topic.name} has no message at offset {offset}: {reason}.", 404)
     return messages[0], log
+
+
+def sendings_of(visit: Visit, topic: Topic, positions: list[Position]) -> dict[Position, Sending]:
+    """How the letters at these positions were sent before. The group of a replay has no members."""
+    if not positions:
+        return {}
+    snapshot = visit.backend.watch.recent()
+    readers = snapshot.topics[topic.name].groups if topic.name in snapshot.topics else ()
+    groups = [name for name in readers if not snapshot.groups[name].members]
+    with visit.client() as client:
+        return visit.backend.replayed.among(client, topic, groups, positions)
+
+
+def _letter_positions(visit: Visit, messages: list[Message]) -> list[Position]:
+    custom = visit.options.letter_headers
+    return [(message.partition, message.offset) for message in messages if letter_source(message, custom)]
 
 
 def _marked(visit: Visit, topic: Topic, plan: Plan, ranges: Ranges) -> Found:

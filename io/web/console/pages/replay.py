@@ -1,10 +1,15 @@
 """The form that sends dead letters back to their source, or any messages to another topic.
 
-Invariant: it sends only the messages that its preview showed as sendable, and to the target that the preview showed.
+Invariant: it sends only the messages that its preview showed as sendable, to the target that the preview showed, and
+with no consequence that the preview did not show.
 """
+
+from collections import Counter
+from time import time
 
 from starlette.responses import RedirectResponse, Response
 
+from odradek.io.client import Client, Topic
 from odradek.io.client.errors import ClientError
 from odradek.io.client.unpack import weight
 from odradek.io.tools.dead_letters import Letter, Replay
@@ -12,36 +17,55 @@ from odradek.io.tools.values.decoders import Decoders
 from odradek.io.web.console.contents import Lens
 from odradek.io.web.console.decoding import page_decoder
 from odradek.io.web.console.errors import Rejected
-from odradek.io.web.console.pages.messages import LIMIT_MAX, POSITION
+from odradek.io.web.console.pages.messages import LIMIT_MAX, POSITION, sendings_of
 from odradek.io.web.console.pages.topics import topic_of
 from odradek.io.web.console.rendering import url
+from odradek.io.web.console.replayed import Sending
 from odradek.io.web.console.search import PAGE_BYTES_MAX
 from odradek.io.web.console.visit import INT64_MAX, Visit
 from odradek.io.web.console.wording import plural, sentence
 
+READ_TARGETS_S = 15.0
+"""The time for which a page looks for newer values in compacted targets. The command has no such limit."""
+
 
 def replay(visit: Visit) -> Response:
     topic = topic_of(visit)
-    target = visit.text("to").strip() or None
     chosen = "_".join(visit.request.query_params.getlist("messages"))
-    if visit.posted and (visit.text("preview") or visit.text("previewed_to") != (target or "")):
-        return RedirectResponse(url("replay", topic=topic.name, messages=chosen, to=target), 303)
     if visit.posted:
-        return _send(visit, topic.name, target)
+        target = visit.text("to").strip()
+        overwrite = visit.text("overwrite_selected")  # The query has `overwrite` as it was previewed.
+        if visit.text("preview") or (target, overwrite) != (visit.text("previewed_to"), visit.text("overwrite")):
+            return RedirectResponse(
+                url("replay", topic=topic.name, messages=chosen, to=target, overwrite=overwrite), 303
+            )
+        return _send(visit, topic)
     with visit.client() as client:
-        letters = _letters(Replay(client, topic.name, target), chosen)
+        letters = _letters(_job(visit, client, topic), chosen)
     lens = Lens(visit.options.masks, decode=page_decoder(visit.backend.decoder, topic.name, Decoders()))
-    rows = ((letter, lens.message(letter.partition, letter.record)) for letter in letters)
-    sendable = [f"{letter.partition}.{letter.offset}" for letter in letters if not letter.obstacle]
-    return visit.render("replay", topic=topic, rows=rows, sendable=sendable)
+    return visit.render(
+        "replay",
+        topic=topic,
+        rows=((letter, lens.message(letter.partition, letter.record)) for letter in letters),
+        sendable=[_position(letter) for letter in letters if not letter.obstacle],
+        conflicting=[_position(letter) for letter in letters if letter.conflict],
+        consequences=Counter(letter.conflict.consequence for letter in letters if letter.conflict),
+        sendings=sendings_of(visit, topic, [(letter.partition, letter.offset) for letter in letters]),
+    )
 
 
-def _send(visit: Visit, topic: str, target: str | None) -> Response:
+def _send(visit: Visit, topic: Topic) -> Response:
+    previewed_conflicts = visit.text("previewed_conflicts").split("_")
     with visit.client() as client:
-        job = Replay(client, topic, target)
+        job = _job(visit, client, topic)
         letters = _letters(job, visit.text("previewed"))
-        if any(letter.obstacle for letter in letters):
-            raise Rejected("Nothing was sent: a message or its target is gone since the preview. Preview again.", 409)
+        for letter in letters:
+            change = letter.obstacle
+            if letter.conflict is not None and _position(letter) not in previewed_conflicts:
+                change = letter.conflict.finding
+            if change:
+                where = f"message {letter.partition} / {letter.offset}"
+                raise Rejected(f"Nothing was sent: preview again. Something has changed for {where}: {change}.", 409)
         outcome = f"Sent {plural(len(letters), 'message')}"
         failure = ""
         try:
@@ -51,8 +75,29 @@ def _send(visit: Visit, topic: str, target: str | None) -> Response:
                 raise
             outcome = f"Confirmed only {job.sent} of {plural(len(letters), 'message')}"
             failure = f" {sentence(error)}"
+        else:
+            for letter in letters:
+                sending = Sending(int(time() * 1000), letter.target)
+                visit.backend.replayed.add(topic, (letter.partition, letter.offset), sending)
     targets = ", ".join(dict.fromkeys(letter.target for letter in letters))
-    return visit.done(f"{outcome} from {topic} to {targets}.{failure}", url("messages", topic=topic))
+    overwritten = sum(letter.conflict is not None for letter in letters)
+    remark = f" {overwritten} of them overwrote keys of a compacted topic." if overwritten and not failure else ""
+    return visit.done(f"{outcome} from {topic.name} to {targets}.{remark}{failure}", url("messages", topic=topic.name))
+
+
+def _job(visit: Visit, client: Client, topic: Topic) -> Replay:
+    return Replay(
+        client,
+        topic.name,
+        visit.text("to").strip() or None,
+        conventions=visit.options.letter_headers,
+        overwrite=visit.choice("overwrite", ("no", "yes")) == "yes",
+        read_s=READ_TARGETS_S,
+    )
+
+
+def _position(letter: Letter) -> str:
+    return f"{letter.partition}.{letter.offset}"
 
 
 def _letters(job: Replay, text: str) -> list[Letter]:
@@ -63,9 +108,9 @@ def _letters(job: Replay, text: str) -> list[Letter]:
         raise Rejected(f"Select from 1 to {LIMIT_MAX} messages in the list of the topic.")
     letters = []
     budget_bytes = PAGE_BYTES_MAX
-    for position in positions:
-        letters.append(job.at(*position))
-        budget_bytes -= weight(letters[-1].record)
+    for letter in job.at_positions(positions):
+        letters.append(letter)
+        budget_bytes -= weight(letter.record)
         if budget_bytes < 0:
             raise Rejected("These messages are too large for one page: select fewer, or use `odradek topic replay`.")
     return letters

@@ -1,0 +1,163 @@
+"""`odradek topic replay` replaces no newer value and no tombstone in a compacted topic, unless it is told to."""
+
+from random import Random
+
+import pytest
+
+from odradek.core.config.access import STANDARD_AUTHORIZER
+from odradek.io.client import Client, TopicPartition
+from odradek.io.client.fetcher import Fetcher
+from odradek.io.client.producer import Producer
+from odradek.io.testing import Broker
+from odradek.io.tools import dead_letters, replay_conflicts
+from odradek.io.tools.dead_letters import Replay
+from tests.io.cli.test_replay import named
+from tests.io.web.console.console_scene import record, topic, write
+
+
+def letter(source, offset, key, value, partition=0):
+    return record(value, key, named("__connect.errors.", source, partition, offset))
+
+
+def table(client, name, history, failed):
+    """Create a compacted topic with these pairs of key and value, and letters for the offsets `failed`."""
+    topic(client, name, [record(value, key) for key, value in history], cleanup_policy="compact")
+    topic(client, f"{name}-dlq", [letter(name, offset, *history[offset]) for offset in failed])
+
+
+def latest(client, name):
+    fetcher = Fetcher(client, {TopicPartition(name, 0): 0}, committed=True, wait_ms=0)
+    values = {}
+    while not fetcher.at_end():
+        values |= {found.key: found.value for chunk in fetcher.poll() for found in chunk.records}
+    return values
+
+
+def actions(odradek, name, *options):
+    return [row["action"] for row in odradek.ok("topic", "replay", f"{name}-dlq", "--json", *options).objects]
+
+
+def test_newer_values_and_tombstones_stay_unless_the_user_overwrites_them(odradek, client, name):
+    old = [(b"ann", b"old"), (b"bob", b"personal"), (b"cy", None), (b"di", b"current")]
+    table(client, name, [*old, (b"ann", b"new"), (b"bob", None), (b"cy", b"back")], range(4))
+    before = latest(client, name)
+    command = ("topic", "replay", f"{name}-dlq")
+
+    preview = odradek.ok(*command, "--overwrite").err
+    for consequence in ("replace a newer value for good", "bring a deleted key back", "delete a key for good"):
+        assert f"1 record would {consequence}" in preview
+    assert "nothing was sent, because 3 records cannot be sent" in odradek(*command, "--execute").err
+    assert "Sent 1 record." in odradek.ok(*command, "--execute", "--skip-unsendable").err
+    assert latest(client, name) == before
+
+    odradek.ok(*command, "--execute", "--overwrite")
+    assert latest(client, name) == dict(old)
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_exactly_the_letters_with_the_latest_value_of_their_key_are_sent(odradek, client, name, seed, monkeypatch):
+    monkeypatch.setattr(dead_letters, "BATCH_BYTES", 5000)
+    monkeypatch.setattr(dead_letters, "REFRESH_LETTERS", 3)
+    monkeypatch.setattr("odradek.io.cli.replay.STEP_LETTERS", 2)
+    random = Random(seed)
+    history = [(b"%d" % random.randrange(8), random.choice([b"a", b"b", None])) for _ in range(40)]
+    failed = random.sample(range(40), 20)
+    table(client, name, history, failed)
+
+    rows = odradek.ok("topic", "replay", f"{name}-dlq", "--execute", "--skip-unsendable", "--json").objects
+
+    current = dict(history)
+    assert [row["action"] == "send" for row in rows] == [history[at] in current.items() for at in failed]
+    assert latest(client, name) == current
+
+
+def test_a_key_whose_tombstone_is_gone_too_does_not_return(odradek, client, name):
+    topic(client, name, [record(b"personal", b"bob"), record(None, b"bob")], cleanup_policy="compact,delete")
+    topic(client, f"{name}-dlq", [letter(name, 0, b"bob", b"personal"), letter(name, 1, None, b"no key")])
+    odradek.ok("topic", "delete-records", name, "--before", "2", "--execute")
+
+    assert actions(odradek, name) == [
+        f"skip: {replay_conflicts.ABSENT_KEY.finding}",
+        "skip: it has no key, and the target is compacted",
+    ]
+
+
+def test_a_newer_value_is_found_in_another_partition(odradek, client, name):
+    topic(client, name, partitions=2, cleanup_policy="compact")
+    producer = Producer(client, told=lambda delivery: None)
+    now_ms = record(None).timestamp
+    for partition, key, value, age_ms in (
+        (1, b"in", b"a", 3),
+        (0, b"in", b"b", 2),
+        (0, b"out", b"a", 2),
+        (1, b"out", b"b", 1),
+    ):
+        producer.put(name, partition, record(value, key, ms=now_ms - age_ms))
+    producer.flush()
+    topic(client, f"{name}-dlq", [letter(name, 0, b"in", b"b"), letter(name, 1, b"out", b"a")])
+
+    assert actions(odradek, name) == ["send", f"skip: {replay_conflicts.OTHER_VALUE.finding}"]
+
+
+def test_an_aborted_value_does_not_count_and_an_undecided_one_does(odradek, client, name):
+    from confluent_kafka import Producer as Transactional  # noqa: PLC0415
+
+    table(client, name, [(b"ann", b"old"), (b"bob", b"old")], range(2))
+    producer = Transactional({"bootstrap.servers": str(client.addresses[0]), "transactional.id": name})
+    producer.init_transactions(60)
+    for key, end in ((b"ann", producer.abort_transaction), (b"bob", producer.flush)):
+        producer.begin_transaction()
+        producer.produce(name, b"new", key)
+        assert producer.flush(60) == 0
+        end(60)
+
+    assert actions(odradek, name) == ["send", f"skip: {replay_conflicts.UNDECIDED.finding}"]
+    producer.abort_transaction(60)
+
+
+def test_another_compacted_target_keeps_its_values_and_gets_the_newest_letter(odradek, client, name, monkeypatch):
+    monkeypatch.setattr(dead_letters, "REFRESH_LETTERS", 1)
+    monkeypatch.setattr("odradek.io.cli.replay.STEP_LETTERS", 1)
+    topic(client, name, [record(b"kept", b"ann")], cleanup_policy="compact")
+    letters = [(0, b"ann", b"other"), (1, b"bob", b"first"), (3, b"bob", b"third"), (2, b"bob", b"second")]
+    topic(client, f"{name}-dlq", [letter("elsewhere", *fields) for fields in letters])
+
+    found = actions(odradek, name, "--to", name, "--execute", "--skip-unsendable")
+
+    assert [action[:4] for action in found] == ["skip", "send", "send", "skip"]
+    assert latest(client, name) == {b"ann": b"kept", b"bob": b"third"}
+
+
+def test_a_value_that_arrives_during_the_replay_is_seen(client, name, monkeypatch):
+    monkeypatch.setattr(dead_letters, "REFRESH_LETTERS", 1)
+    table(client, name, [(b"ann", b"old"), (b"bob", b"old")], range(2))
+    letters = Replay(client, f"{name}-dlq").in_ranges({0: range(2)})
+
+    assert next(letters).conflict is None
+    write(client, name, [record(b"new", b"bob")])
+    assert next(letters).conflict is replay_conflicts.NEWER_VALUE
+
+
+def test_a_target_that_is_not_read_in_time_is_not_called_safe(client, name):
+    table(client, name, [(b"ann", b"old")], [0])
+
+    (found,) = Replay(client, f"{name}-dlq", read_s=0).at_positions([(0, 0)])
+
+    assert found.obstacle == replay_conflicts.TOO_SLOW.finding
+
+
+def test_a_user_without_the_rights_to_check_sends_only_what_is_seen_to_be_safe(odradek, monkeypatch):
+    settings = {"authorizer.class.name": STANDARD_AUTHORIZER, "allow.everyone.if.no.acl.found": "true"}
+    with Broker(config=settings) as broker, Client(broker.bootstrap_servers) as client:
+        monkeypatch.setenv("ODRADEK_BROKERS", broker.bootstrap_servers)
+        found = {}
+        for right in ("read", "describe-configs"):
+            table(client, right, [(b"ann", b"old"), (b"bob", b"current"), (b"ann", b"new")], range(2))
+            grant = ("acl", "add", "--allow-principal", "User:ANONYMOUS", "--topic", right)
+            odradek.ok(*grant, "--operation", "write", "--operation", right)
+            found[right] = actions(odradek, right)
+
+    assert found == {
+        "read": [f"skip: {replay_conflicts.UNKNOWN_POLICY.finding}", "send"],
+        "describe-configs": [f"skip: {replay_conflicts.UNREADABLE.finding}"] * 2,
+    }
