@@ -1,6 +1,6 @@
 """This module decodes text as editors and shells save it: with a byte-order mark, as UTF-16, with Windows line ends.
 
-Invariant: a stream without a byte-order mark is passed on byte for byte.
+Invariant: a stream without a byte-order mark is passed on byte for byte, unless the caller wants CR removed.
 """
 
 import codecs
@@ -37,20 +37,27 @@ def _guess_encoding(head: bytes) -> str:
     return "utf-16-le" if len(head) > 1 and head[0] and not head[1] else "utf-8"
 
 
+def _has_crlf(data: bytes) -> bool:
+    return b"\r" in data and b"\r\n" in data  # The search for one byte is many times faster.
+
+
 class Utf8:
     """Converts a stream of bytes to UTF-8, chunk by chunk. An empty chunk marks the end of the stream. Raises
     UnicodeError.
 
     If the stream begins with a byte-order mark, the mark is removed and CR LF line ends become LF. With `guess`, UTF-16
-    is also recognized without a mark.
+    is also recognized without a mark. If `strip_cr` is not None, it decides about the line ends instead of the mark.
     """
 
-    def __init__(self, *, guess: bool = False) -> None:
+    def __init__(self, *, guess: bool = False, strip_cr: bool | None = None) -> None:
+        self.has_kept_cr = False
+        """Whether a line has ended with CR LF, and kept its CR."""
         self._guess = guess
+        self._strip_cr = strip_cr
         self._head: bytes | None = b""
         self._decoder: codecs.IncrementalDecoder | None = None
-        self._is_text = False
         self._end_of_line = b""
+        """A CR with which the last piece has ended. It was held back if CR LF becomes LF."""
 
     def __call__(self, piece: bytes) -> bytes:
         """Take the next piece of the stream, and return the bytes that can be converted so far."""
@@ -63,14 +70,19 @@ class Utf8:
             self._head = None
         if self._decoder is not None:
             data = self._decoder.decode(data, final=not piece).encode()
-        return self._lines(data, final=not piece) if self._is_text else data
+        if self._strip_cr:
+            return self._lines(data, final=not piece)
+        self.has_kept_cr = self.has_kept_cr or self._end_of_line + data[:1] == b"\r\n" or _has_crlf(data)
+        self._end_of_line = b"\r" if data.endswith(b"\r") else b""
+        return data
 
     def _is_undecided(self, head: bytes) -> bool:
         return (self._guess and len(head) < 2) or any(mark != head and mark.startswith(head) for mark, _ in MARKS)
 
     def _begin(self, head: bytes) -> bytes:
         mark, encoding = _byte_order_mark(head) or (b"", _guess_encoding(head) if self._guess else "utf-8")
-        self._is_text = bool(mark) or encoding != "utf-8"
+        if self._strip_cr is None:
+            self._strip_cr = bool(mark) or encoding != "utf-8"
         if encoding != "utf-8":
             self._decoder = codecs.getincrementaldecoder(encoding)()
         return head[len(mark) :]

@@ -4,14 +4,26 @@ come before their command."""
 from collections.abc import Iterable
 
 LEADING = ("-b", "--brokers", "--bootstrap-server", "--profile", "--command-config", "-X")
-SYNONYMS = {"ls": "list", "rm": "delete", "remove": "delete", "add": "create", "get": "describe", "show": "describe"}
+SYNONYMS = {
+    **{"ls": "list", "rm": "delete", "remove": "delete", "add": "create", "get": "describe", "show": "describe"},
+    # The verbs of rpk.
+    **{"add-partitions": "alter", "alter-config": "alter", "describe-storage": "size"},
+    **{"trim-prefix": "delete-records", "seek": "reset-offsets"},
+}
+MOVED_VERBS = {"odradek topic consume": "odradek consume", "odradek topic produce": "odradek produce"}
+"""What users of rpk type, and the command that does it here."""
+
+
+def is_leading(word: str) -> bool:
+    """Whether a word is one of the connection options `LEADING`, with or without its value."""
+    return word.partition("=")[0] in LEADING or word[:2] in LEADING
 
 
 def command_first(argv: list[str]) -> list[str]:
     """Move leading connection options behind the command: `-b HOST topic list` becomes `topic -b HOST list`. If no
     command follows the options, the result is empty."""
     at = 0
-    while at < len(argv) and (argv[at].partition("=")[0] in LEADING or argv[at][:2] in LEADING):
+    while at < len(argv) and is_leading(argv[at]):
         at += 2 if argv[at] in LEADING else 1
     return [argv[at], *argv[:at], *argv[at + 1 :]] if at < len(argv) else []
 

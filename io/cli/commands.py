@@ -98,6 +98,8 @@ def main(argv: list[str] | None = None) -> int:
         return 1
     if own_process:
         hide_python_warnings()
+    if argv[:1] == ["help"] and argv[1:2] and argv[1] not in ("-h", "--help", "help"):
+        argv = _help_command(argv[1:])
     name = argv[0] if argv else "--help"
     if name in ("-h", "--help", "help"):
         print(usage())
@@ -128,6 +130,17 @@ def main(argv: list[str] | None = None) -> int:
         return 128 + signal.SIGINT
     code: int = command.main(argv[1:])
     return code
+
+
+def _help_command(words: list[str]) -> list[str]:
+    """The command line that `odradek help WORDS` stands for. Only a command and its verbs are kept, so nothing runs."""
+    if words[0] not in COMMANDS:
+        return words[:1]
+    from odradek.io.cli.completion import command_path  # noqa: PLC0415 - start-up time
+
+    found = command_path(words)
+    unknown_verb = found.rest[:1] if found.verbs else []
+    return [*found.words, *unknown_verb, "--help"]
 
 
 def _use_build() -> bool:

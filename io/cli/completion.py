@@ -2,6 +2,8 @@
 
 Verbs and options are not listed here: they are parsed from the `--help` text of each command.
 
+Topics and groups are requested from the cluster that the line names, for at most `CLUSTER_WAIT_S`.
+
 Invariant: of a command line that is being typed, nothing runs but the `--help` of a known command and verb.
 """
 
@@ -9,11 +11,29 @@ import io
 import re
 from contextlib import redirect_stdout, suppress
 from importlib import import_module
+from itertools import pairwise
+from typing import NamedTuple
 
-from odradek.io.base.words import command_first
+from odradek.io.base.errors import Failed, Usage
+from odradek.io.base.words import LEADING, command_first, is_leading
 from odradek.io.cli import profile_files
 from odradek.io.cli.commands import COMMANDS
-from odradek.io.cli.terminal import Parser, put, run
+from odradek.io.cli.terminal import Parser, add_cluster_options, client, put, run
+from odradek.io.client.admin.groups import list_groups
+from odradek.io.client.errors import ClientError
+
+CLUSTER_WAIT_S = 1.0
+PLAIN_NAME = re.compile(r"[\w.@+][\w.@+-]*", re.ASCII)
+"""Only such names are offered. Any client can name a group, and a shell inserts a completion without quotes."""
+TOPIC_VERBS = ("describe", "alter", "delete", "size", "delete-records", "replay", "keep-local")
+GROUP_VERBS = ("describe", "explain", "alter", "reset-offsets", "delete")
+ARGUMENTS: dict[tuple[str, ...], str] = {
+    **{(command,): "TOPIC" for command in ("consume", "produce", "export")},
+    **{("topic", verb): "TOPIC" for verb in TOPIC_VERBS},
+    **{("group", verb): "GROUP" for verb in GROUP_VERBS},
+}
+"""What the positional arguments of a command name."""
+NAMING_OPTIONS = {"--topic": "TOPIC", "--group": "GROUP", "--share": "GROUP"}
 
 SCRIPTS = {
     "bash": """_odradek() {
@@ -47,6 +67,17 @@ EXAMPLES = """examples:
   odradek completion fish | source      # in ~/.config/fish/config.fish"""
 
 
+class CommandPath(NamedTuple):
+    """The beginning of a command line, up to its last known verb."""
+
+    words: list[str]
+    """The command and its verbs."""
+    rest: list[str]
+    help: str
+    verbs: list[str]
+    """The verbs that may follow. It is empty if options and arguments follow."""
+
+
 def main(argv: list[str]) -> int:
     """Run `odradek completion`; returns the exit code."""
     return run(_completion, argv)
@@ -72,22 +103,53 @@ def _candidates(before: list[str], last: str) -> list[str]:
         return list(COMMANDS)
     if words[0] not in COMMANDS or "--" in words:
         return []
+    path = command_path(words)
+    if path.verbs:
+        return [] if path.rest else path.verbs
+    options: list[str] = []
+    kind = ARGUMENTS.get(tuple(path.words))
+    has_argument = any("-" not in (left[:1], word[:1]) for left, word in pairwise(["", *path.rest]))
+    if has_argument and path.words in (["produce"], ["export"]):  # Files follow the topic.
+        kind = None
+    for usage in re.findall(r"(?m)^  ([-{]\S+(?: \S+)*)", path.help.partition("\nexample")[0]):
+        flags = re.findall(r"(?:^|, )(--?\w[\w-]*)", usage)
+        choices = re.search(r"\{(.*?)\}", usage)
+        if choices and (before[-1] in flags or not (flags or path.rest or last.startswith("-"))):
+            return choices[1].split(",")
+        if before[-1] in flags and usage.split()[-1] not in flags:  # The option takes a value.
+            kind = "TOPIC" if usage.endswith(" TOPIC") else next(filter(None, map(NAMING_OPTIONS.get, flags)), None)
+        options += flags
+    if last.startswith("-"):
+        return options
+    return _names_in_cluster(kind, path.rest) if kind and "--brokers" in options else []
+
+
+def command_path(words: list[str]) -> CommandPath:
+    """Split a command line that begins with a known command."""
     path, rest = words[:1], words[1:]
     while " VERB " in (text := _help(path)).partition("\n")[0]:
         verbs = re.findall(r"(?m)^  ([a-z][a-z-]*) ", text)
-        if not (rest := command_first(rest)):
-            return verbs
-        if rest[0] not in verbs:
-            return []
+        rest = command_first(rest)
+        if not rest or rest[0] not in verbs:
+            return CommandPath(path, rest, text, verbs)
         path.append(rest.pop(0))
-    options: list[str] = []
-    for usage in re.findall(r"(?m)^  ([-{]\S+(?: \S+)*)", text.partition("\nexample")[0]):
-        flags = re.findall(r"(?:^|, )(--?\w[\w-]*)", usage)
-        choices = re.search(r"\{(.*?)\}", usage)
-        if choices and (before[-1] in flags or not (flags or rest or last.startswith("-"))):
-            return choices[1].split(",")
-        options += flags
-    return options if last.startswith("-") else []
+    return CommandPath(path, rest, text, [])
+
+
+def _names_in_cluster(kind: str, words: list[str]) -> list[str]:
+    """The topics or groups of the cluster that the options among `words` name. After any failure there are none."""
+    parser = Parser("", "", "")
+    add_cluster_options(parser)
+    connection = [word for left, word in pairwise(["", *words]) if left in LEADING or is_leading(word)]
+    try:
+        with client(parser.parse_args([*connection, f"--timeout={CLUSTER_WAIT_S}"])) as connected:
+            if kind == "TOPIC":
+                names = list(connected.cluster(None).topics)
+            else:
+                names = [group.name for group in list_groups(connected)]
+    except (ClientError, Failed, Usage):
+        return []
+    return sorted(filter(PLAIN_NAME.fullmatch, names))
 
 
 def _help(path: list[str]) -> str:

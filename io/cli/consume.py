@@ -73,7 +73,9 @@ class Order(NamedTuple):
 class Output:
     """An `Output` prints records to standard output, until it has printed the number that the command line requests."""
 
-    def __init__(self, order: Order, quiet: bool = False) -> None:
+    def __init__(self, order: Order, quiet: bool = False, undecoded: Sequence[str] = ()) -> None:
+        self._undecoded = undecoded
+        """Which of "key" and "value" a person sees as raw bytes. It is emptied after one hint about a decoder."""
         self._show = order.show
         self.left = order.most
         """How many more records may be printed."""
@@ -98,10 +100,20 @@ class Output:
             out = self._printed(partition, taken)
             put(out)
             self._progress.add(len(taken), len(out))
+            if self._undecoded:
+                self._hint_at_decoder(taken)
             if len(taken) == len(records):
                 self.done[partition] = next_offset
             elif taken:
                 self.done[partition] = taken[-1].offset + 1
+
+    def _hint_at_decoder(self, records: Sequence[Record]) -> None:
+        for part in self._undecoded:
+            if any(_names_schema(record, part) for record in records):
+                advice = "--decode prints them as JSON, with the registry of --registry or ODRADEK_REGISTRY"
+                print(f"odradek: these {part}s seem to name a schema: {advice}", file=sys.stderr)
+                self._undecoded = ()
+                return
 
     def _printed(self, partition: TopicPartition, records: Sequence[Record]) -> bytes:
         """Return the formatted output for the records. If formatting one of them raises `Failed`, the records before it
@@ -137,7 +149,8 @@ def consume(argv: list[str]) -> int:
         show = None if order.show is record_line else order.show
         decoder = RecordDecoder(chosen, show, _printed(chosen.format or "%v") if show else ("key", "value"))
         order = order._replace(show=decoder.line)
-    output = Output(order)
+    is_raw_on_terminal = decoder is None and order.show is not record_line and sys.stdout.isatty()
+    output = Output(order, undecoded=_printed(chosen.format or "%v") if is_raw_on_terminal else ())
     with client(chosen) as connected:
         try:
             if chosen.share is not None:
@@ -164,6 +177,14 @@ def _printed(form: str) -> tuple[str, ...]:
     named a schema."""
     letters = [part.letter for part in parse(form) if isinstance(part, Field)]
     return tuple([name for name in ("key", "value") if name[0] in letters])
+
+
+def _names_schema(record: Record, part: str) -> bool:
+    """Whether the "key" or the "value" has a schema id of Confluent's wire format, in a header or as its prefix. Data
+    of eight bytes is more likely a number, and so is an id above 16 million."""
+    data = (record.key if part == "key" else record.value) or b""
+    has_prefix = len(data) > 4 and len(data) != 8 and data[:2] == b"\0\0" and data[2:5] != b"\0\0\0"
+    return has_prefix or (bool(data) and f"__{part}_schema_id".encode() in dict(record.headers))
 
 
 def read_alone(connected: Client, order: Order, output: Output) -> None:

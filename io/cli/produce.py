@@ -1,7 +1,8 @@
 """The command `odradek produce` reads lines, other formats or JSON, and writes records.
 
 Invariant: records that were read before an error are written before the error is reported.  Values have exactly the
-bytes that were read, unless a byte-order mark marks the input as text, or an option selects an encoder.
+bytes that were read, unless a byte-order mark marks the input as text, or an option selects an encoder or removes
+carriage returns.
 """
 
 import argparse
@@ -41,6 +42,12 @@ DELIVERY_FORMAT = "Produced to partition %p at offset %o with timestamp %d.\\n"
 """The default format of the line that reports a delivered record."""
 READ_BYTES = 256 * 1024
 LINGER_S = 0.005
+STRIP_CR = {None: None, "strip": True, "keep": False}
+"""The argument of `Utf8` for each value of `--crlf`."""
+KEPT_CR = (
+    "lines of the input end with CR LF, as on Windows, and their records have kept the carriage return: "
+    "--crlf strip removes it, and --crlf keep omits this warning"
+)
 
 EXAMPLES = (
     "examples:\n"
@@ -77,6 +84,8 @@ def produce(argv: list[str]) -> int:
     exit code."""
     chosen = _parser().parse_args(argv)
     read, decoder = _reader(chosen)
+    if chosen.crlf is not None and not _reads_lines(chosen):
+        raise Usage("--crlf works only with lines, and with a format of text that ends with \\n")
     report = _delivery_printer(chosen)
     completion = _Completion(chosen)
     read = completion.applied_to(read)
@@ -102,9 +111,10 @@ def produce(argv: list[str]) -> int:
         if chosen.topic is not None and not chosen.files:
             connected.any()  # A user who types the records sees a connection error before the first line.
         targets = _Targets(connected, producer)
+        decoders = [decoder() for _ in files]
         try:
-            for file in files:
-                source = source_of(file, producer, decoder())
+            for file, decode in zip(files, decoders, strict=True):
+                source = source_of(file, producer, decode)
                 if plain:
                     _write_lines(source, producer, chosen)
                 else:
@@ -115,6 +125,7 @@ def produce(argv: list[str]) -> int:
             producer.flush()
             progress.end()
             warn(map(shown, completion.warnings()))
+            warn(_line_end_warnings(chosen, decoders))
     if producer.repeated:
         warn([f"{producer.repeated} records were sent again without idempotence, and may be in the topic twice."])
     return 0
@@ -251,6 +262,7 @@ Decode = Callable[[bytes], bytes]
 def _reader(chosen: argparse.Namespace) -> tuple[Read, Callable[[], Decode]]:
     """Return the function that parses records from the input, and a factory for the decoder of each input file's
     bytes."""
+    text = partial(Utf8, strip_cr=STRIP_CR[chosen.crlf])
     if chosen.json or chosen.format == "json":
         if chosen.separator is not None:
             raise Usage("-K works only with lines, not with JSON")
@@ -264,10 +276,27 @@ def _reader(chosen: argparse.Namespace) -> tuple[Read, Callable[[], Decode]]:
             raise Usage(f"-f: {error}") from None
         if chosen.topic is None:
             raise Usage("TOPIC is missing (see odradek produce --help)")
-        return form.records, Utf8 if form.is_text else lambda: bytes
+        return form.records, text if form.is_text else lambda: bytes
     if chosen.topic is None:
         raise Usage("TOPIC is missing (see odradek produce --help)")
-    return lambda source: lines(source, chosen.separator), Utf8
+    return lambda source: lines(source, chosen.separator), text
+
+
+def _line_end_warnings(chosen: argparse.Namespace, decoders: list[Decode]) -> list[str]:
+    """Warn about carriage returns that the user may not want. In the JSON for a schema they are only white space."""
+    if chosen.crlf is not None or chosen.encode or chosen.registry_named or not _reads_lines(chosen):
+        return []
+    return [KEPT_CR] if any(isinstance(decode, Utf8) and decode.has_kept_cr for decode in decoders) else []
+
+
+def _reads_lines(chosen: argparse.Namespace) -> bool:
+    """Whether the input is lines, in which a carriage return before the newline would become part of a record."""
+    if chosen.json or chosen.format == "json":
+        return False
+    if chosen.format is None:
+        return True
+    form = LineFormat(chosen.format)
+    return form.is_text and not any(isinstance(part, bytes) and b"\r" in part for part in form.parts)
 
 
 def _delivery_printer(chosen: argparse.Namespace) -> Callable[[Delivery], None] | None:
@@ -376,6 +405,7 @@ def _parser() -> Parser:
     )
     add("-f", "--format", metavar="FORMAT", help="how records are read, see below; json is the same as --json")
     add("--json", action="store_true", help="read JSON objects")
+    add("--crlf", choices=("keep", "strip"), help="the carriage return at the end of a Windows line (keep, and warn)")
     add("-Z", "--tombstone", action="store_true", help="an empty value is null")
     add("-o", "--output", metavar="FORMAT", help="print this, or json, for each record that was written")
     add(

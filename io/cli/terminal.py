@@ -24,7 +24,7 @@ from odradek.io.base.properties import BadProperties, read_properties
 from odradek.io.base.repeated_options import warn_of_repeats
 from odradek.io.base.signals import endings
 from odradek.io.base.system_support import UNIX
-from odradek.io.base.words import command_first, suggestion, unrecognized
+from odradek.io.base.words import MOVED_VERBS, command_first, suggestion, unrecognized
 from odradek.io.cli import profile_files
 from odradek.io.client import Client
 from odradek.io.client.errors import ClientError
@@ -283,11 +283,15 @@ def verbs(prog: str, summary: str, table: Mapping[str, tuple[Callable[[list[str]
     to its function and its help text."""
     argv = command_first(argv)
     name = argv[0] if argv else "--help"
+    if name == "help" and argv[1:2] and argv[1] in table:
+        return table[argv[1]][0](["--help"])
     if name in ("-h", "--help", "help"):
         lines = [f"  {verb:<18} {text}" for verb, (_, text) in table.items()]
         text = [f"usage: {prog} VERB [OPTIONS]", "", summary, "", *lines, "", f"{prog} VERB --help shows the options."]
         print("\n".join(text))
         return 0
+    if command := MOVED_VERBS.get(f"{prog} {name}"):
+        raise Usage(f"{prog} has no verb {name!r}: use the command {command} TOPIC")
     if name not in table:
         raise Usage(f"{prog} has no verb {ascii(name)[:80]}: use one of {', '.join(table)}{suggestion(name, table)}")
     return table[name][0](argv[1:])

@@ -47,3 +47,14 @@ def test_what_is_not_as_its_mark_says_is_an_error():
 def test_what_was_typed_is_there_at_once():
     decode = Utf8()
     assert [decode(b"a"), decode(b"\r"), decode(b"\n")] == [b"a", b"\r", b"\n"]
+
+
+@given(st.lists(st.sampled_from([b"\r", b"\n", b"a"])).map(b"".join), st.integers(1, 5))
+def test_windows_line_ends_are_noticed_or_removed_wherever_the_pieces_end(data, size):
+    decode = Utf8()
+    for at in range(0, len(data) + size, size):
+        decode(data[at : at + size])
+
+    assert decode.has_kept_cr == (b"\r\n" in data)
+    assert passed(data, size, strip_cr=True) == data.replace(b"\r\n", b"\n")
+    assert passed(codecs.BOM_UTF8 + data, size, strip_cr=False) == data

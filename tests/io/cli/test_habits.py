@@ -1,6 +1,7 @@
 """Profiles, completion, suggestions, options before the command, and `topic list` on a terminal."""
 
 import os
+import socket
 import subprocess
 import sys
 from pathlib import Path
@@ -11,6 +12,9 @@ from odradek.io.base.words import command_first
 from odradek.io.cli import profile_files
 from odradek.io.cli.commands import COMMANDS
 from odradek.io.cli.terminal import Parser, add_cluster_options, security
+from odradek.io.client import Client, TopicPartition
+from odradek.io.client.admin.groups import commit
+from tests.io.web.console.console_scene import topic
 
 
 @pytest.fixture(autouse=True)
@@ -77,6 +81,7 @@ def test_the_cluster_may_be_named_before_the_command(odradek, cli_broker):
     [
         *(("topics", "topic"), ("topic ls", "list"), ("group descibe", "describe")),
         *(("topic create t --partition=3", "--partitions"), ("serve --ephemral", "--ephemeral")),
+        *(("topic trim-prefix", "delete-records"), ("group seek", "reset-offsets"), ("help topics", "topic")),
     ],
 )
 def test_a_misspelt_word_gets_a_suggestion(odradek, words, meant):
@@ -98,9 +103,49 @@ def test_completion_offers_what_the_parsers_take(odradek, prod, line, offered):
     assert odradek("completion", "--words", *line.split(" ")).lines == offered.split()
 
 
-def test_every_command_completes_verbs_or_options(odradek):
+def test_every_command_completes_verbs_or_options(odradek, at_broker):
     for name in COMMANDS:
         assert odradek("completion", "--words", name, "").lines or odradek.ok("completion", "--words", name, "-").lines
+
+
+def test_completion_offers_the_topics_and_groups_of_the_cluster_in_the_line(odradek, cli_broker, name):
+    def offered(line):
+        return odradek("completion", "--words", "-b", cli_broker.bootstrap_servers, *line.split(), name).lines
+
+    with Client(cli_broker.bootstrap_servers) as client:
+        topic(client, f"{name}-t")
+        for group in (f"{name}-g", f"{name}; rm x"):
+            commit(client, group, {TopicPartition(f"{name}-t", 0): 0})
+
+    for line in ("consume", "consume -e other", "produce", "topic describe", "group reset-offsets g --topic"):
+        assert offered(line) == [f"{name}-t"], line
+    assert offered("consume t -g") == offered("group describe") == [f"{name}-g"]
+    assert offered("topic create") == offered("produce t") == offered("consume t -f") == []
+
+
+def test_completion_is_silent_if_the_cluster_does_not_respond(odradek):
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        found = odradek("completion", "--words", "consume", f"--brokers=127.0.0.1:{silent.getsockname()[1]}", "")
+
+    assert (found.code, found.out, found.err) == (1, "", "")
+
+
+@pytest.mark.parametrize("verb", ["consume", "produce"])
+def test_a_verb_of_rpk_points_to_its_command(odradek, verb):
+    found = odradek("topic", verb, "events")
+
+    assert (found.code, f"use the command odradek {verb} TOPIC" in found.err) == (2, True)
+
+
+@pytest.mark.parametrize(
+    ("line", "usage"),
+    [
+        *(("help consume", "consume"), ("help topic", "topic VERB"), ("help topic delete events", "topic delete")),
+        *(("topic help create", "topic create"), ("help run false", "run"), ("help help", "COMMAND")),
+    ],
+)
+def test_help_shows_the_help_of_a_command_and_runs_nothing(odradek, line, usage):
+    assert odradek.ok(*line.split()).out.startswith(f"usage: odradek {usage} ")
 
 
 def test_bash_completes_after_an_address(odradek):

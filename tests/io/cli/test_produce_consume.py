@@ -78,6 +78,38 @@ def test_text_with_a_byte_order_mark_is_read_as_text(odradek, topic, encoding):
     assert odradek.ok("consume", copy, "-e", "-f", "%k=%v\\n").lines == ["käse=brot", "bier=€"] * 2
 
 
+@pytest.mark.parametrize(
+    ("options", "value", "warned"),
+    [
+        *(("-K:", b"1\r", True), ("-K: --crlf keep", b"1\r", False), ("-K: --crlf strip", b"1", False)),
+        *((r"-f %k:%v\n", b"1\r", True), (r"-f %k:%v\r\n", b"1", False), ("--crlf strip", b"a:1", False)),
+    ],
+)
+def test_the_carriage_return_of_a_windows_line_is_kept_with_a_warning(odradek, topic, options, value, warned):
+    produced = odradek.ok("produce", topic, *options.split(), stdin=b"a:1\r\n")
+
+    assert ("--crlf strip" in produced.err) == warned
+    assert odradek.ok("consume", topic, "-e", "-f", "%v").bytes == value
+
+
+def test_line_ends_cannot_be_chosen_for_input_that_has_no_lines(odradek, topic):
+    assert [odradek("produce", topic, "--crlf", "strip", "-f", form).code for form in ("json", "%v")] == [2, 2]
+
+
+def test_a_terminal_gets_one_hint_at_the_decoder_if_values_name_a_schema(odradek, topic, monkeypatch):
+    def hints(*options):
+        found = odradek.ok("consume", topic, "-e", *options)
+        return found.err.count("--decode")
+
+    odradek.ok("produce", topic, stdin=b"text\n" + (300_000_000).to_bytes(8) + b"\n")
+    with monkeypatch.context() as patch:
+        patch.setattr("sys.stdout.isatty", lambda: True)
+        assert hints() == 0
+        odradek.ok("produce", topic, stdin=b"\0\0\0\0\7\x06tea\n" * 2)
+        assert [hints(), hints("--json"), hints("-f", "%k"), hints("--value-decoder", "hex")] == [1, 0, 0, 0]
+    assert hints() == 0
+
+
 def test_a_file_that_is_one_value_keeps_its_byte_order_mark(odradek, topic):
     data = "text\r\n".encode("utf-16")
     odradek.ok("produce", topic, "-f", "%v", stdin=data)
