@@ -14,8 +14,9 @@ from odradek.core.types import ConnId, FileName
 class Started(NamedTuple):
     """The first event of a node, which makes it inspect its data directory and start.
 
-    `boot_id` equals that of an earlier run if, and only if, everything written to the data directory since then can
-    still be read: the system has not restarted, and no write or sync has failed.  It is empty if that is not known.
+    `boot_id` differs from that of an earlier run if the driver knows that writes since then may be lost: the system has
+    restarted, or the volume was mounted again. It is empty if the driver cannot tell. An equal id is no proof of the
+    opposite, because not every file system shows a new mount.
     """
 
     boot_id: str = ""

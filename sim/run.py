@@ -61,7 +61,7 @@ from odradek.sim.plans.plan import ClientPlan, Plan
 from odradek.sim.workloads.table import WORKLOADS
 from odradek.sim.world import Step, Violation, World
 from odradek.sim.world.canon import canonical_text
-from odradek.sim.world.faults import Faults
+from odradek.sim.world.faults import LOSING_THE_CACHE, Faults
 from odradek.sim.world.formatting import format_disks
 from odradek.sim.world.host import Host, describe
 from odradek.sim.world.net import Net
@@ -261,7 +261,7 @@ class Run:
         return frozenset(partition.acked) | frozenset(partition.seen) if partition is not None else frozenset()
 
     def _expectations(self) -> None:
-        power = any(fault.kind in ("power", "fsync_fail") for fault in self.plan.faults)
+        power = any(fault.kind in LOSING_THE_CACHE for fault in self.plan.faults)
         for topic in self.plan.topics:
             shrinks = "retention.bytes" in topic.config
             survives = topic.config["durability"] == "sync"

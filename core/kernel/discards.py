@@ -44,13 +44,16 @@ class Discards:
         broker.store.committer.before_reset = self._before_reset
 
     def load(self, now: Now, out: Out) -> None:
-        """Open the trash if earlier runs have left something for it."""
-        assert self._broker.store.directory is not None
-        files = self._broker.store.directory.files
+        """Open the trash if earlier runs or the recovery have left something for it."""
+        directory = self._broker.store.directory
+        assert directory is not None
+        files = directory.files
         for name in self._broker.store.strays:  # No partition can have such a name, so a person has made the folder.
             out.note("foreign file left alone", file=name)
         if any(file.startswith((*TRASH_FOLDERS, LOSSES_FILE)) or file.endswith(".tail") for file in files.files):
             self._broker.open_trash().load(files, now, out)
+        if directory.keeps_journals:
+            self._broker.open_trash().keep_journals({file: files[file] for file in directory.journals}, now, out)
 
     def keep_records(self, follower: Follower, now: Now, out: Out) -> None:
         """Save the records that a follower is about to truncate (see `Follower.keep_records`)."""

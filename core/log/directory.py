@@ -5,13 +5,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Generator
 from typing import NamedTuple
 
+from odradek.core.effects import Effect, Sync, Truncate
 from odradek.core.log import journal
+from odradek.core.log.boot import Values, perform_or_fail
 from odradek.core.log.fullness import RESERVE
 from odradek.core.log.inventory import FILE_NAME, Inventory
 from odradek.core.log.losses import LOSSES_FILE
-from odradek.core.log.marker import MARKER
+from odradek.core.log.marker import MARKER, OPEN
 from odradek.core.log.replay import Pictures
 from odradek.core.log.state import LogState
 from odradek.core.log.trash_names import TRASH_FOLDERS
@@ -44,8 +47,10 @@ class Directory:
         "has_gaps",
         "journal_id",
         "journals",
+        "keeps_journals",
         "lost",
         "pictures",
+        "suspect",
         "tail_bytes_left",
         "watermarks",
         "whole",
@@ -57,7 +62,7 @@ class Directory:
         """The state of every log at the clean shutdown; None if there was none."""
         self.whole = True
         """Whether, as far as the directory shows, the logs hold every record that they acknowledged, under any
-        durability."""
+        durability. An unchanged boot id only suggests that, so any sign of a lost write ends it (`record_loss`)."""
         self.watermarks: dict[str, Watermark] = {}
         """The stored high watermarks of the logs that are not open yet."""
         self.had_failed = False
@@ -69,12 +74,27 @@ class Directory:
         """Whether frames of a journal are missing."""
         self.damaged: FileName = ""
         """The name of a journal in which a durable frame is missing or broken, or "" if there is none."""
+        self.suspect: FileName = ""
+        """The name of a journal that has wrong bytes although the boot id is unchanged, or "". Either it is damaged, or
+        its volume was mounted again and has lost the writes that were not synced. Recovery allows for both."""
+        self.keeps_journals = False
+        """Whether the journals go to the trash, because they may have records that recovery has not written back."""
         self.lost: dict[str, str] = {}
         """By log, why it must be quarantined after the attempt to write its journaled bytes back."""
         self.dropped_tails: dict[str, DroppedTail] = {}
         """By log, what this recovery has removed from its end."""
         self.tail_bytes_left = 0
         """How many more bytes of dropped tails this recovery may copy to the trash."""
+
+    def record_loss(self) -> Generator[list[Effect], Values, None]:
+        """Record that the logs may lack acknowledged records, as after a power cut, so that the broker is not elected
+        in place of a replica that has them. Call this before a sign of the loss is removed from the disk. This is a
+        boot script (see `boot`)."""
+        if self.whole:
+            self.whole = False
+            # This removes the boot id from the marker. Unlike a replacement of the file, it needs no free space.
+            effects: list[Effect] = [Truncate(MARKER, len(OPEN), None), Sync(MARKER, None)]
+            yield from perform_or_fail(effects, "the clean-shutdown marker cannot be changed")
 
     @property
     def may_lack_records(self) -> bool:

@@ -3,8 +3,9 @@
 The file has one of three contents:
 
     clean …       The node stopped in order.  The state of all logs follows.
-    open BOOT     The node runs, or was killed.  If the system has not restarted since (BOOT identifies the boot), the
-                  logs hold everything that they acknowledged: the page cache survives a killed process.
+    open BOOT     The node runs, or was killed.  BOOT identifies the boot of the system, and the mount of the volume.
+                  While it is unchanged, the logs count as complete, because the page cache survives a killed process.
+                  Recovery still looks for signs of lost writes.
     open          The node runs, or was killed.  An earlier run may have lost records, and this has not been reported
                   to the cluster yet.
 

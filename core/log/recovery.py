@@ -4,6 +4,9 @@ Invariant: a recovered log is a prefix, at a batch boundary, of what was appende
 durable boundary that certificates and journal prove. Otherwise it is quarantined, and keeps all its records. Only bad
 bytes above that boundary are a torn tail. If the journal is damaged, the boundary is unknown, and no tail is dropped.
 
+No byte is dropped because the boot id is unchanged: a volume that is mounted again has lost its page cache too. The
+journal's copies are always written back, and any sign of a lost write makes the rest a recovery from a power cut.
+
 The functions are generators that yield disk effects, and receive their results (see `boot`).
 """
 
@@ -13,7 +16,7 @@ from collections.abc import Generator
 from typing import Final
 
 from odradek.core.base.machine import Out
-from odradek.core.base.notes import JOURNAL_DAMAGED, RECOVERING, TORN_FRAME
+from odradek.core.base.notes import JOURNAL_DAMAGED, JOURNAL_SUSPECT, RECOVERING, TORN_FRAME
 from odradek.core.effects import Effect, List, Read, Remove, Replace, Sync
 from odradek.core.limits import Limits
 from odradek.core.log import journal, watermarks
@@ -89,18 +92,13 @@ def open_directory(boot_id: str, limits: Limits, out: Out) -> Opening:
         journals[file] = yield from _replay_journal(directory, file, limits)
     _check_journals(directory, journals, out)
     yield from _make_durable(directory.journals)
-    # A lost frame may have recorded a truncation, so the states and the copies of bytes in a damaged journal may be
-    # stale. Without a power cut the segments are complete, and need no copies.
-    puts_back = not (directory.damaged and directory.whole)
-    write_back = WriteBack(directory.files, tails, directory.whole, out)
+    if directory.suspect:
+        yield from directory.record_loss()
+    write_back = WriteBack(directory, tails, limits, out)
     for name, picture in directory.pictures.logs.items():
         if directory.damaged:
-            picture.states.clear()
-        for base, known in picture.files.items():
-            file = log_file(name, base, picture.revisions.get(base, 0))
-            if puts_back and (why := (yield from write_back.restore(file, known))):
-                directory.lost[name] = why
-            known.runs.clear()  # Before anything that stays is allocated between them.
+            picture.states.clear()  # A lost frame may have recorded a truncation, which outdates them.
+        yield from write_back.restore_log(name, picture)
     tails.warn_of_leftovers()
     yield from _finish_removals(directory)
     return directory
@@ -160,14 +158,17 @@ def _check_journals(directory: Directory, journals: dict[FileName, journal.Parse
     in `directory`, and log it. `journals` has all journals of the directory, the oldest first."""
     for file, parsed in journals.items():
         directory.has_gaps |= parsed.has_gap
-        # In a whole directory, no power cut has happened since the newest journal began. So wrong bytes in that journal
-        # are damage: a killed process leaves only an incomplete frame.
-        garbled = parsed.garbled and directory.whole and file == directory.journals[-1]
         first_frame_damaged = parsed.headless and _needs_a_durable_first_frame(directory, journals, file)
-        if parsed.damaged or garbled or first_frame_damaged:
+        if parsed.damaged or first_frame_damaged:
             directory.has_gaps = True
             directory.damaged = file
+            directory.keeps_journals = True
             out.note(JOURNAL_DAMAGED, level="error", file=file)
+        elif parsed.garbled and directory.whole and file == directory.journals[-1]:
+            # A killed process leaves only an incomplete frame. An older journal may be torn by an earlier power cut.
+            directory.suspect = file
+            directory.keeps_journals = True
+            out.note(JOURNAL_SUSPECT, level="warning", file=file)
         elif parsed.has_gap:
             out.note("torn frame of the commit journal skipped", level="warning", file=file)
         elif parsed.torn:

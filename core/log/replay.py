@@ -29,6 +29,10 @@ class FileRange(NamedTuple):
     def end(self) -> int:
         return self.at + len(self.data)
 
+    def part(self, start: int, end: int) -> bytearray:
+        """Return the bytes from the file position `start` to before `end`."""
+        return self.data[start - self.at : end - self.at]
+
 
 class Picture:
     """A picture is what the journals record about one segment file."""
@@ -50,22 +54,27 @@ class Picture:
         self.proven = max(self.proven, mark.position)
 
     def extend(self, at: int, data: bytes | memoryview) -> None:
-        if self.runs and self.runs[-1].at + len(self.runs[-1].data) == at:
+        if self.runs and at < self.runs[-1].end:
+            self._cut_runs(at)  # The file was truncated, and the frame that recorded it is lost.
+        if self.runs and self.runs[-1].end == at:
             self.runs[-1].data.extend(data)
         else:
             self.runs.append(FileRange(at, bytearray(data)))
         self.proven = max(self.proven, at + len(data))
 
     def cut(self, position: int) -> None:
+        self._cut_runs(position)
+        self.proven = min(self.proven, position)
+        if self.synced.position > position:
+            self.synced = Mark(position, -1, position, 0)
+
+    def _cut_runs(self, position: int) -> None:
         kept = []
         for run in self.runs:
             if run.at < position:
                 del run.data[position - run.at :]
                 kept.append(run)
         self.runs = kept
-        self.proven = min(self.proven, position)
-        if self.synced.position > position:
-            self.synced = Mark(position, -1, position, 0)
 
     def unsynced_runs(self) -> list[FileRange]:
         """The journaled bytes that no sync of the file covers."""

@@ -23,7 +23,6 @@ from odradek.core.log.config import LogConfig
 from odradek.core.log.directory import Directory, DroppedTail
 from odradek.core.log.dropped_tails import save_tail
 from odradek.core.log.log import Log, LogDirectory
-from odradek.core.log.marker import MARKER, OPEN
 from odradek.core.log.producer_table import decode as decode_producers
 from odradek.core.log.replay import LogPicture
 from odradek.core.log.segment import Mark, Segment, index_file, log_file
@@ -294,19 +293,11 @@ class Scanner:
             self._quarantine(f"{file}, byte {segment.size}, and the commit journal is damaged too: {why}")
             return True
         if self.garbled and self.directory.whole:
-            yield from self._record_loss()
+            # A killed process leaves incomplete batches, but no wrong bytes.
+            self.out.note("damaged tail dropped: acknowledged records may be missing", level="warning", log=self.name)
+            yield from self.directory.record_loss()
         yield from self._drop_from(segment, size, why)
         return True
-
-    def _record_loss(self) -> Generator[list[Effect], Values, None]:
-        """Record that the logs may lack acknowledged records, as after a power cut, so that the broker is not elected
-        in place of a replica that has them. A killed process leaves incomplete batches, but no wrong bytes."""
-        self.directory.whole = False
-        self.out.note("damaged tail dropped: acknowledged records may be missing", level="warning", log=self.name)
-        # This removes the boot id from the marker. Unlike a replacement of the file, it needs no free space.
-        yield from perform_or_fail(
-            [Truncate(MARKER, len(OPEN), None), Sync(MARKER, None)], "the clean-shutdown marker cannot be changed"
-        )
 
     def _batches(self, segment: Segment, size: int) -> Generator[list[Effect], Values, str]:
         """Read the segment's file, and add every complete batch to the log. Returns the reason for stopping before the

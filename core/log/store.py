@@ -337,7 +337,7 @@ class Store:
         killed, and the marker proves that to the next run.
 
         The write is delayed until the first frame of this run's journal is durable, because with this marker, recovery
-        treats a torn frame in the newest journal as damage.
+        suspects damage if the newest journal has a torn frame.
         """
         self._vouches = self.committer.recorder.synced == 0
         if self.boot_id and not self.committer.refusal and not self._vouches:

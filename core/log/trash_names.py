@@ -39,7 +39,8 @@ class Reason(Enum):
     RESET = "reset"
     """A replica emptied its log, to copy it again or to continue at a later offset."""
     DAMAGED = "damaged"
-    """A replica emptied a damaged log."""
+    """A replica emptied a damaged log. An entry without a log has commit journals that recovery could not
+    use in full."""
     DELETED = "deleted"
     """The topic was deleted."""
     LOST = "lost"

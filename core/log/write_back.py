@@ -6,8 +6,8 @@ The tail may hold acknowledged records that the journal lacks. So it is first sa
 A recovery that finds a tail file repeats the interrupted write. On a full disk there is no tail file, so a crash during
 the write can lose the tail.
 
-Invariant: after a power cut, a read error never keeps the journal's copy out of the file. The journal is removed soon
-after the recovery, and may have the only copy of acknowledged records.
+Invariants: every copy is written back, or else the journal goes to the trash: it is removed soon after the recovery,
+and may have the only copy of acknowledged records. A copy from a damaged journal never replaces an intact batch.
 """
 
 from collections.abc import Generator
@@ -15,9 +15,12 @@ from typing import Final
 
 from odradek.core.base.machine import Out
 from odradek.core.effects import Append, Effect, Read, Sync, Truncate
+from odradek.core.limits import MIB, Limits
 from odradek.core.log.boot import Fault, Values, perform_or_fail
+from odradek.core.log.directory import Directory
 from odradek.core.log.inventory import Inventory
-from odradek.core.log.replay import FileRange, LogPicture, Picture
+from odradek.core.log.outdated_copies import current_part
+from odradek.core.log.replay import FileRange, LogPicture
 from odradek.core.log.segment import log_file
 from odradek.core.log.tail_files import TailFile, TailFiles
 from odradek.core.types import Buffer, FileName
@@ -25,41 +28,73 @@ from odradek.core.types import Buffer, FileName
 BLOCK_BYTES: Final = 4096
 """The unit in which a disk fails to read."""
 
+GAP_BYTES_MAX: Final = 16 * MIB
+"""The most zeros that stand in for missing bytes of a file, so that a copy can be written behind them."""
+
 Restoring = Generator[list[Effect], Values, str]
 """A generator that returns why the file's log must be quarantined (taken out of service), or an empty string."""
 
 
 class WriteBack:
-    """This class writes the journaled bytes back to the segments of one data directory.
+    """This class writes the journaled bytes back to the segments of one data directory. Its generators yield lists of
+    disk effects, and receive their results."""
 
-    `files` has the size of each file. `is_cache_intact` means that no write can be missing from the files: only
-    processes have ended since the logs were last known to be complete, and not the machine. The generators yield lists
-    of disk effects, and receive their results.
-    """
-
-    def __init__(self, files: Inventory, tails: TailFiles, is_cache_intact: bool, out: Out) -> None:
-        self._files = files
+    def __init__(self, directory: Directory, tails: TailFiles, limits: Limits, out: Out) -> None:
+        self._directory = directory
+        self._files = directory.files
         self._tails = tails
-        self._is_cache_intact = is_cache_intact
+        self._batch_bytes_max = limits.frame_bytes_max
         self._out = out
 
-    def restore(self, file: FileName, journaled: Picture) -> Restoring:
-        """Write the bytes that a segment file lacks. `journaled` is what the journal records about the file;
-        its `unsynced_runs` are the ranges that are durable only in the journal. A range that cannot be read counts as
-        wrong. If the file has lost synced bytes before a range, that range and the later ones cannot be restored."""
-        problem = ""
-        for copy in journaled.unsynced_runs():
-            size = self._files.get(file)
-            if size < copy.at:
-                return f"{file} ends at byte {size}, durable bytes before {copy.at} are missing"
-            overlap = min(size, copy.end) - copy.at
-            if tail_file := self._tails.find(file, copy.end):
-                problem = (yield from self._resume_rewrite(file, copy, tail_file)) or problem
-            elif (yield from _read(file, copy.at, overlap)) != copy.data[:overlap]:
-                problem = (yield from self._rewrite(file, copy)) or problem
-            elif size < copy.end:
-                yield from self._write(file, FileRange(size, copy.data[overlap:]), b"")
-        return problem
+    def restore_log(self, name: str, picture: LogPicture) -> Generator[list[Effect], Values, None]:
+        """Write the bytes that the segment files of a log lack. `picture` is what the journal records about the log.
+        If the log must be quarantined, the reason is entered in `Directory.lost`."""
+        for base, journaled in picture.files.items():
+            file = log_file(name, base, picture.revisions.get(base, 0))
+            for copy in journaled.unsynced_runs():
+                current = yield from self._current_part(file, copy)
+                if current.end < copy.end:
+                    picture.states.clear()  # They may describe the truncated batches too.
+                if current.data and (problem := (yield from self._restore(file, current))):
+                    self._directory.lost.setdefault(name, problem)
+                    self._directory.keeps_journals = True
+            journaled.runs.clear()  # Before anything that stays is allocated between them.
+
+    def _current_part(self, file: FileName, copy: FileRange) -> Generator[list[Effect], Values, FileRange]:
+        """Return the part of a copy that no intact batch of the file shows to be outdated (see `outdated_copies`)."""
+        is_damaged = bool(self._directory.damaged)
+        if not is_damaged and not self._directory.suspect:
+            return copy
+        size = self._files.get(file)
+        overlap = max(0, min(size, copy.end) - copy.at)
+        if (yield from _read(file, copy.at, overlap)) == copy.data[:overlap]:
+            return copy
+        start = max(0, copy.at - self._batch_bytes_max)
+        end = min(size, copy.end + self._batch_bytes_max)
+        stored = yield from _read(file, start, end - start)
+        if isinstance(stored, Fault):
+            stored = yield from _readable_blocks(file, start, end, Out())
+        return current_part(copy, FileRange(start, bytearray(stored)), only_later_epochs=not is_damaged)
+
+    def _restore(self, file: FileName, copy: FileRange) -> Restoring:
+        """Write one copy back, unless the file has its bytes. A range that cannot be read counts as wrong."""
+        size = self._files.get(file)
+        if size < copy.at:
+            yield from self._directory.record_loss()
+            if copy.at - size <= GAP_BYTES_MAX:  # A repair skips the zeros, and keeps the batches after them.
+                yield from self._write(file, FileRange(size, bytearray(copy.at - size) + copy.data), b"")
+            return f"{file} ends at byte {size}, durable bytes before {copy.at} are missing"
+        if tail_file := self._tails.find(file, copy.end):
+            return (yield from self._resume_rewrite(file, copy, tail_file))
+        overlap = min(size, copy.end) - copy.at
+        stored = yield from _read(file, copy.at, overlap)
+        if stored != copy.data and not isinstance(stored, Fault):
+            yield from self._directory.record_loss()
+        if stored != copy.data[:overlap]:
+            return (yield from self._rewrite(file, copy))
+        if size < copy.end:
+            yield from self._write(file, FileRange(size, copy.data[overlap:]), b"")
+        return ""
 
     def _rewrite(self, file: FileName, copy: FileRange) -> Restoring:
         """Replace a range of the file that is wrong or unreadable with the journal's copy, and keep the tail."""
@@ -68,8 +103,8 @@ class WriteBack:
         tail = yield from _read(file, copy.end, size - copy.end)
         if isinstance(tail, Fault):
             problem = f"{file} cannot be read: {tail.why}"
-            if self._is_cache_intact:
-                return problem  # The file has no holes to fill, and may be readable again later.
+            if self._directory.whole:
+                return problem  # Nothing shows a hole in the file, and it may be readable again later.
             tail = yield from _readable_blocks(file, copy.end, size, self._out)
         tail_file = None
         if tail:

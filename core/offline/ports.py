@@ -25,7 +25,7 @@ class StoppedNode(NamedTuple):
     node_id: NodeId
     identity: Identity
     boot_id: str
-    """Identifies the current boot of the machine. If the node ran in the same boot, no unsynced write is lost."""
+    """Identifies the current boot of the machine, and the mount of the volume (see `events.Started`)."""
     now: Now
     rng: Random
 

@@ -4,13 +4,13 @@
 Invariant: the batches and gaps of a log follow one another without a hole, and every batch has the right CRC.
 """
 
-import re
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple, Protocol
 
 from odradek.core.limits import MIB
 from odradek.core.log.epochs import AFTER_ALL_OFFSETS
 from odradek.core.log.inventory import base_of, revision_of
+from odradek.core.log.outdated_copies import MAY_BEGIN_BATCH
 from odradek.core.log.segment import log_file
 from odradek.core.log.write_back import BLOCK_BYTES
 from odradek.core.offline.ports import disk_fault
@@ -22,9 +22,6 @@ RECORD_BYTES_MIN = 7
 SKIP_MAX = 1 << 40
 """The largest plausible jump in offsets. If a batch is further ahead of the last intact one, its base offset is taken
 to be damaged."""
-
-_MAY_BEGIN = re.compile(rb"(?=\x00.{7}[\x00-\x0f].{3}[\x00-\x7f].{3}\x02)", re.DOTALL)
-"""Matches bytes that could begin a batch: a plausible base offset, length, leader epoch and magic byte."""
 
 
 class ReadableFiles(Protocol):
@@ -199,7 +196,7 @@ def _after_damage(source: SegmentBytes, damaged: int, offset: Offset, gaps: bool
         if header is not None:
             break
     for part in range(damaged + 1, source.size, MIB):
-        for match in _MAY_BEGIN.finditer(source.read(part, MIB + HEADER_BYTES)):
+        for match in MAY_BEGIN_BATCH.finditer(source.read(part, MIB + HEADER_BYTES)):
             at = part + match.start()
             header = source.header(at)
             if header is None or not 0 <= header.base_offset - offset < SKIP_MAX or header.length < LENGTH_MIN:

@@ -121,6 +121,11 @@ class Trash:
             if segment.durable.position < segment.size and not log.quarantined:
                 out.do(Sync(file, Dropped("", file), behind=True))  # The commit journal no longer protects its bytes.
 
+    def keep_journals(self, sizes: dict[FileName, int], now: Now, out: Out) -> None:
+        """Keep the commit journals of the last run, which recovery could not use in full and is about to remove."""
+        if self._broker.links_files and lifetime_ms(self._broker.config, Reason.DAMAGED) != 0:
+            self._link(self.unused(EntryOrigin(now.wall, Reason.DAMAGED)), sizes, now, out)
+
     def _link(
         self, origin: EntryOrigin, sizes: dict[FileName, int], now: Now, out: Out, removes_sources: bool = False
     ) -> Entry:

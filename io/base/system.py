@@ -81,6 +81,10 @@ class System(Protocol):
         """Identifies the current boot of the operating system; empty if unknown.  Containers on one machine have the
         same id, as they share its page cache."""
 
+    def mount_id(self, path: str, /) -> str:
+        """Identifies the mount of the volume that has `path`: the id changes when the volume is unmounted everywhere,
+        and mounted again. It is the same in all containers, and empty if the file system does not show it."""
+
     def parent_end(self) -> int | None:
         """A descriptor that is readable when the parent process has ended; None if the system has none."""
 
@@ -104,3 +108,10 @@ else:
     from odradek.io.base import system_portable
 
     system = system_portable
+
+
+def page_cache_id(path: str) -> str:
+    """Return an id that changes when the system may have dropped unsynced writes below `path`: at a reboot and, as far
+    as it can be seen, when the volume is mounted again. It is empty if unknown (see `events.Started.boot_id`)."""
+    boot_id = system.boot_id()
+    return f"{system.mount_id(path)}/{boot_id}" if boot_id else ""

@@ -7,6 +7,7 @@ import resource
 import select
 import socket
 from collections.abc import Callable
+from contextlib import suppress
 from functools import cache, partial
 
 READ = select.EPOLLIN
@@ -83,6 +84,18 @@ def boot_id() -> str:
             return file.read().strip()
     except OSError:
         return ""
+
+
+def mount_id(path: str, /) -> str:
+    """ext4, XFS and F2FS make a folder in sysfs whenever they load a volume, and sysfs gives each folder a new inode
+    number. The kernel's own mount ids would not do: they differ in each container, although the page cache is one."""
+    with suppress(OSError):
+        number = os.stat(path).st_dev
+        device = os.path.basename(os.readlink(f"/sys/dev/block/{os.major(number)}:{os.minor(number)}"))
+        for file_system in ("ext4", "xfs", "f2fs"):
+            with suppress(FileNotFoundError):
+                return str(os.stat(f"/sys/fs/{file_system}/{device}").st_ino)
+    return ""
 
 
 def parent_end() -> int | None:

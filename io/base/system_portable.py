@@ -137,6 +137,10 @@ def boot_id() -> str:
     return ""
 
 
+def mount_id(path: str, /) -> str:
+    return ""
+
+
 def parent_end() -> None:
     return None
 

@@ -24,7 +24,7 @@ from odradek.core.events import AllDone, Event, Offered, Received, SpaceMeasured
 from odradek.core.limits import Limits
 from odradek.core.types import MS, ConnId, Instant, Now, made
 from odradek.io.base.clock import now as look
-from odradek.io.base.system import system
+from odradek.io.base.system import page_cache_id, system
 from odradek.io.broker.disk import Disk
 from odradek.io.broker.guest import Guest
 from odradek.io.broker.net import BROKEN, READ, WRITE, Connection, Network
@@ -155,7 +155,7 @@ class Hub:
         """
         try:
             with closing(Guest(tasks, self.ring)) as guest:
-                self._round([], Started(system.boot_id(), cleans=True, links=True))
+                self._round([], Started(page_cache_id(self.disk.root), cleans=True, links=True))
                 return self._run_rounds(guest)
         finally:
             if self.cleaning is not None:

@@ -282,7 +282,7 @@ def _sweeps_twice() -> list[Patch]:
 
 # Conditions --------------------------------------------------------------------------------------------------------
 
-ENDINGS = ("kill", "power", "stop", "write_eio", "fsync_fail", "emfile", "full")
+ENDINGS = ("kill", "power", "remount", "stop", "write_eio", "fsync_fail", "emfile", "full")
 """Faults that restart a process."""
 
 

@@ -254,7 +254,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.log.write_back", " and file in files:", " and False:", "QuarantineKeepsJournaledRecords"
     ),
     "journal-behind-a-read-error": _without(
-        "core.log.write_back", "if self._is_cache_intact:", "if True:", "AckedSurvives"
+        "core.log.write_back", "if self._directory.whole:", "if True:", "AckedSurvives"
     ),
     "last-copy-behind-lost-metadata": _without(
         "core.offline.repair", "METADATA_LOG and not self._metadata.complete", "METADATA_LOG and False", "AckedSurvives"
@@ -473,6 +473,12 @@ RELAPSES: Final[dict[str, Relapse]] = {
     ),
     "time-lookup-denies-a-damaged-record": _without(
         "core.requests.offsets", "if leader.log.quarantined:", "if False:", "ReadersFindDamage"
+    ),
+    "remount-taken-for-damage": _without(
+        "core.log.recovery",
+        "if parsed.damaged or",
+        "if parsed.garbled and directory.whole or parsed.damaged or",
+        "DamageIsReal",
     ),
     "torn-taken-for-damaged": _without(
         "core.log.store", "self.committer.recorder.synced == 0", "False", "DamageIsReal"

@@ -57,7 +57,9 @@ class Scene:
         self.change(clients=(*plan.clients, client))
 
     def fault(self, at_ms: int, kind: str, on: str = "n1", **options: Any) -> None:
-        fault = FaultPlan(at_ms=at_ms, kind=kind, on=on, options=(CRASH if kind in ("kill", "power") else {}) | options)
+        fault = FaultPlan(
+            at_ms=at_ms, kind=kind, on=on, options=(CRASH if kind in ("kill", "power", "remount") else {}) | options
+        )
         self.change(faults=(*self.plan.faults, fault), beyond=self.plan.beyond or kind in BEYOND)
 
     def aimed(self, at_ms: int, note: str, after_us: int, kind: str, on: str = "", **options: Any) -> None:

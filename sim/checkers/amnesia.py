@@ -15,7 +15,6 @@ from contextlib import contextmanager
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.log.marker import MARKER, open_marker
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.types import FileName
 from odradek.sim.checkers.account.evidence import JOURNAL
@@ -105,7 +104,7 @@ class LastFrame:
 
     def began(self, host: Host) -> None:
         self.tails = {}
-        if any(end > 0 for end in damaged_last_frames(host.disk)) and not _was_only_killed(host):
+        if any(end > 0 for end in damaged_last_frames(host.disk)):
             self.tails = damaged_tails(host.disk)
 
     def dies(self, host: Host, power: bool) -> None:
@@ -118,11 +117,3 @@ class LastFrame:
             log = host.node.store.logs[name]
             if log.end <= max(self.tails.pop(name), log.start) and not log.quarantined:
                 self.lost()
-
-
-def _was_only_killed(host: Host) -> bool:
-    """Return whether the disk shows that no power cut can have torn a write since the last process began."""
-    marker = host.disk.files.get(MARKER)
-    if marker is None or host.timed_disk.failed:
-        return False
-    return bytes(marker.cache or b"") == open_marker(host.boot_id)

@@ -11,6 +11,7 @@ from odradek.core.base.notes import (
     FRAME_REFUSED,
     GROUP_REMOVED,
     JOURNAL_DAMAGED,
+    JOURNAL_SUSPECT,
     REPLICA_MISSED_TOMBSTONES,
     REPLICA_REMOVED,
 )
@@ -127,7 +128,9 @@ class Watch:
             self.marks[host.name].logs.pop(note.fields["log"], None)
         elif note.text == FRAME_REFUSED:
             self.marks[host.name].rate_checked_at = 0  # It tries again after `certificate_ms`, which may be 1.
-        elif note.text == JOURNAL_DAMAGED and not self.beyond:
+        elif not self.beyond and (
+            note.text == JOURNAL_DAMAGED or (note.text == JOURNAL_SUSPECT and not host.hides_cache_loss)
+        ):
             raise Violation(
                 "DamageIsReal", f"{host.name} takes {note.fields['file']} for damaged, but only crashes struck"
             )

@@ -85,6 +85,8 @@ def draw_fixed(seed: str, safety_ms: int = SAFETY_MS, within: bool = False, node
         for kind in (*(name for name, definition in faults.KINDS.items() if definition.count_max), *PROGRAMS)
         if kind not in NEVER_OFF and stream(seed, "swarm", kind).random() < OFF_SHARE
     ]
+    if "power" in off and "remount" not in off:
+        off.append("remount")  # Only a plan that never loses a page cache shows that a kill loses nothing.
     if not beyond:
         off += [kind for kind in faults.BEYOND if kind not in off]
     if nodes == 1:

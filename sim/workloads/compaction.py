@@ -13,6 +13,7 @@ from odradek.sim.checkers.refinement.compaction import Compacting
 from odradek.sim.clients.client import Client, Program
 from odradek.sim.clients.tables import TABLE, WINDOW, Tables, tuner
 from odradek.sim.plans.plan import ClientPlan, Life, Plan, TopicPlan
+from odradek.sim.world.faults import LOSING_THE_CACHE
 from odradek.sim.world.host import Host
 from odradek.sim.world.randomness import between, chosen
 from odradek.sim.world.worker import SimulatedWorker
@@ -30,7 +31,7 @@ def extend(plan: Plan, rng: Random) -> Plan:
     """Return the plan with the topics, clients and settings of compaction. Each process has different settings for its
     log cleaner, so that the replicas differ."""
     nodes = [attrs.evolve(node, lives=tuple(_cleaning(rng, life) for life in node.lives)) for node in plan.nodes]
-    power = any(fault.kind in ("power", "fsync_fail") for fault in plan.faults)
+    power = any(fault.kind in LOSING_THE_CACHE for fault in plan.faults)
     retention = {"cleanup.policy": "compact,delete", "retention.bytes": "2000", "retention.ms": "20000"}
     topics = (
         _topic(rng, TABLE[0], {"cleanup.policy": "compact"} | ({"durability": "sync"} if power else {})),

@@ -20,6 +20,7 @@ from odradek.sim.clients.pipeline import Pipeline
 from odradek.sim.clients.txn_messages import DIALECTS
 from odradek.sim.plans.plan import ClientPlan, Options, Plan, TopicPlan, configured
 from odradek.sim.workloads.tiering import tiered
+from odradek.sim.world.faults import LOSING_THE_CACHE
 from odradek.sim.world.randomness import between, chosen
 
 if TYPE_CHECKING:
@@ -52,7 +53,7 @@ def extend(plan: Plan, rng: Random) -> Plan:
 
 
 def _topics(plan: Plan, rng: Random) -> list[TopicPlan]:
-    power = any(fault.kind in ("power", "fsync_fail") for fault in plan.faults)
+    power = any(fault.kind in LOSING_THE_CACHE for fault in plan.faults)
     topics = []
     for name in TOPICS:
         config = {

@@ -184,16 +184,16 @@ class Faults:
 
     # Crashes and restarts ----------------------------------------------------------------------------------------
 
-    def crash(self, host: Host, options: Options, power: bool) -> None:
-        """Kill the process or cut the power: now, or when the next write is pending (at most two seconds later). The
-        option `lingers_ms` delays the requests that a killed process has in flight."""
+    def crash(self, host: Host, options: Options, kind: str) -> None:
+        """Apply a fault of the kind "kill", "power" or "remount": now, or when the next write is pending (at most two
+        seconds later). The option `lingers_ms` delays the requests that a killed process has in flight."""
         fired: list[bool] = []
 
         def now() -> None:
             if fired or self.ended:
                 return
             fired.append(True)
-            self.world.after(int(options["lag_us"]) * 1000, "fault", lambda: self._down(host, options, power))
+            self.world.after(int(options["lag_us"]) * 1000, "fault", lambda: self._down(host, options, kind))
 
         if options["pending"]:
             host.timed_disk.on_pending = now
@@ -201,26 +201,31 @@ class Faults:
         else:
             now()
 
-    def _down(self, host: Host, options: Options, power: bool) -> None:
+    def _down(self, host: Host, options: Options, kind: str) -> None:
         if self.ended:
             return
-        if host.node is None:
-            if power:
-                self.cut_power(host, int(options["mood"]))
-            return
-        self.world.took_effect("power" if power else "kill")
-        self.refusals.pop(host.name, None)
-        if power:
+        was_running = host.node is not None
+        if was_running:
+            self.world.took_effect(kind)
+            self.refusals.pop(host.name, None)
+        if kind == "power":
             self.cut_power(host, int(options["mood"]))
-        else:
+        elif kind == "remount":
+            self._lose_cache(partial(host.remount, int(options["mood"]), bool(options["noticed"])))
+        elif was_running:
             self.net.linger(host.name, options.get("lingers_ms", 0))
             host.kill()
-        self.world.after(int(options["down_ms"]) * MS, "fault", lambda: self.up(host))
+        if was_running:
+            self.world.after(int(options["down_ms"]) * MS, "fault", lambda: self.up(host))
 
     def cut_power(self, host: Host, mood: int) -> None:
+        self._lose_cache(partial(host.power, mood))
+
+    def _lose_cache(self, lose: Callable[[], None]) -> None:
+        """Let a machine lose its page cache by calling `lose`. The checkers treat each such loss as a power cut."""
         elsewhere = len(self.hosts) > 1 and not unsettled(self.hosts.values(), ())
         self.lost_power |= len(self.hosts) > 1
-        host.power(mood)
+        lose()
         self.world.count("power cuts of a cluster in sync" if elsewhere else "power cuts")
         for callback in self.on_power_cut:
             callback(elsewhere)
@@ -463,8 +468,14 @@ def bucket_faults(plan: Plan, rng: Random) -> tuple[FaultPlan, ...]:
 DIRECTIONS: Final = ("in", "out", "both")
 
 KINDS: Final[dict[str, Kind]] = {
-    "kill": Kind(14, False, _crash, lambda f, host, options: f.crash(host, options, power=False)),
-    "power": Kind(9, False, _crash, lambda f, host, options: f.crash(host, options, power=True)),
+    "kill": Kind(14, False, _crash, lambda f, host, options: f.crash(host, options, "kill")),
+    "power": Kind(9, False, _crash, lambda f, host, options: f.crash(host, options, "power")),
+    "remount": Kind(
+        4,
+        False,
+        lambda rng: {**_crash(rng), "noticed": rng.random() < 0.25},
+        lambda f, host, options: f.crash(host, options, "remount"),
+    ),
     "stop": Kind(4, False, _none, _stop),
     "pause": Kind(6, False, _during(100, 6000), _pause),
     "skew": Kind(5, False, lambda rng: {"by_ms": between(rng, -60_000, 60_000)}, _skew),
@@ -516,6 +527,9 @@ KINDS: Final[dict[str, Kind]] = {
 }
 
 BEYOND: Final = tuple(name for name, kind in KINDS.items() if kind.beyond)
+
+LOSING_THE_CACHE: Final = ("power", "remount", "fsync_fail")
+"""Faults that can take records which were written and not synced."""
 
 AMONG_NODES: Final = ("part", "alone", "wipe")
 """Faults that need several nodes."""

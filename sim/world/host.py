@@ -17,6 +17,7 @@ from odradek.core import events as ev
 from odradek.core.configs import BrokerConfig, parse_broker
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.limits import Limits
+from odradek.core.log.config import SYNC
 from odradek.core.log.tokens import Appended
 from odradek.core.node import Node
 from odradek.core.quorum.identity import Identity
@@ -80,6 +81,7 @@ class Host:
         "edits",
         "gather_ns",
         "halted",
+        "hides_cache_loss",
         "identity",
         "inbox",
         "last_pause_end",
@@ -162,6 +164,8 @@ class Host:
         self.boot_at: Instant = 0
         self.boots = 1
         """Identifies the boot that the page cache belongs to (see `events.Started`)."""
+        self.hides_cache_loss = False
+        """Whether the last loss of the page cache has left the boot id unchanged."""
         self.skew_ms = plan.skew_ms
         self.halted: str | None = None
         self.on_halt: Callable[[str], None] | None = None
@@ -252,6 +256,7 @@ class Host:
 
     def power(self, loss_mode: int) -> None:
         """Cut the power: the process dies, and the page cache is lost. `Disk.power` explains `loss_mode`."""
+        self.hides_cache_loss = False
         self._die(power=True)
         self.timed_disk.kill()
         lost = self.disk.power(loss_mode)
@@ -259,6 +264,31 @@ class Host:
         self.boot_mono = 1_000_000_000 + self.world.steps + max(0, self.world.now - SETBACK_MS_MAX * MS)
         self.boot_at = self.world.now
         self.boots += 1
+        self.timed_disk.armed.clear()
+        self.timed_disk.fsync_failed = False
+
+    def remount(self, loss_mode: int, is_noticed: bool) -> None:
+        """Let the volume drop out, and mount it again: the process dies and the page cache is lost, as in `power`, but
+        the system keeps running. `is_noticed` is whether the next process gets another boot id.
+
+        No recovery can see that unsynced records are missing without a trace. So if the id stays, the kernel has
+        happened to write the logs that promise only the page cache (`docs/reference/limits.md`).
+        """
+        if not is_noticed:
+            logs = {} if self.node is None else self.node.store.logs
+            synced = {
+                name for name, log in logs.items() if log.config.durability is SYNC and log.committed <= log.durable
+            }
+            for file in self.disk.files:
+                if file.endswith(".log") and file.partition("/")[0] not in synced:
+                    self.disk.sync(file)
+        self.boots += is_noticed
+        self.hides_cache_loss = not is_noticed
+        self.watcher.dies(self, power=True)
+        self._end_process("loses its volume", power=False)
+        self.timed_disk.kill()
+        lost = self.disk.power(loss_mode)
+        self.world.count("remount with unsynced changes" if lost else "remount with all synced")
         self.timed_disk.armed.clear()
         self.timed_disk.fsync_failed = False
 
@@ -271,7 +301,10 @@ class Host:
 
     def _die(self, power: bool) -> None:
         self.watcher.dies(self, power)
-        self.world.step(self.name, "loses power" if power else "is killed")
+        self._end_process("loses power" if power else "is killed", power)
+
+    def _end_process(self, how: str, power: bool) -> None:
+        self.world.step(self.name, how)
         self.node = None
         self.sockets.clear()
         self.inbox.clear()

@@ -21,7 +21,7 @@ from odradek.core.offline.survey import Survey
 from odradek.core.quorum.identity import Identity
 from odradek.core.types import Buffer, FileName, NodeId, Now
 from odradek.io.base.properties import parse
-from odradek.io.base.system import system
+from odradek.io.base.system import page_cache_id, system
 from odradek.io.broker.datadir import LOCK, MARKER, DataDir, Unusable, read_identity
 from odradek.io.broker.files import DRIVERS_OWN
 from odradek.io.tools.jsonlines import row_line
@@ -59,7 +59,7 @@ def require_stopped(root: Path) -> None:
 def survey_of(root: Path) -> Survey:
     """Recover a data directory in memory, without writing to it. Raises `Unusable` or OSError."""
     node_id, identity = owner(root)
-    node = StoppedNode(str(root), node_id, identity, system.boot_id(), Now(0, int(time() * 1000)), Random())
+    node = StoppedNode(str(root), node_id, identity, page_cache_id(str(root)), Now(0, int(time() * 1000)), Random())
     return Survey(node, DurableFiles(root))
 
 

@@ -438,6 +438,6 @@ def _has(log: Log, decision_id: DecisionId) -> bool:
 def _end_of(host: Host, power: bool) -> End:
     if host.node is not None and host.node.broker.store.committer.closing == "marking":
         return End.STOPPED  # All is durable, and the disk may say so.
-    if power:
+    if power and not host.hides_cache_loss:
         return End.DARK
     return End.STOPPED if host.halted == "" else End.KILLED

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-from odradek.core.base.notes import JOURNAL_DAMAGED, RECOVERING, TORN_FRAME, TORN_TAIL
+from odradek.core.base.notes import JOURNAL_DAMAGED, JOURNAL_SUSPECT, RECOVERING, TORN_FRAME, TORN_TAIL
 from odradek.core.records.batch import HEADER_BYTES, parse
 from odradek.core.records.build import Record
 from odradek.sim.walkthroughs.sandbox import Sandbox
@@ -121,7 +121,7 @@ def _expect_start(log: LogModel, after: str, *reports: str) -> None:
     """Start the node, and expect an intact log, one journal, and exactly these reports."""
     cluster = log.cluster
     cluster.start()
-    logged = [text for text in (RECOVERING, TORN_FRAME, JOURNAL_DAMAGED) if cluster.new_lines(text)]
+    logged = [text for text in (RECOVERING, TORN_FRAME, JOURNAL_SUSPECT, JOURNAL_DAMAGED) if cluster.new_lines(text)]
     log.sandbox.expect(f"the reports after {after}", logged, list(reports))
     log.sandbox.expect(f"the quarantined logs after {after}", cluster.newly_quarantined(), [])
     log.append(log.new_batch(**log.next_of(1)))
@@ -184,11 +184,9 @@ def _tear_before_a_stray_segment(log: LogModel) -> None:
     cluster.client.delete_topic(log.topic)
 
 
-def _damage_frame(cluster: StorageCluster, field: str, number: int | None = None) -> None:
-    """Flip a bit in a frame, by default in a drawn one that has a payload."""
+def _damage_frame(cluster: StorageCluster, field: str, number: int) -> None:
+    """Flip a bit in a field of the frame with this index."""
     file, frames = _journal(cluster)
-    if number is None:
-        number = cluster.sandbox.rng.choice([at for at, frame in enumerate(frames) if len(frame) > FRAME_HEADER_BYTES])
     frames[number] = flipped(frames[number], FRAME_FIELDS[field])
     cluster.rewrite(file, b"".join(frames))
 
@@ -212,7 +210,7 @@ def _lose_a_compaction(log: LogModel, table: LogModel) -> None:
     log.sandbox.expect("the logs whose files seem to be missing", cluster.newly_quarantined(), [table.folder])
     cluster.end(Ending.SHUTDOWN)
     expect_reported_loss(execute_repair(cluster), table, ())
-    _expect_start(log, "the loss of a compaction's frame", RECOVERING, JOURNAL_DAMAGED)
+    _expect_start(log, "the loss of a compaction's frame", RECOVERING, JOURNAL_SUSPECT)
     log.sandbox.expect("a compacted log after its repair", cluster.client.read(table.partition), records)
 
 
@@ -223,8 +221,11 @@ def _damage_after_a_kill(log: LogModel, table: LogModel, field: str) -> None:
     cluster.cycle(Ending.SHUTDOWN)
     cluster.rest()
     cluster.end(Ending.KILL)
-    _damage_frame(cluster, field, {"length": -1, "payload": 0}.get(field))
-    _expect_start(log, f"damage to the {field} of a frame", RECOVERING, JOURNAL_DAMAGED)
+    _damage_frame(cluster, field, -1 if field == "length" else 0)
+    [damaged] = cluster.files("journal/").values()
+    report = JOURNAL_SUSPECT if field == "length" else JOURNAL_DAMAGED  # No later frame proves the last one durable.
+    _expect_start(log, f"damage to the {field} of a frame", RECOVERING, report)
+    log.sandbox.require(damaged in cluster.files("trash/").values(), "the damaged journal is not in the trash")
     log.sandbox.expect("a compacted log after damage to the journal", cluster.client.read(table.partition), records)
 
 

@@ -134,4 +134,6 @@ def _shorten_synced_bytes(log: LogModel, rest: bytes | None) -> None:
     cluster.end(Ending.KILL)
     cluster.rewrite(log.file_at(0), rest)
     _start(log, is_quarantined=True)
-    log.sandbox.expect(f"the segment of {log.label}", log.files().get(log.file_at(0)), rest)
+    *synced, journaled = log.batches
+    restored = (rest or b"").ljust(len(joined(synced)), b"\0") + journaled.data
+    log.sandbox.expect(f"the segment of {log.label}", log.files().get(log.file_at(0)), restored)

@@ -187,11 +187,14 @@ def test_recovery_logs_that_it_removes_the_files_of_deleted_segments() -> None:
 
 
 def damage_the_journal(world: World) -> None:
-    """Change a byte of the journal, in a frame about another log."""
+    """Change a byte of the journal, in a frame about another log that a later frame names as durable."""
     world.append("other", batch(2))
     world.run()
     world.rest()
     damage_frame_with(world, b"other")
+    world.append("other", batch(2))
+    world.run()
+    world.rest()
 
 
 def test_a_deleted_segment_does_not_return_after_damage_to_the_journal() -> None:

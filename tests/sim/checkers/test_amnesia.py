@@ -6,7 +6,6 @@ import pytest
 
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.log import journal
-from odradek.core.log.marker import MARKER, open_marker
 from odradek.core.log.segment import log_file
 from odradek.core.records.build import Record, build
 from odradek.sim.checkers.amnesia import Amnesia, LastFrame
@@ -63,18 +62,16 @@ def test_a_shorter_log_is_excused_only_by_damage_that_explains_it(damage, fields
 
 
 @pytest.mark.parametrize(
-    ("damage", "last_boot", "is_excused"),
+    ("damage", "is_excused"),
     [
-        (["log", "last frame"], "boot 1", True),
-        (["log", "last frame"], "boot 2", False),
-        (["log", "first frame", "last frame"], "boot 1", False),
-        (["log"], "boot 1", False),
-        (["last frame"], "boot 1", False),
+        (["log", "last frame"], True),
+        (["log", "first frame", "last frame"], False),
+        (["log"], False),
+        (["last frame"], False),
     ],
 )
-def test_a_single_node_is_excused_for_a_damaged_log_behind_a_damaged_last_frame(damage, last_boot, is_excused):
+def test_a_single_node_is_excused_for_a_damaged_log_behind_a_damaged_last_frame(damage, is_excused):
     host, losses = host_with(damage), []
-    host.disk.replace(MARKER, open_marker(last_boot))
     watcher = LastFrame(lambda: losses.append(True))
     watcher.began(host)
 

@@ -35,7 +35,7 @@ class Deciding:
         broker = SimpleNamespace(metadata=self.metadata, config=SimpleNamespace(node_id=1))
         broker.store = SimpleNamespace(committer=SimpleNamespace(closing=""))
         node = SimpleNamespace(broker=broker, stage=Stage.SERVING, life=SimpleNamespace(incarnation=b"one"))
-        self.host = SimpleNamespace(name="n1", node=node, halted=None)
+        self.host = SimpleNamespace(name="n1", node=node, halted=None, hides_cache_loss=False)
         self.decisions = Decisions(World("a seed"), [1])
         self.decisions.began(self.host)
         self.steps()

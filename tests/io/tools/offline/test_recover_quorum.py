@@ -10,7 +10,7 @@ from odradek.core.offline.quorum import QuorumRecovery
 from odradek.core.quorum.identity import id_text
 from odradek.core.wire.metadata import MetadataRequest
 from odradek.core.wire.topics import CreatableTopic, CreatePartitionsRequest, CreatePartitionsTopic, CreateTopicsRequest
-from odradek.io.base.system import system
+from odradek.io.base.system import page_cache_id
 from odradek.io.tools.offline.durable import DurableFiles, survey_of
 from tests.support.exchanges import batch, creation, production
 from tests.support.lab_cluster import BOTH, LabCluster, settings
@@ -41,7 +41,7 @@ def partitions(town):
 
 @pytest.mark.parametrize(("power_cut", "others_wiped"), [(False, True), (True, True), (False, False)])
 def test_the_survivor_leads_all_that_it_had_in_sync(tmp_path, power_cut, others_wiped):
-    boot_id = "an earlier boot" if power_cut else system.boot_id()
+    boot_id = "an earlier boot" if power_cut else page_cache_id(str(tmp_path))
     town = LabCluster(boot_id=boot_id, min_insync_replicas="2", durability="replicated")
     assert town.run(20_000, lambda: town.ready)
     topic = CreatableTopic(name="t", num_partitions=3, replication_factor=3)
@@ -52,7 +52,7 @@ def test_the_survivor_leads_all_that_it_had_in_sync(tmp_path, power_cut, others_
         town.kill(node)
 
     recover(town, 1, tmp_path)
-    town.boot_id, town.dynamic = system.boot_id(), True
+    town.boot_id, town.dynamic = page_cache_id(str(tmp_path)), True
     town.up(1)
     assert town.run(20_000, lambda: town.ready)
     assert [partition.leader for partition in partitions(town)] == [1, 1, 1]
@@ -75,7 +75,9 @@ def test_the_survivor_leads_all_that_it_had_in_sync(tmp_path, power_cut, others_
 )
 @pytest.mark.parametrize("power_cut", [False, True])
 def test_the_other_survivors_start_as_they_are_and_serve_all_records(tmp_path, roles, lost, power_cut):
-    town = LabCluster(5, roles, boot_id="an earlier boot" if power_cut else system.boot_id(), durability="replicated")
+    town = LabCluster(
+        5, roles, boot_id="an earlier boot" if power_cut else page_cache_id(str(tmp_path)), durability="replicated"
+    )
     assert town.run(20_000, lambda: town.ready)
     brokers = [node for node, role in roles.items() if "broker" in role]
     topic = CreatableTopic(name="t", num_partitions=len(brokers), replication_factor=len(brokers))
@@ -87,7 +89,7 @@ def test_the_other_survivors_start_as_they_are_and_serve_all_records(tmp_path, r
         town.kill(node)
 
     recover(town, 1, tmp_path)
-    town.boot_id, town.dynamic = system.boot_id(), True
+    town.boot_id, town.dynamic = page_cache_id(str(tmp_path)), True
     town.up(1)
     town.dynamic = False
     for node in sorted(roles.keys() - {1, *lost}):
@@ -101,7 +103,7 @@ def test_the_other_survivors_start_as_they_are_and_serve_all_records(tmp_path, r
 
 
 def test_a_recovery_beside_the_only_voter_warns_of_a_second_cluster(tmp_path):
-    cluster = LabCluster(boot_id=system.boot_id())
+    cluster = LabCluster(boot_id=page_cache_id(str(tmp_path)))
     assert cluster.run(20_000, lambda: cluster.ready)
     for node in (1, 2, 3):
         cluster.kill(node)

@@ -31,8 +31,6 @@ def unsynced(monkeypatch):
 class Syncs:
     """Stands for `system`; the sync with the number `last` ends the program."""
 
-    boot_id = staticmethod(system.boot_id)
-
     def __init__(self, last=-1):
         self.numbers, self.last = count(), last
 
