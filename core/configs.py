@@ -284,6 +284,7 @@ class BrokerConfig(NamedTuple):
     audit_log_enable: bool
     clock_jump_wait_ms: int
     clock_skew_max_ms: int
+    connections_max_stall_ms: int
     http_listener: str | None
     http_metrics_names: str
     logger_level: str

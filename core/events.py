@@ -77,6 +77,23 @@ class Offered(NamedTuple):
     frames: dict[ConnId, list[memoryview]]
 
 
+class Transferring(NamedTuple):
+    """These clients are in the middle of sending a long request or of reading a long response, so they are not idle.
+    The event is optional."""
+
+    conns: list[ConnId]
+
+
+class InputEnded(NamedTuple):
+    """A client has shut down its sending side, or closed its socket: TCP does not show which. All its frames have been
+    delivered. The node responds to them, and then emits `Close`.
+
+    The event is optional: a driver may close the connection instead.
+    """
+
+    conn: ConnId
+
+
 class Closed(NamedTuple):
     """The connection ended, whichever side closed it.  Comes exactly once for each client that was `Opened`, and for
     each `Dial`, even if the connection was never made."""
@@ -209,7 +226,7 @@ class Stopping(NamedTuple):
     """The node is to shut down cleanly: make everything durable, write the clean-shutdown marker, then emit `Halt`."""
 
 
-_OnConnections = Opened | Received | Offered | Closed | Spent | HandshakeFailed
+_OnConnections = Opened | Received | Offered | Transferring | InputEnded | Closed | Spent | HandshakeFailed
 _OfTheMachine = Provided | SpaceMeasured | CertificateLoaded
 _OfEffects = Done | AllDone | Failed | ObjectDone | ObjectFailed | SchemaLookedUp | Unreadable
 Event = _OnConnections | _OfTheMachine | _OfEffects | Started | Woke | Stopping

@@ -91,7 +91,7 @@ class Limits:
     leaks connections leaves some for the others."""
 
     idle_ms_max: int = 600_000
-    """A connection without a request for this long is closed: Kafka's `connections.max.idle.ms`."""
+    """A connection that is not used for this long is closed: Kafka's `connections.max.idle.ms`."""
 
     # Authentication ----------------------------------------------------------------------------------------------
     handshakes_max: int = 256
@@ -449,24 +449,23 @@ class Limits:
 
     partial_bytes_total: int = 256 * MIB
     """The maximum bytes of incomplete frames over all connections. Beyond this limit, only the oldest incomplete frame
-    may grow."""
+    may grow, and the connections of slow frames are closed."""
 
     partial_grace_ms: int = 30_000
-    """The connection of an incomplete frame is closed after this time, plus the time that the received bytes take at
-    `partial_bytes_per_s_min`."""
+    """A connection that moves no byte for this long in the middle of a request is closed."""
 
     partial_bytes_per_s_min: int = 8 * KIB
-    """The slowest rate at which a frame may arrive, beyond `partial_grace_ms`."""
+    """A frame that arrives at a lower rate is slow, however small it is (see `partial_bytes_total`)."""
 
     send_pause_bytes: int = 64 * KIB
     """A connection with more unsent bytes than this is not read from."""
 
     send_timeout_ms: int = 30_000
-    """A connection whose peer accepted no byte of its responses for this long is closed."""
+    """A connection that moves no byte for this long while it has unsent responses is closed."""
 
     send_bytes_total: int = 256 * MIB
-    """Bytes of responses held in memory for peers that do not read, over all connections; a connection that adds more
-    is closed."""
+    """Bytes of responses held in memory for peers that do not read, over all connections. Beyond this limit, the
+    slowest of these connections are closed."""
 
     send_bytes_per_round: int = 4 * MIB
     """Bytes sent to one connection before others are served."""

@@ -101,25 +101,7 @@ class Node:
         self._acceptor = Acceptor(self.broker, *self.broker.served)
         self.life = life = Life(self.broker, identity, rng)
         self.broker.authorizer.is_current = life.is_current
-        self._events: dict[type, Callable[[Any, Now, Out], None]] = {
-            ev.Received: self._received,
-            ev.Offered: self._offered,
-            ev.Done: self._done,
-            ev.AllDone: self._all_done,
-            ev.Opened: self._opened,
-            ev.Closed: self._closed,
-            ev.Woke: self._woke,
-            ev.Unreadable: self._unreadable,
-            ev.SpaceMeasured: self._space_measured,
-            ev.CertificateLoaded: self._certificate_loaded,
-            ev.Spent: self._spent,
-            ev.Failed: self._failed,
-            ev.ObjectDone: self._object_completed,
-            ev.ObjectFailed: self._object_completed,
-            ev.SchemaLookedUp: self._schema_looked_up,
-            ev.Started: life.started,
-            ev.Stopping: life.stopping,
-        }
+        self._events = self._event_handlers()
         self._facts: dict[type, Callable[[Any, Now, Out], None]] = {
             log_facts.LogMoved: self._log_moved,
             log_facts.StartKept: self._start_kept,
@@ -146,6 +128,29 @@ class Node:
             self._secure(secret or rng.randbytes(32))
         for feature in INSTALLED:
             feature.node_created(self.broker)
+
+    def _event_handlers(self) -> dict[type, Callable[[Any, Now, Out], None]]:
+        return {
+            ev.Received: self._received,
+            ev.Offered: self._offered,
+            ev.Done: self._done,
+            ev.AllDone: self._all_done,
+            ev.Opened: self._opened,
+            ev.Transferring: self._acceptor.transferring,
+            ev.InputEnded: self._acceptor.input_ended,
+            ev.Closed: self._closed,
+            ev.Woke: self._woke,
+            ev.Unreadable: self._unreadable,
+            ev.SpaceMeasured: self._space_measured,
+            ev.CertificateLoaded: self._certificate_loaded,
+            ev.Spent: self._spent,
+            ev.Failed: self._failed,
+            ev.ObjectDone: self._object_completed,
+            ev.ObjectFailed: self._object_completed,
+            ev.SchemaLookedUp: self._schema_looked_up,
+            ev.Started: self.life.started,
+            ev.Stopping: self.life.stopping,
+        }
 
     def _as_served(self, apis: dict[int, Api]) -> dict[int, Api]:
         for feature in INSTALLED:

@@ -278,9 +278,9 @@ _NETWORK = (
         dynamic=True,
     )._replace(value_level=lambda text: 3 if int(text) == 0 else 1),
     OVERRIDES,
-    _long(
-        "connections.max.idle.ms", 600_000, "Milliseconds without a request after which a connection is closed.", -1
-    )._replace(loose=True),
+    _long("connections.max.idle.ms", 600_000, "Milliseconds after which an unused connection is closed.", -1)._replace(
+        loose=True
+    ),
     _long(
         "queued.max.request.bytes",
         -1,

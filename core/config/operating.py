@@ -35,6 +35,14 @@ OPERATING: Final = (
         minimum=10_000,
     ),
     Setting(
+        "connections.max.stall.ms",
+        ConfigType.LONG,
+        "30000",
+        "Milliseconds after which a connection is closed that moves no byte in the middle of a request or a response. "
+        "A setting of Odradek.",
+        minimum=1000,
+    ),
+    Setting(
         "http.listener",
         ConfigType.STRING,
         None,

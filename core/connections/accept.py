@@ -77,6 +77,29 @@ class Acceptor:
             limits.connections_per_host, max_per_host
         )
 
+    def transferring(self, event: ev.Transferring, now: Now, out: Out) -> None:
+        """Restart the idle time of connections that move the bytes of a long request or response."""
+        for conn in event.conns:
+            session = self._broker.sessions.get(conn)
+            if session is not None:
+                session.last_seen = now.mono
+
+    def input_ended(self, event: ev.InputEnded, now: Now, out: Out) -> None:
+        """Close a connection as soon as its requests have their responses, as Kafka does.
+
+        Most such peers have gone altogether. So a controller does not wait, because it learns from the closed
+        connection that a node has died, and the features release what other clients may be waiting for.
+        """
+        session = self._broker.sessions.get(event.conn)
+        if session is None:
+            return
+        if session.handlers is self._for_nodes or not session.calls:
+            session.close(out)
+            return
+        session.last_seen = now.mono
+        session.end_input()
+        self._broker.input_ended(event.conn, now, out)
+
     def closed(self, event: ev.Closed, now: Now, out: Out) -> None:
         """Remove the session of a closed connection. A connection that was never accepted is ignored."""
         broker = self._broker
@@ -104,14 +127,15 @@ class Acceptor:
     def expire(self, now: Now, out: Out) -> None:
         """Close the connections that have been idle for too long, and set a timer for the next check.
 
-        A connection counts as active now if it has a request in progress, or got a delayed response since the last
-        check, because the node does not record when it sent that response.
+        A connection counts as active now if the node makes it wait, or did so since the last check, because the node
+        does not record when a wait ended. That does not hold after the end of its input, or the request of a client
+        that has gone could keep the connection open for weeks.
         """
         self._idle_check_set = False
         idle = self._broker.limits.idle_ms_max * MS
         oldest: Instant | None = None
         for session in self._broker.sessions.values():
-            if session.calls or session.waited:
+            if (session.calls or session.paused or session.waited) and not session.has_input_ended:
                 session.last_seen, session.waited = now.mono, False
             if now.mono - session.last_seen >= idle:
                 out.note("idle connection closed", conn=session.conn)

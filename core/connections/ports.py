@@ -44,6 +44,9 @@ class AcceptorServices(ImageServices, Protocol):
     def node_disconnected(self, conn: ConnId, now: Now, out: Out) -> None:
         """Report that a connection to a listener of the controllers has closed."""
 
+    def input_ended(self, conn: ConnId, now: Now, out: Out) -> None:
+        """A client that still waits for responses will send no further request."""
+
     def session_closed(self, conn: ConnId, now: Now, out: Out) -> None:
         """Report that a session has ended, and that its parked calls were abandoned."""
 

@@ -112,6 +112,7 @@ class Session:
         "expected",
         "gate",
         "handlers",
+        "has_input_ended",
         "has_moved_offsets",
         "held",
         "in_flight_max",
@@ -146,12 +147,14 @@ class Session:
         """Until when the connection is muted because it is over a quota; 0 if it is not muted."""
         self.account: Account | None = None
         """The connection's quota allowances."""
+        self.has_input_ended = False
+        """Whether the client has shut down its sending side. The session then counts as paused, until it closes."""
         self.closing = False
         self.opened: Instant = 0
         self.last_seen: Instant = 0
-        """When the last request arrived."""
+        """When the connection was last known to be in use."""
         self.waited = False
-        """Whether a response that had to wait was sent since the last check for idle connections."""
+        """Whether a wait for a response, or a pause, has ended since the last check for idle connections."""
         self.listener = ""
         """The name of the listener that accepted the connection."""
         self.handlers: Handlers = {}
@@ -251,6 +254,13 @@ class Session:
             if call.response is None:
                 pending_apis.add(call.api_key)
 
+    def end_input(self) -> None:
+        """Close this connection after the response to its last request in progress."""
+        assert self.calls
+        self.backlog.starved.pop(self.conn, None)
+        self.has_input_ended = True
+        self.paused = True
+
     def close(self, out: Out) -> None:
         """Close this connection; responses that are not sent yet are dropped."""
         if not self.closing:
@@ -269,13 +279,19 @@ class Session:
 
     def resume_if_drained(self, out: Out) -> None:
         """Resume reading from the connection if at most half of `in_flight_max` requests are in flight and the node's
-        backlog is not full. If only the backlog is full, register to be resumed when it drains."""
+        backlog is not full. If only the backlog is full, register to be resumed when it drains. If there is nothing
+        more to read, close the connection when it has no request left."""
+        if self.has_input_ended:
+            if not self.calls:
+                self.close(out)
+            return
         if not self.paused or self.muted_until or len(self.calls) * 2 > self.in_flight_max:
             return
         if self.backlog.full:
             self.backlog.starved[self.conn] = self
         else:
             self.paused = False
+            self.waited = True
             self.backlog.starved.pop(self.conn, None)
             out.do(Resume(self.conn))
 

@@ -417,6 +417,11 @@ class Broker:
         """A connection to a listener of the controllers has closed, so the process of another node may have ended."""
         self.metadata.closed(conn, now, out)
 
+    def input_ended(self, conn: ConnId, now: Now, out: Out) -> None:
+        """A client will send no further request: the features release what it can no longer use."""
+        for feature in self.features.hooks:
+            feature.input_ended(self, conn, now, out)
+
     def session_closed(self, conn: ConnId, now: Now, out: Out) -> None:
         """A session has ended: the features release what they keep for its connection."""
         if self.metadata.admission is not None:

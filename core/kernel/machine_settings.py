@@ -119,6 +119,9 @@ def bounded_by(limits: Limits, config: BrokerConfig) -> Limits:
     totals = {
         field: getattr(config, name.replace(".", "_")) for name, field in SETTINGS.items() if name in config.properties
     }
+    if "connections.max.stall.ms" in config.properties:
+        stall_ms = config.connections_max_stall_ms
+        limits = attrs.evolve(limits, partial_grace_ms=stall_ms, send_timeout_ms=stall_ms)
     return attrs.evolve(
         limits,
         **totals,

@@ -77,6 +77,9 @@ class System(Protocol):
         Raises OSError. If the error comes from the file and not from the socket, reading the file at `at` fails too.
         """
 
+    def unsent_bytes(self, sock: socket.socket, /) -> int:
+        """Return the bytes in the kernel's send queue that the peer has not acknowledged; 0 if that is unknown."""
+
     def boot_id(self) -> str:
         """Identifies the current boot of the operating system; empty if unknown.  Containers on one machine have the
         same id, as they share its page cache."""

@@ -2,10 +2,13 @@
 sync_file_range and sendfile."""
 
 import errno
+import fcntl
 import os
 import resource
 import select
 import socket
+import sys
+import termios
 from collections.abc import Callable
 from contextlib import suppress
 from functools import cache, partial
@@ -76,6 +79,13 @@ class Bell:
 
 def bell() -> Bell:
     return Bell()
+
+
+def unsent_bytes(sock: socket.socket, /) -> int:
+    try:
+        return int.from_bytes(fcntl.ioctl(sock, termios.TIOCOUTQ, bytes(4)), sys.byteorder)  # SIOCOUTQ in tcp(7).
+    except OSError:
+        return 0
 
 
 def boot_id() -> str:

@@ -1,5 +1,5 @@
-"""This module implements `system.System` for macOS, with calls that all Unix systems have. Only F_FULLFSYNC and the id
-of a boot are specific to macOS."""
+"""This module implements `system.System` for macOS, with calls that all Unix systems have. Only F_FULLFSYNC, SO_NWRITE
+and the id of a boot are specific to macOS."""
 
 import contextlib
 import errno
@@ -24,6 +24,9 @@ NO_FULL_SYNC = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY, errno.EINVAL)
 FILES_MAX = 10_240
 """The value of OPEN_MAX on macOS, which accepts no higher limit of open files if the hard limit is infinite
 (setrlimit(2))."""
+
+SO_NWRITE = 0x1024
+"""macOS's socket option for the length of the send queue (getsockopt(2)). Python has no name for it."""
 
 BOOT_ID = ("/usr/sbin/sysctl", "-n", "kern.bootsessionuuid")
 
@@ -129,6 +132,13 @@ def send_file(to: int, fd: int, at: int, size: int, /) -> int:
     except OSError:
         data = os.pread(fd, min(size, BLOCK_BYTES - at % BLOCK_BYTES), at)  # There may be good blocks before a bad one.
     return os.write(to, data) if data else 0
+
+
+def unsent_bytes(sock: socket.socket, /) -> int:
+    try:
+        return sock.getsockopt(socket.SOL_SOCKET, SO_NWRITE)
+    except OSError:
+        return 0
 
 
 def boot_id() -> str:

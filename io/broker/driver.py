@@ -5,7 +5,7 @@ their completions and sends the responses.  Requests that arrive together theref
 one poller for all sockets, and sleeps in it. The node's trio tasks run between two rounds (`guest.py`).
 
 Invariant: no completion reaches the node within the step that requested it.  A round has one `Now`, and at
-its end everything that can be done is done.
+its end everything that can be done is done, except for the frames of connections that have had their share of it.
 """
 
 import os
@@ -53,6 +53,10 @@ and a sync costs about as much processor time as one of them."""
 
 READ_ON_MS_MAX = 5
 """A round that has lasted this long does not look for further large requests (`Hub._read_on`)."""
+
+SHARE_MS = 3
+"""When the frames of one connection have taken this long, its other frames wait for the next round. One read can yield
+thousands of small requests."""
 
 SPACE_MEASURED_MS = 1_000
 """Maximum age of the node's information about free disk space when a request arrives."""
@@ -124,6 +128,8 @@ class Hub:
         """The frames of each connection that were read in this round of the event loop, and are not yet delivered to
         the node."""
         self.gathered_count = 0
+        self.deferred: dict[Connection, None] = {}
+        """The connections that have had their share of a round, and have more input for the next one."""
         self.has_read_large_frame = False
         """Whether a frame of at least `LARGE_APPEND_BYTES` was read since the last poll."""
         self.taken: list[int] = []
@@ -183,7 +189,7 @@ class Hub:
             wait_s = SLEEP_S_MAX if due is None else min(SLEEP_S_MAX, (due - time.monotonic_ns()) / 1e9)
             # A sync thread needs the interpreter's lock, so it is woken just before the hub releases that.
             self.disk.hand_over()
-            ready = poll(wait_s if wait_s > 0 else 0)
+            ready = poll(wait_s if wait_s > 0 and not self.deferred else 0)
             if ready:
                 self._round(ready)
                 overdue_rounds = 0 if wait_s > 0 else overdue_rounds + 1
@@ -192,7 +198,7 @@ class Hub:
                 overdue_rounds = 0
             if not guest.callbacks.empty():
                 guest.run_tasks()
-        self.net.flush(self.now.mono)
+        self.net.flush()
         return self.why
 
     def _round(self, ready: list[tuple[int, int]], *events: Event) -> None:
@@ -207,6 +213,9 @@ class Hub:
         self._serve_descriptors(ready, mono)
         if self.has_read_large_frame:
             self._read_on(mono)
+        if self.deferred:
+            self.net.resumed.update(self.deferred)
+            self.deferred.clear()
         self._settle(mono)
         if self.request_time is not None and (spent := self.request_time.round_ended(mono)):
             for event in spent:
@@ -254,7 +263,7 @@ class Hub:
             if not self.disk.dirty or self.why is not None or time.monotonic_ns() >= until:
                 return
             if net.touched:
-                net.flush(mono)
+                net.flush()
             if net.events or net.resumed:
                 return  # No frame may overtake the `Opened` of its connection, or the frames in its backlog.
             if ready := net.poller.poll(0):
@@ -278,9 +287,9 @@ class Hub:
                     self.has_read_large_frame = True
             if conn.inbox.gone:
                 self._deliver()
-                self.net.drop(conn, conn.inbox.gone)
+                self.net.end_input(conn)
                 return
-        elif mask & BROKEN:
+        elif mask & BROKEN and conn not in self.deferred:  # Requests with acks=0 outlive their connection.
             self.net.drop(conn, "reset")
             return
         if mask & WRITE:
@@ -300,11 +309,11 @@ class Hub:
                 del frames[:taken]
         for conn_id, frames in gathered.items():
             conn = self.net.by_id[conn_id]
-            for frame in frames:
-                if conn.paused or conn.closing or conn.outbox.size > conn.full:
-                    conn.backlog.append(frame)
-                else:
-                    self._feed_frames(made(Received, (conn_id, frame)))
+            if len(frames) == 1 and not (conn.paused or conn.closing or conn.outbox.size > conn.full):
+                self._feed_frames(made(Received, (conn_id, frames[0])))
+            elif frames:
+                conn.backlog.extend(frames)
+                self._feed_share(conn)
 
     def _taken(self, effect: Taken) -> None:
         self.taken = effect.counts
@@ -326,7 +335,7 @@ class Hub:
                 self._feed_backlog(net.resumed.popitem()[0])
                 continue
             elif net.touched:
-                net.flush(mono)
+                net.flush()
                 continue
             else:
                 break
@@ -349,14 +358,35 @@ class Hub:
             after(began, sum(self.taken) if isinstance(event, Offered) else 1)
 
     def _feed_backlog(self, conn: Connection) -> None:
-        """Feed the node the frames of a connection that had to wait, because the node had paused it or the peer had not
-        read earlier responses."""
-        while conn.backlog and not conn.paused and not conn.closing and conn.outbox.size <= conn.full:
-            self._feed_frames(Received(conn.id, conn.backlog.popleft()))
-        if conn in self.net.unread and not conn.backlog:
+        """Feed the node the input of a connection that had to wait: because the node had paused the connection, the
+        peer had not read earlier responses, or the connection had used up its share of a round."""
+        if conn.id not in self.net.by_id:
+            return
+        if conn.fed_in == self.now.mono or conn in self.deferred:
+            self.deferred[conn] = None
+            return
+        began = time.monotonic_ns()
+        if conn.backlog:
+            self._feed_share(conn)
+        elif conn in self.net.unread:
             self._serve_socket(conn, READ, self.now.mono)
             self._deliver()
+        conn.fed_in = self.now.mono
         self.net.touched[conn] = None
+        if self.request_time is not None:
+            self.request_time.served(conn.id, began)
+
+    def _feed_share(self, conn: Connection) -> None:
+        """Feed the node frames from the backlog of a connection, while it takes them, and for at most `SHARE_MS`."""
+        backlog = conn.backlog
+        until = time.monotonic_ns() + SHARE_MS * MS
+        while backlog and not (conn.paused or conn.closing or conn.outbox.size > conn.full):
+            self._feed_frames(made(Received, (conn.id, backlog.popleft())))
+            if backlog and time.monotonic_ns() >= until:
+                conn.fed_in = self.now.mono
+                break
+        if backlog:
+            self.net.touched[conn] = None
 
     def _deadline(self) -> Instant | None:
         earliest = self.node.deadline
@@ -368,7 +398,7 @@ class Hub:
         return earliest
 
     def _expire(self) -> None:
-        """Run a round for all deadlines that have passed."""
+        """Run a round for all deadlines that have passed, and one for the input that the last round has left."""
         self.now = look()
         mono = self.now.mono
         self.net.expire(mono)
@@ -378,6 +408,8 @@ class Hub:
         if self.stop_by is not None and self.stop_by <= mono:
             self._halt(Halt(f"not stopped within {self.limits.stop_ms_max} ms"))
         self._settle(mono)
+        if self.deferred:
+            self._round([])
 
     def _busy_poll(self, wait_s: float, /) -> list[tuple[int, int]]:
         """Wait up to `wait_s` for input, like the poller, but stay awake for the first `busy_poll_us`."""

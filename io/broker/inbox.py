@@ -28,6 +28,9 @@ FEW_FRAMES = 8
 requests that a producer has in flight are then handled in one iteration of the event loop, with one write for each
 file."""
 
+END_OF_INPUT = "closed by the other side"
+"""The value of `Inbox.gone` when the peer has closed the connection, or only its sending side."""
+
 GROWTH = 4
 LENGTH_BYTES = 4
 
@@ -82,6 +85,8 @@ class Receiver:
         """The limit on `partial_bytes`, the total memory in the buffers of partly received frames."""
         self.partial_bytes = 0
         """The total size of the buffers of unfinished frames."""
+        self.filled_bytes = 0
+        """How many bytes were ever read into those buffers."""
         self.growing: dict[Inbox, None] = {}
         """The inboxes whose frames have their own buffers, the oldest first."""
         self.spare = bytearray()
@@ -111,7 +116,7 @@ class Receiver:
             inbox.gone = error.strerror or "reset"
             return []
         if received == 0:
-            inbox.gone = "closed by the other side"
+            inbox.gone = END_OF_INPUT
             return []
         size = received - LENGTH_BYTES
         if not rest and read_length(view)[0] == size and self.frame_bytes_min <= size <= self.frame_bytes_max:
@@ -144,6 +149,7 @@ class Receiver:
             inbox.body = None
         inbox.rest = b""
         inbox.started = 0
+        inbox.hungry = False
 
     def hand_over(self, inbox: Inbox, to: "Receiver") -> None:
         """Move the memory of a partly received frame from this receiver's budget to that of the receiver `to`, which
@@ -170,6 +176,7 @@ class Receiver:
         if at == end:
             inbox.rest = b""
             inbox.started = 0
+            inbox.hungry = False
             return frames
         if frames or not inbox.started:
             inbox.started = now
@@ -214,8 +221,9 @@ class Receiver:
             self.partial_bytes += more
         received = sock.recv_into(memoryview(body)[filled:])
         if received == 0:
-            inbox.gone = "closed by the other side"
+            inbox.gone = END_OF_INPUT
             return []
+        self.filled_bytes += received
         inbox.filled = filled = filled + received
         if filled < inbox.size:
             return []

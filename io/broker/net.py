@@ -2,13 +2,13 @@
 into frames.
 
 Invariant: a connection is registered with the poller for exactly what it can use.  It is registered for reading unless
-it is paused, the memory budget for its frame is used up, or the peer does not read its responses.  It is registered for
-writing only while responses wait.  For each `Opened` there is exactly one `Closed`.
+it is paused, frames of it wait for the node, the memory budget for its frame is used up, or the peer does not read its
+responses or has ended its input.  It is registered for writing only while responses wait.  For each `Opened` there is
+exactly one `Closed`.
 """
 
 import contextlib
 import errno
-import heapq
 import socket
 from collections import deque
 from collections.abc import Callable
@@ -18,15 +18,16 @@ from typing import TYPE_CHECKING, Any
 import attrs
 
 from odradek.core.effects import Close, Dial, Pause, Resume, Send
-from odradek.core.events import Closed, Event, Opened, Unreadable
+from odradek.core.events import Closed, Event, InputEnded, Opened, Transferring, Unreadable
 from odradek.core.limits import Limits
-from odradek.core.types import MS, ConnId, Instant
+from odradek.core.types import ConnId, Instant
 from odradek.io.base.clock import now as look
 from odradek.io.base.system import system
 from odradek.io.broker.dialling import Dialler
-from odradek.io.broker.inbox import ANSWER_BYTES_MIN, Inbox, Receiver
+from odradek.io.broker.inbox import ANSWER_BYTES_MIN, END_OF_INPUT, Inbox, Receiver
 from odradek.io.broker.listening import BACKLOG, Entrance, Listeners
 from odradek.io.broker.outbox import Lost, NotRead, Outbox, Shelf, Stream
+from odradek.io.broker.progress import ProgressWatch
 
 if TYPE_CHECKING:
     from odradek.io.broker.tls.handshakes import Greeted, Handshakes
@@ -34,9 +35,9 @@ if TYPE_CHECKING:
 READ = system.READ
 WRITE = system.WRITE
 BROKEN = system.BROKEN
-CLOSING_MS_MAX = 5_000
 NEVER: Instant = 1 << 62
 OUT_OF_FILES = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
+CLOSED_FOR_MEMORY = "memory is short, slowest connection closed"
 
 Address = tuple[str, int]
 
@@ -70,10 +71,10 @@ class Connection:
     the node opened it."""
 
     __slots__ = (
-        "armed",
         "backlog",
         "closing",
         "counted",
+        "fed_in",
         "full",
         "id",
         "inbox",
@@ -85,7 +86,6 @@ class Connection:
         "receiver",
         "sock",
         "stream",
-        "stuck",
     )
 
     def __init__(self, conn: ConnId, sock: socket.socket, peer: Address, receiver: Receiver, full: int) -> None:
@@ -113,10 +113,8 @@ class Connection:
         self.counted = 0
         """How many bytes of this connection's send queue are currently included in `Network.memory`, the total over all
         connections."""
-        self.stuck = 0
-        """Since when the peer has accepted no bytes; 0 while it reads its responses."""
-        self.armed = 0
-        """When the deadlines of this connection are checked next; 0 for never."""
+        self.fed_in: Instant = 0
+        """The start of the last round in which this connection has had its share of the hub's time."""
 
 
 class Network:
@@ -160,8 +158,7 @@ class Network:
         self.resumed: dict[Connection, None] = {}
         """The connections that can be served again, and that have input which no poller will report: frames that were
         read earlier, or bytes that TLS has already decrypted. The event loop feeds that input to the node."""
-        self.due: list[tuple[Instant, int]] = []
-        """A heap of (deadline, connection id). An entry that differs from `Connection.armed` is stale."""
+        self.progress = ProgressWatch(limits)
         self.last_id = 0
         self.memory = 0
         """The bytes of unsent responses that are in memory, over all connections."""
@@ -219,14 +216,14 @@ class Network:
         if self.handshakes is not None and listener in self.handshakes.listeners:
             self.handshakes.begin(conn, listener, dialled, partial(self._handshake_ended, conn), now)
         else:
-            self._opened(conn, None, now)
+            self._opened(conn, None)
 
     def _handshake_ended(self, conn: Connection, handshake: "Greeted | None", now: Instant) -> None:
         if handshake is not None:
             conn.stream = handshake.stream
             handshake.stream.on_unread = partial(self._has_unread, conn)
             self._has_unread(conn, handshake.stream.unread)
-            self._opened(conn, handshake.subject, now)
+            self._opened(conn, handshake.subject)
             return
         conn.sock.close()
         if conn.id > 0:
@@ -250,13 +247,12 @@ class Network:
             conn.receiver = self.receiver
             self._resume_starved()
 
-    def _opened(self, conn: Connection, subject: str | None, now: Instant) -> None:
+    def _opened(self, conn: Connection, subject: str | None) -> None:
         sock = conn.sock
         local = sock.getsockname()
         self.by_fd[sock.fileno()] = conn
         self.by_id[conn.id] = conn
         self.poller.register(sock.fileno(), READ)
-        self._arm(conn, now)
         self.events.append(Opened(conn.id, conn.peer, (str(local[0]), int(local[1])), subject, conn.listener))
 
     # Connecting --------------------------------------------------------------------------------------------------
@@ -298,9 +294,30 @@ class Network:
         frames = receiver.receive(inbox, conn.stream, now)
         if frames and had_partial_frame:
             self._resume_starved()
-        if inbox.started:
-            self._arm(conn, now)
+        if inbox.started or conn.outbox.size:
+            self.progress.moved[conn] = None
         return frames
+
+    def end_input(self, conn: Connection) -> None:
+        """Handle a connection from which nothing more can be read, after its frames were delivered.
+
+        A client that has only shut down its sending side still gets its responses: the node closes that connection.
+        """
+        if conn.inbox.gone != END_OF_INPUT or conn.id < 0:
+            self.drop(conn, conn.inbox.gone)
+        elif conn.backlog:
+            conn.inbox.gone = ""  # The end is read again after the frames that precede it.
+        else:
+            self._drop_unfinished_frame(conn)
+            self.unread.pop(conn, None)
+            self.events.append(InputEnded(conn.id))
+            self._register(conn)
+
+    def _drop_unfinished_frame(self, conn: Connection) -> None:
+        if conn.inbox.body is not None:
+            self._resume_starved()
+        conn.receiver.drop(conn.inbox)
+        self.starving.pop(conn, None)
 
     def _has_unread(self, conn: Connection, unread: bool) -> None:
         if unread:
@@ -353,7 +370,7 @@ class Network:
 
     # The end of a round ------------------------------------------------------------------------------------------
 
-    def flush(self, now: Instant) -> None:
+    def flush(self) -> None:
         """Send the queued responses, those of each connection together. Then update the events for which each
         connection is registered with the poller."""
         touched, self.touched = self.touched, {}
@@ -362,7 +379,7 @@ class Network:
                 continue
             outbox = conn.outbox
             if outbox.queue or outbox.lost:
-                self._send(conn, now)
+                self._send(conn)
                 if conn.id not in self.by_id:
                     continue
             if outbox.queue or conn.closing or conn.paused or conn.backlog or self.starving or conn.interest != READ:
@@ -375,24 +392,26 @@ class Network:
         everything is sent."""
         outbox = conn.outbox
         if conn.closing and not outbox.queue:
-            self.drop(conn, "closed by the broker")
+            self.drop(conn, conn.inbox.gone or "closed by the broker")
             return
         full = outbox.size > conn.full
         if conn.backlog and not (full or conn.paused or conn.closing):
             self.resumed[conn] = None
-        quiet = full or conn.paused or conn.closing or conn.backlog or conn in self.starving
+        quiet = full or conn.paused or conn.closing or conn.backlog or conn.inbox.gone or conn in self.starving
         wanted = 0 if quiet else READ
         if outbox.queue:
             wanted |= WRITE
         if wanted != conn.interest:
+            if wanted & ~conn.interest & READ:
+                self.progress.reading_resumed(conn)
             self.poller.modify(conn.sock.fileno(), wanted)
             conn.interest = wanted
 
-    def _send(self, conn: Connection, now: Instant) -> None:
+    def _send(self, conn: Connection) -> None:
         outbox = conn.outbox
         size = outbox.size
         try:
-            emptied = outbox.flush(conn.stream, self.shelf, self.limits.send_bytes_per_round)
+            outbox.flush(conn.stream, self.shelf, self.limits.send_bytes_per_round)
         except NotRead as fault:
             self.events.append(Unreadable(fault.file, fault.at, fault.why))
             self.drop(conn, "bytes of its response cannot be read", level="error")
@@ -406,15 +425,20 @@ class Network:
         if outbox.memory != conn.counted:
             self.memory += outbox.memory - conn.counted
             conn.counted = outbox.memory
-        if emptied:
-            conn.stuck = 0
+        if not outbox.queue:
             return
-        if not conn.stuck or outbox.size < size:
-            conn.stuck = now
-        if self.memory > self.limits.send_bytes_total and outbox.memory:
-            self.drop(conn, "takes no answers, and there is no room to keep them", level="warning")
-            return
-        self._arm(conn, now)
+        if outbox.size < size or conn not in self.progress.watched:
+            self.progress.moved[conn] = None
+        if self.memory > self.limits.send_bytes_total:
+            for slowest in self.progress.slowest_readers():
+                self._drop_for_memory(slowest, "unsent responses", slowest.counted)
+                if self.memory <= self.limits.send_bytes_total:
+                    break
+
+    def _drop_for_memory(self, conn: Connection, held_for: str, held_bytes: int) -> None:
+        peer = f"{conn.peer[0]}:{conn.peer[1]}"
+        self.tell(CLOSED_FOR_MEMORY, level="warning", peer=peer, held_for=held_for, held_bytes=held_bytes)
+        self.drop(conn, "its memory is needed")
 
     def drop(self, conn: Connection, why: str, level: str = "debug") -> None:
         """Close a connection at once, discarding its queued responses."""
@@ -428,10 +452,8 @@ class Network:
             self.unread.pop(conn, None)
         self.memory -= conn.counted
         conn.outbox.clear(self.shelf)
-        if conn.inbox.body is not None:
-            self._resume_starved()
-        conn.receiver.drop(conn.inbox)
-        self.starving.pop(conn, None)
+        self._drop_unfinished_frame(conn)
+        self.progress.forget(conn)
         self.resumed.pop(conn, None)
         conn.backlog.clear()
         self.events.append(Closed(conn.id))
@@ -443,7 +465,7 @@ class Network:
     @property
     def deadline(self) -> Instant | None:
         """When `expire` must be called next; None for never."""
-        earliest = self.due[0][0] if self.due else None
+        earliest = self.progress.next_check if self.progress.moved or self.progress.watched else None
         accept_again = self.listeners.again
         if accept_again and (earliest is None or accept_again < earliest):
             earliest = accept_again
@@ -462,37 +484,17 @@ class Network:
         self.dialler.expire(now)
         if self.handshakes is not None:
             self.handshakes.expire(now)
-        while self.due and self.due[0][0] <= now:
-            armed, conn_id = heapq.heappop(self.due)
-            conn = self.by_id.get(ConnId(conn_id))
-            if conn is None or conn.armed != armed:
-                continue
-            conn.armed = 0
-            due, why = self._earliest_deadline(conn)
-            if due <= now:
-                self.drop(conn, why, level="info")
-            else:
-                self._arm(conn, now)
+        if now >= self.progress.next_check and (self.progress.moved or self.progress.watched):
+            self._check_progress(now)
 
-    def _arm(self, conn: Connection, now: Instant) -> None:
-        due = max(self._earliest_deadline(conn)[0], now)
-        if due < NEVER and (not conn.armed or due < conn.armed):
-            conn.armed = due
-            heapq.heappush(self.due, (due, conn.id))
-
-    def _earliest_deadline(self, conn: Connection) -> tuple[Instant, str]:
-        """The earliest deadline of a connection, and its reason."""
-        limits = self.limits
-        client = conn.id > 0
-        due = (NEVER, "")
-        inbox = conn.inbox
-        if client and inbox.started and not conn.paused and not conn.stuck:
-            grace = limits.partial_grace_ms + inbox.came * 1000 // limits.partial_bytes_per_s_min
-            due = min(due, (inbox.started + grace * MS, "too slow with a frame"))
-        if conn.stuck:
-            timeout_ms = CLOSING_MS_MAX if conn.closing else limits.send_timeout_ms
-            due = min(due, (conn.stuck + min(timeout_ms, limits.send_timeout_ms) * MS, "takes no answers"))
-        return due
+    def _check_progress(self, now: Instant) -> None:
+        stalled, transferring = self.progress.check(now)
+        if transferring:
+            self.events.append(Transferring(transferring))
+        for conn, why in stalled:
+            self.drop(conn, why, level="info")
+        for conn in self.progress.slowest_senders(self.starving):
+            self._drop_for_memory(conn, "an unfinished request", len(conn.inbox.body or b""))
 
     def close(self) -> None:
         """Close all listeners and connections, without reporting events to the node."""

@@ -33,6 +33,11 @@ def test_settings_that_say_no_bound_leave_the_bound_of_the_code() -> None:
     assert found.idle_ms_max == IDLE_FOREVER_MS
 
 
+def test_one_setting_limits_the_silence_in_both_directions() -> None:
+    found = bounded_by(Limits(), parse_broker({"connections.max.stall.ms": "90000"}))
+    assert (found.partial_grace_ms, found.send_timeout_ms) == (90_000, 90_000)
+
+
 def test_the_defaults_of_kafka_and_of_the_code_agree() -> None:
     assert bounded_by(Limits(), parse_broker({})) == Limits()
 

@@ -128,6 +128,34 @@ def test_a_client_that_ends_tls_in_order_is_answered_first(broker, ca):
     assert peer.sock.unwrap().recv(1) == b""
 
 
+def test_a_client_that_shuts_down_its_sending_side_gets_a_response_that_has_to_wait(broker, ca):
+    peer = connect(broker, ca)
+    peer.request(19, creation("half-closed"), 7)
+    peer.send(request(1, fetching("half-closed", (0, 0), wait_ms=200), 12))
+    with socket.fromfd(peer.sock.fileno(), socket.AF_INET, socket.SOCK_STREAM) as below_tls:
+        below_tls.shutdown(socket.SHUT_WR)
+    assert peer.frame() is not None
+    assert peer.frame() is None
+
+
+def test_a_slow_reader_of_a_large_response_is_not_closed(ca):
+    limits = {"connections.max.stall.ms": "3000", "connections.max.idle.ms": "3000"}
+    with Broker(config=LISTENER | ca.settings("node") | limits) as broker:
+        peer = connect(broker, ca)
+        peer.request(19, creation("large"), 7)
+        for _ in range(10):
+            peer.request(0, production("large", batch(bytes(900_000))), 9)
+        peer.send(request(1, fetching("large", (0, 0), max_bytes=10 * MIB, part_bytes=10 * MIB), 12))
+        size = int.from_bytes(peer.exactly(4), "big")
+        for _ in range(50):  # In all, less than the third of the send buffer that makes the socket writable.
+            assert peer.exactly(20_000) is not None
+            time.sleep(0.1)
+
+        assert size > 9_000_000
+        assert peer.exactly(size - 50 * 20_000) is not None
+        assert peer.is_served()
+
+
 def test_handshakes_that_stall_are_bounded_and_keep_no_client_out(broker, ca):
     before, most = resident(broker), Limits().handshakes_max
     with ExitStack() as stack:

@@ -16,8 +16,10 @@ import io
 import os
 import select
 import selectors
+import socket
 import stat
 import sys
+import termios
 from fnmatch import fnmatchcase
 from importlib import import_module
 from types import ModuleType
@@ -94,9 +96,20 @@ class Kqueue(selectors.DefaultSelector):
         return ready
 
 
+SO_NWRITE = 0x1024
+
+
+def getsockopt(sock, level, option, *size):
+    """Also knows macOS's option for the length of the send queue."""
+    if (level, option) == (socket.SOL_SOCKET, SO_NWRITE):
+        return int.from_bytes(fcntl.ioctl(sock, termios.TIOCOUTQ, bytes(4)), sys.byteorder)
+    return socket.SocketType.getsockopt(sock, level, option, *size)
+
+
 def like_macos() -> None:
     import_module("trio")
     selectors.DefaultSelector = Kqueue
+    socket.socket.getsockopt = getsockopt
     for name, patterns in MACOS.items():
         sys.modules[name] = without(sys.modules[name], patterns)
     fcntl.F_FULLFSYNC = 51  # Linux refuses it, as macOS does on a file system that does not know it.

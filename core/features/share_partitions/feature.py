@@ -40,6 +40,10 @@ class SharePartitionsFeature(Feature["Shares"]):
 
         return TABLES
 
+    def input_ended(self, broker: Broker, conn: ConnId, now: Now, out: Out) -> None:
+        """End the share sessions at once: their consumer cannot acknowledge the records that it has or would get."""
+        self.session_closed(broker, conn, now, out)
+
     def session_closed(self, broker: Broker, conn: ConnId, now: Now, out: Out) -> None:
         shares = self.if_loaded(broker)
         if shares is not None:

@@ -2,6 +2,9 @@
 
 from typing import Final
 
+from odradek.core.events import InputEnded, Transferring
+from odradek.core.types import ConnId
+from odradek.core.wire.fetch import FetchPartition, FetchRequest, FetchTopic
 from odradek.core.wire.metadata import MetadataRequest
 from odradek.sim.clients.scripted.requests import topic_creation
 from odradek.sim.plans.plan import PORT, QUORUM_PORT
@@ -47,6 +50,43 @@ def _check_numbers(cluster: SandboxCluster, admin: Peer) -> None:
     admin.expect(replacement(NODE, {}))
     for peer in peers:
         peer.close()
+
+
+def connections_stay_while_they_are_used(sandbox: Sandbox) -> None:
+    """A connection is not idle while it transfers a long request or response. One whose client has shut down its
+    sending side gets the responses that have to wait, and closes with the last one, or after the idle time."""
+    idle_ms = sandbox.rng.randint(2000, 9000)
+    cluster = nearby_node(sandbox, {"connections.max.idle.ms": idle_ms})
+    (host,) = cluster.hosts.values()
+    slow = Peer(cluster)
+    slow.expect(topic_creation("t", 1, {}))
+    sandbox.sleep(idle_ms // 2)
+    slow.expect(MetadataRequest())
+    for _ in range(5):
+        sandbox.sleep(idle_ms // 2)
+        host.post(Transferring([_conn_of(slow)]))
+    slow.expect_close_after(idle_ms, "has ended its transfer")
+
+    wait_ms = sandbox.rng.randint(1, idle_ms - 1)
+    waiting = Peer(cluster)
+    _fetch_and_end_input(waiting, wait_ms)
+    waiting.expect_response_after(wait_ms, "the response to a fetch that its client has sent last")
+    waiting.expect_close_after(0, "has all its responses")
+    gone = Peer(cluster)
+    _fetch_and_end_input(gone, 100 * idle_ms)
+    gone.expect_close_after(idle_ms, "waits after the end of its input")
+
+
+def _conn_of(peer: Peer) -> ConnId:
+    assert peer.channel.conn is not None
+    return ConnId(peer.channel.conn.number)
+
+
+def _fetch_and_end_input(peer: Peer, wait_ms: int) -> None:
+    topic = FetchTopic(topic="t", partitions=(FetchPartition(partition=0, fetch_offset=0, partition_max_bytes=1000),))
+    peer.send(FetchRequest(max_wait_ms=wait_ms, min_bytes=1, topics=(topic,)), 12)
+    peer.sandbox.sleep(0)
+    peer.cluster.hosts[peer.channel.to].post(InputEnded(_conn_of(peer)))
 
 
 def connections_wait_for_their_rate(sandbox: Sandbox) -> None:

@@ -21,6 +21,7 @@ SCRIPTS: Final[ScriptsByFeature] = {
         changes.settings_wait_for_the_upgrade,
         client_metrics.clients_push_their_metrics,
         connection_limits.connections_stay_within_limits,
+        connection_limits.connections_stay_while_they_are_used,
         connection_limits.connections_wait_for_their_rate,
         life.separate_roles_form_a_cluster,
         life.node_stops_at_any_point,

@@ -1,6 +1,7 @@
 """Which connections are accepted, and how long they may be idle."""
 
 from odradek.core.errors import ErrorCode
+from odradek.core.events import InputEnded, Transferring
 from tests.support.exchanges import alter, booted, create, fetching
 
 
@@ -42,6 +43,58 @@ def test_a_late_response_restarts_the_idle_time():
     assert (client.responses_waiting(), client.is_closed) == (1, False)
     lab.sleep(1_000)
     assert client.is_closed
+
+
+def test_a_connection_that_transfers_a_long_request_or_response_is_not_idle():
+    lab, client = booted(config={"connections.max.idle.ms": "1000"})
+    for _ in range(5):
+        lab.sleep(900)
+        lab.feed(Transferring([client.conn, 99]))
+    lab.sleep(999)
+    assert not client.is_closed
+    lab.sleep(1)
+    assert client.is_closed
+
+
+def test_a_connection_that_the_node_does_not_read_is_not_idle():
+    lab, client = booted(config={"connections.max.idle.ms": "1000"})
+    session = lab.node.broker.sessions[client.conn]
+    lab.act(lambda now, out: session.mute(1 << 62, out))
+    lab.sleep(4_999)
+    session.muted_until = 0
+    lab.act(lambda now, out: session.resume_if_drained(out))
+    lab.sleep(1_000)
+    assert not client.is_closed
+    lab.sleep(1_000)
+    assert client.is_closed
+
+
+def test_after_the_end_of_its_input_a_connection_closes_with_its_last_response():
+    lab, client = booted()
+    create(client, "t")
+    client.send(fetching("t", (0, 0), wait_ms=500), 12)
+    client.send(fetching("t", (0, 0), wait_ms=500), 12)
+    lab.feed(InputEnded(client.conn))
+    lab.sleep(499)
+    assert (client.responses_waiting(), client.is_closed) == (0, False)
+    lab.sleep(501)
+    assert (client.responses_waiting(), client.is_closed) == (2, True)
+
+
+def test_a_connection_without_requests_closes_at_the_end_of_its_input():
+    lab, client = booted()
+    lab.feed(InputEnded(client.conn), InputEnded(99))
+    assert client.is_closed
+
+
+def test_an_endless_fetch_does_not_keep_the_connection_of_a_client_that_has_gone():
+    lab, client = booted(config={"connections.max.idle.ms": "1000"})
+    create(client, "t")
+    client.send(fetching("t", (0, 0), wait_ms=2**31 - 1), 12)
+    lab.feed(InputEnded(client.conn))
+    lab.sleep(1_000)
+    assert client.is_closed
+    assert not lab.node.broker.parked
 
 
 def test_each_connection_has_its_own_time():

@@ -9,6 +9,7 @@ import pytest
 from odradek.core import events as ev
 from odradek.core.effects import Remove
 from odradek.io.base.system import system
+from odradek.io.broker.net import CLOSED_FOR_MEMORY
 
 MIB = 1 << 20
 
@@ -115,21 +116,21 @@ def test_a_frame_that_comes_too_slowly_closes_its_connection(serve):
     client.sock.sendall(b"\0\0")
 
     assert client.answer() is None
-    assert "too slow with a frame" in [fields.get("why") for _, fields in hub.notes]
+    assert "the peer has stopped sending in the middle of a request" in [fields.get("why") for _, fields in hub.notes]
 
 
 def test_a_peer_that_takes_no_answers_is_not_read_from_and_then_closed(serve):
     hub = serve(send_timeout_ms=300)
     client = hub.client()
     client.send(b"flood   64")
-    while not hub.inside(lambda: [conn for conn in hub.hub.net.by_id.values() if conn.stuck]):
+    while not hub.inside(lambda: [conn for conn in hub.hub.net.by_id.values() if conn.outbox.queue]):
         hub.client().request("echo")
     client.send(*[b"echo    " + bytes(1000)] * 100)
     while not any(isinstance(event, ev.Closed) for event in hub.node.seen):
         hub.client().request("echo")
 
     assert sum(isinstance(event, ev.Received) and len(event.frame) > 1000 for event in hub.node.seen) == 0
-    assert "takes no answers" in [fields.get("why") for _, fields in hub.notes]
+    assert "the peer has stopped reading its responses" in [fields.get("why") for _, fields in hub.notes]
 
 
 def test_answers_kept_for_peers_that_do_not_read_are_bounded(serve):
@@ -140,8 +141,7 @@ def test_answers_kept_for_peers_that_do_not_read_are_bounded(serve):
         hub.client().request("echo")
 
     assert hub.inside(lambda: hub.hub.net.memory) == 0
-    reasons = [fields.get("why") for _, fields in hub.notes]
-    assert "takes no answers, and there is no room to keep them" in reasons
+    assert CLOSED_FOR_MEMORY in [text for text, _ in hub.notes]
 
 
 def test_a_slow_reader_gets_everything(serve):
@@ -172,6 +172,14 @@ def test_close_lets_everything_sent_before_leave(serve):
     assert [client.answer() for _ in range(20)] == [bytes(MIB)] * 20
     assert client.answer() == b"bye"
     assert client.answer() is None
+
+
+def test_a_client_that_shuts_down_its_sending_side_gets_a_response_that_has_to_wait(serve):
+    client = serve().client()
+    client.send(b"later   50")
+    client.sock.shutdown(socket.SHUT_WR)
+
+    assert [client.answer(), client.answer()] == [b"later", None]
 
 
 def test_one_connection_too_many_is_closed_at_once(serve):

@@ -16,6 +16,7 @@ class ToyNode:
         self.seen = []
         self.end = 0
         self.held = {}
+        self.ended = []
         self.dials = 0
 
     def step(self, event, now):
@@ -31,9 +32,13 @@ class ToyNode:
                 return [reply(conn, value if text is None else text)]
             case ev.Failed(("reply", conn, _), why):
                 return [reply(conn, b"failed " + why.encode())]
+            case ev.InputEnded(conn):
+                self.ended.append(conn)
+                return [] if self.deadline is not None and conn in self.held else [do.Close(conn)]
             case ev.Woke():
                 self.deadline = None
-                return [do.Send(conn, chunks) for conn, chunks in self.held.items()]
+                responses = [do.Send(conn, chunks) for conn, chunks in self.held.items()]
+                return responses + [do.Close(conn) for conn in self.ended]
             case ev.Stopping():
                 return [do.Halt("")]
         return []

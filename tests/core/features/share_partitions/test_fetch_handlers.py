@@ -5,6 +5,7 @@ import pytest
 
 from odradek.core import effects as ef
 from odradek.core.errors import ErrorCode
+from odradek.core.events import InputEnded
 from odradek.core.features.share_partitions import fetch_handlers
 from odradek.core.features.share_partitions.feature import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.fetch_handlers import ShareCall
@@ -443,6 +444,19 @@ def test_a_pipelined_fetch_does_not_overtake_the_end_of_a_wide_session(name):
 
     assert a.client.take().error_code == 0
     assert acquired(a.client.take().responses[0].partitions[0]) == [(0, 0, 2)]
+
+
+def test_a_member_whose_input_has_ended_releases_its_records_at_once_and_acquires_no_more():
+    lab, client, a = queue(3)
+    assert a.take() == [(0, 2, 1)]
+    a.client.send(a.fetching(max_wait_ms=5000), 2)
+
+    lab.feed(InputEnded(a.client.conn))
+    fill(client, 2)
+
+    assert other(a).take() == [(0, 2, 2), (3, 4, 1)]
+    lab.sleep(5000)
+    assert (a.client.responses_waiting(), a.client.is_closed) == (1, True)
 
 
 def test_a_wide_session_is_let_go_although_the_connection_closes_during_its_last_request():

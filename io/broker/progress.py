@@ -1,0 +1,189 @@
+"""This module judges connections by the bytes that they move, and chooses those that the node closes.
+
+A connection is *watched* while it has an unfinished request, or responses that its socket has not taken. All watched
+connections are checked together, once a second. Time is counted in these checks, so a node that was suspended or
+overloaded does not blame its peers. Nor does a check count while the node itself refuses to read a request.
+
+A connection is closed for one of two reasons: it has moved no byte in either direction for too long, or its memory is
+needed and it is the slowest. A slow connection that is in nobody's way stays open.
+
+Invariant: a request that waits for memory is delayed only by requests that keep arriving at a useful pace.
+"""
+
+from collections import deque
+from collections.abc import Iterable, Iterator
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from odradek.core.limits import Limits
+from odradek.core.types import MS, ConnId, Instant
+from odradek.io.base.system import system
+from odradek.io.broker.inbox import Receiver
+
+if TYPE_CHECKING:
+    from odradek.io.broker.net import Connection
+
+CHECK_MS_MAX: Final = 1000
+
+PATIENCE_CHECKS: Final = 30
+"""A request is slow if, at its present pace, it takes more than this many checks to fill its buffer. A client with
+Kafka's default `request.timeout.ms` gives such a request up anyway."""
+
+DEADLOCK_CHECKS: Final = 5
+"""If requests have waited for memory during this many checks, and those that hold it were slow as a whole, then the
+memory is held by requests that the node does not read. These are closed too."""
+
+
+class Progress:
+    """What the checks have seen of one watched connection."""
+
+    __slots__ = ("checks", "frame_bytes", "frame_started", "kernel_unsent", "pace", "sending_checks", "silent_checks")
+
+    def __init__(self) -> None:
+        self.checks = 0
+        """For how many checks the connection has been watched."""
+        self.silent_checks = 0
+        """For how many checks it has moved no byte, although it was its peer's turn."""
+        self.sending_checks = 0
+        """For how many checks it has had unsent responses."""
+        self.kernel_unsent = 0
+        """The bytes in the kernel's send queue at the last check."""
+        self.frame_started: Instant = 0
+        """The `Inbox.started` of the frame that was being read at the last check; 0 if none was, or if the reading was
+        interrupted since."""
+        self.frame_bytes = 0
+        """The received bytes of that frame at the last check."""
+        self.pace: int | None = None
+        """The bytes of the unfinished frame that arrived between the last two checks; None unless the node was ready
+        to read that frame all the time."""
+
+
+class CheckResult(NamedTuple):
+    """The result of one check of all watched connections."""
+
+    stalled: list[tuple["Connection", str]]
+    """The connections that were silent for too long, each with a description for the log."""
+    transferring: list[ConnId]
+    """The clients that are in the middle of a long request or response, and are not silent."""
+
+
+class ProgressWatch:
+    """The progress of all connections of a node."""
+
+    def __init__(self, limits: Limits) -> None:
+        self._limits = limits
+        shortest_ms = min(limits.partial_grace_ms, limits.send_timeout_ms)
+        self._interval_ns = min(CHECK_MS_MAX * MS, shortest_ms * MS // PATIENCE_CHECKS)
+        self.next_check: Instant = 0
+        self.moved: dict[Connection, None] = {}
+        """The connections that have moved bytes since the last check, and had more to move. The network adds them."""
+        self.watched: dict[Connection, Progress] = {}
+        self._shortages: dict[Receiver, deque[int]] = {}
+        """For each receiver whose memory is short, its `filled_bytes` at the latest checks of that shortage."""
+
+    def reading_resumed(self, conn: "Connection") -> None:
+        """Record that the node reads a connection again, so that the pause does not count as a slow pace."""
+        progress = self.watched.get(conn)
+        if progress is not None:
+            progress.frame_started = 0
+
+    def forget(self, conn: "Connection") -> None:
+        """Stop watching a connection that has closed."""
+        self.moved.pop(conn, None)
+        self.watched.pop(conn, None)
+
+    def check(self, now: Instant) -> CheckResult:
+        """Measure what each connection has moved since the last check."""
+        self.next_check = now + self._interval_ns
+        moved, self.moved = self.moved, {}
+        self.watched = {
+            conn: self.watched.get(conn) or Progress()
+            for conn in self.watched | moved
+            if conn.inbox.started or conn.outbox.queue
+        }
+        result = CheckResult([], [])
+        for conn, progress in self.watched.items():
+            _measure(conn, progress, has_moved=conn in moved)
+            if why := self._why_stalled(conn, progress):
+                result.stalled.append((conn, why))
+            elif conn.id > 0 and progress.checks > 1 and not progress.silent_checks:
+                result.transferring.append(conn.id)
+        return result
+
+    def _why_stalled(self, conn: "Connection", progress: Progress) -> str:
+        silent_ms = progress.silent_checks * self._interval_ns // MS
+        if conn.outbox.queue:
+            return "the peer has stopped reading its responses" if silent_ms >= self._limits.send_timeout_ms else ""
+        if conn.id > 0 and silent_ms >= self._limits.partial_grace_ms:
+            return "the peer has stopped sending in the middle of a request"
+        return ""
+
+    def slowest_senders(self, waiting: Iterable["Connection"]) -> Iterator["Connection"]:
+        """Yield the connections to close because those in `waiting` get no memory for their frames, the slowest first.
+        Call this once after each check, and close each connection before taking the next.
+
+        It frees up to half of the budget, so that the next requests need not wait for another check.
+        """
+        receivers = dict.fromkeys(conn.receiver for conn in waiting)
+        self._shortages = {
+            receiver: self._shortages.get(receiver) or deque(maxlen=DEADLOCK_CHECKS + 1) for receiver in receivers
+        }
+        for receiver, filled_bytes in self._shortages.items():
+            filled_bytes.append(receiver.filled_bytes)
+            overall_pace = (filled_bytes[-1] - filled_bytes[0]) // DEADLOCK_CHECKS
+            is_deadlocked = len(filled_bytes) > DEADLOCK_CHECKS and self._is_slow(overall_pace, receiver.partial_bytes)
+            for conn in self._holders_to_close(receiver, is_deadlocked):
+                if receiver.partial_bytes <= receiver.total // 2:
+                    break
+                yield conn
+
+    def _holders_to_close(self, receiver: Receiver, is_deadlocked: bool) -> list["Connection"]:
+        """Return the connections whose slow frames hold memory of `receiver`, in the order in which to close them. In a
+        deadlock, those that the node does not read follow, the newest first."""
+        slowness: dict[Connection, tuple[int, int]] = {}
+        unread = []
+        for conn, progress in self.watched.items():
+            if conn.receiver is not receiver or conn.inbox.body is None:
+                continue
+            size = len(conn.inbox.body)
+            if progress.pace is not None and self._is_slow(progress.pace, size):
+                slowness[conn] = (size // (progress.pace + 1), progress.silent_checks)
+            elif is_deadlocked and not conn.interest & system.READ:
+                unread.append(conn)
+        return [*sorted(slowness, key=slowness.__getitem__, reverse=True), *reversed(unread)]
+
+    def _is_slow(self, pace: int, buffer_bytes: int) -> bool:
+        """Whether `pace` bytes for each check are too few to justify a buffer of this size."""
+        pace_min = self._limits.partial_bytes_per_s_min * self._interval_ns // (1000 * MS)
+        return pace < max(pace_min, buffer_bytes // PATIENCE_CHECKS)
+
+    def slowest_readers(self) -> list["Connection"]:
+        """Return the connections that have unsent responses in memory, in the order in which to close them: those that
+        were silent for longest, then those that have been behind for longest, then the largest."""
+        unchecked = Progress()
+
+        def slowness(conn: "Connection") -> tuple[int, int, int]:
+            progress = self.watched.get(conn, unchecked)
+            return progress.silent_checks, progress.sending_checks, conn.counted
+
+        return sorted((conn for conn in self.watched | self.moved if conn.counted), key=slowness, reverse=True)
+
+
+def _measure(conn: "Connection", progress: Progress, has_moved: bool) -> None:
+    """Bring the progress of one connection up to date."""
+    inbox = conn.inbox
+    is_sending = bool(conn.outbox.queue)
+    is_receiving = bool(inbox.started and conn.interest & system.READ)
+    if is_sending:
+        # A socket becomes writable only when a third of its send buffer is free, which can be more than a megabyte.
+        # A slow reader shows much earlier in the length of the kernel's queue.
+        kernel_unsent = system.unsent_bytes(conn.sock)
+        has_moved = has_moved or kernel_unsent != progress.kernel_unsent
+        progress.kernel_unsent = kernel_unsent
+
+    progress.checks += 1
+    progress.sending_checks = progress.sending_checks + 1 if is_sending else 0
+    progress.silent_checks = progress.silent_checks + 1 if (is_sending or is_receiving) and not has_moved else 0
+    is_same_frame = is_receiving and progress.frame_started == inbox.started
+    progress.pace = inbox.came - progress.frame_bytes if is_same_frame else None
+    progress.frame_started = inbox.started if is_receiving else 0
+    progress.frame_bytes = inbox.came

@@ -1,0 +1,273 @@
+"""A connection is judged by the bytes that it moves. The hub runs in the test's thread, and the test is its clock."""
+
+import socket
+from contextlib import ExitStack, closing, suppress
+from itertools import count
+
+import pytest
+
+from odradek.core import effects as do
+from odradek.core import events as ev
+from odradek.core.limits import KIB, MIB, Limits
+from odradek.core.types import MS
+from odradek.io.broker import driver
+from odradek.io.broker.net import CLOSED_FOR_MEMORY, bind
+from odradek.io.broker.progress import DEADLOCK_CHECKS
+from tests.io.broker.toy_node import ToyNode
+
+STALL_S = 30
+
+
+def framed(verb, size=8):
+    return size.to_bytes(4, "big") + verb.encode().ljust(size)
+
+
+class Peer:
+    """A client that never blocks. `conn` is its id in the node."""
+
+    def __init__(self, bench):
+        self.bench = bench
+        self.sock = bench.stack.enter_context(socket.create_connection(bench.address))
+        self.sock.setblocking(False)
+        self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self.unsent = b""
+        bench.peers.append(self)
+        bench.run()
+        self.conn = bench.hub.net.last_id
+
+    def send(self, data):
+        self.unsent += data
+        self.bench.run()
+        return self
+
+    def push(self):
+        with suppress(OSError):
+            self.unsent = self.unsent[self.sock.send(self.unsent) :]
+
+    def read(self, size):
+        """Read what has arrived, up to `size` bytes, and return the number of bytes."""
+        received = 0
+        with suppress(BlockingIOError):
+            while received < size and (data := self.sock.recv(size - received)):
+                received += len(data)
+        return received
+
+    @property
+    def is_open(self):
+        return self.conn in self.bench.hub.net.by_id
+
+    @property
+    def frames(self):
+        """The sizes of the frames of this client that the node has got."""
+        events = self.bench.node.seen
+        return [len(event.frame) for event in events if isinstance(event, ev.Received) and event.conn == self.conn]
+
+
+class Bench:
+    """A hub with a toy node, whose rounds and checks run only when the test calls for them."""
+
+    def __init__(self, stack, directory, limits):
+        self.stack = stack
+        self.node = ToyNode()
+        self.notes = []
+        self.peers = []
+        self.hub = driver.Hub(self.node, str(directory), limits, tell=self.log, on_ready=lambda: None)
+        for part in (self.hub.bell, self.hub.disk, self.hub.net):
+            stack.enter_context(closing(part))
+        listener = bind("127.0.0.1", 0)
+        self.address = listener.getsockname()
+        self.hub.listen(listener)
+        self.hub._round([], ev.Started())
+        self.seconds = count(1)
+
+    def log(self, text, **fields):
+        self.notes.append(text)
+
+    def run(self):
+        """Run rounds until no byte moves."""
+        for _ in range(10_000):
+            for peer in self.peers:
+                if peer.unsent:
+                    peer.push()
+            ready = self.hub.net.poller.poll(0)
+            if not ready and not self.hub.deferred:
+                return
+            self.hub._round(ready)
+        raise AssertionError("the hub does not come to rest")
+
+    def wait(self, seconds=1):
+        for _ in range(seconds):
+            self.run()
+            self.hub.net.expire(next(self.seconds) * 1000 * MS)
+            self.hub._round([])
+        self.run()
+
+
+@pytest.fixture
+def start(tmp_path):
+    with ExitStack() as stack:
+        yield lambda **limits: Bench(stack, tmp_path, Limits(**limits))
+
+
+def test_a_request_may_trickle_but_not_fall_silent_however_much_of_it_has_arrived(start):
+    bench = start()
+    silent, trickling = (Peer(bench).send(framed("note", MIB)[:900_000]) for _ in range(2))
+
+    bench.wait(STALL_S)
+    assert silent.is_open
+    for _ in range(10):
+        trickling.send(b" ")
+        bench.wait(STALL_S - 1)
+
+    assert (silent.is_open, trickling.is_open) == (False, True)
+    assert ev.Transferring([trickling.conn]) in bench.node.seen
+
+
+def test_a_slow_reader_stays_although_its_socket_does_not_become_writable_and_a_silent_one_goes(start):
+    bench = start()
+    silent, slow = (Peer(bench).send(b"\0\0\0\x0aflood   20") for _ in range(2))
+
+    for _ in range(3 * STALL_S):
+        assert slow.read(16 * KIB)
+        bench.hub.net.expire(next(bench.seconds) * 1000 * MS)  # No round runs, so nothing more is sent.
+
+    assert (silent.is_open, slow.is_open) == (False, True)
+
+
+def test_a_pause_that_the_node_imposes_is_no_silence(start):
+    bench = start()
+    paused = Peer(bench).send(framed("pause") + framed("note", 100)[:50])
+
+    bench.wait(3 * STALL_S)
+    Peer(bench).send(framed("resume"))
+    bench.wait(STALL_S - 1)
+    assert paused.is_open
+
+    bench.wait(2)
+    assert not paused.is_open
+
+
+def test_the_time_in_which_the_node_was_suspended_is_no_silence(start):
+    bench = start()
+    peer = Peer(bench).send(framed("note", 100)[:50])
+    bench.wait(2)
+
+    bench.hub.net.expire(3600 * 1000 * MS)
+
+    assert peer.is_open
+
+
+@pytest.mark.parametrize("bytes_per_s", [0, 1, 10 * KIB])
+def test_slow_requests_give_their_memory_to_a_working_one(start, bytes_per_s):
+    bench = start(partial_bytes_total=8 * MIB)
+    steady = Peer(bench).send(framed("note", MIB)[:300_000])
+    slow = [Peer(bench).send(framed("note", MIB)[:600_000]) for _ in range(12)]
+    working = Peer(bench).send(framed("note", 100_000))
+    assert not working.frames
+
+    for _ in range(3):
+        steady.send(bytes(100_000))
+        for peer in slow:
+            peer.send(bytes(bytes_per_s))
+        bench.wait()
+
+    assert working.frames == [100_000]
+    assert steady.is_open
+    assert 0 < bench.notes.count(CLOSED_FOR_MEMORY) == sum(not peer.is_open for peer in slow) < len(slow)
+
+
+def test_slow_requests_keep_memory_that_nobody_needs(start):
+    bench = start(partial_bytes_total=100_000)
+    slow = Peer(bench).send(framed("note", MIB)[:600_000])
+
+    bench.wait(STALL_S - 1)
+
+    assert slow.is_open
+
+
+def test_working_requests_wait_for_each_other_and_none_is_closed(start):
+    bench = start(partial_bytes_total=MIB)
+    frame = framed("note", 2 * MIB)
+    peers = [Peer(bench).send(frame[:100_000]) for _ in range(6)]
+
+    for at in range(100_000, len(frame), 150_000):
+        for peer in peers:
+            peer.send(frame[at : at + 150_000])
+        bench.wait()
+
+    assert [peer.frames for peer in peers] == [[2 * MIB]] * 6
+
+
+def test_requests_that_the_node_has_paused_lose_their_memory_only_as_the_last_resort(start):
+    bench = start(partial_bytes_total=MIB)
+    paused = [Peer(bench).send(framed("note", MIB)[:600_000]) for _ in range(2)]
+    for peer in paused:
+        bench.hub.net.pause(do.Pause(peer.conn))
+    working = Peer(bench).send(framed("note", 100_000))
+
+    bench.wait(DEADLOCK_CHECKS)
+    assert all(peer.is_open for peer in paused)
+
+    bench.wait(2)
+    assert working.frames == [100_000]
+
+
+def test_small_requests_never_wait_for_memory_also_after_a_large_one_did(start):
+    bench = start(partial_bytes_total=100_000)
+    first = Peer(bench).send(framed("note", MIB)[:600_000])
+    working = Peer(bench).send(framed("note", 30_000))
+    first.send(bytes(MIB + 4 - 600_000))
+    Peer(bench).send(framed("note", MIB)[:600_000])
+
+    assert working.send(framed("note")).frames == [30_000, 8]
+
+
+def test_unread_responses_give_their_memory_to_those_of_a_working_client(start):
+    bench = start(send_bytes_total=30 * MIB)
+    silent = Peer(bench).send(b"\0\0\0\x0aflood   28")
+    bench.wait(3)
+
+    working = Peer(bench).send(b"\0\0\0\x0aflood   20")
+
+    assert (silent.is_open, working.is_open) == (False, True)
+    assert CLOSED_FOR_MEMORY in bench.notes
+
+
+@pytest.fixture
+def slow_steps(monkeypatch):
+    """Let each look at the hub's clock take a millisecond, so that a connection's share is a few frames."""
+
+    class Clock:
+        ticks = count(0, MS)
+        monotonic_ns = ticks.__next__
+
+    monkeypatch.setattr(driver, "time", Clock)
+
+
+def test_a_flood_of_one_connection_is_spread_over_rounds_in_which_others_are_served(start, slow_steps):
+    bench = start()
+    flooding, other = Peer(bench), Peer(bench)
+    sizes = list(range(8, 208))
+    flooding.sock.sendall(b"".join(framed("note", size) for size in sizes))
+
+    for rounds in range(1, 6):
+        other.sock.sendall(framed("note"))
+        bench.hub._round(bench.hub.net.poller.poll(0))
+        assert (len(flooding.frames), len(other.frames)) == (rounds * driver.SHARE_MS, rounds)
+
+    bench.run()
+    assert flooding.frames == sizes
+
+
+@pytest.mark.parametrize("verb", ["note", "pause"])
+def test_the_end_of_the_input_follows_all_frames(start, slow_steps, verb):
+    bench = start(receive_buffer_bytes=32 * KIB)
+    peer = Peer(bench)
+    peer.sock.sendall(framed(verb, 8 * KIB - 4) + framed("note", 8 * KIB - 4) * 7)
+    peer.sock.shutdown(socket.SHUT_WR)
+
+    bench.run()
+    Peer(bench).send(framed("resume"))
+
+    events = [type(event) for event in bench.node.seen if getattr(event, "conn", None) == peer.conn]
+    assert events == [ev.Opened, *[ev.Received] * 8, ev.InputEnded, ev.Closed]
