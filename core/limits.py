@@ -162,6 +162,9 @@ class Limits:
     """A group commit that covers at most this many files syncs each of them. With more files, it copies their new bytes
     into the commit journal, and syncs only that."""
 
+    indexed_segment_bytes_min: int = 0
+    """A smaller segment gets no index file. Each such file costs two syncs, for which commits and a stop must wait."""
+
     large_append_bytes: int = 1 << 62
     """After an append of at least this size, the group commit is delayed while the I/O layer has more requests to read,
     so that they share its sync. The default disables this. An I/O layer that enables it must wake the node promptly."""

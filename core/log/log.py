@@ -128,6 +128,7 @@ class Log:
         "start",
         "tier",
         "traffic",
+        "uncovered_base",
         "undone_epoch",
         "undone_removals",
         "was_in_sync",
@@ -176,12 +177,12 @@ class Log:
         self.producers = Producers(directory.limits.producer_undos, budget=directory.producers)
         self.covered_base: Offset = start
         """A base offset such that all earlier segments are durable in their own files."""
+        self.uncovered_base: Offset = 0  # All segments before this base offset are durable, perhaps only in the journal.
         self.certified_base: Offset = start
         """A base offset such that all earlier segments have their final certificates in the journal."""
         self.rebuild: Rebuild | None = None
         """Set while the producer state is read from the files after a truncation; appends are refused meanwhile."""
-        self.size = 0
-        """Bytes of all segments."""
+        self.size = 0  # The bytes of all segments.
         self.segments: list[Segment] = []
         self.bases: list[Offset] = []
         self.active: Segment | None = None
@@ -531,9 +532,9 @@ class Log:
         traffic.bytes_in += mark[0] - before[0]
         segment.written = mark
         if self.lagging:
-            gapless = self.gapless_segments()
-            self.written = gapless[-1].written.end
-            self.lagging = gapless[-1] is not self.active
+            *_, last = self._gapless_from(max(0, bisect_right(self.bases, self.written) - 1))
+            self.written = last.written.end
+            self.lagging = last is not self.active
         else:
             self.written = mark[1]
         out.facts.append(made(LogMoved, (self.name,)))
@@ -576,19 +577,32 @@ class Log:
         active = self.active
         if active is not None and active.base == self.covered_base:
             return [active] if active.covered < active.written[0] else []
-        return [segment for segment in self.gapless_segments() if segment.covered < segment.written.position]
+        first = max(self._first_unsynced(), bisect_left(self.bases, self.uncovered_base))
+        while first < len(self.segments) - 1 and self.segments[first].covered == self.segments[first].size:
+            first += 1
+        if first < len(self.bases):
+            self.uncovered_base = self.bases[first]
+        return [segment for segment in self._gapless_from(first) if segment.covered < segment.written.position]
 
     def gapless_segments(self) -> list[Segment]:
-        """Return the segments of `_unsynced_segments`, up to and including the first one with an incomplete append.
+        """Return the segments from the first one that is not durable in its own file, up to and including the first one
+        with an incomplete append.
 
         Appends to different files may complete in any order.  Bytes after a gap must not be proven durable before the
         gap is filled.
         """
-        unsynced_segments = self._unsynced_segments()
-        for i, segment in enumerate(unsynced_segments):
+        return list(self._gapless_from(self._first_unsynced()))
+
+    def _gapless_from(self, first: int) -> Iterator[Segment]:
+        for segment in self._segments_from(first):
+            yield segment
             if segment.written.position < segment.size:
-                return unsynced_segments[: i + 1]
-        return unsynced_segments
+                return
+
+    def _segments_from(self, first: int) -> Iterator[Segment]:
+        """Iterate over the segments from the index `first` on. Unlike a slice, this costs nothing for those that the
+        caller does not reach."""
+        return map(self.segments.__getitem__, range(first, len(self.segments)))
 
     def uncertified(self) -> list[Segment]:
         """Return the segments that the next certificates cover. They start at `certified_base`, and end with the first
@@ -608,34 +622,36 @@ class Log:
     def restart_certification(self) -> None:
         """Reset `certified_base` for a new journal, so that segments that are not yet durable in their own files get
         new certificates once they are."""
-        self._unsynced_segments()
+        self._first_unsynced()
         self.certified_base = self.covered_base
 
     @property
     def unsynced(self) -> bool:
         """Whether some written bytes are not durable in their own file."""
-        return any(segment.durable.position < segment.written.position for segment in self._unsynced_segments())
+        segments = self._segments_from(self._first_unsynced())
+        return any(segment.durable.position < segment.written.position for segment in segments)
 
     def end_of_files(self) -> Offset:
         """The end offset up to which the log's files are durable without the journal."""
         end = self.start
-        for segment in self._unsynced_segments():
+        for segment in self._segments_from(self._first_unsynced()):
             end = segment.durable.end
             if segment.durable.position < segment.size:
                 break
         return end
 
-    def _unsynced_segments(self) -> list[Segment]:
-        """The segments from the first one that is not durable in its own file.  The active segment is always
-        included."""
+    def _first_unsynced(self) -> int:
+        """Return the index of the first segment that is not durable in its own file, or else of the active one."""
         i = bisect_left(self.bases, self.covered_base)
         while i < len(self.segments) - 1 and self.segments[i].durable.position == self.segments[i].size:
             i += 1
         self.covered_base = self.bases[i] if i < len(self.bases) else self.end
-        return self.segments[i:]
+        return i
 
     def store_index(self, segment: Segment, out: Out) -> None:
-        """Write the index file of a segment."""
+        """Write the index file of a segment, unless the segment is so small that reading it is cheaper."""
+        if segment.size < self.directory.limits.indexed_segment_bytes_min:
+            return
         file = segment.index_file
         out.do(Replace(file, encode_index(segment.summary, segment.index), Stored(self.name, file)))
         segment.index_stored = True
@@ -778,7 +794,7 @@ class Log:
         self.producers.partial = self.config.tiered
         self.start = self.end = self.written = self.durable = self.committed = self.flush_requested = start
         self.kept_start = min(self.kept_start, start)
-        self.covered_base = self.certified_base = start
+        self.covered_base = self.certified_base = self.uncovered_base = start
         self.pending_end = Mark(0, start, 0, 0)
         self.directory.recorder.started(self)
         self.directory.recorder.expedite_removals(self, now)
@@ -825,6 +841,7 @@ class Log:
         self.lagging = any(segment.written.position < segment.size for segment in self.segments[:-1])
         self.covered_base = min(self.covered_base, self.bases[-1] if self.bases else to)
         self.certified_base = min(self.certified_base, self.covered_base)
+        self.uncovered_base = min(self.uncovered_base, self.covered_base)
         self.pending_end = self.active.written if self.active is not None else Mark(0, to, 0, 0)
         self.written = min(self.written, to)
         self.durable = min(self.durable, to)

@@ -19,9 +19,10 @@ from typing import Any, Protocol
 
 from odradek.core.effects import Append, HardLink, List, Read, Remove, Replace, Sync, Truncate
 from odradek.core.events import Done, Event, Failed
-from odradek.core.types import Buffer, FileName, made
-from odradek.io.broker.failed_sync import record_failure
+from odradek.core.types import Buffer, FileName, Instant, made
+from odradek.io.broker.failed_sync import forget_last_run, record_failure
 from odradek.io.broker.files import NO_DESCRIPTOR, Files, OpenFile, check, parents
+from odradek.io.broker.presence import Presence
 from odradek.io.broker.syncing import CloseJob, Health, Job, ReplaceJob, Syncer, SyncJob
 
 IOV_MAX = 1024
@@ -34,6 +35,11 @@ their number."""
 ARRIVALS_PART = 16
 """The descriptors that are kept free for new connections are at most the total budget of descriptors divided by this
 number."""
+
+FILES_ARE_GONE = (
+    "files of the data directory are gone: {}. Find out what has changed them, such as a cleaner of temporary files,"
+    " before you start the node again"
+)
 
 Syncs = dict[OpenFile | FileName, SyncJob]
 """The sync jobs that one batch of disk effects has requested, one for each file. The key is the open file if there is
@@ -68,6 +74,7 @@ class Disk:
         """The budget of descriptors that files and connections share. Connections have priority (`make_way`)."""
         self.health = Health(lambda: record_failure(root))
         self.files = Files(root, descriptors)
+        self.presence = Presence(root, self.files.root)
         self.commit = Syncer("commit", self.files, self.health, wake)
         """The thread that replaces files, and performs all syncs except those that are requested as background
         syncs."""
@@ -181,6 +188,7 @@ class Disk:
         try:
             file = self._open_written(effect.file)
             if file is not None and file.size > effect.size:
+                self._before_change(file)
                 os.ftruncate(file.fd, effect.size)
                 file.size = effect.size
                 file.written += 1
@@ -203,6 +211,7 @@ class Disk:
         except OSError as error:
             self._wait_or_fail(effect, error)
             return
+        self.presence.forget(effect.file)
         directories = parents(effect.file)
         self.files.changed_entry(directories[0])
         self.replacing[effect.file] = None
@@ -222,6 +231,7 @@ class Disk:
         except OSError as error:
             self._wait_or_fail(effect, error)
             return
+        self.presence.forget(effect.file)
         if file is not None and file.pins == 1:
             self.behind.submit([CloseJob(file)])
         elif file is not None:
@@ -258,6 +268,7 @@ class Disk:
         except OSError as error:
             self.events.append(Failed(effect.then, self._reason(error)))
             return
+        self.presence.listed(listing)
         self.events.append(Done(effect.then, listing))
 
     # Slices to send ----------------------------------------------------------------------------------------------
@@ -347,13 +358,36 @@ class Disk:
         queued = self.dirty or self.syncs[0] or self.syncs[1] or self.replaces or self.waiting
         return bool(queued or self.commit.waiting or self.behind.waiting)
 
-    def close(self) -> None:
-        """Finish the jobs of the threads, then close every file."""
-        self.commit.close()
-        self.behind.close()
+    def check_files(self) -> bool:
+        """Return False, and end all writing, if the files that the node writes to are gone (see `presence`)."""
+        try:
+            missing = self.presence.check()
+        except OSError as error:
+            if error.errno != errno.EIO:
+                return True  # An error such as a lack of rights to the parent directory shows no loss.
+            self.health.fail()  # The file system has shut down.
+            return False
+        if missing:
+            self._files_are_gone(missing)
+        return not missing
+
+    def close(self, by: Instant | None = None) -> None:
+        """Finish the jobs of the threads, as far as that is possible before the time `by`. Then close every file."""
+        self.commit.close(by)
+        self.behind.close(by)
         self.files.close()
 
     # Details -----------------------------------------------------------------------------------------------------
+
+    def _before_change(self, file: OpenFile) -> None:
+        """Raise OSError if the file that this one continues is gone."""
+        if missing := self.presence.changing(file):
+            self._files_are_gone(missing)
+            raise OSError(errno.ENOENT, missing)
+
+    def _files_are_gone(self, missing: str) -> None:
+        self.health.give_up(FILES_ARE_GONE.format(missing))
+        forget_last_run(self.files.root)
 
     def _submit_queued(self) -> None:
         self.owed = False
@@ -441,6 +475,7 @@ class Disk:
         why = "ENOSPC" if file.full else "EIO" if self.health.dead else ""
         if not why:
             try:
+                self._before_change(file)
                 file.written += 1
                 write_all(file, pending[0][0] if len(pending) == 1 else [c for chunks, _, _ in pending for c in chunks])
             except OSError as error:
@@ -533,7 +568,8 @@ class Disk:
         failed, so that all later effects on it fail."""
         if error.errno in (errno.ENOSPC, errno.EDQUOT):
             return "ENOSPC"
-        self.health.fail()
+        if not self.health.dead:
+            self.health.fail(error)
         return errno.errorcode.get(error.errno or 0, "EIO")
 
 

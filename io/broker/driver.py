@@ -22,6 +22,7 @@ from odradek.core.connections.throttling import MEASURE
 from odradek.core.effects import Clean, Effect, Halt, Note, StopCleaning, Taken
 from odradek.core.events import AllDone, Event, Offered, Received, SpaceMeasured, Started, Stopping, Woke
 from odradek.core.limits import Limits
+from odradek.core.log.fullness import FULL
 from odradek.core.types import MS, ConnId, Instant, Now, made
 from odradek.io.base.clock import now as look
 from odradek.io.base.system import page_cache_id, system
@@ -36,9 +37,6 @@ if TYPE_CHECKING:
 
 OVERDUE_ROUNDS_MAX = 8
 """Input is served before a timer that is due, but for at most this many rounds."""
-
-SLEEP_S_MAX = 86_400
-"""The longest wait in the poller, which rejects very large timeouts."""
 
 GATHERED_MAX = 64
 """Once this many frames have been read, they are delivered to the node before another connection is read."""
@@ -59,7 +57,16 @@ SHARE_MS = 3
 thousands of small requests."""
 
 SPACE_MEASURED_MS = 1_000
-"""Maximum age of the node's information about free disk space when a request arrives."""
+"""Maximum age of the node's information about free disk space when a request arrives. The hub
+checks as often that the node's files are still there."""
+
+IDLE_CHECK_MS = 5_000
+"""The interval at which an idle hub checks that the node's files are still there."""
+
+FEW_INODES = 16
+"""A full disk with fewer free inodes than this lacks inodes, whatever space it has."""
+
+NO_INODES = "the file system has no free inodes: each segment needs one; remove files, or raise segment.bytes"
 
 
 class Node(Protocol):
@@ -121,6 +128,8 @@ class Hub:
         """The deadline for a stop that was requested."""
         self.measure_from: Instant = 0
         """When the free disk space is to be measured again."""
+        self.check_files_by: Instant = 0
+        """When the files are checked at the latest, even if nothing else wakes the hub."""
         self.cleaning: Cleaning | None = None
         self.transfers: Transfers | None = None
         """The transfers to and from the object store. The caller sets this for a node with a bucket."""
@@ -169,7 +178,7 @@ class Hub:
             if self.transfers is not None:
                 self.transfers.close()
             self.net.close()
-            self.disk.close()
+            self.disk.close(self.stop_by if self.why == "" else 0)
             self.bell.close()
 
     def stop(self) -> None:
@@ -186,7 +195,7 @@ class Hub:
         overdue_rounds = 0
         while self.why is None:
             due = self._deadline()
-            wait_s = SLEEP_S_MAX if due is None else min(SLEEP_S_MAX, (due - time.monotonic_ns()) / 1e9)
+            wait_s = (due - time.monotonic_ns()) / 1e9
             # A sync thread needs the interpreter's lock, so it is woken just before the hub releases that.
             self.disk.hand_over()
             ready = poll(wait_s if wait_s > 0 and not self.deferred else 0)
@@ -209,7 +218,7 @@ class Hub:
         for event in events:
             self._feed(event)
         if mono >= self.measure_from:
-            self._measure_disk_space(mono)
+            self._examine_disk(mono)
         self._serve_descriptors(ready, mono)
         if self.has_read_large_frame:
             self._read_on(mono)
@@ -269,12 +278,26 @@ class Hub:
             if ready := net.poller.poll(0):
                 self._serve_descriptors(ready, mono)
 
-    def _measure_disk_space(self, mono: Instant) -> None:
-        """Report the free disk space to the node.  If it cannot be determined, a write will fail with the reason."""
+    def _examine_disk(self, mono: Instant) -> None:
+        """Halt if the node's files are gone, and report the free disk space to the node.  If that cannot be determined,
+        a write will fail with the reason."""
         self.measure_from = mono + SPACE_MEASURED_MS * MS
+        self._check_files(mono)
         with suppress(OSError):
             space = os.statvfs(self.disk.root)
             self._feed(SpaceMeasured(space.f_frsize * space.f_blocks, space.f_frsize * space.f_bavail))
+
+    def _check_files(self, mono: Instant) -> None:
+        self.check_files_by = mono + IDLE_CHECK_MS * MS
+        if not self.disk.check_files():
+            self._halt(Halt("the data directory failed: EIO"))
+
+    def _report_missing_inodes(self) -> None:
+        """Log it if the disk, which has just refused a write as full, has run out of inodes."""
+        with suppress(OSError):
+            space = os.statvfs(self.disk.root)
+            if space.f_favail < FEW_INODES < space.f_files:
+                self.tell(NO_INODES, level="error", inodes=space.f_files, free_bytes=space.f_frsize * space.f_bavail)
 
     def _serve_socket(self, conn: Connection, mask: int, mono: Instant) -> None:
         """Read from a connection that is ready.  Its frames wait in `gathered`."""
@@ -388,12 +411,14 @@ class Hub:
         if backlog:
             self.net.touched[conn] = None
 
-    def _deadline(self) -> Instant | None:
+    def _deadline(self) -> Instant:
         earliest = self.node.deadline
+        if earliest is None or self.check_files_by < earliest:
+            earliest = self.check_files_by
         network_deadline = self.net.deadline
-        if network_deadline is not None and (earliest is None or network_deadline < earliest):
+        if network_deadline is not None and network_deadline < earliest:
             earliest = network_deadline
-        if self.stop_by is not None and (earliest is None or self.stop_by < earliest):
+        if self.stop_by is not None and self.stop_by < earliest:
             earliest = self.stop_by
         return earliest
 
@@ -402,6 +427,8 @@ class Hub:
         self.now = look()
         mono = self.now.mono
         self.net.expire(mono)
+        if mono >= self.check_files_by:
+            self._check_files(mono)
         deadline = self.node.deadline
         if deadline is not None and deadline <= mono:
             self._feed(Woke())
@@ -437,6 +464,8 @@ class Hub:
         try:
             if note.text == JOINING_QUORUM:
                 self.net.listeners.join()
+            elif note.text == FULL:
+                self._report_missing_inodes()
             elif note.text == MEASURE:
                 self.request_time = RequestTime() if note.fields["wanted"] else None
             elif note.text == READY and not self.ready:
@@ -452,4 +481,4 @@ class Hub:
 
     def _halt(self, halt: Halt) -> None:
         if self.why is None:
-            self.why = halt.why
+            self.why = self.disk.health.explanation or halt.why

@@ -23,6 +23,13 @@ def record_failure(root: str) -> None:
             os.unlink(os.path.join(root, MARKER))
 
 
+def forget_last_run(root: int) -> None:
+    """Remove the marker from the directory with the descriptor `root`, so that the next process does not take the logs
+    for complete. Unlike `record_failure`, this does not blame the disk."""
+    with contextlib.suppress(OSError):
+        os.unlink(MARKER, dir_fd=root)
+
+
 def drop_unwritten_pages(root: str) -> None:
     """Drop the cached pages of all files under `root`, if the last process may have ended with a failure of the disk.
     Raises OSError if the disk still fails. The next start then tries again."""

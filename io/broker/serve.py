@@ -45,6 +45,9 @@ from odradek.io.broker.driver import LARGE_APPEND_BYTES, Hub
 from odradek.io.broker.net import bind
 from odradek.io.broker.notes import Notes
 
+INDEXED_SEGMENT_BYTES_MIN = 64 << 10
+"""A smaller segment is read in one call, and needs no index file."""
+
 FILES_RESERVED = 64
 """The number of descriptors that are reserved for everything but logs, clients and other nodes."""
 
@@ -555,7 +558,7 @@ def properties_of(args: argparse.Namespace) -> dict[str, str]:
 
 def _limits(config: BrokerConfig) -> Limits:
     """The default bounds, adapted to the configuration and to the system's limit of open files."""
-    base = Limits(large_append_bytes=LARGE_APPEND_BYTES)
+    base = Limits(large_append_bytes=LARGE_APPEND_BYTES, indexed_segment_bytes_min=INDEXED_SEGMENT_BYTES_MIN)
     fd_max = system.raise_file_limit()
     spare = fd_max - FILES_RESERVED - (FILES_FOR_BUCKET if config.remote_storage_url else 0)
     links = min(base.links_max, max(LINKS_MIN, spare // 8))

@@ -21,9 +21,9 @@ from typing import Any, NamedTuple
 from odradek.core.errors import Broken
 from odradek.core.log.journal import JOURNAL_NAME
 from odradek.core.metrics.durations import Durations
-from odradek.core.types import FileName
+from odradek.core.types import FileName, Instant
 from odradek.io.base.system import system
-from odradek.io.broker.files import Files, OpenFile, temporary
+from odradek.io.broker.files import NO_DESCRIPTOR, Files, OpenFile, temporary
 
 SYNCS_IN_TURN = 4
 """If the jobs that the thread takes together name at most this many files, the files are synced one after the other.
@@ -49,6 +49,11 @@ EARLY_START_BYTES = 8 << 10
 FREED_BYTES = 4 << 20
 """The blocks of a removed commit journal are freed in pieces of this size.  A file system that is mounted with
 `discard` passes freed blocks on to the disk, and a request for a whole journal can delay commits for a long time."""
+
+NO_DESCRIPTOR_LEFT = (
+    "no file descriptor is left ({}): raise the limit of open files (`ulimit -n`, or LimitNOFILE in systemd), or find"
+    " the program that uses up those of the system. No data is lost"
+)
 
 Directories = tuple[tuple[str, int], ...]
 """The paths of directories to sync, each with the count of its changes that the sync makes durable."""
@@ -86,19 +91,32 @@ Job = SyncJob | ReplaceJob | CloseJob
 class Health:
     """`Health` records whether the data directory can still be trusted. The hub and both sync threads share it."""
 
-    __slots__ = ("dead", "remove_marker")
+    __slots__ = ("dead", "explanation", "has_failed", "remove_marker")
 
     def __init__(self, remove_marker: Callable[[], None]) -> None:
         self.dead = False
-        """Whether a write or a sync has failed. It never returns to False."""
+        """Whether nothing is written or synced any more. It never returns to False."""
+        self.has_failed = False
+        """Whether a write or a sync has failed, so that the page cache may have bytes that the disk lacks."""
+        self.explanation = ""
+        """For the operator, why the directory is dead although the disk has not failed; otherwise empty."""
         self.remove_marker = remove_marker
         """A callback that removes the marker file by which the next broker process would trust unsynced data. It runs
         at once on a disk failure, without waiting for other disk work."""
 
-    def fail(self) -> None:
-        """Record that a write or a sync failed."""
-        self.dead = True
+    def fail(self, error: OSError | None = None) -> None:
+        """Record that an operation on the disk failed, with this error if it is known."""
+        if error is not None and error.errno in NO_DESCRIPTOR:
+            self.give_up(NO_DESCRIPTOR_LEFT.format(error.strerror))
+            return
+        self.dead = self.has_failed = True
         self.remove_marker()
+
+    def give_up(self, explanation: str = "") -> None:
+        """End all writing, although the disk has not failed. The next process finds what it would after a kill."""
+        if not self.dead:
+            self.explanation = explanation
+        self.dead = True
 
 
 class Syncer:
@@ -150,13 +168,17 @@ class Syncer:
         self.waiting -= len(taken)
         return taken
 
-    def close(self) -> None:
-        """Finish the submitted jobs, then end the thread."""
+    def close(self, by: Instant | None = None) -> None:
+        """Finish the submitted jobs, then end the thread. From the time `by` on, no further sync of the data directory
+        begins, and the remaining jobs fail."""
         if self.submitted:
             self.hand_over()
         if self.thread is not None:
             self.queue.put(None)
-            self.thread.join()
+            self.thread.join(None if by is None else max(0, by - monotonic_ns()) / 1e9)
+            if self.thread.is_alive():
+                self.health.give_up()
+                self.thread.join()
             self.thread = None
         self._pool.shutdown()
 
@@ -267,25 +289,23 @@ class Syncer:
         return ""
 
     def _sync_directories(self, directories: Directories) -> str:
-        done: dict[str, None] = {}
-        for path, _ in directories:
-            if path in done:
-                continue
-            done[path] = None
-            try:
-                fd = self.files.open_directory(path)
-            except (FileNotFoundError, NotADirectoryError):
-                continue  # It was removed meanwhile; the directory above shows that.
-            except OSError:
-                self.health.fail()
-                return "EIO"
-            try:
-                why = self._sync_fd(fd, Lock(), system.sync_directory)
-            finally:
-                os.close(fd)
-            if why:
-                return why
-        return ""
+        paths = dict.fromkeys(path for path, _ in directories)
+        if len(paths) <= SYNCS_IN_TURN:
+            return max(map(self._sync_directory, paths), default="")
+        return max(self._pool.map(self._sync_directory, paths))
+
+    def _sync_directory(self, path: str) -> str:
+        try:
+            fd = self.files.open_directory(path)
+        except (FileNotFoundError, NotADirectoryError):
+            return ""  # It was removed meanwhile; the directory above shows that.
+        except OSError as error:
+            self.health.fail(error)
+            return "EIO"
+        try:
+            return self._sync_fd(fd, Lock(), system.sync_directory)
+        finally:
+            os.close(fd)
 
     def _replace(self, job: ReplaceJob) -> str:
         """Perform a `ReplaceJob`, and return "" or the errno name of its failure. When the disk is full, the old
@@ -297,14 +317,15 @@ class Syncer:
             directory = self.files.open_directory(parent)
             try:
                 self._write_anew(directory, base_name, job.data)
-                if self.health.dead:  # The other thread failed meanwhile: this job may have restored the marker.
+                if self.health.has_failed:  # The other thread failed meanwhile: this job may have restored the marker.
                     self.health.remove_marker()
             finally:
                 os.close(directory)
         except OSError as error:
             if error.errno in (errno.ENOSPC, errno.EDQUOT):
                 return "ENOSPC"
-            self.health.fail()
+            if not self.health.dead:
+                self.health.fail(error)
             return errno.errorcode.get(error.errno or 0, "EIO")
         return self._sync_directories(job.directories)
 

@@ -13,7 +13,8 @@ from odradek.core.log.journal import journal_file
 from odradek.core.log.marker import MARKER, open_marker
 from odradek.io.base.system import system
 from odradek.io.broker.disk import Disk
-from odradek.io.broker.syncing import EARLY_START_BYTES, FREED_BYTES, PIECE_BYTES
+from odradek.io.broker.syncing import EARLY_START_BYTES, FREED_BYTES, PIECE_BYTES, SYNCS_AT_ONCE
+from tests.support.scraping import wait_until
 
 
 class Bench:
@@ -384,3 +385,43 @@ def test_the_next_process_does_not_vouch_for_a_directory_that_failed(bench, tmp_
 
     assert bench.perform(Sync("f", 3)) == [Failed(3, "EIO")]
     assert not (tmp_path / MARKER).exists()
+
+
+@pytest.mark.parametrize(
+    "effect", [Append("g", (b"x",), 2), Replace("g", b"x", 2), Sync("f", 2)], ids=lambda effect: type(effect).__name__
+)
+def test_a_lack_of_descriptors_is_named_and_is_no_failure_of_the_disk(bench, tmp_path, monkeypatch, effect):
+    (tmp_path / MARKER).write_bytes(open_marker("boot"))
+    if type(effect) is Sync:
+        bench.perform(Append("f", (b"x",), 1))
+
+    def refuse(*args, **kwargs):
+        raise OSError(errno.EMFILE, "Too many open files")
+
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "open", refuse)
+        assert [type(event) for event in bench.perform(effect)] == [Failed]
+
+    assert "ulimit -n" in bench.disk.health.explanation
+    assert (tmp_path / MARKER).exists()
+
+
+def test_closing_begins_no_sync_after_its_deadline(tmp_path, monkeypatch):
+    disk, synced = Disk(str(tmp_path), lambda: None, 200), []
+
+    def slow_sync(fd):
+        synced.append(fd)
+        wait_until(lambda: disk.health.dead, "the deadline of the closing")
+
+    monkeypatch.setattr(system, "sync_file", slow_sync)
+    (tmp_path / MARKER).write_bytes(open_marker("boot"))
+    for number in range(100):
+        disk.append(Append(f"{number}.log", (b"x",), 1))
+        disk.sync(Sync(f"{number}.log", 2, behind=True))
+        disk.replace(Replace(f"{number}.index", b"x", 3))
+    disk.flush()
+
+    disk.close(by=0)
+
+    assert len(synced) <= SYNCS_AT_ONCE + 1
+    assert (tmp_path / MARKER).exists()

@@ -9,6 +9,7 @@ import trio
 from odradek.core import effects as do
 from odradek.core import events as ev
 from odradek.core.limits import Limits
+from odradek.core.log.fullness import FULL
 from odradek.io.broker import driver
 from tests.io.broker.toy_node import ToyNode
 
@@ -345,3 +346,16 @@ def test_a_connection_that_is_accepted_among_large_requests_is_opened_before_it_
     assert producer.answer() == b"done"
     assert newcomers[0].answer() == b"echo    new"
     assert [type(event) for event in hub.node.seen if getattr(event, "conn", None) == 2] == [ev.Opened, ev.Received]
+
+
+@pytest.mark.parametrize(("inodes", "free", "lines"), [(1000, 0, 1), (1000, 500, 0), (0, 0, 0)])
+def test_a_full_disk_without_inodes_is_reported_as_such(serve, monkeypatch, inodes, free, lines):
+    hub = serve()
+    assert hub.stop() == ""
+    monkeypatch.setattr(
+        os, "statvfs", lambda path: os.statvfs_result((4096, 4096, 9, 9, 9, inodes, free, free, 0, 255))
+    )
+
+    hub.hub._note(do.Note(FULL, {}))
+
+    assert [text for text, _ in hub.notes if "inodes" in text] == [driver.NO_INODES] * lines
