@@ -218,8 +218,9 @@ def _check_resource(view: View, kind: int, name: str) -> None:
 
 
 def _operate(view: View, kind: int, overrides: dict[str, str], operation: SettingOperation) -> None:
-    """Apply one operation to the overrides.  APPEND and SUBTRACT start from the value in force.  DELETE of a setting
-    that is not set or not known is accepted: tools delete everything that they may have set."""
+    """Apply one operation to the overrides.  APPEND and SUBTRACT need a setting that is known to be a list, and start
+    from the value in force.  DELETE of a setting that is not set or not known is accepted: tools delete everything that
+    they may have set."""
     if operation.config_operation not in _OPERATIONS:
         raise Refused(
             ErrorCode.INVALID_REQUEST,
@@ -234,7 +235,9 @@ def _operate(view: View, kind: int, overrides: dict[str, str], operation: Settin
         return
     definitions = _declarations(kind)
     setting = broker_setting_named(operation.name) if kind == BROKER_RESOURCE else definitions.get(operation.name)
-    if setting is not None and setting.type not in (ConfigType.LIST, ConfigType.UNKNOWN):
+    if setting is None or setting.type is ConfigType.UNKNOWN:
+        raise Refused(ErrorCode.INVALID_CONFIG, f"Unknown config name: {shown(operation.name)}")
+    if setting.type is not ConfigType.LIST:
         what = _OPERATIONS[operation.config_operation]
         raise Refused(ErrorCode.INVALID_CONFIG, f"Can't {what} to key {operation.name} because its type is not LIST.")
     text = overrides.get(operation.name)

@@ -64,6 +64,7 @@ WITHOUT_EFFECT: Final[tuple[tuple[Any, str], ...]] = (
     (incremental([ORDERS], ("retention.ms", SUBTRACT, "5")), "INVALID_CONFIG"),
     (incremental([ORDERS], ("colour", APPEND, "red")), "INVALID_CONFIG"),
     (incremental([NODE], ("log.retention.ms", APPEND, "5")), "INVALID_CONFIG"),
+    (incremental([NODE], ("colour", APPEND, "red")), "INVALID_CONFIG"),
     (incremental([SHOP], ("interval.ms", APPEND, "100")), "INVALID_CONFIG"),
     (incremental([BILLING], ("share.isolation.level", APPEND, "read_committed")), "INVALID_CONFIG"),
     (incremental([Resource(TOPIC, "")], RETENTION), "INVALID_REQUEST"),

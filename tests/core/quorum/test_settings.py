@@ -124,6 +124,15 @@ def test_an_unknown_topic_setting_is_refused_by_name(cluster: Any, operation: in
     assert message is not None and "no.such" in message
 
 
+@pytest.mark.parametrize("operation", [APPEND, SUBTRACT])
+@pytest.mark.parametrize("broker", ["0", ""])
+def test_a_custom_setting_of_a_broker_is_no_list(cluster: Any, broker: str, operation: int) -> None:
+    assert codes(cluster, change(BROKER_TYPE, broker, op("my.own", "a"))) == [ErrorCode.NONE]
+    assert changed(cluster, change(BROKER_TYPE, broker, op("my.own", "a", operation))) == [
+        (ErrorCode.INVALID_CONFIG, "Unknown config name: my.own")
+    ]
+
+
 def test_deleting_what_is_not_set_or_not_known_is_no_error(cluster: Any) -> None:
     assert codes(cluster, change(BROKER_TYPE, "0", op("leader.replication.throttled.rate", "20000"))) == [
         ErrorCode.NONE
