@@ -21,8 +21,8 @@
    it only if the partition is unchanged (KIP-497), and no member has restarted (KIP-903) or is fenced or stopping
    (KIP-841).
 
-   A reassignment adds the new replicas, and removes the old ones when all target replicas are in sync (KIP-455).  Until
-   then it can be cancelled.
+   A reassignment adds the new replicas, and removes the old ones when the new ones are in sync (KIP-455).  One that
+   lowers the number of replicas waits for all that remain (KAFKA-19975).  Until then it can be cancelled.
 
    Elections says which replicas stay eligible and which may lead; Elr shows why.
 
@@ -98,11 +98,12 @@ Write(s, changes) ==
 
 Decide(s) == Write(s, Shape(s) # Shape(Draft))
 
-(* The possible states of d with the new ISR isr.  A reassignment is complete when all target replicas are in sync. *)
+(* The possible states of d with the new ISR isr.  A reassignment is complete when the awaited replicas are in sync. *)
 Becomes(d, isr, lost, live) ==
     LET moves == d.adding \union d.removing # {}
         stay  == d.replicas \ d.removing
-        done  == moves /\ stay # {} /\ stay \subseteq isr
+        awaited == IF Cardinality(d.adding) < Cardinality(d.removing) THEN stay ELSE stay \intersect d.adding
+        done  == moves /\ stay \intersect isr # {} /\ awaited \subseteq isr
         all   == IF done THEN stay ELSE d.replicas
         sync  == isr \intersect all
         new   == [d EXCEPT !.replicas = all, !.adding = IF done THEN {} ELSE @, !.removing = IF done THEN {} ELSE @]
@@ -370,6 +371,13 @@ PartitionEpochCounts ==
                        /\ <<Last.epoch, Last.leader>> = <<Prior.epoch, Prior.leader>>
                        /\ <<Last.isr, Last.replicas>> = <<Prior.isr, Prior.replicas>>
 
+(* A reassignment ends only with its new replicas in sync.  It removes no more replicas from the ISR than it has added,
+   unless all that remain are in sync. *)
+ReassignmentKeepsIsr ==
+    (Len(log) > 1 /\ Prior.replicas # Target /\ Last.replicas = Target) =>
+        /\ Target \ First \subseteq Last.isr
+        /\ Last.isr = Target \/ Cardinality(First \ Target) <= Cardinality(Target \ First)
+
 BrokerEpochMonotone == Len(log) > 1 => \A b \in Brokers : Last.reg[b] >= Prior.reg[b]
 
 (* An epoch is led by one process of one broker, despite lost decisions and late readers. *)
@@ -395,6 +403,7 @@ EligibleDropped   == Len(log) > 1 /\ Prior.elr # {} /\ Last.elr = {} /\ Last.isr
 ElectionLost      == Len(log') < Len(log) /\ Last'.leader # Last.leader
 LeaderStops       == Start.leader \in Last.leaving \intersect Last.fenced
 Reassigned        == Last.replicas = Target
+MovedPastAbsent   == Len(log) > 1 /\ Prior.adding # {} /\ Last.replicas = Target /\ Target \intersect Last.fenced # {}
 Cancelled         == Len(log) > 1 /\ Prior.adding # {} /\ Last.replicas = First
 AllDisksReplaced  == Last.fresh = Last.replicas
 UnfencedAtOnce    == Len(log) > 1 /\ \E b \in Live(Last) : Last.reg[b] # Prior.reg[b]

@@ -257,13 +257,20 @@ def settled(
 
 
 def _reassigned(wanted: PartitionImage) -> tuple[tuple[NodeId, ...], ...]:
-    """Return the ISR, the replicas, and the replicas being added and removed. When all replicas that stay are in sync,
-    the reassignment is complete, and the others are dropped."""
+    """Return the ISR, the replicas, and the replicas being added and removed, after the end of a reassignment that is
+    complete.
+
+    A reassignment is complete when its new replicas are in sync. It does not wait for a replica that it does not move,
+    because a new replica replaces each one that leaves the ISR. If it lowers the replication factor that is not so, and
+    all remaining replicas must be in sync (KAFKA-19975).
+    """
     isr, replicas, adding, removing = wanted.isr, wanted.replicas, wanted.adding, wanted.removing
     if adding or removing:
-        stay = tuple([node for node in replicas if node not in removing])
-        if stay and all(node in isr for node in stay):
-            return tuple([node for node in isr if node in stay]), stay, (), ()
+        target = tuple([node for node in replicas if node not in removing])
+        target_isr = tuple([node for node in isr if node in target])
+        shrinks = len(adding) < len(removing)
+        if target_isr and all(node in isr for node in target if shrinks or node in adding):
+            return target_isr, target, (), ()
     return isr, replicas, adding, removing
 
 

@@ -66,7 +66,7 @@ class ModelPartition:
         """End a reassignment that is complete or cancelled, and choose the leader among the `live` brokers."""
         leader_before = self.leader
         replica_count = len(self.replicas)
-        if cancel or self.target <= self.isr:
+        if cancel or self._is_reassigned():
             self._keep_only(self.original if cancel else self.target)
         self._count_isr()
         self.awaited = self._most_likely_complete()
@@ -82,6 +82,11 @@ class ModelPartition:
             self.empty.clear()
         if self.leader != leader_before or len(self.replicas) < replica_count:
             self.leader_epoch += 1
+
+    def _is_reassigned(self) -> bool:
+        """Whether the new replicas are in sync; or all that remain, if they are fewer than before (KAFKA-19975)."""
+        required = self.target if len(self.target) < len(self.original) else self.target - self.original
+        return required <= self.isr and bool(self.target & self.isr)
 
     def _in_order(self, nodes: Set[int]) -> list[int]:
         return [node for node in self.replicas if node in nodes]

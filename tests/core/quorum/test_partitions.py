@@ -60,7 +60,20 @@ def test_the_preferred_leader_is_elected_only_when_it_is_in_sync() -> None:
     assert settle(behind, election=Electable.PREFERRED) == behind
 
 
-def test_a_reassignment_ends_when_all_that_stay_are_in_sync() -> None:
+def test_a_reassignment_does_not_wait_for_a_replica_that_it_does_not_move() -> None:
+    under_way = part([3, 2, 1], isr=(1,), elr=[2], adding=[3], removing=[1])
+    assert settle(under_way, isr=(1, 2)).replicas == (3, 2, 1)
+    done = settle(under_way, live=(1, 3), isr=(1, 3))
+    assert (done.replicas, done.isr, done.elr, done.leader, done.adding) == ((3, 2), (3,), (2,), 3, ())
+
+
+def test_a_reassignment_to_more_replicas_waits_for_each_new_one_and_no_other() -> None:
+    under_way = part([1, 2, 3, 4], isr=(1,), adding=[3, 4])
+    assert settle(under_way, isr=(1, 2, 3)).adding == (3, 4)
+    assert settle(under_way, isr=(1, 3, 4)).adding == ()
+
+
+def test_a_reassignment_to_fewer_replicas_ends_when_all_that_stay_are_in_sync() -> None:
     under_way = part([4, 2, 1, 3], isr=(1, 2, 3), adding=[4], removing=[1, 3])
     assert settle(under_way, isr=(1, 3, 4)).replicas == (4, 2, 1, 3)
     done = settle(under_way, isr=(1, 2, 3, 4))

@@ -51,6 +51,24 @@ def test_cancelling_leads_back_to_where_it_began(six: Any) -> None:
     )
 
 
+def test_a_replaced_reassignment_waits_neither_for_its_abandoned_replica_nor_for_an_absent_one(six: Any) -> None:
+    six.fence(2)
+    move(six, [3, 1, 2])
+    move(six, [4, 1, 2])
+    six.ask_isr(0, [0, 1, 4])
+    part = six.part(0)
+    assert (part.replicas, part.isr, part.adding, part.removing) == ((4, 1, 2), (1, 4), (), ())
+
+
+def test_a_reassignment_back_to_the_old_replicas_waits_until_one_of_them_is_in_sync(six: Any) -> None:
+    part = six.topic([0], name="a")
+    move(six, [1, 2], 0, "a")
+    six.ask_isr(0, [0, 1], name="a")
+    six.fence(0)
+    move(six, [0], 0, "a")
+    assert (part(0).replicas, part(0).isr, part(0).leader) == ((0, 1, 2), (1,), 1)
+
+
 @pytest.mark.parametrize("unclean", ["false", "true"])
 def test_cancelling_does_not_lose_records_unless_the_topic_may(six: Any, unclean: str) -> None:
     part = six.topic([0], name="a", unclean_leader_election_enable=unclean)
