@@ -3,8 +3,11 @@
 The response holds positions in files, not bytes: the driver sends the records straight from the file.  A fetch works in
 rounds.  Each round (`FetchCall.collect`) reads all partitions within the byte budgets.  A log may return a probe
 instead of a slice: a range of a file that must be read first, to find batch boundaries or to check the bytes.  The next
-round begins when all probes are complete.  A fetch that has fewer than `min_bytes` is parked until its partitions have
-more, or until `max_wait_ms` has passed.
+round begins when all probes are complete.
+
+A fetch that has fewer than `min_bytes` is parked until its partitions have more, or until `max_wait_ms` has passed.  But
+a backlog never waits: as soon as one partition has filled its part of the response (`_fills`), the response is sent, and
+the reader gets the rest with its next fetch.
 
 Followers use the same `FetchCall` with another `FetchView`, which lets them read further (`replication.py`).
 
@@ -92,6 +95,8 @@ class FetchCall:
         "confirmed",
         "further",
         "incremental",
+        "is_full",
+        "max_bytes",
         "overdue",
         "passed_over",
         "probes",
@@ -112,12 +117,16 @@ class FetchCall:
         """The rules for this kind of reader: a client or a follower."""
         self.call = call
         self.body: FetchRequest = call.body
+        self.max_bytes = min(self.body.max_bytes, broker.limits.fetch_bytes_max)
+        """The limit on the records of the whole response."""
         self.session = session
         self.incremental = incremental
         self.replicas: dict[TopicPartition, tuple[Replica, Key, CachedPartition]] = {}
         """The partitions that were found on this node when the fetch last read all of its partitions."""
         self.available: dict[TopicPartition, int] = {}
         """The bytes of each partition that count towards `min_bytes`."""
+        self.is_full = False
+        """Whether the response has records, and can take no more of some partition."""
         self.probes: dict[int, tuple[Replica, Probe | Unchecked]] = {}
         """The file reads, by ticket, that must complete before the fetch reads its partitions again."""
         self.compacted: dict[Replica, CompactedRead] = {}
@@ -223,6 +232,7 @@ class FetchCall:
         """
         self.replicas.clear()
         self.available.clear()
+        self.is_full = False
         self.further.clear()
         self.passed_over.clear()
         results = []
@@ -273,11 +283,12 @@ class FetchCall:
             return 0
         if is_client and isinstance(replica, Leader):
             replica.consumed_at = self.call.received
-        bytes_left = min(self.body.max_bytes, self.broker.limits.fetch_bytes_max) - taken
+        bytes_left = self.max_bytes - taken
         partition_max_bytes = max(0, partition.partition_max_bytes)
         budget, at_least_one = max(0, min(bytes_left, partition_max_bytes)), taken == 0
         if not at_least_one and (budget <= 0 or (taken > MIB and bytes_left * FULL_PART < taken)):
             self.passed_over.append((log, partition.fetch_offset, partition_max_bytes))
+            self.is_full = True
             return 0
         whole = self.rounds < PROBES_MAX // 2
         result: Slice | SelectedBatches | Probe | Unchecked
@@ -290,6 +301,8 @@ class FetchCall:
         if isinstance(result, (Slice, SelectedBatches)):
             if result.size >= self.broker.limits.read_ahead_bytes_min and result.next < end:
                 self.further.append((log, result.next, partition_max_bytes))
+            if (taken or result.size) and _fills(result, budget, end):
+                self.is_full = True
             return self._take(replica, result, data)
         self._probe(replica, result, out)
         return result.wanted if isinstance(result, Unchecked) else 0
@@ -386,6 +399,7 @@ class FetchCall:
         results = self.collect(out)
         if self.probes and self.rounds < PROBES_MAX:
             return
+        self.overdue |= bool(self.probes)
         self._forget_probes()
         if self.overdue or self.enough(results):
             self.respond(results, out)
@@ -402,8 +416,9 @@ class FetchCall:
         self.reading = 0
 
     def enough(self, results: list[tuple[Key, CachedPartition, PartitionData]]) -> bool:
-        """Whether the client need not wait: there are enough bytes, an error, or no partitions at all."""
-        if self.is_empty() or sum(self.available.values()) >= self.body.min_bytes:
+        """Whether the client need not wait: the response is full, or there are enough bytes, an error, or no
+        partitions at all."""
+        if self.is_full or self.is_empty() or sum(self.available.values()) >= self.body.min_bytes:
             return True
         for _, wanted, data in results:
             if _needs_action(data) or data.high_watermark > wanted.partition.high_watermark:
@@ -445,8 +460,8 @@ class FetchCall:
             self.view.watched(replica).unlisten(self)
 
     def poke(self, partition: TopicPartition, out: Out) -> None:
-        """Handle the notification that a partition has more to read or is no longer served here. Respond if all
-        partitions together now have enough bytes."""
+        """Handle the notification that a partition has more to read or is no longer served here. Respond if it fills
+        its part of the response, or if all partitions together now have enough bytes."""
         replica = self.broker.replicas.by_partition.get(partition)
         wanted = self.wanted_at(partition)
         if self.probes:
@@ -471,15 +486,17 @@ class FetchCall:
         )
         if self.body.min_bytes <= 1 and requested.fetch_offset < log.written <= end:
             return False
+        of_others = sum(self.available.values()) - self.available.get(replica.partition, 0)
+        budget = max(0, min(requested.partition_max_bytes, self.max_bytes - of_others))
         try:
-            result = log.read(requested.fetch_offset, max(0, requested.partition_max_bytes), end, True)
+            result = log.read(requested.fetch_offset, budget, end, True)
         except Refused:
             return False
-        if not isinstance(result, Slice):
+        if not isinstance(result, Slice) or (result.size and _fills(result, budget, end)):
             return False
         self.available[replica.partition] = result.size
         has_new_offsets = replica.high_watermark > requested.high_watermark or self._start_moved(wanted, log.earliest)
-        return sum(self.available.values()) < self.body.min_bytes and not has_new_offsets
+        return of_others + result.size < self.body.min_bytes and not has_new_offsets
 
     def expire(self, now: Now, out: Out) -> None:
         """Handle the end of `max_wait_ms`: respond with the available records as soon as no read is in progress."""
@@ -543,10 +560,8 @@ class FetchCall:
         return self.session.epoch > self.body.session_epoch + 1
 
     def _read_ahead(self) -> None:
-        limits = self.broker.limits
-        if sum(self.available.values()) >= limits.read_ahead_bytes_min:
-            budget = min(self.body.max_bytes, limits.fetch_bytes_max)
-            self.broker.read_ahead.expect(self.passed_over + self.further, budget, self.call.received)
+        if sum(self.available.values()) >= self.broker.limits.read_ahead_bytes_min:
+            self.broker.read_ahead.expect(self.passed_over + self.further, self.max_bytes, self.call.received)
 
     def completed(self, topics: ByTopic) -> ByTopic:
         """Return all partitions of the response, given those that were read. `wide_fetch` overrides this to add the
@@ -581,6 +596,12 @@ class Reading(NamedTuple):
     def expire(self, now: Now, out: Out) -> None:
         """Continue to read."""
         self.fetching.read_some(out)
+
+
+def _fills(result: Slice | SelectedBatches, budget: int, end: Offset) -> bool:
+    """Whether new records of a partition could not enlarge the result of a read: it has used up its `budget` of bytes,
+    or it leaves records below `end` behind, as at the end of a segment or before a batch that does not fit."""
+    return result.next < end or result.size >= budget
 
 
 def _needs_action(data: PartitionData) -> bool:

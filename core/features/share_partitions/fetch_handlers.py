@@ -436,14 +436,23 @@ class ShareCall:
                 result.error_code, result.error_message = ErrorCode.KAFKA_STORAGE_ERROR, WITHHELD
 
     def _has_enough(self, offers: dict[SharePartition, Offset]) -> bool:
-        left = self.call.body.min_bytes
-        if left <= 1:
+        """Return whether the partitions have `min_bytes` from the offsets in `offers` on, or as much as one response
+        can take. As in a Fetch, a backlog never waits."""
+        body = self.call.body
+        missing_bytes = min(body.min_bytes, body.max_bytes, self.broker.limits.fetch_bytes_max)
+        missing_records = body.max_records
+        if missing_bytes <= 1:
             return True
         for partition, first in offers.items():
             log = partition.leader.log
-            found = None if log.quarantined or first < log.start else log.read(first, left, partition.end, True)
-            left -= found.size if isinstance(found, Slice) and found.next >= partition.end else left
-            if left <= 0:
+            if log.quarantined or first < log.start:
+                return True
+            found = log.read(first, missing_bytes, partition.end, True)
+            if not isinstance(found, Slice) or found.next < partition.end:
+                return True
+            missing_bytes -= found.size
+            missing_records -= partition.end - first
+            if missing_bytes <= 0 or missing_records <= 0:
                 return True
         return False
 

@@ -143,7 +143,7 @@ class ModelledConsumer:
         return self.model.fetch(positions, self.version, isolation_level=self.request.isolation_level).response
 
     def is_due(self) -> bool:
-        """Whether the fetch has enough bytes, or news on which the consumer must act."""
+        """Whether the fetch has enough bytes, all that it may get of a partition, or news on which the consumer must act."""
         response = self._full_response()
         has_news = any(
             result.error_code
@@ -152,7 +152,13 @@ class ModelledConsumer:
             or self._known.get(partition, result).log_start_offset not in (-1, result.log_start_offset)
             for partition, result in _results(response).items()
         )
-        return has_news or self.request.max_wait_ms <= 0 or _size(response) >= self.request.min_bytes
+        is_full = any(self._is_full(partition) for partition, result in _results(response).items() if result.records)
+        return has_news or is_full or self.request.max_wait_ms <= 0 or _size(response) >= self.request.min_bytes
+
+    def _is_full(self, partition: NamedPartition) -> bool:
+        log, entry = self.model.logs[partition], self.positions[partition]
+        readable = log.batches_between(entry.fetch_offset, log.visible_end(self.request.isolation_level))
+        return sum(len(batch.data) for batch in readable) >= entry.partition_max_bytes
 
     def receive(self, after_ms: int | None = 0) -> None:
         """Check the response, which has one topic at most. In a session, its partitions may have any order."""
@@ -200,7 +206,7 @@ def _check_waits(model: ModelledCluster, consumers: dict[ModelledConsumer, list[
     rng = model.rng
     size = len(model.new_batch())
     for consumer, partitions in consumers.items():
-        limit = rng.choice([size, ALL_BYTES, ALL_BYTES, ALL_BYTES])
+        limit = rng.choice([size, size + 1, ALL_BYTES, ALL_BYTES])
         chosen = partitions[rng.choice([0, 0, 1]) :]
         positions = [position(partition, model.logs[partition].end, partition_max_bytes=limit) for partition in chosen]
         _disturb(positions[0][1], model.logs[chosen[0]], consumer)
@@ -227,8 +233,9 @@ def _check_waits(model: ModelledCluster, consumers: dict[ModelledConsumer, list[
 
 
 def fetches_wait_for_their_bytes(sandbox: Sandbox) -> None:
-    """A fetch waits exactly until it has `min_bytes`, an error or other news, or until `max_wait_ms` is over. In a
-    session it gets only the partitions that have changed. A consumer that leaves holds nothing in the node."""
+    """A fetch waits exactly until it has `min_bytes`, a full partition, an error or other news, or until
+    `max_wait_ms` is over. In a session it gets only the partitions that have changed. A consumer that leaves holds
+    nothing in the node."""
     model = ModelledCluster(sandbox, limits={"fetch_trust_ms": 100})
     partitions = model.create_topic("orders", 9)
     model.open_transaction(partitions[2])

@@ -200,6 +200,15 @@ def test_a_fetch_waits_for_min_bytes():
     assert acquired(a.client.take().responses[0].partitions[0]) == [(0, 20, 1)]
 
 
+@pytest.mark.parametrize("limit", [{"max_bytes": 150}, {"max_records": 3}], ids=str)
+def test_a_fetch_whose_response_is_full_does_not_wait_for_min_bytes(limit):
+    _, client, a = queue(1)
+    a.client.send(a.fetching(max_wait_ms=500, min_bytes=100_000, **limit), 2)
+    assert not a.client.responses_waiting()
+    fill(client, 1, 1)
+    assert acquired(a.client.take().responses[0].partitions[0])[0][0] == 0
+
+
 def test_no_partition_of_a_session_is_starved():
     lab, client, _ = queue()
     topic_id = create(client, "u", 2)
