@@ -5,9 +5,9 @@ rounds.  Each round (`FetchCall.collect`) reads all partitions within the byte b
 instead of a slice: a range of a file that must be read first, to find batch boundaries or to check the bytes.  The next
 round begins when all probes are complete.
 
-A fetch that has fewer than `min_bytes` is parked until its partitions have more, or until `max_wait_ms` has passed.  But
-a backlog never waits: as soon as one partition has filled its part of the response (`_fills`), the response is sent, and
-the reader gets the rest with its next fetch.
+A fetch that has fewer than `min_bytes` is parked until its partitions have more, or until `max_wait_ms` has passed.
+But a backlog never waits: as soon as one partition has filled its part of the response (`_fills`), the response is
+sent, and the reader gets the rest with its next fetch.
 
 Followers use the same `FetchCall` with another `FetchView`, which lets them read further (`replication.py`).
 

@@ -143,7 +143,7 @@ class ModelledConsumer:
         return self.model.fetch(positions, self.version, isolation_level=self.request.isolation_level).response
 
     def is_due(self) -> bool:
-        """Whether the fetch has enough bytes, all that it may get of a partition, or news on which the consumer must act."""
+        """Whether the fetch has enough bytes, a full partition, or news on which the consumer must act."""
         response = self._full_response()
         has_news = any(
             result.error_code
