@@ -11,8 +11,8 @@
        b's epoch is older                          refused (INVALID_PRODUCER_EPOCH)
        b's epoch is newer                          taken if it begins at 0, else refused
        b follows the last batch                    taken
-       b is one of the batches remembered          answered with what the first attempt got; nothing is stored
-       else                                        refused (OUT_OF_ORDER_SEQUENCE_NUMBER)
+       b is remembered, and no marker follows it   answered with what the first attempt got; nothing is stored
+       else                                        refused (OUT_OF_ORDER_SEQUENCE_NUMBER or TRANSACTION_ABORTABLE)
 
    The producer state must equal the replay of the log's batches: after an append, after a full disk undid appends, after
    a crash, and after records were deleted from the start.  In the last case the log is not enough: a snapshot must be
@@ -34,7 +34,9 @@
    records), KAFKA-9892 (a snapshot is synced before it is relied on), KAFKA-6683.
 
    Transactions.  The same rules hold for the batches of a transaction.  Its marker has no sequence number; a marker with
-   a newer epoch fences the older one, and the next batch must begin at 0.  NextInTxns explores these actions.
+   a newer epoch fences the older one, and the next batch must begin at 0.  A marker with the same epoch leaves the
+   numbers as they are, but a client may use those of an aborted batch again, for other records.  So no batch before a
+   marker is the first attempt of a retry.  NextInTxns explores these actions.
 
    Not modelled.  Which transactions are open or aborted (see TxnPartition).  Replication: a new leader is modelled as one
    that crashed, lost what was not committed, and replays the rest. *)
@@ -103,6 +105,11 @@ Expected(s) == IF s.batches = <<>> THEN 0 ELSE (s.batches[Len(s.batches)].last +
 
 Matches(s, first, last) == {x \in Range(s.batches) : x.first = first /\ x.last = last}
 
+(* Whether a marker of producer p follows offset o. *)
+Ended(p, o) == \E b \in Range(log) : b.pid = p /\ b.first = NoSequence /\ b.base > o
+
+Repeats(p, first, last) == \E x \in Matches(prodState[p], first, last) : ~Ended(p, x.offset)
+
 (* The leader's decision on a batch [pid, epoch, first, last]. *)
 Verdict(p, e, first, last) ==
     IF p \notin Known THEN "taken"
@@ -111,7 +118,7 @@ Verdict(p, e, first, last) ==
            [] e > s.epoch /\ first = 0        -> "taken"
            [] e > s.epoch /\ first # 0        -> "out of order"
            [] e = s.epoch /\ first = Expected(s) -> "taken"
-           [] e = s.epoch /\ first # Expected(s) /\ Matches(s, first, last) # {} -> "duplicate"
+           [] e = s.epoch /\ first # Expected(s) /\ Repeats(p, first, last) -> "duplicate"
            [] OTHER                           -> "out of order"
 
 -----------------------------------------------------------------------------
@@ -424,6 +431,9 @@ CommittedStep == log' # log => EndingBy(log, hw) = EndingBy(log', hw)
 
 AckedStep == acked \subseteq acked'
 
+(* A retry is never answered with an offset in a transaction that had already ended. *)
+RetryStep == \A a \in answers' \ answers : ~Ended(a.m.pid, a.offset)
+
 (* A stopped leader does nothing, and the durable state outlives it. *)
 UpStep ==
     /\ (~up /\ ~up') => end' <= end /\ UNCHANGED <<hw, files, prodState, snapshot>>
@@ -432,6 +442,7 @@ UpStep ==
 
 CommittedStable == [][CommittedStep]_vars
 AckedStable     == [][AckedStep]_vars
+RetryInItsTxn   == [][RetryStep]_vars
 OnlyALeaderActs == [][UpStep]_vars
 
 -----------------------------------------------------------------------------
@@ -443,5 +454,6 @@ DeletedRemembered == ~up /\ up' /\ files = end /\ DOMAIN prodState' # {}
 ProducerForgotten == forgotten # {}
 ThreeProducers    == Cardinality({m.pid : m \in sent}) = 3 /\ Cardinality(DOMAIN prodState) > 1
 FencedByMarker    == \E b \in Range(Data(log)) : up /\ prodState[b.pid].batches = <<>>
+NumberUsedUp      == \E b \in Range(Data(log)) : up /\ prodState[b.pid].epoch = b.epoch /\ Ended(b.pid, b.base)
 BatchWraps        == \E i \in DOMAIN log : log[i].last < log[i].first
 =============================================================================

@@ -66,6 +66,11 @@ def check(header: Header, producer: Producer | None) -> Duplicate | None:
     Refuses with INVALID_PRODUCER_EPOCH for an older epoch, and with OUT_OF_ORDER_SEQUENCE_NUMBER for a gap, or for a
     newer epoch that does not begin at 0.  A producer without state may begin with any sequence: its records may have
     been deleted.  A plain batch inside an open transaction is refused with INVALID_TXN_STATE.
+
+    Unlike in Kafka, a transactional batch is a retry only of a batch of the open transaction.  After an abort,
+    librdkafka gives the sequence number of a batch that got no response to a new batch, which would be acknowledged and
+    not stored.  Storing it is no option either, because it looks like a delayed copy of the aborted batch.  So it is
+    refused with TRANSACTION_ABORTABLE.
     """
     if producer is None:
         return None
@@ -91,7 +96,14 @@ def check(header: Header, producer: Producer | None) -> Duplicate | None:
         return None
     last = (first + header.last_offset_delta) % SEQUENCES
     for seen in batches:
-        if seen.first_sequence == first and seen.last_sequence == last:
+        if seen.first_sequence != first:
+            continue
+        if header.is_transactional and (txn_first == NO_OFFSET or seen.last_offset < txn_first):
+            raise Refused(
+                ErrorCode.TRANSACTION_ABORTABLE,
+                f"sequence {first} was used by a transaction that has ended; abort, and repeat the transaction",
+            )
+        if seen.last_sequence == last:
             return Duplicate(seen.last_offset - seen.offset_delta, seen.last_offset, seen.timestamp)
     if MAY_SKIP in batches and (first - expected) % SEQUENCES < SEQUENCES // 2:
         return None

@@ -48,6 +48,7 @@ from odradek.core.wire.schema import Records, maker
 
 ACKS = (-1, 0, 1)
 NEW_LEADERS_SINCE = 10
+ABORTABLE_SINCE = 11
 TOPIC_IDS_SINCE = 13
 
 FINAL = (ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER,)
@@ -325,6 +326,9 @@ class ProduceTask:
             self.timeout_ms_min = 0
         if acks:
             leader.wait(acks, made(Wait, (end, pending, pending.await_partition(result))), out)
+            if header[5] & TRANSACTIONAL_BIT and not isinstance(staged, int):
+                # A newer leader may have ended the transaction, and then this batch is no retry (`producers.check`).
+                broker.replicas.leadership.confirm(leader, pending, pending.await_partition(result), now, out)
         return result
 
     def _refusal(self, topic: Topic | None) -> Refused:
@@ -341,6 +345,10 @@ class ProduceTask:
     ) -> PartitionProduceResponse:
         broker, pending = self.broker, self.pending
         broker.scheduler.left -= PARTITION_WORK
+        if refused.code is ErrorCode.TRANSACTION_ABORTABLE and pending.call.version < ABORTABLE_SINCE:
+            # The log has refused a reused sequence number. After this error, older clients abort and get a new epoch
+            # (KIP-360). OUT_OF_ORDER_SEQUENCE_NUMBER would stop librdkafka for good.
+            refused = Refused(ErrorCode.UNKNOWN_PRODUCER_ID, refused.message)
         result = _partition_response(index=data.index)
         _fail(result, refused.code, refused.message)
         if isinstance(refused, InvalidRecords) and self.record_errors < RECORD_ERRORS_PER_CALL:

@@ -140,7 +140,7 @@ def _aborts_not_in_snapshots() -> list[Patch]:
 
 # Conditions --------------------------------------------------------------------------------------------------------
 
-CALM: Final[Options] = {"dies": 0.0, "stalls": 0.0, "delays": 0.0, "aborts": 0.3}
+CALM: Final[Options] = {"dies": 0.0, "stalls": 0.0, "delays": 0.0, "reuses": 0.0, "aborts": 0.3}
 SAFETY_MS: Final = 12_000
 
 
@@ -279,5 +279,13 @@ TXN_CANARIES: Final = (
         list,
         partial(focused, kinds=()),
         edit=Edit(Admissions.__module__, "self._by_conn.setdefault(conn, deque()).append(admission)", "pass"),
+    ),
+    _bug(
+        "T24",
+        "a batch is taken for a retry of an aborted one",
+        (*TORN, "TxnAnswers"),
+        list,
+        _with("observer", dialect="v1", reuses=0.3),
+        edit=Edit(producers.__name__, "if header.is_transactional and (", "if False and ("),
     ),
 )

@@ -1,7 +1,7 @@
 """This module simulates a transactional producer, of transaction version 1 or 2.
 
 Invariant: the producer requests a commit only after every part of the transaction was acknowledged. After it has given
-up on a request, it gets a new epoch (unless the option `careless` is set).
+up on a request, it gets a new epoch (unless the option `careless` is set, or it `reuses` a sequence number).
 
 These options of the client's plan are probabilities:
 
@@ -11,6 +11,8 @@ These options of the client's plan are probabilities:
 * `delays`: the network holds a request back (only of the API in the option `delayed`, if that is given).
 * `delivers`: the network delivers a delayed request before a later one.
 * `gives_up`: the producer gives up on a request that got no response.
+* `reuses`: in version 1, the response to a stored batch is lost, and the producer aborts as librdkafka does: it keeps
+  its epoch, and gives the sequence number of that batch to its next one.
 """
 
 from collections.abc import Generator
@@ -48,6 +50,8 @@ ENDS_TXN: Final = NOT_COMMITTED | {
     ErrorCode.TRANSACTION_ABORTABLE,
 }
 """Errors that end a transaction."""
+REUSE_REFUSED: Final = (ErrorCode.TRANSACTION_ABORTABLE, ErrorCode.UNKNOWN_PRODUCER_ID)
+"""The errors for a batch with the sequence number of an aborted one, in newer and in older versions of Produce."""
 
 Succeeds = Generator[ClientOperation, Any, bool]
 
@@ -68,6 +72,10 @@ class Transacting:
         self.initialized_at = 0
         """When the last InitProducerId succeeded."""
         self.sequences: dict[NamedPartition, int] = {}
+        self.reused: set[NamedPartition] = set()
+        """The partitions in which the next batch gets the sequence number of an aborted one."""
+        self.response_lost = False
+        """Whether the current transaction has failed only because of the option `reuses`."""
         self.delays = Delays(client)
         self.attempts = 0
         """How often the last request was sent."""
@@ -99,6 +107,7 @@ class Transacting:
         process = client.history.process()
         self.atomicity.begin(txn)
         self._record("invoke", process, txn)
+        self.response_lost = False
         written = yield from self._write(txn, member)
         if self._happens("dies"):
             self.atomicity.aborted(txn)
@@ -109,7 +118,7 @@ class Transacting:
         else:
             self.atomicity.aborted(txn)
             yield from self._end(commit=False)
-            self.ready &= written or self.dialect.is_v2 or bool(self.options.get("careless"))
+            self.ready &= written or self.response_lost or self.dialect.is_v2 or bool(self.options.get("careless"))
         self._record({TxnStatus.COMMITTED: "ok", TxnStatus.ABORTED: "fail"}.get(txn.status, "info"), process, txn)
         client.world.count(f"transactions {txn.status.value}, version {1 + self.dialect.is_v2}")
         return self.ready and txn.status is TxnStatus.COMMITTED
@@ -155,6 +164,12 @@ class Transacting:
         response = yield from self._request(partition, request, self.dialect.produce, gives_up=True)
         if response is None:
             return False
+        self.reused.discard(partition)
+        if self.options.get("reuses") and not self.dialect.is_v2 and self._happens("reuses"):
+            self.sequences[partition] = sequence
+            self.reused.add(partition)
+            self.response_lost = True
+            return False
         base_offset = messages.produced(response).base_offset
         txn.acked |= {(partition, text): at for at, text in enumerate(texts, base_offset)}
         if witness is not None:
@@ -184,6 +199,7 @@ class Transacting:
     def _continue_as(self, response: Any) -> None:
         self.identity = ProducerIdentity(self.identity.transactional_id, response.producer_id, response.producer_epoch)
         self.sequences = {}
+        self.reused.clear()
         if self.atomicity.witness is not None:
             self.atomicity.witness.initialized(*self.identity)
 
@@ -208,7 +224,9 @@ class Transacting:
                 return response
             client.activity = f"{what} of {self.identity}: {ErrorCode(code).name}"
             client.world.count(f"{what} in a transaction: {ErrorCode(code).name}")
-            if code not in RETRIABLE_IN_TXN and code not in ENDS_TXN and not self.options.get("careless"):
+            if to in self.reused and code in REUSE_REFUSED:
+                client.world.count("reused sequence numbers refused")
+            elif code not in RETRIABLE_IN_TXN and code not in ENDS_TXN and not self.options.get("careless"):
                 self.atomicity.refused("TxnAnswers", f"{client.name}: {client.activity}")
             if code not in RETRIABLE_IN_TXN or (response is None and gives_up and self._happens("gives_up")):
                 return None

@@ -118,6 +118,7 @@ def _producing(rng: Random, transactional_id: str, dialects: tuple[str, ...]) ->
         "delays": chosen(rng, (0.0, 0.05, 0.15)),
         "delivers": chosen(rng, (0.1, 0.4)),
         "gives_up": 0.5,
+        "reuses": 0.05,
     }
 
 

@@ -32,6 +32,7 @@ SITUATIONS = (
     "transactions abandoned",
     "aborted transactions skipped",
     "unstable offsets withheld",
+    "reused sequence numbers refused",
     *[f"transactions {end}, version {version}" for end in ("committed", "aborted") for version in (1, 2)],
     *[f"delayed {api} delivered" for api in ("InitProducerId", "AddPartitionsToTxn", "Produce", "EndTxn")],
 )

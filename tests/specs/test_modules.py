@@ -23,7 +23,7 @@ COUNTS = {
     "IdempotentProducer_delete": (35_381, 5_463, 23),
     "IdempotentProducer_expire": (106_011, 13_458, 23),
     "IdempotentProducer_three": (11_029, 1_233, 15),
-    "IdempotentProducer_txn": (18_503, 2_032, 15),
+    "IdempotentProducer_txn": (18_343, 2_032, 15),
     "IdempotentProducer_wrap": (24_922, 2_562, 30),
     "LogStorage": (93_816, 8_144, 21),
     "LogStorage_cut": (87_453, 7_041, 22),

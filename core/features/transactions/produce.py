@@ -21,7 +21,7 @@ from odradek.core.requests import produce
 from odradek.core.types import NO_EPOCH, NO_PRODUCER, Now
 from odradek.core.wire.produce import ProduceRequest
 
-ABORTABLE_SINCE, ADDS_SINCE = 11, 12
+ADDS_SINCE: Final = 12
 
 RETRIABLE_ERROR: Final = ErrorCode.NOT_ENOUGH_REPLICAS
 """The error for a batch whose transaction cannot be verified now. Every client retries this error of Produce; not all
@@ -79,7 +79,7 @@ def _guard(admission: Admission, leader: Leader, header: Header) -> None:
     producer = (header.producer_id, header.producer_epoch)
     if leader in admission.codes and producer != (admission.producer_id, admission.epoch):
         raise Refused(ErrorCode.INVALID_PRODUCER_ID_MAPPING, "the batches of one request have different producers")
-    abortable = admission.call.version >= ABORTABLE_SINCE
+    abortable = admission.call.version >= produce.ABORTABLE_SINCE
     if header.producer_id in leader.log.producers.table:
         admission.check(leader, RETRIABLE_ERROR, abortable)
         return

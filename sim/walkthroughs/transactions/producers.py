@@ -187,7 +187,11 @@ class PartitionModel:
         if producer.txn_start >= 0 and not sender.transactional_id:
             return ErrorCode.INVALID_TXN_STATE, -1
         for batch in producer.batches[-BATCHES_KEPT:]:
-            if not epochs_ahead and (batch.sequence, batch.size) == (sequence, size):
+            if epochs_ahead or batch.sequence != sequence:
+                continue
+            if sender.transactional_id and not 0 <= producer.txn_start <= batch.offset:
+                return ErrorCode.TRANSACTION_ABORTABLE, -1
+            if batch.size == size:
                 return OK, batch.offset
         if producer.is_known and sequence != (0 if epochs_ahead else producer.next_sequence):
             return OUT_OF_ORDER, -1
@@ -200,9 +204,9 @@ class PartitionModel:
 
 
 def producers_follow_model(sandbox: Sandbox) -> None:
-    """A partition recognises retries of the last five batches, and refuses gaps, old epochs and old markers. Deleted
-    records, crashes and restarts change none of this. A fetch lists the aborted transactions that it overlaps.
-    Idle producers are forgotten by their number and by their age."""
+    """A partition recognises retries of the last five batches, and refuses gaps, old epochs, old markers, and the
+    sequence numbers of transactions that have ended. Deleted records, crashes and restarts change none of this. A fetch
+    lists the aborted transactions that it overlaps. Idle producers are forgotten by their number and by their age."""
     rng = sandbox.rng
     model = PartitionModel(sandbox)
     cluster = model.client.cluster
