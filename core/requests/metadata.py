@@ -310,7 +310,7 @@ def _described(broker: Broker, call: Call, topic: Topic, indexes: range) -> Desc
         partition = _partition(broker, topic, index)
         partitions.append(
             DescribeTopicPartitionsResponsePartition(
-                error_code=partition.error_code,
+                error_code=ErrorCode.NONE,  # Unlike in Metadata, a partition without a leader has no error.
                 partition_index=partition.partition_index,
                 leader_id=partition.leader_id,
                 leader_epoch=partition.leader_epoch,

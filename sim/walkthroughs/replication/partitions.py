@@ -59,6 +59,7 @@ class ModelledController:
                 state = self.node.image.topics[topic.name].partitions[shown.partition_index]
                 last_known = model.awaited if model.leader == NO_LEADER else []
                 for what, actual, promised in (
+                    ("error", shown.error_code, ErrorCode.NONE),
                     ("replicas", list(shown.replica_nodes), model.replicas),
                     ("leader and epoch", (shown.leader_id, shown.leader_epoch), (model.leader, model.leader_epoch)),
                     ("ISR", sorted(shown.isr_nodes), sorted(model.isr)),
