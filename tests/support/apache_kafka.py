@@ -99,7 +99,8 @@ class ApacheKafka:
 
     def __enter__(self) -> "ApacheKafka":
         try:
-            self._start()
+            self._format()
+            self.start()
         except BaseException:
             self.__exit__()
             raise
@@ -113,20 +114,19 @@ class ApacheKafka:
             held.close()
         shutil.rmtree(self.home, ignore_errors=True)
 
-    def _start(self) -> None:
+    def _format(self) -> None:
         file = self.home / "server.properties"
         file.write_text("".join(f"{escaped(name)}={escaped(value)}\n" for name, value in self.config.items()))
         arguments = ("format", "-t", CLUSTER_ID, "-c", file)
         formatted = run_tool("kafka.tools.StorageTool", *arguments, archive=self._quick)
         assert formatted.returncode == 0, formatted.stdout + formatted.stderr
-        self._launch()
 
     def kill_and_start(self) -> None:
         """Kill the process as `kill -9` does, and start a new one on the same files."""
         assert self._process is not None
         self._process.kill()
         self._process.wait()
-        self._launch()
+        self.start()
 
     def stop(self) -> int:
         """Shut the node down with SIGTERM, and return the exit code of its JVM."""
@@ -134,7 +134,8 @@ class ApacheKafka:
         self._process.terminate()
         return self._process.wait(STOP_TIMEOUT_S)
 
-    def _launch(self) -> None:
+    def start(self) -> None:
+        """Start a process on the formatted files, and return when it serves."""
         file = self.home / "server.properties"
         archive = class_archive_flags() if self._quick and self.class_path == jars() else ()
         command = java(self.class_path, self.main, file, flags=(*archive, *self.flags), quick=self._quick)

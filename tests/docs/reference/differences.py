@@ -10,8 +10,8 @@ def parts() -> Iterator[str]:
     yield "# Differences from Kafka"
     yield (
         "Odradek differs from Apache Kafka 4.4 in these points. A [differential test](../../tests/jvm/twin/README.md) "
-        "sends the same requests to a single node of each, and fails on any difference in the responses that is not "
-        "listed here. *Compared* marks the differences that this test sees; the others need several nodes, a login, "
+        "sends the same requests to one or three nodes of each, and fails on any difference in the responses that is "
+        "not listed here. *Compared* marks the differences that this test sees; the others need a crash, a login, "
         "time, or a look at the disk."
     )
     yield (

@@ -4,9 +4,8 @@ import argparse
 import sys
 
 from tests.jvm.twin.differences import PATTERNS
-from tests.jvm.twin.pair import beside
+from tests.jvm.twin.pair import Pair
 from tests.jvm.twin.stories import STORIES
-from tests.support.apache_kafka import SHARED, ApacheKafka
 
 
 def seed_range(text):
@@ -22,7 +21,7 @@ def main():
     options = parser.parse_args()
     if unknown := set(options.stories) - STORIES.keys():
         parser.error(f"no such story: {', '.join(sorted(unknown))}")
-    with ApacheKafka(SHARED) as kafka, beside(kafka) as pair:
+    with Pair() as pair:
         return run(pair, options.seeds, options.stories, options.verbose)
 
 

@@ -34,7 +34,7 @@ KEYS = (
 )
 """An entry of a list is identified by the first of `NAMES` that it has, or else by all of these that it has."""
 
-IN_ORDER = {"synonyms", "filter_results", "records"}
+IN_ORDER = {"synonyms", "filter_results", "records", "replica_nodes", "replicas"}
 """The lists whose order has a meaning."""
 
 SHOWN_BY_KEY = {"configs", "supported_features", "finalized_features", "api_keys"}

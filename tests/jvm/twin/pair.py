@@ -1,16 +1,16 @@
 """This module runs Kafka and Odradek side by side, for scenarios (stories) that send the same requests to both.
 
-It gives both the settings that they need, and removes what a story leaves behind.
-Invariant: a story begins without ACLs, quotas, users, dynamic broker settings, and topics of other stories.
+It removes what a story leaves behind.
+Invariant: a story begins with all brokers running, and without ACLs, quotas, users, dynamic broker settings, and topics
+of other stories.
 """
 
 import contextlib
 from collections import Counter
 
-from odradek.io.testing import Broker
+from tests.jvm.twin.clusters import running
 from tests.jvm.twin.differences import accepted_by
 from tests.jvm.twin.messages import OK
-from tests.jvm.twin.side import Side
 from tests.jvm.twin.stories import STORIES
 from tests.jvm.twin.twin import PREFIX, Diverged, Twin
 
@@ -23,29 +23,27 @@ DYNAMIC_SOURCES = {"1": 2, "": 3}
 """The `config_source` of a dynamic setting, by the name of the broker resource."""
 
 
-@contextlib.contextmanager
-def beside(kafka):
-    """A `Pair` of this `ApacheKafka` and a new Odradek with the same settings."""
-    with Broker(config=kafka.portable_config) as broker:
-        pair = Pair(Side(kafka.bootstrap_servers), Side(broker.bootstrap_servers))
-        try:
-            yield pair
-        finally:
-            for side in pair.sides:
-                side.disconnect()
+class Pair(contextlib.ExitStack):
+    """Kafka and Odradek, with as many nodes as a story needs. They start when they are first needed."""
 
-
-class Pair:
-    def __init__(self, *sides):
-        self.sides = sides
+    def __init__(self):
+        super().__init__()
+        self._sides_by_size = {}
         self.asked = Counter()
         """The requests so far, by API and version."""
         self.matched = Counter()
         """How often each pattern of the accepted differences has matched."""
-        for side in sides:
-            _clean(side)
-            for key_type in (0, 1):  # This creates the topics of the coordinators.
-                side.wait_for(lambda found: found["error_code"] == OK, "FindCoordinator", 1, key="t", key_type=key_type)
+
+    def _sides(self, nodes):
+        if nodes not in self._sides_by_size:
+            sides = self.enter_context(running(nodes))
+            for side in sides:
+                self.callback(side.disconnect)
+                _clean(side)
+                for key_type in (0, 1):  # This creates the topics of the coordinators.
+                    side.wait_for(_has_succeeded, "FindCoordinator", 1, key="t", key_type=key_type)
+            self._sides_by_size[nodes] = sides
+        return self._sides_by_size[nodes]
 
     def unexplained(self, story, seed, show=None):
         """The differences of a story that are not accepted, each with its request.
@@ -57,20 +55,27 @@ class Pair:
         return {line: request for line, request in found.items() if line in again}
 
     def _run(self, story, seed, show):
-        twin = Twin(*self.sides, f"{story} {seed}", show)
+        sides = self._sides(STORIES[story].nodes)
+        twin = Twin(*sides, f"{story} {seed}", show)
         try:
             with contextlib.suppress(Diverged):
                 STORIES[story].run(twin)
         finally:
-            for side in self.sides:
+            for side in sides:
                 _clean(side)
         self.asked += twin.asked
         self.matched.update(pattern for line in twin.differences for pattern in accepted_by(line))
         return {line: request for line, request in twin.differences.items() if not accepted_by(line)}
 
 
+def _has_succeeded(answer):
+    return answer["error_code"] == OK
+
+
 def _clean(side):
     side.disconnect()
+    for node_id in sorted(side.stopped):
+        side.start_broker(node_id)
     if side.request("DeleteAcls", 1, filters=[ANY_ACL])["filter_results"][0]["matching_acls"]:
         side.catch_up()
     topics = [

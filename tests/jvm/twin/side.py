@@ -28,8 +28,14 @@ BARRIER = "twin-barrier"
 class Side:
     """Requests and answers are dicts (see `messages`).  A closed connection answers `{"connection": "closed"}`."""
 
-    def __init__(self, address):
+    def __init__(self, address, other_brokers=None):
         self.address = parse_address(address)
+        self.other_brokers = other_brokers or {}
+        """The brokers besides this one, by their ids. Each has `start` and `stop`."""
+        self.stopped = set()
+        """The ids of those that a story has stopped."""
+        self.last_wait_ms = 0
+        """How long the last response of `request` took."""
         self.ids = {}
         """This node's id, by the kind and the value of Kafka's."""
         self._connections = {}
@@ -40,8 +46,10 @@ class Side:
     def request(self, api, version, **values):
         """The answer, after the errors that every client retries."""
         for tries in range(1, round(TIMEOUT_S / PAUSE_S) + 1):
+            sent_at = time.monotonic()
             self.send(api, version, values)
             answer = self.receive(api, version)
+            self.last_wait_ms = (time.monotonic() - sent_at) * 1000
             if all(RETRIED_S.get(code, 0) <= tries * PAUSE_S for code in error_codes(answer)):
                 break
             time.sleep(PAUSE_S)
@@ -96,6 +104,14 @@ class Side:
         while not condition(answer := self.request(api, version, **values)):
             assert time.monotonic() < deadline, f"{self.address} still answers {api} with {answer}"
             time.sleep(0.002)
+
+    def stop_broker(self, node_id):
+        self.stopped.add(node_id)
+        self.other_brokers[node_id].stop()
+
+    def start_broker(self, node_id):
+        self.other_brokers[node_id].start()
+        self.stopped.remove(node_id)
 
     def disconnect(self):
         while self._connections:

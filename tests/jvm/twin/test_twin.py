@@ -7,15 +7,15 @@ import pytest
 from odradek.core.features.installed import CLIENT_APIS
 from odradek.core.wire.registry import APIS, OWN_KEYS
 from tests.jvm.twin.differences import PATTERNS
-from tests.jvm.twin.pair import beside
+from tests.jvm.twin.pair import Pair
 from tests.jvm.twin.stories import STORIES
 
 PINNED = [(name, seed) for name, story in STORIES.items() for seed in range(story.seeds)]
 
 
 @pytest.fixture(scope="module")
-def pair(kafka):
-    with beside(kafka) as running:
+def pair():
+    with Pair() as running:
         yield running
 
 

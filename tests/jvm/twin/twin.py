@@ -17,6 +17,7 @@ PREFIX = "twin-"
 DECIDED = {
     *("CreateTopics", "DeleteTopics", "CreatePartitions", "AlterConfigs", "IncrementalAlterConfigs", "CreateAcls"),
     *("DeleteAcls", "AlterClientQuotas", "AlterUserScramCredentials", "AlterPartitionReassignments"),
+    "ElectLeaders",
 }
 """The controller answers these before the broker has applied them."""
 
@@ -32,6 +33,11 @@ READING = (
     "Read",
 )
 """How the names of the APIs begin that change nothing."""
+
+DEADLINE_MS_MIN = 2_000
+"""The shortest `max_wait_ms` for which the time of a response is compared. A busy machine would blur a shorter one."""
+
+TIMER_SLACK_MS = 50
 
 
 class Diverged(Exception):
@@ -79,9 +85,16 @@ class Twin:
     # Requests
 
     def request(self, api, label="", version=None, **values):
-        """Send a request to both nodes, and return Kafka's answer.  `label` names what is special about it."""
+        """Send a request to both nodes, and return Kafka's answer.  `label` names what is special about it.
+
+        If the request may wait, the field `response` of the answers says whether they came at once or at the deadline.
+        """
         version = self.version(api) if version is None else version
         answers = [side.request(api, version, **values) for side in self.sides]
+        if (max_wait_ms := values.get("max_wait_ms", 0)) >= DEADLINE_MS_MIN:
+            for side, answer in zip(self.sides, answers, strict=True):
+                has_waited = side.last_wait_ms >= max_wait_ms - TIMER_SLACK_MS
+                answer["response"] = "at its deadline" if has_waited else "at once"
         if api in DECIDED and not values.get("validate_only") and OK in error_codes(answers):
             self.catch_up()
         return self._compare(api, label, version, values, *answers)

@@ -95,6 +95,23 @@ def examples_of_transactions(t):
 
 
 @story()
+def example_of_a_reused_sequence(t):
+    t.create("a")
+    topic, producer = t.name("a"), Producer(t, is_tv2=False)
+    me = producer.identity
+    adding = for_old_versions(me | {"topics": [{"name": topic, "partitions": [0]}]})
+    header = {"producer_id": me["producer_id"], "producer_epoch": me["producer_epoch"], "base_sequence": 0}
+    t.request("AddPartitionsToTxn", "tv1", 3, **adding)
+    for _ in range(2):
+        produce(t, "tv1", topic, 0, one_record(transactional=True, **header), 10, **me)
+    producer.follow(t.request("EndTxn", "tv1", 3, committed=False, **me))
+    t.request("AddPartitionsToTxn", "tv1", 3, **adding)
+    for version in (10, 11):
+        with contextlib.suppress(Diverged):
+            produce(t, "tv1 reused_sequence", topic, 0, one_record(1, transactional=True, **header), version, **me)
+
+
+@story()
 def examples_of_consumer_groups(t):
     def heartbeat(member, epoch, **values):
         return t.request(

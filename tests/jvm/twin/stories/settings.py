@@ -112,6 +112,15 @@ def broker_settings(t):
 
 
 @story()
+def lists_that_are_unknown(t):
+    for kind, name in ((BROKER, "1"), (BROKER, ""), (GROUP, t.name("g")), (CLIENT_METRICS, t.name("m"))):
+        for operation in (APPEND, SUBTRACT):
+            setting = {"name": "my.own.setting", "value": "x", "config_operation": operation}
+            entry = resource(kind, name, configs=[setting])
+            t.request("IncrementalAlterConfigs", f"unknown_list type {kind}", resources=[entry], validate_only=True)
+
+
+@story()
 def kinds_of_resources(t):
     for label, entry in {
         "other_broker": resource(BROKER, "7"),
