@@ -283,9 +283,9 @@ TXN_CANARIES: Final = (
     _bug(
         "T24",
         "a batch is taken for a retry of an aborted one",
-        (*TORN, "TxnAnswers"),
+        TORN,
         list,
         _with("observer", dialect="v1", reuses=0.3),
-        edit=Edit(producers.__name__, "if header.is_transactional and (", "if False and ("),
+        edit=Edit(producers.__name__, "if header.is_transactional and (", "if seen.last_sequence != last and ("),
     ),
 )
