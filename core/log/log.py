@@ -177,7 +177,7 @@ class Log:
         self.producers = Producers(directory.limits.producer_undos, budget=directory.producers)
         self.covered_base: Offset = start
         """A base offset such that all earlier segments are durable in their own files."""
-        self.uncovered_base: Offset = 0  # All segments before this base offset are durable, perhaps only in the journal.
+        self.uncovered_base: Offset = 0  # Earlier segments are durable, perhaps only in the journal.
         self.certified_base: Offset = start
         """A base offset such that all earlier segments have their final certificates in the journal."""
         self.rebuild: Rebuild | None = None
