@@ -8,6 +8,7 @@ release itself with its Helm chart, for tests that upgrade a running cluster of 
 """
 
 import json
+import shutil
 import sys
 import tarfile
 import tempfile
@@ -28,9 +29,10 @@ def make(folder: Path) -> None:
     folder.mkdir()
     with tempfile.TemporaryDirectory() as home:
         expected = keep_single_node(folder, Path(home, "single")) | keep_cluster(folder, Path(home, "cluster"))
+        shutil.copytree(Path(__file__).parents[2] / "io/deploy/chart", Path(home, CHART))  # This resolves its links.
+        pack(folder, CHART, Path(home), CHART)
     packages = Path(odradek.core.types.__file__).parents[1]
     pack(folder, RELEASE, packages, *(str(path.relative_to(packages)) for path in sources(packages)))
-    pack(folder, CHART, Path(__file__).parents[2] / "io/deploy", CHART)
     (folder / "expected.json").write_text(json.dumps(expected, indent=1, sort_keys=True) + "\n")
 
 
