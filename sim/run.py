@@ -28,6 +28,7 @@ from odradek.sim.checkers.account.ledger import Ledger
 from odradek.sim.checkers.account.truncations import Truncations
 from odradek.sim.checkers.amnesia import LastFrame
 from odradek.sim.checkers.cluster import ClusterChecks
+from odradek.sim.checkers.clocks import ClockFaults
 from odradek.sim.checkers.early import Early
 from odradek.sim.checkers.late import Late
 from odradek.sim.checkers.model import Model
@@ -160,8 +161,9 @@ class Run:
             self._add_cluster_checks()
         elif plan.beyond:
             self.watch.others.append(LastFrame(self.faults.give_up))
-        self.watch.others.append(Early(world, plan, self.watch.marks, self.model.deletions))
-        self.watch.others.append(Late(self.watch))
+        clocks = ClockFaults(world, self.hosts, plan.dead)
+        self.watch.others += [clocks, Early(world, plan, self.watch.marks, self.model.deletions, clocks.must_wait)]
+        self.watch.others.append(Late(self.watch, clocks))
         self._watch_windows()
         self._expectations()
         self.waits = Waits(world, list(self.model.partitions), plan.next_ack_ms, lambda: not self._unsettled())

@@ -22,8 +22,8 @@ OPERATING: Final = (
         "clock.jump.wait.ms",
         ConfigType.LONG,
         "600000",
-        "Milliseconds after a jump of its clock in which a node that has no peers deletes nothing by age. A setting of "
-        "Odradek.",
+        "Milliseconds after a jump of its clock in which a node deletes nothing by age, even if its peers have the "
+        "same time. A setting of Odradek.",
         minimum=0,
     ),
     Setting(

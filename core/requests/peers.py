@@ -18,6 +18,7 @@ def check(broker: Broker, call: Call, now: Now, out: Out) -> None:
     response = CheckPeerResponse(
         status=watchdog.status_for(NodeId(body.status.node_id)),
         wall_ms=watchdog.clock.own_time(now),
+        clock_wait_ms=watchdog.clock.wait_left_ms(now),
         impaired_nodes=tuple(node for node, peer in watchdog.peers.known.items() if peer.status.is_impaired),
     )
     broker.reply(call, response, out)

@@ -4,10 +4,14 @@ Clocks are compared by their *offsets*: the wall-clock time minus this node's mo
 while a clock runs evenly, so a jump of the node's own clock shows in the very step in which it happens.
 
 A node whose clock is wrong continues with the offset of the majority. So it writes no timestamps that would make other
-nodes delete, and rejects no records for their timestamps. A node without peers has to follow its clock, and only waits.
+nodes delete, and rejects no records for their timestamps.
 
-Invariant: `Now.may_expire` is true only if a majority has confirmed the clock since the start and since its last jump,
-or if there is no other clock and `clock.jump.wait.ms` has passed since the last jump.
+Agreement is no proof of a clock, because nodes may share a machine or a time server. So a node follows a jump that the
+majority has made, but waits before it deletes by the new time. A node that starts during that wait learns of it from
+its peers.
+
+Invariant: `Now.may_expire` is true only if `clock.jump.wait.ms` has passed since the last jump that the node has seen,
+and a majority has confirmed the clock since then and since the start, or there is no other clock.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -22,6 +26,8 @@ from odradek.core.types import MS, Instant, NodeId, Now, WallMs
 CLOCK_JUMP: Final = FaultKind(
     "clock-jump", "If the new time is wrong, correct the clock or stop the node before the wait is over."
 )
+
+CLOCK_JUMPED: Final = "the clock has jumped, deletions by age wait"
 
 JITTER_MS: Final = 1000
 """A wrong clock keeps its substitute while that is this close to the majority, so that timestamps do not go back."""
@@ -41,13 +47,17 @@ class WallClock:
     """The wall clock of one node. It calls `on_jump` when the machine's clock has jumped."""
 
     __slots__ = (
+        "_absent_peers_until",
         "_config",
-        "_is_trusted",
+        "_majority_jump_ms",
         "_majority_offset_ms",
         "_on_jump",
         "_own_offset_ms",
-        "_resumes_at",
         "_skew_ms_max",
+        "_started_at",
+        "_steps_began_at",
+        "_steps_ms",
+        "_waits_until",
         "state",
         "usual_offsets_ms",
     )
@@ -57,14 +67,20 @@ class WallClock:
         self._on_jump = on_jump
         self._skew_ms_max = config.clock_skew_max_ms
         self.state = ClockState.UNCONFIRMED
-        self._is_trusted = False
-        """Whether `read` returns the driver's time unchanged."""
+        self._started_at: Instant = 0
         self._own_offset_ms: int | None = None
         """The offset of the machine's clock in the latest step."""
         self._majority_offset_ms: int | None = None
         """The offset on which a majority last agreed."""
-        self._resumes_at: Instant = 0
-        """Before this time, a node that is alone deletes nothing by age."""
+        self._majority_jump_ms = 0
+        """By how much the majority's time has jumped, until the next step begins the wait for that."""
+        self._steps_ms = 0
+        """The sum of the changes of the own offset since `_steps_began_at`. Small steps add up to a jump."""
+        self._steps_began_at: Instant = 0
+        self._waits_until: Instant = 0
+        """The end of the wait after the last jump; 0 if there was none."""
+        self._absent_peers_until: Instant = 0
+        """Before this time, a node that is alone deletes nothing by age, because other nodes may still start."""
         self.usual_offsets_ms = range(0)
         """While the clock is trusted: its last offset, within the rounding to milliseconds. A reading with such an
         offset can be used without `read`, which saves each step a call."""
@@ -73,38 +89,82 @@ class WallClock:
         """Return the time with which the node handles a step for which the driver has read `now`."""
         before_ms = self._own_offset_ms
         offset_ms = self._own_offset_ms = now.wall - now.mono // MS
-        if before_ms is not None and abs(offset_ms - before_ms) > self._skew_ms_max:
-            self._jumped(offset_ms - before_ms, now, out)
-        if not self._is_trusted:
-            return self.in_use(now)
-        self.usual_offsets_ms = range(offset_ms - 1, offset_ms + 2)
-        return now
+        if before_ms is None:
+            self._started_at = now.mono
+        elif jump_ms := self._jump_after_step(offset_ms - before_ms, now):
+            self._jumped(jump_ms, now, out)
+        if self._majority_jump_ms:
+            self._majority_jumped(now, out)
 
-    def in_use(self, now: Now) -> Now:
-        """Return the time that the node uses for the driver's reading `now`, without looking for a jump."""
-        if self._is_trusted or (self.state is ClockState.ALONE and self._resumes_at <= now.mono):
+        is_alone = self.state is ClockState.ALONE and now.mono >= self._absent_peers_until
+        if (is_alone or self.state is ClockState.CONFIRMED) and now.mono >= self._waits_until:
+            self.usual_offsets_ms = range(offset_ms - 1, offset_ms + 2)
             return now
-        wall = now.wall if self._majority_offset_ms is None else now.mono // MS + self._majority_offset_ms
-        return Now(now.mono, wall, may_expire=False)
+        if self.state is ClockState.CONFIRMED or self._majority_offset_ms is None:
+            return Now(now.mono, now.wall, may_expire=False)
+        return Now(now.mono, now.mono // MS + self._majority_offset_ms, may_expire=False)
 
     def own_time(self, now: Now) -> WallMs:
         """Return the time on the machine's own clock."""
         return now.mono // MS + (self._own_offset_ms or 0)
 
+    def wait_left_ms(self, now: Now) -> int:
+        """Return for how long this node still waits after a jump."""
+        return max(0, self._waits_until - now.mono) // MS
+
+    def share_wait(self, peer_offset_ms: int, wait_left_ms: int, now: Now) -> None:
+        """Take over the wait of a peer that has the same time, if its jump came before this node's start.
+
+        Later jumps of a peer do not count, or one unsteady clock would stop the retention of the whole cluster.
+        """
+        assert self._own_offset_ms is not None
+        until = now.mono + wait_left_ms * MS
+        is_before_start = until <= self._started_at + self._config.clock_jump_wait_ms * MS
+        if wait_left_ms > 0 and is_before_start and abs(peer_offset_ms - self._own_offset_ms) <= self._skew_ms_max:
+            self._wait_until(until)
+
+    def _jump_after_step(self, step_ms: int, now: Now) -> int:
+        """Record a change of the own offset, and return the size of the jump that it completes, or 0. Steps within
+        `clock.jump.wait.ms` count together."""
+        if now.mono >= self._steps_began_at + self._config.clock_jump_wait_ms * MS:
+            self._steps_began_at = now.mono
+            self._steps_ms = 0
+        self._steps_ms += step_ms
+        jump_ms = max(step_ms, self._steps_ms, key=abs)
+        if abs(jump_ms) <= self._skew_ms_max:
+            return 0
+        self._steps_ms = 0
+        return jump_ms
+
     def _jumped(self, by_ms: int, now: Now, out: Out) -> None:
-        wait_ms = self._config.clock_jump_wait_ms
-        self._resumes_at = now.mono + wait_ms * MS
+        self._wait_until(now.mono + self._config.clock_jump_wait_ms * MS)
         self._become(ClockState.UNCONFIRMED)
         self._on_jump(now, out)
         if self.state is ClockState.ALONE:
-            jump = f"{_duration(by_ms)} {'ahead' if by_ms > 0 else 'back'}"
-            detail = f"has a clock that jumped {jump}, and deletes nothing by age for {_duration(wait_ms)} after that"
-            out.emit(Observed(self._config.node_id, CLOCK_JUMP, f"{detail} (clock.jump.wait.ms)", wait_ms))
+            self._report_jump(by_ms, out)
+        elif self._config.clock_jump_wait_ms:
+            out.note(CLOCK_JUMPED, level="warning", by_ms=by_ms, wait_ms=self._config.clock_jump_wait_ms)
+
+    def _majority_jumped(self, now: Now, out: Out) -> None:
+        by_ms, self._majority_jump_ms = self._majority_jump_ms, 0
+        self._wait_until(now.mono + self._config.clock_jump_wait_ms * MS)
+        if self.state is ClockState.CONFIRMED and self._config.clock_jump_wait_ms:
+            self._report_jump(by_ms, out)
+
+    def _report_jump(self, by_ms: int, out: Out) -> None:
+        """Report to the operator a jump that no other clock contradicts, so that only the wait protects the data."""
+        wait_ms = self._config.clock_jump_wait_ms
+        jump = f"{_duration(by_ms)} {'ahead' if by_ms > 0 else 'back'}"
+        detail = f"has a clock that jumped {jump}, and deletes nothing by age for {_duration(wait_ms)} after that"
+        out.emit(Observed(self._config.node_id, CLOCK_JUMP, f"{detail} (clock.jump.wait.ms)", wait_ms))
+
+    def _wait_until(self, until: Instant) -> None:
+        self._waits_until = max(self._waits_until, until)
+        self.usual_offsets_ms = range(0)
 
     def _become(self, state: ClockState) -> None:
         self.state = state
         self.usual_offsets_ms = range(0)
-        self._is_trusted = state is ClockState.CONFIRMED or (state is ClockState.ALONE and not self._resumes_at)
 
     def await_peers(self) -> None:
         """Record that there are other clocks, and that too few of them are known. An earlier comparison stays valid."""
@@ -115,8 +175,8 @@ class WallClock:
         """Record that no running node can report its time. If others may still start, wait for them as after a jump."""
         if self.state in (ClockState.CONFIRMED, ClockState.WRONG):
             return
-        if has_absent_peers and not self._resumes_at:
-            self._resumes_at = now.mono + self._config.clock_jump_wait_ms * MS
+        if has_absent_peers and not self._absent_peers_until:
+            self._absent_peers_until = now.mono + self._config.clock_jump_wait_ms * MS
         self._majority_offset_ms = None
         self._become(ClockState.ALONE)
 
@@ -136,12 +196,17 @@ class WallClock:
             abs(offset_ms - self._own_offset_ms) > self._skew_ms_max // 2 for offset_ms in peer_offsets_ms
         )
         if self._own_offset_ms in agreed and not is_still_far:
-            self._majority_offset_ms = self._own_offset_ms
+            self._follow_majority(self._own_offset_ms)
             self._become(ClockState.CONFIRMED)
             return
         if previous_ms is None or abs(agreed[-1] - previous_ms) > JITTER_MS:
-            self._majority_offset_ms = agreed[-1]
+            self._follow_majority(agreed[-1])
         self._become(ClockState.WRONG)
+
+    def _follow_majority(self, offset_ms: int) -> None:
+        previous_ms, self._majority_offset_ms = self._majority_offset_ms, offset_ms
+        if previous_ms is not None and abs(offset_ms - previous_ms) > self._skew_ms_max:
+            self._majority_jump_ms = offset_ms - previous_ms
 
     def _with_majority(self, votes: list[int]) -> list[int]:
         """Return the offsets to which more than half of all offsets are close."""

@@ -20,6 +20,7 @@ from odradek.core.config.node import BROKER_ROLE
 from odradek.core.metadata.addresses import address_of
 from odradek.core.replica.context import NO_BROKER_EPOCH
 from odradek.core.types import MS, Instant, NodeId, Now
+from odradek.core.watchdog.clock import WallClock
 from odradek.core.watchdog.ports import WatchdogServices
 
 if TYPE_CHECKING:
@@ -111,6 +112,7 @@ class PeerProbe:
         ):
             self.misses = 0
             self.clock_offset_ms = body.wall_ms - now.mono // MS
+            self._peers.clock.share_wait(self.clock_offset_ms, body.clock_wait_ms, now)
             self.impaired_nodes = body.impaired_nodes
             self._peers.record(body.status)
         self._peers.on_result(now, out)
@@ -133,10 +135,11 @@ class PeerProbe:
 class PeerChecks:
     """The probes of one node, and the status of its peers. `on_result` is called whenever a request has ended."""
 
-    __slots__ = ("broker", "known", "on_result", "probes")
+    __slots__ = ("broker", "clock", "known", "on_result", "probes")
 
-    def __init__(self, broker: WatchdogServices, on_result: Callable[[Now, Out], None]) -> None:
+    def __init__(self, broker: WatchdogServices, clock: WallClock, on_result: Callable[[Now, Out], None]) -> None:
         self.broker = broker
+        self.clock = clock
         self.on_result = on_result
         self.probes: list[PeerProbe] = []
         self.known: dict[NodeId, Peer] = {}

@@ -87,7 +87,7 @@ class Watchdog:
         """Whether this broker has ended its roles, because it cannot read that metadata (see `superseded`)."""
         self.clock = WallClock(broker.config, self._clock_jumped)
         self.disk = DiskWatch(broker)
-        self.peers = PeerChecks(broker, self._probe_ended)
+        self.peers = PeerChecks(broker, self.clock, self._probe_ended)
         self.impairment = ""
         """The name of the fault for which this node gives way; empty if it is not impaired."""
 

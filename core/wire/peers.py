@@ -43,3 +43,5 @@ class CheckPeerResponse:
     """The time on the machine's own clock, even if the node knows it to be wrong."""
     impaired_nodes: tuple[int, ...] = array(int32)
     """The nodes that have themselves reported to this one that they are impaired."""
+    clock_wait_ms: int = int64(tag=1)
+    """For how long the node still deletes nothing by age, because of a jump of its clock."""

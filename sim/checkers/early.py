@@ -3,7 +3,8 @@
 It measures each period itself, independently of the node's timers, and only reads. A note of the node triggers each
 check:
 
-    DeletedForAReason  a segment is deleted only for its age, for the size of its log, or on a client's request
+    DeletedForAReason  a segment is deleted only for its age, for the size of its log, or on a client's request; its age
+                       is no reason during the wait after a jump of the clock
     AbortedInTime      a transaction times out only after its timeout
     ForgottenInTime    a transactional id expires only after `transactional.id.expiration.ms` without a change
     FencedInTime       a broker whose connection is open is fenced only after a session without a heartbeat
@@ -81,8 +82,10 @@ class Early:
     """This `Watcher` checks each timeout and deletion that a node reports against the time that has really passed."""
 
     def __init__(
-        self, world: World, plan: Plan, marks: dict[str, Marks], deletions_requested: dict[tuple[str, int], int]
+        self, world: World, plan: Plan, marks: dict[str, Marks], deletions_requested: dict[tuple[str, int], int], must_wait: Callable[[Host], bool] = lambda host: False
     ) -> None:
+        self.must_wait = must_wait
+        """Returns whether a node must delete nothing by age, because the world has made its clock jump."""
         self.world = world
         self.marks = marks
         self.deletions_requested = deletions_requested
@@ -157,9 +160,10 @@ class Early:
                 if age < 0 and "local.retention.ms" in config:  # It counts from when the next segment began.
                     both = (*seen.segments[log.name], *log.segments)
                     age = max([age, *(host.now.wall - later.created for later in both if later.base >= segment.next)])
-                if not 0 <= bytes_min <= left and age <= age_min:
+                must_wait = self.must_wait(host)
+                if not 0 <= bytes_min <= left and (age <= age_min or must_wait):
                     what = f"{host.name} deleted {segment.file} of {replica.name}, {age} ms old, leaving {left} bytes"
-                    raise Violation("DeletedForAReason", what)
+                    raise Violation("DeletedForAReason", what + ", just after a jump of its clock" * must_wait)
                 left += segment.size
                 self.world.count("deletions judged")
 

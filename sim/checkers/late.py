@@ -6,7 +6,7 @@ deadline starts again after a pause of the process.
 
     RetentionKept      a segment that retention has expired, or that lies before the log start, is deleted within two
                        checks; an uploaded one may be later by as much as the bucket explains (`bucket_waits`);
-                       nothing expires by age while the node's clock is in doubt
+                       nothing need expire by age while the world gives the node a reason to doubt its clock (`clocks`)
     FilesRemoved       the file of a deleted segment is removed after `file.delete.delay.ms`
     WaitsForTheDisk    a new log start, a truncation and the closing of the directory never wait while the disk is idle
     RoomNoticed        a node with a full disk probes for free space every `full_retry_ms`
@@ -31,8 +31,10 @@ from odradek.core.node import Node
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, FileName, Instant
+from odradek.core.watchdog.clock import ClockState
 from odradek.sim.checkers.bucket_waits import is_explained
 from odradek.sim.checkers.changes import Replica
+from odradek.sim.checkers.clocks import ClockFaults
 from odradek.sim.checkers.leaders import SLACK_MS, Leaders
 from odradek.sim.checkers.repairs import Repairs
 from odradek.sim.checkers.watch import Watch
@@ -76,8 +78,9 @@ class Late:
     """This `Watcher` runs the checks after each step of a node. After silent damage, which may stop any log, it checks
     only the repairs."""
 
-    def __init__(self, watch: Watch) -> None:
+    def __init__(self, watch: Watch, clocks: ClockFaults) -> None:
         self.watch = watch
+        self.clocks = clocks
         self.pending: dict[str, PendingWork] = {}
 
     def began(self, host: Host) -> None:
@@ -119,8 +122,9 @@ class Late:
             pending.repairs.look(host, node)
             if whole:
                 leaders.look(node, host.mono)
+            must_expire = self.clocks.must_expire(host)
             if whole and host.mono >= pending.calm_at:
-                _check_retention(host, node, pending)
+                _check_retention(host, node, pending, must_expire)
                 _check_files(host, node, pending)
 
 
@@ -192,10 +196,13 @@ def _check_backoff(host: Host, node: Node, fields: Any) -> None:
             raise Violation("BackoffBounded", what)
 
 
-def _check_retention(host: Host, node: Node, pending: PendingWork) -> None:
+def _check_retention(host: Host, node: Node, pending: PendingWork, must_expire: bool) -> None:
     before, pending.expired = pending.expired, {}
     check_ms = node.broker.config.log_retention_check_interval_ms
-    wall = host.now.wall if node.broker.watchdog.clock.in_use(host.now).may_expire else 0
+    clock = node.broker.watchdog.clock
+    # A node that trusts its clock earlier than it must is taken at its word. Its doubts excuse nothing.
+    is_trusting = clock.state is ClockState.CONFIRMED and not clock.wait_left_ms(host.now)
+    wall = host.now.wall if must_expire or is_trusting else 0
     for replica in node.broker.replicas.by_log.values():
         log = replica.log
         if log.segments and (why := _why_expired(replica, log.segments[0], wall)):

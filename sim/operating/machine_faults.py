@@ -15,6 +15,7 @@ import attrs
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.types import NodeId
+from odradek.core.types import MS
 from odradek.sim.clients.client import Client, Program, Sleep
 from odradek.sim.operating.acts import Operator, wait_until
 from odradek.sim.world import Violation
@@ -26,6 +27,8 @@ UNTIL_ENDED_MS: Final = 120_000
 """The duration of a fault that its program ends itself, and earlier."""
 WAIT_MS: Final = 40_000
 """The longest wait for a node to stop, or to be in sync again."""
+CLOCK_JUMP_WAIT_MS: Final = 12_000
+"""The `clock.jump.wait.ms` of plans with these faults. It is short, so that a run also sees the deletions go on."""
 YEAR_MS: Final = 365 * 86_400_000
 
 
@@ -147,6 +150,26 @@ def has_wrong_clock(episode: Episode) -> Program:
     host.skew_ms -= error_ms
 
 
+def shares_wrong_clock(episode: Episode) -> Program:
+    """Set all clocks far ahead at once, as a faulty time server does, and correct them before the nodes' wait is over.
+    The machine of the episode may restart in between."""
+    client, operator, _, endure = episode
+    error_ms = chosen(client.rng, (2 * WRONG_CLOCK_MS, YEAR_MS))
+    duration_ms = between(client.rng, 4000, CLOCK_JUMP_WAIT_MS - 2000)
+    corrected_at = client.world.now + duration_ms * MS
+
+    def move_clocks(by_ms: int) -> None:
+        for host in operator.hosts:
+            host.skew_ms += by_ms
+
+    move_clocks(error_ms)
+    client.world.at(corrected_at, "fault", partial(move_clocks, -error_ms))
+    if client.rng.random() < 0.5:
+        yield from _restart(episode)
+    yield from endure()
+    yield from wait_until(lambda: client.world.now > corrected_at, CLOCK_JUMP_WAIT_MS)
+
+
 def is_cut_off(episode: Episode, is_inbound: bool) -> Program:
     """Drop the packets of one direction, or only those of the connections that are opened in that direction."""
     client, _, host, endure = episode
@@ -169,6 +192,7 @@ FAULTS: Final[dict[str, Callable[[Episode], Program]]] = {
     "old snapshot": returns_from_snapshot,
     "clone": is_cloned,
     "wrong clock": has_wrong_clock,
+    "wrong shared clock": shares_wrong_clock,
     "cut off inbound": partial(is_cut_off, is_inbound=True),
     "cut off outbound": partial(is_cut_off, is_inbound=False),
 }

@@ -23,7 +23,7 @@ from odradek.sim.clients import messages
 from odradek.sim.clients.admins import setup
 from odradek.sim.clients.client import Client, ClientOperation, Program, Sleep
 from odradek.sim.operating.acts import REQUEST_MS, Operator, wait_until
-from odradek.sim.operating.machine_faults import FAULTS, Episode
+from odradek.sim.operating.machine_faults import CLOCK_JUMP_WAIT_MS, FAULTS, Episode
 from odradek.sim.plans.plan import ClientPlan, Plan, TopicPlan
 from odradek.sim.world import TOOK_EFFECT, Violation
 from odradek.sim.world.host import EPOCH_WALL_MS, Host
@@ -58,8 +58,14 @@ def extend(plan: Plan, rng: Random) -> Plan:
     episodes = [[fault, chosen(rng, ROLES)] for fault in rng.sample(list(FAULTS), EPISODES_MAX)]
     injector = ClientPlan(name=NAME, kind=NAME, start_ms=3000, ops=1, gap_ms=500, options={"episodes": episodes})
     clients = [client for client in plan.clients if client.kind not in ("mover", "registrar")]
+    wait = {"clock.jump.wait.ms": str(CLOCK_JUMP_WAIT_MS)}
+    nodes = tuple(
+        attrs.evolve(node, lives=tuple(attrs.evolve(life, config=life.config | wait) for life in node.lives))
+        for node in plan.nodes
+    )
     return attrs.evolve(
         plan,
+        nodes=nodes,
         beyond=False,
         faults=(),
         dead=(),

@@ -307,6 +307,12 @@ class Net:
 
     # Faults ------------------------------------------------------------------------------------------------------
 
+    @property
+    def has_faults(self) -> bool:
+        """Whether a fault may now keep two running machines from opening a connection, or from using one."""
+        is_refusing = any(until > self.world.now for until in self._refusing.values())
+        return bool(self._blocks or self._firewall_rules) or is_refusing
+
     def blocked(self, path: tuple[str, str]) -> str:
         """The fault that blocks the path from one end to the other; empty if none does."""
         if path[1] in self.powered_off:

@@ -3,6 +3,7 @@
 import attrs
 import pytest
 
+from odradek.sim.canaries.edits import Edit, edited
 from odradek.sim.operating.machine_faults import FAULTS
 from odradek.sim.plans.draw import draw_plan
 from odradek.sim.run import OK, perform
@@ -24,6 +25,15 @@ def test_a_fault_of_the_active_controller_costs_no_record(fault):
     assert outcome.code == OK, f"{outcome.rule}: {outcome.what}"
     assert outcome.tallies[TOOK_EFFECT + fault] == 1
     assert outcome.tallies["account: read back"] > 0
+
+
+def test_nodes_that_believe_their_shared_clock_at_once_fail_the_run():
+    edit = Edit("odradek.core.watchdog.clock", " and now.mono >= self._waits_until:", ":")
+
+    with edited(edit.module, edit.source()):
+        outcome = perform(with_one_episode("wrong shared clock"), hashed=False)
+
+    assert outcome.rule in ("DeletedForAReason", "JumpDelaysExpiry"), outcome.what
 
 
 def test_a_cluster_without_a_working_leader_fails_the_run(monkeypatch):

@@ -73,17 +73,87 @@ def test_a_clock_that_is_wrong_from_the_start_deletes_only_by_size(monkeypatch):
     assert (starts(cluster, "aged"), starts(cluster, "sized")) == ([0], [1])
 
 
-def test_time_passes_when_all_clocks_jump():
-    cluster = BadMachines(**OFTEN)
+def jumped_cluster(wait_ms, by_ms=YEAR_MS, nodes=(1, 2, 3)):
+    """Return a cluster that has a record in the topic t, after the clocks of these nodes have jumped."""
+    cluster = BadMachines(**OFTEN, **{"clock.jump.wait.ms": str(wait_ms)})
     cluster.create("t", [1, 2, 3])
     assert cluster.write("t")
+    for node in nodes:
+        cluster.labs[node].wall += by_ms
+    return cluster
 
-    for lab in cluster.labs.values():
-        lab.wall += YEAR_MS
-    cluster.run(3000)
+
+@pytest.mark.parametrize("wait_ms", [0, 20_000])
+def test_when_all_clocks_jump_the_nodes_warn_and_delete_only_after_the_wait(wait_ms):
+    cluster = jumped_cluster(wait_ms)
+    if wait_ms:
+        cluster.run(wait_ms - 100)
+        assert starts(cluster, "t") == [0, 0, 0]
+        assert cluster.faults(1, 2, 3) == {(node, "clock-jump") for node in (1, 2, 3)}
+
+    cluster.run(4000)
 
     assert starts(cluster, "t") == [1, 1, 1]
+    assert not cluster.faults(1, 2, 3)
     assert cluster.partition("t").partition_epoch == 0
+
+
+@pytest.mark.parametrize("nodes", [(1, 2, 3), (1, 2), (2, 3)])
+def test_a_jump_of_the_majority_that_is_corrected_in_time_costs_no_record(nodes):
+    cluster = jumped_cluster(10_000, nodes=nodes)
+    cluster.run(9000)
+    for node in nodes:
+        cluster.labs[node].wall -= YEAR_MS
+
+    cluster.run(20_000)
+
+    assert starts(cluster, "t") == [0, 0, 0]
+
+
+def test_a_node_that_starts_during_the_wait_waits_with_its_peers(monkeypatch):
+    cluster = BadMachines(**OFTEN, **{"clock.jump.wait.ms": "30000"})
+    cluster.create("t", [1])
+    assert cluster.write("t")
+    cluster.kill(1)
+    for node in (2, 3):
+        cluster.labs[node].wall += YEAR_MS
+    cluster.run(3000)
+    monkeypatch.setattr(lab_module, "START_WALL_MS", lab_module.START_WALL_MS + YEAR_MS)
+
+    cluster.up(1)
+    cluster.run(20_000)
+    assert (cluster.partition("t").leader, starts(cluster, "t")) == (1, [0])
+
+    cluster.run(10_000)
+    assert starts(cluster, "t") == [1]
+
+
+def test_an_unsteady_clock_does_not_stop_the_retention_of_other_nodes():
+    cluster = BadMachines(**OFTEN)
+    cluster.create("t", [1, 2], **{"retention.ms": "8000"}, **APPEND_TIME)
+    assert cluster.write("t")
+    cluster.labs[3].wall += YEAR_MS
+    cluster.run(1000)
+    cluster.labs[3].wall -= YEAR_MS
+
+    cluster.run(12_000)
+
+    assert starts(cluster, "t") == [1, 1]
+    assert not cluster.faults(1, 2, 3)
+
+
+@pytest.mark.parametrize(("steps", "start"), [(1, 1), (2, 0)])
+def test_small_steps_of_a_clock_add_up_to_a_jump(steps, start):
+    lab = Lab(config=OFTEN).boot()
+    client = lab.connect()
+    create(client, "t", **{"retention.ms": str(steps * 200_000)})
+    produce(client, "t", batch(b"x", ts=lab.wall))
+
+    for _ in range(steps):
+        lab.wall += 240_000
+        lab.sleep(40_000)
+
+    assert lab.node.broker.leader_of("t", 0).log.start == start
 
 
 def test_retention_goes_on_among_nodes_that_report_no_time(monkeypatch):
