@@ -11,6 +11,7 @@ from odradek.io.web.registry.errors import InvalidSchema, brief
 from odradek.io.web.registry.formats.avro_rules import AvroRules
 from odradek.io.web.registry.formats.avro_types import ELEMENT, AvroField, AvroType, Declarations
 from odradek.io.web.registry.formats.comparison import Finding, Sides, Steps
+from odradek.io.web.registry.formats.words import words_in
 from odradek.io.web.registry.jsontext import Document, read_json, write_json
 from odradek.io.web.registry.source import Imports, tags_in
 
@@ -18,6 +19,9 @@ NAME, ASCII_NAME = (re.compile(r"[^\W\d]\w*", flags) for flags in (re.UNICODE, r
 DECIMAL = re.compile(r"[-+]?(\d{1,99}\.?\d{0,99}|\.\d{1,99})([eE][-+]?\d{1,2})?", re.ASCII)
 RESERVED = ("doc", "fields", "items", "name", "namespace", "size", "symbols", "values", "type", "aliases")
 """The attributes that Avro's Java library drops from a type that does not use them."""
+
+RESPELLED = re.compile(r'"order":"(?:[^"\\]|\\.)*+"|"default":-?\d++[.e][-+\de]*+')
+"""The parts of a canonical text that `AvroWriter` may have spelled in other words than the original."""
 
 FIXED_BYTES_MAX = 2**31 - 9
 STRING_OR_COMMENT = re.compile(r'("(?:[^"\\]|\\.)*+"?)|//[^\n]*|/\*.*?(?:\*/|\Z)', re.DOTALL)
@@ -46,6 +50,9 @@ class AvroSchema:
 
     def identity(self, normalize: bool = False) -> str:
         return self._text(set(), sort=True)
+
+    def required_words(self) -> set[str]:
+        return words_in(RESPELLED.sub(" ", self.identity())) - {"namespace"}
 
     def former_text(self, normalize: bool) -> str:
         return write_json(AvroWriter(set(self._foreign), normalize, verbatim=True).json(self.root, ""))

@@ -14,6 +14,7 @@ from odradek.io.web.registry.formats.json_references import Documents
 from odradek.io.web.registry.formats.json_rules import JsonRules
 from odradek.io.web.registry.formats.json_shapes import Shape, Shapes
 from odradek.io.web.registry.formats.once import once
+from odradek.io.web.registry.formats.words import words_in
 from odradek.io.web.registry.jsontext import read_json, write_json
 from odradek.io.web.registry.source import Imports, tags_in
 
@@ -35,6 +36,9 @@ class JsonSchema:
 
     def identity(self, normalize: bool = False) -> str:
         return self.normalized() if normalize else self.text
+
+    def required_words(self) -> set[str]:
+        return words_in(self.text)
 
     def former_text(self, normalize: bool) -> str:
         return self.identity(normalize)

@@ -43,6 +43,10 @@ class Parsed(Protocol):
     def identity(self, normalize: bool = False) -> str:
         """A text that is equal for two spellings of one schema."""
 
+    def required_words(self) -> set[str]:
+        """Return words that occur in every text with the same `identity` or `broad_identity`, or in the schemas that it
+        imports (see `words.py`)."""
+
     def broad_identity(self) -> str:
         """For Protobuf only: a text that is equal for schemas with the same `identity` or the same normalized text."""
 

@@ -111,6 +111,19 @@ class ProtoSchema:
     def identity(self, normalize: bool = False) -> str:
         return ProtoPrinter(self._uniform, sort=normalize).text()
 
+    def required_words(self) -> set[str]:
+        """Return the names of the messages, enums and their members. A text need not name the entry message of a map,
+        nor the field of a group."""
+        words: set[str] = set()
+        for _, element in elements(self._file):
+            if isinstance(element, DescriptorProto) and not element.name.endswith("Entry"):
+                words.add(element.name)
+                words.update(field.name for field in element.field if field.type != Field.TYPE_GROUP)
+            elif isinstance(element, EnumDescriptorProto):
+                words.add(element.name)
+                words.update(value.name for value in element.value)
+        return words
+
     def former_text(self, normalize: bool) -> str:
         """Return the text that Odradek's releases up to 0.2.0 stored for this schema. The result differs from that text
         if a nested message is declared before a map field."""

@@ -13,6 +13,7 @@ from typing import TypeVar
 from odradek.io.web.registry.budget import spend
 from odradek.io.web.registry.errors import Code, InvalidSchema, RegistryError, brief
 from odradek.io.web.registry.formats.parsing import Parsed, incompatibilities
+from odradek.io.web.registry.formats.words import WordFilter
 from odradek.io.web.registry.rules.call import Call
 from odradek.io.web.registry.rules.content import Content, check_rules, completed
 from odradek.io.web.registry.rules.library import Fingerprint, Unit, fingerprint
@@ -156,6 +157,8 @@ class Candidate:
         by which the client's records will name them. With `broadly`, the schemas are compared by
         `Fingerprint.broad_identity`."""
         try:
+            if not self._has_required_words(stored):
+                return False
             theirs = self._fingerprint(stored)
         except InvalidSchema:
             return False
@@ -167,6 +170,11 @@ class Candidate:
         if self._normalize:
             return not theirs.positions or (self._parsed.compiled and own.positions == theirs.positions)
         return own.positions == theirs.positions
+
+    def _has_required_words(self, stored: Stored) -> bool:
+        unit = self._library.unit_of(stored)
+        word_filter = self._computed("words", lambda: WordFilter(self._parsed.required_words()))
+        return self._computed(("has words", unit), partial(word_filter.admits, unit.text, unit.imports))
 
     def _fingerprint(self, stored: Stored) -> Fingerprint:
         unit = self._library.unit_of(stored)

@@ -1,7 +1,7 @@
 """This module holds the state of the registry (versions, ids, configs and modes), which is built from the records of
 its topic.
 
-Schemas are kept as text: nothing is parsed here.
+Schemas are kept as text, once for all versions that have it: nothing is parsed here.
 
 Invariant: only `apply` changes the state. The highest id of a context never falls, and an id has only one text.
 """
@@ -61,6 +61,9 @@ class State:
         the position where protoc has it. Records depend on those positions, so the schemas without `maps_last` are
         still served that way."""
         self.size_bytes = 0
+        """About what all versions take in memory."""
+        self._texts: dict[str, tuple[str, int]] = {}
+        """For each text of a schema, its one copy in memory, and the number of versions that have it."""
         self._by_id: Index[tuple[str, int]] = {}
         self._by_digest: Index[bytes] = {}
         self._by_content_hash: Index[bytes] = {}
@@ -183,8 +186,8 @@ class State:
                 raise ValueError(f"the id {schema_id} belongs to another schema")
 
         self._forget(subject, version)
+        stored = self._with_shared_text(stored)
         self.subjects.setdefault(subject, {})[version] = stored
-        self.size_bytes += size_of(stored)
         if context != DEFAULT:
             self.contexts[context] = True
         for index, key in self._indexed(stored):
@@ -193,9 +196,24 @@ class State:
     def _forget(self, subject: str, version: int) -> None:
         if stored := self.subjects.get(subject, {}).get(version):
             _drop(self.subjects, subject, version)
-            self.size_bytes -= size_of(stored)
+            self._release_text(stored)
             for index, key in self._indexed(stored):
                 _drop(index, key, (subject, version))
+
+    def _with_shared_text(self, stored: Stored) -> Stored:
+        """Count the memory of a new version, and return that version with the one copy of its text."""
+        source = stored.content.source
+        text, versions = self._texts.get(source.text, (source.text, 0))
+        self._texts[text] = (text, versions + 1)
+        self.size_bytes += size_of(stored) - (len(text) if versions else 0)
+        return stored._replace(content=stored.content._replace(source=source._replace(text=text)))
+
+    def _release_text(self, stored: Stored) -> None:
+        """Undo `_with_shared_text` for a version that is gone."""
+        text, versions = self._texts.pop(stored.content.source.text)
+        if versions > 1:
+            self._texts[text] = (text, versions - 1)
+        self.size_bytes -= size_of(stored) - (len(text) if versions > 1 else 0)
 
     def _indexed(self, stored: Stored) -> list[tuple[Index[Any], object]]:
         context = context_of(stored.subject)
@@ -215,7 +233,7 @@ class State:
 
 
 def size_of(stored: Stored) -> int:
-    """Estimate the bytes that a version takes in memory."""
+    """Estimate the bytes that a version takes in memory, if it shares its text with no other."""
     source, metadata, rules = stored.content
     return VERSION_BYTES + len(source.text) + len(str([source.references, metadata, rules]))
 
