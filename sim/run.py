@@ -27,8 +27,8 @@ from odradek.sim.checkers.account.leader_logs import LeaderLogs
 from odradek.sim.checkers.account.ledger import Ledger
 from odradek.sim.checkers.account.truncations import Truncations
 from odradek.sim.checkers.amnesia import LastFrame
-from odradek.sim.checkers.cluster import ClusterChecks
 from odradek.sim.checkers.clocks import ClockFaults
+from odradek.sim.checkers.cluster import ClusterChecks
 from odradek.sim.checkers.early import Early
 from odradek.sim.checkers.late import Late
 from odradek.sim.checkers.model import Model

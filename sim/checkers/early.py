@@ -82,7 +82,12 @@ class Early:
     """This `Watcher` checks each timeout and deletion that a node reports against the time that has really passed."""
 
     def __init__(
-        self, world: World, plan: Plan, marks: dict[str, Marks], deletions_requested: dict[tuple[str, int], int], must_wait: Callable[[Host], bool] = lambda host: False
+        self,
+        world: World,
+        plan: Plan,
+        marks: dict[str, Marks],
+        deletions_requested: dict[tuple[str, int], int],
+        must_wait: Callable[[Host], bool] = lambda host: False,
     ) -> None:
         self.must_wait = must_wait
         """Returns whether a node must delete nothing by age, because the world has made its clock jump."""

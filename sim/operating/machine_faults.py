@@ -14,8 +14,7 @@ import attrs
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.types import NodeId
-from odradek.core.types import MS
+from odradek.core.types import MS, NodeId
 from odradek.sim.clients.client import Client, Program, Sleep
 from odradek.sim.operating.acts import Operator, wait_until
 from odradek.sim.world import Violation
