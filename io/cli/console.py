@@ -4,6 +4,7 @@ Invariant: a console that other machines can reach is read-only unless an option
 """
 
 import argparse
+import os
 import re
 import signal
 import sys
@@ -20,14 +21,16 @@ from odradek.io.cli.terminal import SECURITY, Parser, add_cluster_options, clien
 from odradek.io.cli.web_options import add_server_options, site
 from odradek.io.client import Client
 from odradek.io.client.link import REQUEST_TIMEOUT_S
+from odradek.io.web.console.connect_client import ConnectClient
 from odradek.io.web.console.options import COLOURS, LOOPBACK, Options
 from odradek.io.web.extras import require
 from odradek.io.web.registry.client import RegistryClient
 
 PATIENCE_S = 3.0
+CONNECT_VARIABLE = "ODRADEK_CONNECT"
 
 EXAMPLES = """examples:
-  odradek console -b localhost:9092 --registry http://localhost:8081
+  odradek console -b localhost:9092 --registry http://localhost:8081 --connect http://localhost:8083
   odradek console -b kafka-1:9092 --listen :8080 --users users.txt --writer admin --name production --colour red
   odradek console --user-header X-Forwarded-User --allow-host kafka.example.com --mask email --mask '*token*'"""
 
@@ -50,11 +53,12 @@ def _serve(argv: list[str]) -> int:
         others = [OtherCluster(*_other_cluster(args, text)) for text in args.cluster]
         if len({options.name, *(other.name for other in others)}) <= len(others):
             raise Usage("two clusters have the same name: see --name and --cluster")
+        kafka_connect = _connect_clients(args, [other.name for other in others])
         with client(args) as first:
             first.nodes()
         if not (where.loopback or args.users or args.user_header):
             print("odradek: other machines can use this console without a login: see --users", file=sys.stderr)
-        with console(partial(_client_of_pages, args), where, options, registry, others) as server:
+        with console(partial(_client_of_pages, args), where, options, registry, others, kafka_connect) as server:
             mode = "" if options.writable or options.writers else " (read-only)"
             print(f"console ready on {server.url}{options.base_path}{mode}", flush=True)
             server.wait()
@@ -88,6 +92,24 @@ def _other_cluster(args: argparse.Namespace, text: str) -> tuple[str, Callable[[
         return name, connect, RegistryClient(url, ca=args.registry_ca, timeout_s=args.timeout) if url else None
     except ValueError as error:
         raise Usage(f"--cluster {name}: {error}") from None
+
+
+def _connect_clients(args: argparse.Namespace, other_names: list[str]) -> dict[str, ConnectClient]:
+    """Turn each `--connect [PROFILE=]URL` into a client, by the name of its Kafka cluster. No error repeats the URL,
+    which may have a password."""
+    clients = {}
+    for text in args.connect or os.environ.get(CONNECT_VARIABLE, "").split():
+        named = re.fullmatch(r"([\w.-]+)=(.*)", text)
+        name, url = named.groups() if named else (args.name, text)
+        if name not in (args.name, *other_names):
+            raise Usage(f"--connect: the console has no cluster {name}: add it with --cluster {name}")
+        if name in clients:
+            raise Usage(f"--connect is given twice for the cluster {name}: one worker responds for all")
+        try:
+            clients[name] = ConnectClient(url, ca=args.connect_ca)
+        except ValueError as error:
+            raise Usage(f"--connect: {error}") from None
+    return clients
 
 
 def options_of(args: argparse.Namespace, loopback: bool) -> Options:
@@ -133,6 +155,9 @@ def parser() -> Parser:
     add("--colour", "--color", choices=COLOURS, default=COLOURS[0], help="the colour of that name (blue)")
     further = "also serve the cluster of this profile, with the schema registry at URL; may be repeated"
     add("--cluster", action="append", default=[], metavar="PROFILE[=URL]", help=further)
+    worker = f"a worker of Kafka Connect, also for a --cluster; may have USER:PASSWORD@ [{CONNECT_VARIABLE}]"
+    add("--connect", action="append", default=[], metavar="[PROFILE=]URL", help=worker)
+    add("--connect-ca", metavar="FILE", help="the certificates to trust for it (those of the system)")
     add("--interval", type=int_range(1, 3600), default=10, metavar="S", help="seconds between two snapshots (10)")
     add("--base-path", default="", metavar="PATH", help="the path of a proxy that does not remove it, such as /kafka")
     add_letter_option(result)

@@ -11,8 +11,7 @@ from odradek.core.wire.trash import RestoredPartition
 from odradek.io.base.text import shown
 from odradek.io.cli.listings import output_option, show_errors, show_rows
 from odradek.io.cli.terminal import Parser, add_cluster_options, client, put, run, verbs, warn
-from odradek.io.client import Client, TopicPartition
-from odradek.io.client.admin import trash, txns
+from odradek.io.client.admin import trash
 from odradek.io.client.errors import ClientError
 
 PROG = "odradek trash"
@@ -67,7 +66,7 @@ def _row(output: str, item: trash.Item) -> tuple[object, ...]:
         f"0-{numbers[-1]}" if is_range else numbers,
         *((None, None) if item.is_topic else _offsets(summary.first_offset, summary.end_offset)),
         sorted({node for node, _ in item.entries}),
-        sum(entry.size for _, entry in item.entries),
+        item.size,
         _time(summary.discarded_ms),
         _time(summary.expires_ms),
         item.id,
@@ -114,7 +113,7 @@ def restore(argv: list[str]) -> int:
         rows = [_restored_row(name, partition) for partition in partitions]
         show_rows(args.output, "TOPIC PARTITION NODE FIRST-OFFSET LAST-OFFSET GAP", rows)
         if args.execute:
-            _abort_orphaned_transactions(connected, name, partitions)
+            warn(trash.abort_orphaned_transactions(connected, name, partitions))
     _conclude(args.output, args.execute, f"Restored topic {name}.")
     gaps = sum(bool(partition.gap) for partition in partitions)
     return show_errors([f"{gaps} of {len(partitions)} partitions have a gap"] if gaps else [])
@@ -137,20 +136,6 @@ def _restored_row(name: str, partition: RestoredPartition) -> tuple[object, ...]
     leader = partition.leader_id if partition.leader_id >= 0 else None
     offsets = _offsets(partition.first_offset, partition.end_offset)
     return (name, partition.partition_index, leader, *offsets, partition.gap or None)
-
-
-def _abort_orphaned_transactions(connected: Client, name: str, partitions: Sequence[RestoredPartition]) -> None:
-    """Abort the transactions that have ended while the topic was deleted. Their markers never reached it, so they would
-    stop consumers with `read_committed` for good."""
-    led = [TopicPartition(name, partition.partition_index) for partition in partitions if partition.leader_id >= 0]
-    try:
-        for transaction in txns.find_hanging(connected, led):
-            partition, start = transaction[0], transaction.start_offset
-            assert start is not None
-            txns.abort_hanging(connected, partition, start)
-            warn([f"the transaction at offset {start} of {partition} was open at the deletion, and is aborted"])
-    except ClientError as error:
-        warn([f"open transactions were not checked ({error}): run `odradek txn find-hanging`"])
 
 
 def empty(argv: list[str]) -> int:

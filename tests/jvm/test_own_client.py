@@ -180,7 +180,9 @@ def test_the_registry_and_every_page_of_the_console(kafka, behind):
         def page(path, **more):
             return scene.ask(f"{pages.url}/{path}?{urlencode(names | more)}")
 
-        answers = {path: page(path, group="own-consumer") for path in PAGES if "{" not in path}
+        absent = ("connectors", "connector", "change-connector", "restore-topic")  # It has no Connect, and no trash.
+        answers = {path: page(path, group="own-consumer") for path in PAGES if "{" not in path and path not in absent}
+        assert "Only Odradek has a trash" in answers["trash"].text
         assert {path: one.text[-300:] for path, one in answers.items() if one.status >= 400} == {}
         assert "own-value" in answers["schemas"].text
         assert "5 messages" in answers["messages"].text

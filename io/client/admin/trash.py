@@ -18,7 +18,8 @@ from odradek.core.wire.trash import (
     TrashTopic,
     copy_of,
 )
-from odradek.io.client import Client
+from odradek.io.client import Client, TopicPartition
+from odradek.io.client.admin import txns
 from odradek.io.client.errors import ClientError, check
 from odradek.io.client.link import Link
 
@@ -42,6 +43,11 @@ class Item(NamedTuple):
     """Each entry with the id of its broker."""
     deleted: TrashTopic | None = None
     """The metadata of a deleted topic."""
+
+    @property
+    def size(self) -> int:
+        """The bytes that it takes on all brokers."""
+        return sum(entry.size for _, entry in self.entries)
 
     @property
     def is_topic(self) -> bool:
@@ -140,3 +146,21 @@ def erase(client: Client, items: Iterable[Item]) -> None:
     for start in range(0, len(topic_ids), ITEMS_MAX):
         response = client.controller().ask(EmptyTrashRequest(topic_ids=tuple(topic_ids[start : start + ITEMS_MAX])))
         check(response.error_code, "the deleted topics", response.error_message)
+
+
+def abort_orphaned_transactions(client: Client, name: str, partitions: Sequence[RestoredPartition]) -> list[str]:
+    """After a restore, abort the transactions that have ended while the topic was deleted, and return warnings. Their
+    markers never reached the topic, so they would stop consumers with `read_committed` for good."""
+    led = [TopicPartition(name, partition.partition_index) for partition in partitions if partition.leader_id >= 0]
+    warnings = []
+    try:
+        for transaction in txns.find_hanging(client, led):
+            partition, start = transaction[0], transaction.start_offset
+            assert start is not None
+            txns.abort_hanging(client, partition, start)
+            warnings.append(
+                f"the transaction at offset {start} of {partition} was open at the deletion, and is aborted"
+            )
+    except ClientError as error:
+        warnings.append(f"open transactions were not checked ({error}): run `odradek txn find-hanging`")
+    return warnings

@@ -5,7 +5,7 @@ Invariant: every request for a page passes `_admit`. Only a page that is marked 
 by POST.
 """
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from enum import Flag, auto
 from functools import partial
@@ -20,6 +20,7 @@ from starlette.routing import BaseRoute, Mount, Route, Router
 
 from odradek.io.client import Client
 from odradek.io.tools.health.watch import HealthWatch
+from odradek.io.web.console.connect_client import ConnectClient
 from odradek.io.web.console.errors import Rejected
 from odradek.io.web.console.options import COLOURS, Options
 from odradek.io.web.console.pages import (
@@ -27,6 +28,7 @@ from odradek.io.web.console.pages import (
     acl_forms,
     check,
     cluster,
+    connectors,
     groups,
     messages,
     mirrors,
@@ -40,6 +42,7 @@ from odradek.io.web.console.pages import (
     topic_forms,
     topics,
     transactions,
+    trash,
     user_forms,
 )
 from odradek.io.web.console.pool import Pool
@@ -115,6 +118,11 @@ PAGES: dict[str, tuple[Callable[[Visit], Response], Needs]] = {
     "set-compatibility": (schema_forms.compatibility, Needs.WRITES),
     "transactions": (transactions.listed, Needs.NOTHING),
     "mirrors": (mirrors.listed, Needs.NOTHING),
+    "connectors": (connectors.listed, Needs.NOTHING),
+    "connector": (connectors.single, Needs.NOTHING),
+    "change-connector": (connectors.change, Needs.WRITES),
+    "trash": (trash.listed, Needs.NOTHING),
+    "restore-topic": (trash.restore, Needs.WRITES),
     "users": (access.users, Needs.NOTHING),
     "create-user": (user_forms.create, Needs.WRITES),
     "delete-user": (user_forms.delete, Needs.WRITES),
@@ -148,19 +156,24 @@ def console(
     options: Options,
     registry: RegistryClient | None = None,
     others: Sequence[OtherCluster] = (),
+    kafka_connect: Mapping[str, ConnectClient] | None = None,
 ) -> Iterator[WebServer]:
-    """Serve the console from threads of this process while the block runs."""
+    """Serve the console from threads of this process while the block runs. `kafka_connect` has the Connect cluster
+    of each Kafka cluster, by the name of the latter."""
+    workers = kafka_connect or {}
     folders = {options.name: "./"} | {other.name: f"clusters/{other.name}/" for other in others}
     with ExitStack() as stack:
         routes: list[BaseRoute] = []
         for other in others:
             links = {name: f"../../{folder}" for name, folder in folders.items() if name != other.name}
             other_options = evolve(options, name=other.name, colour=COLOURS[0])
-            backend = stack.enter_context(_backend(other.connect, other_options, other.registry, links))
+            backend = stack.enter_context(
+                _backend(other.connect, other_options, other.registry, workers.get(other.name), links)
+            )
             routes.append(Route(f"/clusters/{other.name}", RedirectResponse(f"{other.name}/")))
             routes.append(Mount(f"/clusters/{other.name}", routes=_routes(backend)))
         links = {other.name: folders[other.name] for other in others}
-        routes += _routes(stack.enter_context(_backend(connect, options, registry, links)))
+        routes += _routes(stack.enter_context(_backend(connect, options, registry, workers.get(options.name), links)))
         if base := options.base_path:
             routes = [Route(base, RedirectResponse(f"{base}/")), Mount(base, routes=routes)]
         yield stack.enter_context(WebServer(Router(routes), site, body_bytes_max=FORM_BYTES_MAX))
@@ -168,7 +181,11 @@ def console(
 
 @contextmanager
 def _backend(
-    connect: Callable[[], Client], options: Options, registry: RegistryClient | None, links: dict[str, str]
+    connect: Callable[[], Client],
+    options: Options,
+    registry: RegistryClient | None,
+    kafka_connect: ConnectClient | None,
+    links: dict[str, str],
 ) -> Iterator[Backend]:
     health_client = connect()
     connection_options = [("-b", ",".join(map(str, health_client.addresses)))]
@@ -180,7 +197,9 @@ def _backend(
         closing(Pool(connect)) as pool,
     ):
         decoder = None if registry is None else Decoder(registry)
-        yield Backend(options, watch, health, pool, registry, decoder, Replayed(), links, connection_options)
+        yield Backend(
+            options, watch, health, pool, registry, decoder, Replayed(), links, connection_options, kafka_connect
+        )
 
 
 def _routes(backend: Backend) -> list[Route]:

@@ -25,6 +25,7 @@ from odradek.io.tools.health.findings import Health
 from odradek.io.tools.health.watch import HealthWatch
 from odradek.io.tools.moments import BadMoment, time_ms
 from odradek.io.web.console.agreement import corrected
+from odradek.io.web.console.connect_client import ConnectClient
 from odradek.io.web.console.errors import Rejected
 from odradek.io.web.console.options import Options
 from odradek.io.web.console.pool import Pool
@@ -70,6 +71,7 @@ class Backend(NamedTuple):
     """The links to the other clusters, by name."""
     connection_options: Sequence[tuple[str, str]] = ()
     """The options with which a recommended command reaches this cluster."""
+    kafka_connect: ConnectClient | None = None
 
 
 class Visit:

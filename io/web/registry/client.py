@@ -7,22 +7,18 @@ Invariant: the client needs no package of an extra, follows no redirect, and sho
 
 import json
 import ssl
-from base64 import b64encode
 from collections.abc import Mapping
-from contextlib import closing
-from http.client import HTTPConnection, HTTPException, HTTPSConnection
 from typing import Any, NamedTuple, TypeVar
-from urllib.parse import SplitResult, quote, unquote, urlsplit
+from urllib.parse import SplitResult, quote, urlsplit
 
 from odradek.io.base.errors import Failed
-from odradek.io.base.program import user_agent
 from odradek.io.client.link import reason
+from odradek.io.web.exchange import NoResponse, Reply, login_headers, send_request, without_login
 from odradek.io.web.registry.errors import Code, RegistryError, brief
 from odradek.io.web.registry.jsontext import member
 from odradek.io.web.registry.source import Source, source_of
 
 MEDIA_TYPE = "application/vnd.schemaregistry.v1+json"
-RESPONSE_BYTES_MAX = 64 * 1024 * 1024
 PAGE = 1000
 DETAILS = ("{oldSchema", "{validateFields:")
 """The prefixes of the messages that follow the reasons for an incompatibility, and are not reasons themselves."""
@@ -39,13 +35,6 @@ class Version(NamedTuple):
     version: int
     id: int
     source: Source
-
-
-class Reply(NamedTuple):
-    """An HTTP response."""
-
-    status: int
-    body: bytes
 
 
 class NoAnswer(RegistryError):
@@ -69,13 +58,10 @@ class RegistryClient:
 
     def __init__(self, url: str, *, ca: str | None = None, timeout_s: float = 30.0) -> None:
         parts = split_url(url)
-        self.url = f"{parts.scheme}://{parts.netloc.rpartition('@')[2]}{parts.path.rstrip('/')}"
+        self.url = without_login(parts)
         self._trust = trusting(ca)
         self._timeout_s = timeout_s
-        self._headers = {}
-        if parts.username:
-            pair = unquote(f"{parts.username}:{parts.password or ''}").encode(errors="surrogateescape")
-            self._headers["Authorization"] = f"Basic {b64encode(pair).decode()}"
+        self._headers = login_headers(parts)
 
     def subjects(self) -> list[str]:
         return [str(name) for name in self.ask(list, "GET", "/subjects")]
@@ -202,42 +188,22 @@ def exchange(
     timeout_s: float,
 ) -> Reply:
     """Send one request on a connection of its own, and return the response. Raises `NoAnswer`."""
-    sent = False
     try:
-        parts = urlsplit(url)
-        connection = HTTPConnection(parts.netloc, timeout=timeout_s)
-        if parts.scheme == "https":
-            connection = HTTPSConnection(parts.netloc, timeout=timeout_s, context=trust)
-        with closing(connection):
-            connection.connect()
-            sent = True
-            default_headers = {"Content-Type": MEDIA_TYPE, "User-Agent": user_agent()}
-            connection.request(method, parts.path + target, body or None, {**default_headers, **headers})
-            with connection.getresponse() as response:
-                reply = Reply(response.status, response.read(RESPONSE_BYTES_MAX + 1))
-                if len(reply.body) > RESPONSE_BYTES_MAX:
-                    raise ValueError(f"the response is larger than {RESPONSE_BYTES_MAX} bytes")
-                if response.length:
-                    raise ConnectionError("the connection closed inside the response")
-                return reply
-    except ssl.SSLCertVerificationError as error:
-        why, retriable = f"its certificate is not trusted: {error.verify_message}", False
-    except OSError as error:
-        why, retriable = reason(error), True
-    except (HTTPException, ValueError) as error:
-        why, retriable = brief(repr(error)), False
-    raise NoAnswer(f"no answer from the registry at {url}: {why}", sent=sent, passing=retriable)
+        return send_request(url, method, target, body, {"Content-Type": MEDIA_TYPE, **headers}, trust, timeout_s)
+    except NoResponse as error:
+        text = f"no answer from the registry at {url}: {error}"
+        raise NoAnswer(text, sent=error.sent, passing=error.retriable) from None
 
 
-def split_url(url: str) -> SplitResult:
-    """Parse the URL of a registry. HOST:PORT without a scheme means http. Raises ValueError."""
+def split_url(url: str, server: str = "a registry") -> SplitResult:
+    """Parse the URL of `server`. HOST:PORT without a scheme means http. Raises ValueError."""
     try:
         parts = urlsplit(url if "://" in url else f"http://{url}")
         valid = parts.scheme in ("http", "https") and parts.hostname and parts.port != 0 and "@" not in parts.path
     except ValueError:
         valid = False
     if not valid:
-        raise ValueError("this is not the URL of a registry: use http://HOST:PORT or https://HOST:PORT")
+        raise ValueError(f"this is not the URL of {server}: use http://HOST:PORT or https://HOST:PORT")
     return parts
 
 

@@ -19,8 +19,9 @@ from typing import NamedTuple
 
 from odradek.io.client import Client
 from odradek.io.client.errors import ClientError
+from odradek.io.web.exchange import Reply
 from odradek.io.web.registry.budget import Budget
-from odradek.io.web.registry.client import NoAnswer, Reply, exchange
+from odradek.io.web.registry.client import NoAnswer, exchange
 from odradek.io.web.registry.deciding import Decision, NeedsTime
 from odradek.io.web.registry.election import Election, Term
 from odradek.io.web.registry.errors import Code, RegistryError, brief

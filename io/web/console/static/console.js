@@ -48,12 +48,17 @@ async function refresh(seconds) {
   }
 }
 
-// Keeps the focus and the scroll position of wide tables.
+// Keeps the focus, open stack traces, and the scroll position of wide tables.
 function replace(old, fresh) {
   const focused = old.contains(document.activeElement) && document.activeElement.getAttribute("href");
   const scrolled = [...old.querySelectorAll(".scroll")].map((table) => table.scrollLeft);
   if (old.id === "problems" && one("[open]", old)) one("details", fresh)?.setAttribute("open", "");
+  const opened = [...old.querySelectorAll("details[id][open]")].map((details) => [details.id, one("pre", details).scrollTop]);
   old.replaceWith(fresh);
+  for (const [id, top] of opened) {
+    one(`#${id}`, fresh)?.setAttribute("open", "");
+    one(`#${id} pre`, fresh)?.scrollTo(0, top);
+  }
   fresh.querySelectorAll(".scroll").forEach((table, index) => (table.scrollLeft = scrolled[index] ?? 0));
   if (focused) one(`a[href="${CSS.escape(focused)}"]`, fresh)?.focus({ preventScroll: true });
 }

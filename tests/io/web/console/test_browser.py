@@ -31,11 +31,14 @@ from odradek.io.client.admin.users import set_password
 from odradek.io.testing import Cluster
 from odradek.io.web.console import search, watch
 from odradek.io.web.console.app import OtherCluster, console
+from odradek.io.web.console.connect_client import ConnectClient
 from odradek.io.web.console.options import Options
 from odradek.io.web.registry.client import RegistryClient
 from odradek.io.web.registry.service import SchemaRegistry
 from odradek.io.web.site import Site, bound
+from tests.io.cli.test_replay_compacted import latest, table
 from tests.io.tools.values.connect_data import change, envelope, struct
+from tests.io.web.console.connect_mock import ConnectMock
 from tests.io.web.console.console_scene import MARKUP, WAIT_S, ask, order, record, register, topic, until, write
 
 FLAGS = ["--disable-gpu", "--disable-quic", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]
@@ -82,8 +85,12 @@ def world():
         commit(client, "returns", {Place("orders", n): 100 - (n == 4) for n in range(6)})
         commit(client, MARKUP, {Place("odd", 0): len(ODD)})
         options = Options(name="staging", writable=True, interval_s=1)
-        with console(connect, Site(bound("127.0.0.1:0")), options, RegistryClient(registry.url)) as server:
-            yield SimpleNamespace(cluster=cluster, client=client, registry=registry.url, url=server.url)
+        site, schemas = Site(bound("127.0.0.1:0")), RegistryClient(registry.url)
+        with (
+            ConnectMock() as mock,
+            console(connect, site, options, schemas, (), {"staging": ConnectClient(mock.url)}) as server,
+        ):
+            yield SimpleNamespace(cluster=cluster, client=client, registry=registry.url, url=server.url, connect=mock)
 
 
 @pytest.fixture(scope="module")
@@ -553,8 +560,56 @@ def test_dead_letters_go_back_after_a_preview(page, world):
     submit(page, "Send the selected back")
     submit(page, "Preview", to="jobs")
     submit(page, "Send 1 message to jobs")
+    look(page, "dead-letters-sent", "from jobs:0@1", "sent to jobs")
     sent = ask(f"{world.url}/messages?topic=jobs").text
     assert ("3 messages" in sent, "__connect" in sent) == (True, False)
+
+
+def test_a_letter_overwrites_a_newer_value_after_a_preview_of_that(page, world):
+    table(world.client, "customers", [(b"ann", b"old address"), (b"bob", b"current"), (b"ann", b"new")], range(2))
+    page.goto("message?topic=customers-dlq&partition=0&offset=0")
+    look(page, "dead-letter", "from customers:0@0")
+    page.goto("replay?topic=customers-dlq&messages=0.0_0.1")
+    look(page, "replay-held", "1 message is held back")
+    page.get_by_label("Overwrite newer values").check()
+    submit(page, "Send 1 message back")
+    look(page, "replay-overwrite", "This cannot be undone")
+    submit(page, "Send 2 messages back")
+    assert latest(world.client, "customers")[b"ann"] == b"old address"
+
+
+def test_a_deleted_topic_is_restored_from_the_trash(page, world):
+    topic(world.client, "receipts", map(order, range(9)), 3)
+    page.goto("delete-topic?topic=receipts")
+    submit(page, "Delete topic", confirm="receipts")
+    until(lambda: b"restore-topic" in ask(f"{world.url}/trash?q=receipts").body)
+    page.goto("trash?q=receipts")
+    look(page, "trash", "deleted")
+    follow(page, "Restore")
+    until(lambda: ask(page.url).text.count("complete 0 to 2") == 3)  # Each broker learns of the deletion by itself.
+    page.reload()
+    look(page, "restore", "0 to 2")
+    submit(page, "Restore receipts")
+    until(lambda: "9 messages" in ask(f"{world.url}/messages?topic=receipts").text)
+
+
+def test_a_failed_task_is_examined_and_restarted_and_the_page_outlasts_connect(page, world):
+    commit(world.client, "connect-warehouse", {Place("orders", n): 70 + n for n in range(6)})
+    page.goto("connectors")
+    look(page, "connectors", "task failed", "password authentication failed", "165")
+    follow(page, "warehouse")
+    page.get_by_text("Stack trace").click()
+    page.evaluate("document.querySelector('#live').dataset.old = 1")
+    expect(page.locator("#live[data-old]")).to_have_count(0)
+    expect(page.locator("details pre")).to_be_visible()
+    look(page, "connector", "Failed: task 1")
+    submit(page, "Restart task 1")
+    submit(page, "Pause")
+    look(page, "connector-paused", "paused", "Resume")
+    world.connect.failure = (500, {"message": "Request timed out"})
+    look(page, "connect-down", "HTTP 500")
+    world.connect.failure = None
+    expect(page.locator("main")).to_contain_text("Resume")
 
 
 def test_an_open_page_shows_a_reassignment_and_then_a_dead_broker(page, world):

@@ -1,0 +1,206 @@
+"""The console's client for the REST API of Kafka Connect. It reads connectors, and pauses, resumes and restarts them.
+
+One request returns the state and the settings of all connectors, and a worker responds to it even during a rebalance.
+Visitors share its result for `FRESH_S`, so many open pages cost Connect no more than one.
+
+Invariant: no request takes longer than `TIMEOUT_S` to connect, and as long again to respond. The client never writes
+settings, so a mask cannot replace a password.
+"""
+
+import json
+import threading
+from contextlib import suppress
+from functools import lru_cache
+from math import inf
+from time import monotonic
+from typing import NamedTuple
+from urllib.parse import quote
+
+from odradek.io.web.console.connect_secrets import Secrets
+from odradek.io.web.console.errors import Rejected
+from odradek.io.web.exchange import NoResponse, Reply, login_headers, send_request, without_login
+from odradek.io.web.registry.client import split_url, trusting
+
+TIMEOUT_S = 5.0
+FRESH_S = 1.0
+CACHED_PLUGINS_MAX = 200
+FAILED = "FAILED"
+JSON_HEADERS = {"Accept": "application/json", "Content-Type": "application/json"}
+
+
+class Status(NamedTuple):
+    """The status of a connector's own instance, or of one of its tasks."""
+
+    state: str
+    """RUNNING, PAUSED, STOPPED, FAILED, RESTARTING or UNASSIGNED."""
+    worker: str
+    trace: str
+    """The Java stack trace of a failure, or empty. It may quote secrets."""
+
+
+class Connector(NamedTuple):
+    """A connector as Connect reports it. Its settings and traces may be shown only through `Secrets`."""
+
+    name: str
+    type: str
+    """It is "source", "sink" or "unknown"."""
+    status: Status
+    tasks: dict[int, Status]
+    settings: dict[str, str]
+
+    @property
+    def plugin(self) -> str:
+        return self.settings.get("connector.class", "")
+
+    @property
+    def statuses(self) -> dict[int | None, Status]:
+        """The status of the connector's own instance under None, and then that of each task."""
+        statuses: dict[int | None, Status] = {None: self.status}
+        statuses.update(self.tasks.items())
+        return statuses
+
+    @property
+    def group(self) -> str | None:
+        """The consumer group of a sink."""
+        if self.type != "sink":
+            return None
+        return self.settings.get("consumer.override.group.id") or f"connect-{self.name}"
+
+    def client_id(self, task: int) -> str:
+        """The client id with which a task of a sink is a member of its group, unless a setting overrides it."""
+        return f"connector-consumer-{self.name}-{task}"
+
+
+class ConnectClient:
+    """A client for the Connect cluster at one URL. Threads may share it.
+
+    The URL may have `user:password@`; the attribute `url` omits that part. `ca` is a PEM file with the certificates to
+    trust. The constructor raises ValueError for a bad URL and `Failed` for a bad file. The methods raise `Rejected`.
+    """
+
+    def __init__(self, url: str, *, ca: str | None = None) -> None:
+        parts = split_url(url, "Kafka Connect")
+        self.url = without_login(parts)
+        self._headers = JSON_HEADERS | login_headers(parts)
+        self._trust = trusting(ca)
+        self._lock = threading.Lock()
+        self._latest: dict[str, Connector] | Rejected = {}
+        self._latest_at = -inf
+        """The monotonic time at which `_latest` has arrived."""
+        self._passwords_of = lru_cache(CACHED_PLUGINS_MAX)(self._read_passwords)
+        self._plugin_failed_at = -inf
+        """The monotonic time at which the description of a plug-in has last failed to arrive."""
+
+    def connectors(self, *, fresh: bool = False) -> dict[str, Connector]:
+        """All connectors by name. With `fresh`, the result of an earlier call is not used."""
+        oldest = monotonic() - (0 if fresh else FRESH_S)
+        with self._lock:
+            if self._latest_at < oldest:
+                try:
+                    self._latest = self._read_connectors()
+                except Rejected as error:
+                    self._latest = error
+                self._latest_at = monotonic()
+            latest = self._latest
+        if isinstance(latest, Rejected):
+            raise Rejected(str(latest), latest.status)
+        return latest
+
+    def passwords_of(self, plugin: str) -> frozenset[str] | None:
+        """The settings that a plug-in declares as passwords (KIP-769), or None if Connect does not respond. After such
+        a failure it gets a rest, so that a page with many plug-ins waits only once."""
+        if monotonic() < self._plugin_failed_at + FRESH_S:
+            return None
+        try:
+            return self._passwords_of(plugin)
+        except LookupError:
+            return frozenset()
+        except Rejected:
+            self._plugin_failed_at = monotonic()
+            return None
+
+    def change(self, connector: Connector, method: str, path: str, secrets: Secrets) -> None:
+        """Send a request for `path` below the connector's URL. Connect may carry it out after its response."""
+        self._check(self._send(method, f"/connectors/{_segment(connector.name)}/{path}"), secrets)
+
+    def _read_connectors(self) -> dict[str, Connector]:
+        reply = self._send("GET", "/connectors?expand=status&expand=info")
+        self._check(reply, Secrets({}))
+        document = _parsed(reply)
+        if not isinstance(document, dict) or not all(_object(entry, "status") for entry in document.values()):
+            raise Rejected(f"The server at {self.url} does not respond like Kafka Connect 2.3 or later.", 502)
+        return {name: _connector(name, document[name]) for name in sorted(document)}
+
+    def _read_passwords(self, plugin: str) -> frozenset[str]:
+        """Raises LookupError, which is not cached, if this worker lacks the plug-in or is older than 3.2."""
+        reply = self._send("GET", f"/connector-plugins/{_segment(plugin)}/config")
+        if reply.status in (400, 404):
+            raise LookupError(plugin)
+        definitions = _parsed(reply)
+        if reply.status != 200 or not isinstance(definitions, list):
+            raise Rejected(f"Kafka Connect does not describe the plug-in (HTTP {reply.status}).", 502)
+        return frozenset(_text(entry, "name") for entry in definitions if _text(entry, "type") == "PASSWORD")
+
+    def _send(self, method: str, target: str) -> Reply:
+        try:
+            return send_request(
+                self.url, method, target, b"", self._headers, self._trust, TIMEOUT_S, response_s=TIMEOUT_S
+            )
+        except NoResponse as error:
+            doubt = " It may still carry out the request." if error.sent and method != "GET" else ""
+            why = Secrets({}).hidden_in(str(error))
+            raise Rejected(f"Kafka Connect at {self.url} does not respond: {why}.{doubt}", 502) from None
+
+    def _check(self, reply: Reply, secrets: Secrets) -> None:
+        if 200 <= reply.status < 300:
+            return
+        message = secrets.hidden_in(_text(_parsed(reply), "message"))[:500] or "it gives no reason"
+        if reply.status in (401, 403):
+            message = "give the console a login with the right for this, as in --connect https://USER:PASSWORD@HOST"
+        status = reply.status if reply.status == 409 else 502
+        raise Rejected(f"Kafka Connect at {self.url} has responded with HTTP {reply.status}: {message}", status)
+
+
+def _segment(name: str) -> str:
+    return quote(name, safe="", errors="replace")
+
+
+def _parsed(reply: Reply) -> object:
+    with suppress(ValueError, RecursionError):
+        return json.loads(reply.body)
+    return None
+
+
+def _member(document: object, name: str) -> object:
+    return document.get(name) if isinstance(document, dict) else None
+
+
+def _object(document: object, name: str) -> dict[str, object]:
+    value = _member(document, name)
+    return value if isinstance(value, dict) else {}
+
+
+def _text(document: object, name: str) -> str:
+    value = _member(document, name)
+    return "" if value is None else str(value)
+
+
+def _status(document: object) -> Status:
+    return Status(_text(document, "state") or "UNASSIGNED", _text(document, "worker_id"), _text(document, "trace"))
+
+
+def _connector(name: str, document: object) -> Connector:
+    status = _object(document, "status")
+    config = _object(_object(document, "info"), "config")
+    entries = status.get("tasks")
+    tasks = {}
+    for entry in entries if isinstance(entries, list) else ():
+        if isinstance(number := _member(entry, "id"), int):
+            tasks[number] = _status(entry)
+    return Connector(
+        name=name,
+        type=_text(status, "type") or "unknown",
+        status=_status(status.get("connector")),
+        tasks=dict(sorted(tasks.items())),
+        settings={setting: _text(config, setting) for setting in sorted(config)},
+    )

@@ -1,0 +1,74 @@
+"""The secrets of a connector are hidden in its settings, and in every text that repeats them."""
+
+import json
+from urllib.parse import quote, quote_plus
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from odradek.io.web.console.connect_secrets import TEXT_MAX, Secrets
+from odradek.io.web.console.jsontext import MASK
+
+SECRET = "Zq7xW9vK"
+
+
+@pytest.mark.parametrize(
+    ("name", "value"),
+    [
+        *((name, "{}") for name in ("database.password", "aws.secret.access.key", "snowflake.private.key", "apiKey")),
+        ("basic.auth.user.info", "ann:{}"),
+        ("consumer.override.sasl.jaas.config", 'a.PlainLoginModule required username="ann" password="{}";'),
+        ("keyfile", '{{"type": "account", "private_key": "-----BEGIN\\nAAAA\\n{}\\nEND-----"}}'),
+        ("headers", "Authorization: Bearer {}"),
+        ("connection.uri", "mongodb://ann:{}@one:27017,two:27017/shop"),
+        ("connection.uri", "amqp://ann:p@/{}@rabbit/"),
+        ("connection.url", "jdbc:sqlserver://db;user=ann;password={{a;{}}};encrypt=true"),
+        ("connection.url", "jdbc:oracle:thin:ann/{}@db:1521/shop"),
+        ("http.url", "https://example.com/in?id=1&key={}"),
+        ("http.url", "https://{}@example.com/in"),
+        ("body", '{{"user": "ann", "client_secret": "a {}"}}'),
+        ("store", "Endpoint=sb://bus/;SharedAccessKey={}"),
+        ("database.password", "${{env:A}}{}"),
+    ],
+)
+def test_a_secret_is_hidden_in_its_setting_and_in_an_error(name, value):
+    value = value.format(SECRET)
+    secrets = Secrets({name: value})
+
+    assert SECRET not in secrets.setting(name, value)
+    assert SECRET not in secrets.hidden_in(f"Invalid value {value} for {name}")
+    assert secrets.hidden_in(f"No value for '{SECRET}'.") == f"No value for '{MASK}'."
+
+
+def test_ordinary_settings_and_references_to_secrets_are_shown():
+    settings = {
+        "key.converter.schemas.enable": "true",
+        "message.key.columns": "orders:id",
+        "connection.url": "jdbc:postgresql://db:5432/shop?ssl=true",
+        "database.password": "${file:/etc/db.properties:password}",
+    }
+    secrets = Secrets(settings | {"token.refresh": "true", "empty.password": ""})
+
+    assert {name: secrets.setting(name, value) for name, value in settings.items()} == settings
+
+
+def test_a_short_secret_is_hidden_only_as_a_word():
+    assert Secrets({"password": "a"}).hidden_in("a bad password (a)") == f"{MASK} bad password ({MASK})"
+
+
+def test_an_unknown_password_is_hidden_where_credentials_stand():
+    assert SECRET not in Secrets({}).hidden_in(f"jdbc:mysql://ann:{SECRET}@db, password={SECRET}")
+
+
+@given(
+    st.text(max_size=300).map(lambda text: f"{SECRET}{text}{SECRET}"),
+    st.sampled_from([str, quote_plus, lambda text: quote(text, safe=""), lambda text: json.dumps(text)[1:-1]]),
+    st.sampled_from([0, 50, TEXT_MAX - 5]),
+)
+def test_no_spelling_of_a_secret_is_left_even_where_the_text_is_cut(secret, spell, position):
+    before = "." * position
+
+    hidden = Secrets({"password": secret}).hidden_in(f"{before}{spell(secret)}.")
+
+    assert hidden.rstrip(". …").lstrip(".") == MASK
