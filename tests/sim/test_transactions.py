@@ -32,7 +32,6 @@ SITUATIONS = (
     "transactions abandoned",
     "aborted transactions skipped",
     "unstable offsets withheld",
-    "reused sequence numbers refused",
     *[f"transactions {end}, version {version}" for end in ("committed", "aborted") for version in (1, 2)],
     *[f"delayed {api} delivered" for api in ("InitProducerId", "AddPartitionsToTxn", "Produce", "EndTxn")],
 )
@@ -101,6 +100,17 @@ def test_a_final_reading_may_take_as_long_as_it_gets_further(monkeypatch):
     outcome = perform(configured(plan, {"transactional.id.expiration.ms": "600000"}, {}))
 
     assert outcome.code == OK, f"{outcome.rule}: {outcome.what}"
+
+
+@pytest.mark.parametrize("dialect", ["oldest", "v1"])
+def test_producers_that_abort_as_librdkafka_does_are_refused_and_go_on(dialect):
+    plan = draw_plan("1", within=True, workloads=WORKLOADS)
+
+    outcome = quickly(focused(plan, ("source", "observer"), fault="kill", tied=True, dialect=dialect, reuses=0.2))
+
+    assert outcome.code == OK, f"{outcome.rule}: {outcome.what}"
+    assert outcome.tallies["reused sequence numbers refused"]
+    assert outcome.tallies["transactions committed, version 1"]
 
 
 def test_version_1_commits_a_late_batch_of_an_aborted_transaction():
