@@ -138,8 +138,8 @@ def configured(plan: Plan, config: dict[str, str], limits: dict[str, int]) -> Pl
 
 
 def to_json(plan: Plan) -> str:
-    """Encode the plan as JSON for a file.  The keys are sorted, and each node, topic, client and fault has a line of its
-    own, so that a diff shows which of them has changed."""
+    """Encode the plan as JSON for a file.  The keys are sorted, and each node, topic, client and fault has a line of
+    its own, so that a diff shows which of them has changed."""
     data = attrs.asdict(plan)
     if not plan.workloads:
         del data["workloads"]
