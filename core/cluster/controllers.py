@@ -25,6 +25,10 @@ LANE: Final = "control"
 """The name of the lane, a separate connection (see `links`), for requests that the controller serves at once, or as
 soon as it has committed its decision."""
 
+FORWARDING_LANE: Final = "clients"
+"""The name of the lane for the forwarded requests of clients. They may take as long as their clients allow, and must
+not delay the requests of the broker itself."""
+
 INTERNAL_CONN: Final = ConnId(0)
 """The connection id of internal sessions, which have no socket."""
 
@@ -58,13 +62,25 @@ class Controllers:
     """This is the node's client of the active controller. If this node is itself the active controller, a request goes
     to the function `serve` instead of the network."""
 
-    __slots__ = ("_broker", "_serve", "observe")
+    __slots__ = ("_broker", "_quorum_epoch", "_serve", "observe")
 
     def __init__(self, broker: ClusterServices, serve: Callable[[Call, Now, Out], None]) -> None:
         self._broker = broker
         self._serve = serve
+        self._quorum_epoch = -1
+        """The epoch of the quorum in which the last known controller was elected."""
         self.observe: Callable[[Any, Call | None, Requester], Requester] | None = None
         """If set, it gets each request with its cause and its requester, and returns the receiver of the result."""
+
+    def controller_known(self, now: Now, out: Out) -> None:
+        """End the requests that wait at an earlier controller, so that their senders repeat them at the new one. A
+        controller that hangs closes no connection, so they would otherwise wait for their timeouts."""
+        raft = self._broker.metadata.raft
+        assert raft is not None
+        if raft.epoch != self._quorum_epoch:
+            self._quorum_epoch = raft.epoch
+            for lane in (LANE, FORWARDING_LANE):
+                self._broker.links.abandon_lane(lane, now, out)
 
     def send_request(
         self, body: Any, timeout_ms: int, requester: Requester, now: Now, out: Out, cause: Call | None = None

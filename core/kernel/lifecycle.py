@@ -204,6 +204,7 @@ class Life:
 
     def controller_known(self, now: Now, out: Out) -> None:
         """There is an active controller (see `Publisher`): register with it at once."""
+        self._broker.controllers.controller_known(now, out)
         self._broker.watchdog.find_peers(now, out)
         self._poke_trash(now)
         if self._controller_registration is not None:

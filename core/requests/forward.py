@@ -11,6 +11,7 @@ from functools import partial
 from typing import Any, Final
 
 from odradek.core.base.machine import Out
+from odradek.core.cluster.controllers import FORWARDING_LANE
 from odradek.core.cluster.links import RequestFailure
 from odradek.core.connections.session import Call, Session
 from odradek.core.effects import Chunks
@@ -22,10 +23,6 @@ from odradek.core.wire.frames import UnsupportedApi, decode_request, decode_resp
 from odradek.core.wire.primitives import WireError
 from odradek.core.wire.registry import APIS
 from odradek.core.wire.structs import decode_versioned, encode_versioned
-
-LANE: Final = "clients"
-"""The name of the separate connection on which forwarded client requests go to the controller. They may take as long as
-their clients allow, and must not delay the requests of the broker itself."""
 
 FORWARD_MS: Final = 60_000
 """The longest wait for an active controller, and for its response. It is longer than the timeouts of most clients."""
@@ -113,9 +110,8 @@ class ForwardedCall:
         elif controller_address is None:
             LeaderlessCall(broker, call, self.handler).wait(self.again, now, out)
         else:
-            broker.links.send_request(
-                LANE, controller_address.host, controller_address.port, _envelope(call), FORWARD_MS, self, now, out
-            )
+            host, port = controller_address.host, controller_address.port
+            broker.links.send_request(FORWARDING_LANE, host, port, _envelope(call), FORWARD_MS, self, now, out)
 
     def on_response(self, body: EnvelopeResponse, now: Now, out: Out) -> None:
         """Pass the controller's response on to the client.
@@ -143,7 +139,7 @@ class ForwardedCall:
             call.session.finish(call, encoded, out)
 
     def on_no_response(self, why: RequestFailure, now: Now, out: Out) -> None:
-        """Retry after a pause, because the controller cannot be reached or the connection to it closed."""
+        """Retry after a pause, because the controller cannot be reached, has closed the connection or was replaced."""
         self.lost(why.value, now.mono, out)
 
     def lost(self, why: str, at: Instant, out: Out) -> None:

@@ -4,10 +4,11 @@ from typing import Any
 
 import pytest
 
+from odradek.core.cluster.controllers import FORWARDING_LANE
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
 from odradek.core.features.installed import CLIENT_APIS
-from odradek.core.requests.forward import FORWARD_MS, LANE
+from odradek.core.requests.forward import FORWARD_MS
 from odradek.core.wire.envelope import DefaultPrincipalData, EnvelopeRequest
 from odradek.core.wire.frames import decode_response, encode_request
 from odradek.core.wire.metadata import MetadataRequest
@@ -150,6 +151,25 @@ def test_a_request_outlives_the_controller_that_had_it() -> None:
     assert cluster.labs[node].noted("request to the controller lost")
 
 
+@pytest.mark.parametrize("becomes_controller", [False, True])
+def test_a_request_at_a_hung_controller_goes_to_its_successor_at_once(becomes_controller: bool) -> None:
+    cluster = LabCluster(4, roles={4: "broker"})
+    assert cluster.run(10_000, lambda: cluster.ready)
+    hung = cluster.controller
+    clients = {node: cluster.client(node) for node in cluster.labs if node != hung}
+    for node in clients:
+        cluster.request(node, creation(f"before-{node}"))
+    del cluster.labs[hung]  # Its connections stay open.
+    for node, client in clients.items():
+        client.send(creation(f"during-{node}"))
+    assert cluster.run(10_000, lambda: cluster.controller)
+
+    node = cluster.controller if becomes_controller else 4
+    assert cluster.run(500, lambda: f"during-{node}" in cluster.labs[node].node.broker.topics)
+    assert cluster.run(5000, clients[node].responses_waiting)
+    assert clients[node].take().topics[0].error_code == ErrorCode.NONE
+
+
 def test_a_request_outlives_the_lead_of_the_very_node_it_came_to() -> None:
     cluster = LabCluster(3)
     assert cluster.run(10_000, lambda: cluster.ready)
@@ -180,7 +200,7 @@ def test_a_lost_request_is_retried_after_growing_pauses_and_noted_once(monkeypat
     cluster.cut |= {(node, lab) for lab in cluster.labs}
     cluster.client(node).send(creation("t"))
     cluster.run(3_000)
-    assert 3 < tries.count(LANE) < 12
+    assert 3 < tries.count(FORWARDING_LANE) < 12
     assert len([note for note in lab.notes if note.text == "request to the controller lost"]) == 1
 
 
