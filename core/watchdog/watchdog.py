@@ -37,6 +37,10 @@ CHECK_MS_MIN: Final = 2000
 """The time between two checks, unless `broker.heartbeat.interval.ms` is longer."""
 FASTER_FACTOR: Final = 4
 """A peer's disk is clearly faster if this node's disk was found slow at least this many times as often."""
+IMPAIRED_MS_MIN: Final = 30_000
+"""A node that has given way stays impaired for at least this long, so that its roles do not move back and forth."""
+OBSERVED_MS: Final = 3_600_000
+"""The lifetime of an observation. The checks end it themselves: on a slow machine it would expire between two."""
 
 SLOW_DISK: Final = FaultKind("slow-disk", "Check the disk and the load of that machine, or replace the disk.")
 UNREACHABLE: Final = FaultKind(
@@ -58,7 +62,9 @@ class Watchdog:
         "_due",
         "_fenced_below",
         "_full_checks",
+        "_impaired_until",
         "_is_running",
+        "_observed",
         "_quorum_checks",
         "_quorum_epoch",
         "_registration",
@@ -83,6 +89,10 @@ class Watchdog:
         """For how many checks `_quorum_epoch` has not changed."""
         self._fenced_below: Offset = 0
         """A peer has reported that the metadata below this offset shows this broker as fenced."""
+        self._impaired_until: Instant = 0
+        """The earliest time at which the current impairment may end."""
+        self._observed: dict[tuple[int, FaultKind], str] = {}
+        """The faults that the last check has observed, by node id and kind, each with its detail."""
         self.is_superseded = False
         """Whether this broker has ended its roles, because it cannot read that metadata (see `superseded`)."""
         self.clock = WallClock(broker.config, self._clock_jumped)
@@ -142,7 +152,7 @@ class Watchdog:
         self._compare_clocks(now)
 
         self._report_faults(out)
-        self._judge(out)
+        self._judge(now, out)
         self._give_way(now, out)
         self._send_clients_on(now, out)
         self._send(self.peers.probes, now, out)
@@ -255,7 +265,7 @@ class Watchdog:
         # A node that has given way stays aside while any witness is faster, so that the decision does not flap.
         return count > 0 if self.impairment == SLOW_DISK.name else 2 * count > len(witnesses)
 
-    def _judge(self, out: Out) -> None:
+    def _judge(self, now: Now, out: Out) -> None:
         faults = {
             SLOW_DISK.name: self._is_slower_than_most(),
             FULL_DISK: self._full_checks > PATIENCE_CHECKS,
@@ -264,16 +274,23 @@ class Watchdog:
             WRONG_CLOCK.name: self.clock.state is ClockState.WRONG,
         }
         impairment = next((name for name, applies in faults.items() if applies), "")
+        if not impairment and now.mono < self._impaired_until:
+            return
+        if impairment and not self.impairment:
+            self._impaired_until = now.mono + IMPAIRED_MS_MIN * MS
         if impairment != self.impairment:
             out.note(GIVES_WAY if impairment else RECOVERED, level="warning", fault=impairment or self.impairment)
         self.impairment = impairment
 
     def _report_faults(self, out: Out) -> None:
-        """Renew the observations for the operator. Each ends soon after the first check that does not renew it."""
+        """Renew the observations for the operator, and end those that this check has not made again."""
         own_id, peers = self._broker.config.node_id, self.peers
+        earlier = self._observed
+        self._observed = {}
 
         def observe(node: int, kind: FaultKind, detail: str) -> None:
-            out.emit(Observed(node, kind, detail, self._interval_ms * 3 // 2))
+            self._observed[node, kind] = detail
+            out.emit(Observed(node, kind, detail, OBSERVED_MS))
 
         if self.disk.is_slow:
             state = "hangs" if self.disk.is_hung else "is slow"
@@ -287,6 +304,9 @@ class Watchdog:
                 observe(node, UNREACHABLE, f"runs, but cannot be reached at {Address(target.host, target.port)}")
         for faulty_node, detail in self.clock.wrong_clocks(peers.clock_offsets_ms()).items():
             observe(faulty_node, WRONG_CLOCK, detail)
+        for (node, kind), detail in earlier.items():
+            if (node, kind) not in self._observed:
+                out.emit(Observed(node, kind, detail, lasts_ms=0))
 
     # Giving way --------------------------------------------------------------------------------------------------
 

@@ -3,9 +3,10 @@
 import pytest
 
 from odradek.core import effects as ef
+from odradek.core.base.observations import FAULT_OBSERVED, FAULT_OVER
 from odradek.core.errors import ErrorCode
 from odradek.core.types import MS
-from odradek.core.watchdog.watchdog import GIVES_WAY
+from odradek.core.watchdog.watchdog import GIVES_WAY, IMPAIRED_MS_MIN, RECOVERED
 from odradek.core.wire.metadata import MetadataRequest
 from odradek.core.wire.peers import CheckPeerRequest, PeerStatus
 from tests.support.bad_machines import PROMISED_MS, SYNCS, YEAR_MS, BadMachines, state_of
@@ -127,6 +128,37 @@ def test_an_impaired_node_serves_where_it_is_needed():
     cluster.run(25_000)
 
     assert all(cluster.write(topic) for topic in ("led", "single", "pair"))
+
+
+def test_a_node_does_not_return_as_soon_as_its_peers_are_as_slow():
+    cluster, bad, others = with_topic()
+    cluster.slow_disk(bad, 5000)
+    assert cluster.run(35_000, lambda: cluster.labs[bad].noted(GIVES_WAY))
+
+    for node in others:
+        cluster.slow_disk(node, 5000)
+
+    assert not cluster.run(IMPAIRED_MS_MIN - 1, lambda: cluster.labs[bad].noted(RECOVERED))
+    assert cluster.run(4000, lambda: cluster.labs[bad].noted(RECOVERED))
+
+
+def test_a_node_whose_checks_all_come_late_logs_its_fault_once():
+    cluster, slow, _ = with_topic()
+    lab = cluster.labs[slow]
+
+    def logged():
+        return [note.text for note in lab.notes if dict(note.fields).get("fault") == "slow-disk"]
+
+    for _ in range(15):
+        del cluster.labs[slow]  # Its process stands still.
+        cluster.run(3500)
+        cluster.labs[slow] = lab
+        cluster.run(0)
+    assert logged() == [FAULT_OBSERVED]
+
+    cluster.run(25_000)
+
+    assert logged() == [FAULT_OBSERVED, FAULT_OVER]
 
 
 def test_no_node_gives_way_when_all_disks_are_slow():
