@@ -42,7 +42,7 @@ CONSTANTS
     First,      \* the replicas at the beginning
     Target,     \* the small model: those that a reassignment wants
                 \* Acts (see Elections) has some of "learn", "restart", "fence", "leave", "isr", "elect",
-                \* "reassign", "failover", "return", "damage", "ease", "replace", "force", "recover", "compare"
+                \* "reassign", "failover", "return", "damage", "ease", "replace", "force", "recover", "compare", "depose"
     MaxLog      \* bound of the small model: decisions
 
 VARIABLES
@@ -224,6 +224,13 @@ Elect(l) ==
     /\ \E s \in Becomes([Draft EXCEPT !.leader = l], Draft.isr, {}, Live(Draft)) :
            s.leader = l /\ Decide(s)     \* defensive: any other result is a valid election, too
 
+(* Other brokers cannot replicate from the leader.  It leaves the ISR without being fenced, and its log stays complete.
+   The reports are not modelled, so this may happen to any leader that has a successor. *)
+Depose ==
+    /\ Draft.leader # None     \* defensive: else nothing changes
+    /\ Successors(Draft, Draft.replicas, Live(Draft)) # {}     \* defensive: Elr shows what it is for
+    /\ \E s \in Becomes(Draft, Draft.isr \ {Draft.leader}, {}, Live(Draft) \ {Draft.leader}) : Decide(s)
+
 (* The logs of a partition without a leader are compared.  Those of short lack committed records, and l leads. *)
 Compare(short, l) ==
     /\ Draft.leader = None
@@ -330,6 +337,7 @@ NextPartition ==
     \/ "recover" \in Acts /\ \E best \in SUBSET Draft.replicas : Reconcile(best)
     \/ "ease" \in Acts /\ Ease
     \/ "elect" \in Acts /\ \E l \in Brokers : Elect(l)
+    \/ "depose" \in Acts /\ Depose
     \/ "force" \in Acts /\ \E l \in Brokers : ElectUnclean(l)
     \/ "reassign" \in Acts /\ (Cancel \/ Reassign(Target))
 NextLog ==
@@ -400,6 +408,7 @@ SecondLeaderActs  == \E x \in led : x[2] # Start.leader
 RestartedUnfenced == \E b \in Live(Last) : Last.reg[b] > 1
 EligibleGivesUp   == Len(log) > 1 /\ Prior.elr \intersect Last.fresh # {}
 EligibleDropped   == Len(log) > 1 /\ Prior.elr # {} /\ Last.elr = {} /\ Last.isr = Prior.isr
+EligibleLeads     == Len(log) > 1 /\ Last.leader \in Prior.elr
 ElectionLost      == Len(log') < Len(log) /\ Last'.leader # Last.leader
 LeaderStops       == Start.leader \in Last.leaving \intersect Last.fenced
 Reassigned        == Last.replicas = Target

@@ -49,6 +49,7 @@ TraceAllows(k) ==
         \/ name = "GiveUp"   /\ GiveUp(w(1))
         \/ name = "Ease"     /\ Ease
         \/ name = "Elect"    /\ Elect(w(1))
+        \/ name = "Depose"   /\ Depose
         \/ name = "Compare"  /\ Compare(w(1), w(2))
         \/ name = "GiveWay"  /\ GiveWay
         \/ name = "ElectUnclean" /\ ElectUnclean(w(1))

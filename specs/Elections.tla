@@ -56,6 +56,9 @@ ForcedLeaders(p, all, live) ==
 Compared(p, short, live, l) ==
     [p EXCEPT !.elr = (@ \ short) \union (IF (@ \ short) \intersect live = {} THEN {} ELSE {l} \ (short \union {None}))]
 
+(* The replicas that have every committed record, and could lead if the leader of p left its ISR. *)
+Successors(p, all, live) == (Whole(p, p.isr \ {p.leader}, all, {}) \intersect live) \ {p.leader}
+
 LastLeaders(p) == IF p.last # {} THEN p.last ELSE {p.leader}
 
 (* The partition with l, one of these, as its leader. *)

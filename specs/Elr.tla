@@ -37,8 +37,8 @@ EXTENDS Elections, TLC
 
 CONSTANTS
     Replicas,   \* brokers that have a replica
-                \* Acts (see Elections) has some of "fence", "isr", "full", "stop", "kill", "visit", "replace", "rot", "force", "compare";
-                \* the other actions are always on
+                \* Acts (see Elections) has some of "fence", "isr", "full", "stop", "kill", "visit", "replace", "rot", "force", "compare",
+                \* "depose"; the other actions are always on
     MaxEpoch, MaxRecords,       \* bounds of the small model
     MaxCrashes, MaxLosses       \* crashes, and how many of them lose records
 
@@ -98,6 +98,14 @@ Fence(r, l) ==
     /\ fenced' = fenced \union {r}
     /\ Settle(ctl.isr \ {r}, {}, Replicas \ (fenced \union {r}), l)
     /\ UNCHANGED <<up, sure, mute, seen, pos, logs, told, count>>
+
+(* Other brokers cannot replicate from the leader, so it leaves the ISR and l leads.  It is not fenced, and goes on
+   leading until it learns of the decision. *)
+Depose(l) ==
+    /\ ctl.leader # None     \* defensive: else nothing changes
+    /\ Successors(ctl, Replicas, Replicas \ fenced) # {}
+    /\ Settle(ctl.isr \ {ctl.leader}, {}, Replicas \ (fenced \union {ctl.leader}), l)
+    /\ UNCHANGED <<fenced, up, sure, mute, seen, pos, logs, told, count>>
 
 (* r has caught up with the metadata.  It leads if the partition was waiting for it. *)
 Unfence(r, l) ==
@@ -284,6 +292,7 @@ Next ==
            \/ Register(r, l) \/ Unfence(r, l) \/ GiveUp(r, l)
            \/ "fence" \in Acts /\ Fence(r, l)
            \/ "replace" \in Acts /\ count.losses < MaxLosses /\ Replace(r, l)
+    \/ "depose" \in Acts /\ \E l \in Replicas \union {None} : Depose(l)
     \/ "isr" \in Acts /\ \E l \in Replicas, isr \in SUBSET Replicas : l \in isr /\ AlterIsr(l, isr, l)
     \/ "full" \in Acts /\ \E l \in Replicas, next \in Replicas : AlterIsr(l, ctl.isr \ {l}, next)
     \/ \E r \in Replicas :

@@ -61,6 +61,7 @@ TraceAllows(k) ==
         \/ name = "Compare"  /\ Compare(w(1))
         \/ name = "ElectUnclean" /\ ElectUnclean(w(1))
         \/ name = "Fence"    /\ Fence(w(1), w(2))
+        \/ name = "Depose"   /\ Depose(w(1))
         \/ name = "AlterIsr" /\ AlterIsr(w(1), w(2), w(3))
         \/ name = "Learn"    /\ Learn(w(1))
         \/ name = "Produce"  /\ Produce(w(1))

@@ -5,7 +5,7 @@ Invariant: every request ends exactly once, and never inside `send_request`, as 
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, Final
 
 from odradek.core.base.facts import Returned
 from odradek.core.base.machine import Out
@@ -13,6 +13,9 @@ from odradek.core.cluster.links import Requester, RequestFailure
 from odradek.core.cluster.ports import PeerServices
 from odradek.core.quorum.image import ListenerAddress
 from odradek.core.types import NodeId, Now
+
+REPLICATION_LANE: Final = "replica"
+"""The lane (see `links`) for the fetches of followers."""
 
 
 class Neighbour:

@@ -20,6 +20,7 @@ from odradek.core.base.machine import Out
 from odradek.core.cluster.links import RequestFailure
 from odradek.core.cluster.log_reports import LogReports
 from odradek.core.cluster.ports import ClusterServices
+from odradek.core.cluster.stalled_leaders import StalledLeaders
 from odradek.core.config.node import protocol_code
 from odradek.core.errors import ErrorCode
 from odradek.core.quorum.brokers import EMPTY_DIRECTORY, FATAL_REGISTRATION_ERRORS, rejection_message
@@ -77,11 +78,13 @@ class BrokerRegistration:
     __slots__ = (
         "_broker",
         "_confirmed_at",
+        "_deposed",
         "_host",
         "_in_flight",
         "_leave_by",
         "_no_response_since",
         "_sent_at",
+        "_stalled_leaders",
         "log_reports",
         "request",
         "state",
@@ -99,6 +102,9 @@ class BrokerRegistration:
         """During a controlled shutdown: since when no controller has responded without an error."""
         self.log_reports = LogReports(broker)
         """The logs whose ends the heartbeats report."""
+        self._stalled_leaders = StalledLeaders(broker)
+        self._deposed: frozenset[NodeId] = frozenset()
+        """The stalled leaders that the controller has named in its last response."""
         self.request = request
         """The registration request of this process (see the function `registration`)."""
         self.state = RegistrationState.AWAY
@@ -111,6 +117,12 @@ class BrokerRegistration:
         """When the last answered heartbeat was sent. It is None unless the controller's response said that this broker
         is caught up and not fenced."""
         broker.replicas.leadership.session = self
+
+    @property
+    def deposed_brokers(self) -> frozenset[NodeId]:
+        """The brokers that the active controller keeps from leading, because others cannot replicate from them."""
+        controller = self._broker.metadata.controller
+        return self._deposed if controller is None else controller.stalled_leaders
 
     def in_session(self, since: Instant, now: Now) -> bool:
         """Return whether this broker is an active member of the cluster, and cannot have missed that the controller
@@ -152,6 +164,13 @@ class BrokerRegistration:
         if self.state is RegistrationState.IN and not self._in_flight and self.log_reports.are_urgent():
             self._schedule(0, now)
 
+    def report_stalled_leaders(self, now: Now, out: Out) -> None:
+        """Look for leaders from which this broker cannot replicate, and send a heartbeat if the result has changed."""
+        if self.state is RegistrationState.IN:
+            self._stalled_leaders.check(now, out)
+            if self._stalled_leaders.has_news:
+                self.poke(now, out)
+
     def leave(self, within_ms: int, now: Now, out: Out) -> None:
         """Hand over the partitions that this broker leads, and stop: when the controller allows it, or after
         `within_ms`."""
@@ -181,6 +200,7 @@ class BrokerRegistration:
                 want_fence=self.wants_fence and metadata.controller is None,
                 want_shut_down=self.state is RegistrationState.LEAVING,
                 log_ends=self.log_reports.take(),
+                stalled_leaders=self._stalled_leaders.take(),
             )
         self._broker.controllers.send_request(body, config.broker_session_timeout_ms // 2, self, now, out)
         if self.state is RegistrationState.LEAVING:
@@ -237,6 +257,7 @@ class BrokerRegistration:
 
     def _on_heartbeat_response(self, body: BrokerHeartbeatResponse, now: Now, out: Out) -> None:
         self._confirmed_at = self._sent_at if body.is_caught_up and not body.is_fenced else None
+        self._deposed = frozenset(map(NodeId, body.stalled_leaders))
         if self.state is RegistrationState.LEAVING:
             if body.should_shut_down:
                 self._stop(now, out)
@@ -252,10 +273,12 @@ class BrokerRegistration:
 
     def _schedule_heartbeat(self, now: Now) -> None:
         """Set the timer for the next heartbeat. If the active controller is in this process, heartbeats are needed only
-        for the reports of logs."""
+        for the reports of logs and of stalled leaders."""
         if self.log_reports.are_urgent():
             self._schedule(0, now)
-        elif self._broker.metadata.controller is None or self.log_reports.are_needed():
+        elif (
+            self._broker.metadata.controller is None or self.log_reports.are_needed() or self._stalled_leaders.reported
+        ):
             self._schedule(self._broker.config.broker_heartbeat_interval_ms, now)
 
     def _join(self, now: Now, out: Out) -> None:

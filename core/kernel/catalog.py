@@ -14,7 +14,7 @@ from odradek.core.base.facts import ReplicaDamaged
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import ISR_SHRUNK
 from odradek.core.base.work import Sweep
-from odradek.core.cluster.neighbours import Neighbour
+from odradek.core.cluster.neighbours import REPLICATION_LANE, Neighbour
 from odradek.core.configs import TopicConfig, apply_dynamic, topic_config
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Broker
@@ -49,11 +49,8 @@ from odradek.core.security.records import AccessRecord
 from odradek.core.security.sasl.records import CredentialRecord
 from odradek.core.types import NodeId, Now, TopicId, TopicPartition
 
-REPLICATION: Final = "replica"
-"""The lane (a separate connection to another node, see `cluster.links`) for the fetches of followers."""
-
 LEADERSHIP: Final = "leadership"
-"""The lane for the requests with which leaders confirm that they still lead."""
+"""The lane (see `cluster.links`) for the requests with which leaders confirm that they still lead."""
 
 NOT_ABOUT_BROKERS: Final = AccessRecord | CredentialRecord | ProducerIdsRecord
 """Records that cannot affect an ISR. After any other record that is neither about a topic nor a feature's own, every
@@ -106,7 +103,7 @@ class Catalog:
         self.compacts = False
         """Whether any topic has had the cleanup policy `compact` since the start."""
         self.discards = Discards(broker, image)
-        replication, leadership = (partial(Neighbour, broker, lane=lane) for lane in (REPLICATION, LEADERSHIP))
+        replication, leadership = (partial(Neighbour, broker, lane=lane) for lane in (REPLICATION_LANE, LEADERSHIP))
         broker.replicas = Replicas(self._context, replication, leadership, broker)
 
     # The disk ----------------------------------------------------------------------------------------------------
@@ -208,7 +205,7 @@ class Catalog:
         costs one new connection. Fetches at an address that the broker no longer has are not given up.
         """
         for endpoint in registration.end_points:
-            self._broker.links.abandon(REPLICATION, endpoint.host, endpoint.port, now, out)
+            self._broker.links.abandon(REPLICATION_LANE, endpoint.host, endpoint.port, now, out)
 
     def _owner_of(self, record: Metadata) -> ReplicaHooks | None:
         """Return the feature, such as tiered storage, that handles this metadata record; None if the record belongs to

@@ -3,6 +3,7 @@
 * It fences brokers whose sessions expire.  A killed broker is detected sooner: its connections close, and it either
   does not fetch metadata again in time, or its address refuses connections (`process_probe`).
 * It compares the logs that brokers report, for the partitions without an ISR (`log_comparison`).
+* It replaces the leaders from which other brokers cannot replicate (`leader_reports`).
 * It periodically moves leadership back to the preferred replicas.
 * It tracks how much of the metadata each broker knows, so that a response or a controlled shutdown can wait until all
   live brokers know a decision.
@@ -19,6 +20,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import BROKER_FENCED, NODE_GONE
 from odradek.core.errors import Refused
+from odradek.core.metadata.leader_reports import LeaderReports
 from odradek.core.metadata.log_comparison import LogComparison
 from odradek.core.metadata.ports import MetadataServices
 from odradek.core.metadata.process_probe import ProcessProbe
@@ -29,6 +31,7 @@ from odradek.core.types import MS, ConnId, Instant, NodeId, Now, Offset
 if TYPE_CHECKING:
     from odradek.core.metadata.metadata_log import MetadataLog
     from odradek.core.metadata.waiting import DecisionWaiter
+    from odradek.core.wire.brokers import BrokerHeartbeatRequest
 
 ELECTION_PAUSE_MS: Final = 100
 """The pause between two batches of leader elections, when one batch is not enough."""
@@ -59,6 +62,7 @@ class ControllerTasks:
         "_fenced_below",
         "_fetch_deadlines",
         "_heartbeat_conns",
+        "_leader_reports",
         "_leaving",
         "_liveness",
         "_metadata",
@@ -86,10 +90,11 @@ class ControllerTasks:
         self._term_start_offset = metadata.log.end
         """The end of the metadata log when this term began."""
         self._fenced_below: dict[NodeId, Offset] = {}
-        """For each broker whose session expired in this term: the end of the records that last fenced it."""
+        """For each broker that was fenced or deposed in this term: the end of the records that last did so."""
         self._fetch_deadlines: dict[NodeId, Instant] = {}
         """The time by which each node must fetch metadata again, if its connection has closed or was not opened yet.
         This detects a killed process early: the kernel closes its connections at once, and no fetch follows."""
+        self._leader_reports = LeaderReports(metadata)
         self.log_comparison = LogComparison(metadata, has_served=broker.ready)
         for node in metadata.image.live_brokers():
             if node != config.node_id:
@@ -153,7 +158,7 @@ class ControllerTasks:
 
     def knows_its_fencing(self, node: NodeId, applied: Offset) -> bool:
         """Return whether a broker that has applied the metadata below the offset `applied` has seen every record that
-        fenced it, in this controller term or earlier."""
+        fenced or deposed it, in this controller term or earlier."""
         return applied >= min(self._fenced_below.get(node, self._term_start_offset), self._metadata.log.end)
 
     def is_overtaken(self, node: NodeId, conn: ConnId) -> bool:
@@ -201,6 +206,12 @@ class ControllerTasks:
                 metadata.propose(decision.records, None, now, out)
 
     # Elections ---------------------------------------------------------------------------------------------------
+
+    def depose_stalled_leaders(self, heartbeat: BrokerHeartbeatRequest, now: Now, out: Out) -> None:
+        """Act on the stalled leaders that a heartbeat reports. Until a deposed broker has read the decision, its own
+        heartbeats must not confirm that it still leads (see `replica.leadership`)."""
+        for node in self._leader_reports.on_heartbeat(heartbeat, now, out):
+            self._fenced_below[node] = self._metadata.log.end
 
     def _balance(self, now: Now, out: Out) -> None:
         """Move leadership back to the preferred replicas."""

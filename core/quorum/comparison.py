@@ -8,7 +8,8 @@ a third of `broker.session.timeout.ms`; the first heartbeat after that time ends
 1. A replica that lacks records which another one knows as committed is no longer an eligible leader replica (ELR).
 2. The eligible replica with the latest log leads. That protects the newest records, which no stored high watermark
    covers yet. If only one eligible replica has reported an intact log, a replica outside of the ELR takes its place
-   if it has the same log and more. A damaged log is elected only if no eligible one is intact.
+   if it has the same log and more. A damaged log is elected only if no eligible one is intact, and a broker from which
+   others cannot replicate only if no other eligible one is.
 3. If the ELR is empty, the election is unclean, as `partitions` describes. But if every replica lacks what another one
    knows as committed, there are two histories. The partition stays without a leader until an operator elects one.
 
@@ -73,6 +74,7 @@ class Comparison:
         self.changes = PartitionChanges(view, has_compared=True)
         self.findings = Findings([], [])
         self.live = frozenset(view.image.live_brokers())
+        self._stalled_leaders = view.stalled_leaders
         self._waited_since = now - view.config.broker_session_timeout_ms * MS // WAIT_DIVISOR
         """A replica that has reported its log by this time has waited long enough for the others."""
 
@@ -95,7 +97,9 @@ class Comparison:
         dropped = [node for node in state.elr if node in incomplete]
         self.findings.went_back.extend((node, partition) for node in dropped)
         complete = {node: log for node, log in logs.items() if node not in incomplete}
-        best = _best_eligible(state, complete)
+        serving = {node: log for node, log in complete.items() if node not in self._stalled_leaders}
+        has_successor = any(node in state.elr and not log.is_damaged for node, log in serving.items())
+        best = _best_eligible(state, serving if has_successor else complete)
         wanted = state
         candidates = list(logs)
         if best is not None:
@@ -109,12 +113,15 @@ class Comparison:
 
     def _must_wait(self, state: PartitionImage, logs: Logs, allows_unclean: bool) -> bool:
         """Return whether an election must wait for further reports. The wait begins when a replica that could be
-        elected has reported. The election does not wait if that replica has not restarted since it was in sync."""
+        elected has reported. The election does not wait if that replica has not restarted since it was in sync,
+        and is not a stalled leader."""
         if len(logs) == len(state.replicas):
             return False
         preferred = [node for node in state.elr or state.last_known_elr if node in self.live]
-        candidates = [log for node, log in logs.items() if node in preferred or (allows_unclean and not preferred)]
-        return not any(log.reported_at <= self._waited_since or (log.was_in_sync and state.elr) for log in candidates)
+        candidates = [node for node in logs if node in preferred or (allows_unclean and not preferred)]
+        if state.elr and any(logs[node].was_in_sync and node not in self._stalled_leaders for node in candidates):
+            return False
+        return all(logs[node].reported_at > self._waited_since for node in candidates)
 
 
 def _best_eligible(state: PartitionImage, logs: Logs) -> NodeId | None:

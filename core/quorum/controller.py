@@ -81,6 +81,7 @@ class Controller:
         "impaired_brokers",
         "labels",
         "log_ends",
+        "stalled_leaders",
     )
 
     def __init__(
@@ -101,6 +102,8 @@ class Controller:
         that a checker can compare the two."""
         self.impaired_brokers: frozenset[NodeId] = frozenset()
         """The brokers that should lead only if no other can. The watchdog keeps this current."""
+        self.stalled_leaders: frozenset[NodeId] = frozenset()
+        """The brokers from which at least two others cannot replicate. Each heartbeat brings this up to date."""
         self.log_ends: LogEnds | None = None
         """What the brokers have reported about their logs. The caller updates this; decisions only read it."""
         self._static = config
@@ -317,6 +320,6 @@ class Controller:
     def _view(self) -> View:
         if self.labels:
             self.labels.clear()  # The last decision was written to the log, or never will be.
-        return View(
-            self.image, self.config(), self._limits, self._rng, self.labels, self.log_ends, self.impaired_brokers
-        )
+        stalled = self.stalled_leaders  # The watchdog adds them to the impaired brokers only at its next check.
+        impaired = self.impaired_brokers | stalled
+        return View(self.image, self.config(), self._limits, self._rng, self.labels, self.log_ends, impaired, stalled)

@@ -1,4 +1,5 @@
-"""This module decides the elections that no failure forces: ElectLeaders, and the balancing of leaders between brokers.
+"""This module decides the elections that no fencing forces: ElectLeaders, the balancing of leaders between brokers, and
+the replacement of a leader from which others cannot replicate.
 
 It selects the partitions; `partitions` has the rules of an election.
 
@@ -6,7 +7,7 @@ Invariant: a replica is elected here only if it could have been elected when the
 elections that were requested (KIP-460).
 """
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.quorum.image import NO_LEADER, TopicImage
@@ -21,6 +22,9 @@ from odradek.core.wire.placement import (
 )
 
 PREFERRED, UNCLEAN = 0, 1
+
+Reporters = Mapping[NodeId, Sequence[NodeId]]
+"""The stalled leaders, each with the brokers that report that they cannot replicate from it."""
 
 
 def elect(view: View, request: ElectLeadersRequest) -> Decision[ElectLeadersResponse]:
@@ -88,3 +92,27 @@ def balance(view: View, preferred: bool) -> Decision[bool]:
             changes.label(topic, number, "Elect")
             elected += changes.change(topic, number, old, live, Electable.PREFERRED) != old
     return Decision(tuple(changes.records()), False)
+
+
+def depose_stalled(view: View, reporters: Reporters) -> Decision[list[NodeId]]:
+    """Remove the stalled leaders from the ISR of each partition that they lead, if another replica that is not stalled
+    has every committed record. The reply lists the brokers that lose a partition.
+
+    The successor is another member of the ISR. If the leader has already dropped all of them, and has committed nothing
+    since, they are eligible leader replicas (KIP-966). The partition then has no leader until the logs are compared,
+    which takes a round of heartbeats (see `comparison`). So it is given up only for a replica whose report shows that
+    its heartbeats arrive.
+    """
+    changes = PartitionChanges(view)
+    able = frozenset(view.image.live_brokers()).difference(reporters)
+    deposed: dict[NodeId, None] = {}
+    for topic, number, old in view.image.partitions():
+        if old.leader not in reporters:
+            continue
+        in_sync = [node for node in old.isr if node != old.leader]
+        successors = in_sync or [node for node in old.elr if node in reporters[old.leader]]
+        if not able.isdisjoint(successors):
+            changes.label(topic, number, "Depose")
+            changes.leave(topic, number, old.leader, able, whole=True)
+            deposed[old.leader] = None
+    return Decision(tuple(changes.records()), list(deposed))

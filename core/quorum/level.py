@@ -102,6 +102,10 @@ TRASH: Final = 5
 SHARE_STATE_PAGES: Final = 5
 """The level from which a large state of a share partition is stored in several records, and read in parts."""
 
+STALLED_LEADERS: Final = 6
+"""The level from which brokers test each other with large responses, and report the leaders from which they cannot
+replicate."""
+
 
 def current(image: Image) -> int:
     """Return the cluster's level of the feature `odradek.version`, or `FIRST` if it has none. `FIRST` is never written

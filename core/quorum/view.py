@@ -39,7 +39,9 @@ class View(NamedTuple):
     log_ends: LogEnds | None = None
     """What the brokers have reported about their logs. Only the active controller knows that."""
     impaired_brokers: frozenset[NodeId] = frozenset()
-    """The brokers that should lead only if no other can (see `watchdog/`)."""
+    """The brokers that should lead only if no other can (see `watchdog/`), which include `stalled_leaders`."""
+    stalled_leaders: frozenset[NodeId] = frozenset()
+    """The brokers from which at least two others cannot replicate (see `metadata.leader_reports`)."""
 
     def label(self, partition: TopicPartition | None, action: str, *witnesses: Any) -> None:
         """Record which action of `specs/Controller.tla` is being decided. Does nothing if `labels` is None."""

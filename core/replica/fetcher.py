@@ -62,8 +62,10 @@ class Fetcher:
         "_link",
         "_pause_ends",
         "_pauses",
+        "_refused_followers",
         "_subscription",
         "_unprocessed",
+        "_waiting_since",
         "_wakes_at",
         "deadline",
         "followers",
@@ -99,6 +101,10 @@ class Fetcher:
         portions, so that it does not block the node."""
         self._fetches_completed = 0
         """The number of fetches that have ended, with or without a response. They end in the order of their sending."""
+        self._waiting_since: Instant | None = None
+        """Since when this fetcher has had something to fetch, and no response without an error of the whole fetch."""
+        self._refused_followers: dict[TopicPartition, Follower] = {}
+        """The followers that have a `Follower.refused_since`."""
 
     # What is followed --------------------------------------------------------------------------------------------
 
@@ -111,6 +117,9 @@ class Fetcher:
     def leave(self, partition: TopicPartition) -> None:
         """Stop following a partition. Responses for it are ignored from now on."""
         self.followers.pop(partition, None)
+        self._refused_followers.pop(partition, None)
+        if not self.followers:
+            self._waiting_since = None
         self._awaiting_write.pop(partition, None)
         self._pauses.cancel(partition)
         self._pauses_changed()
@@ -125,6 +134,20 @@ class Fetcher:
             self._awaiting_write.pop(follower.partition, None)
             self._changed[follower.partition] = None
             self.fetch_if_due(now, out)
+
+    def expect_response(self, now: Instant) -> None:
+        """Begin to measure how long the leader takes to respond, unless that has begun."""
+        if self._waiting_since is None and self.followers:
+            self._waiting_since = now
+
+    def is_stalled(self, since: Instant) -> bool:
+        """Return whether the leader has owed a response, or has refused one partition, ever since the time `since`."""
+        if self._waiting_since is not None and self._waiting_since + self._context.config.fetch_wait_ms * MS <= since:
+            return True
+        return any(
+            follower.refused_since is not None and follower.refused_since <= since and follower.blames_leader
+            for follower in self._refused_followers.values()
+        )
 
     # Fetching ----------------------------------------------------------------------------------------------------
 
@@ -149,8 +172,10 @@ class Fetcher:
         self._changed.clear()
         self._awaiting_write.clear()
         if not subscription.positions:
+            self._waiting_since = None
             return
 
+        self.expect_response(now.mono)
         config = self._context.config
         self._link.send_request(
             subscription.request(self._context), config.fetch_wait_ms + config.timeout_ms, self, now, out
@@ -187,6 +212,7 @@ class Fetcher:
             self._refused(ErrorCode(body.error_code), now, out)
             return
         self._errors = 0
+        self._waiting_since = now.mono if self._subscription.sent > self._fetches_completed else None
         if body.session_id == NO_SESSION and not self._subscription.sessionless:
             out.note("the leader keeps no fetch session, partitions take turns", level="debug")
         self._subscription.session_confirmed(body.session_id)
@@ -225,6 +251,10 @@ class Fetcher:
         if sent is None or follower is None or sent.since > self._fetches_completed or not was_sent_by(follower, sent):
             return
         follower.on_response(sent.position, data, now, out)
+        if follower.refused_since is not None:
+            self._refused_followers[partition] = follower
+        elif self._refused_followers:
+            self._refused_followers.pop(partition, None)
         position = follower.position(now.mono)
         if position is not None and position == sent.position:
             return

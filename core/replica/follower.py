@@ -21,10 +21,11 @@ from odradek.core.log.tier import continues, may_restart_at, may_restart_at_tier
 from odradek.core.records import thin
 from odradek.core.records.batch import HEADER_BYTES, parse
 from odradek.core.replica import compacted
+from odradek.core.replica.config import STALL_MS
 from odradek.core.replica.context import ReplicaContext
 from odradek.core.replica.throttle import Throttle
 from odradek.core.replica.view import ReadListener
-from odradek.core.types import NO_EPOCH, Instant, Now, Offset, TopicPartition
+from odradek.core.types import MS, NO_EPOCH, Instant, Now, Offset, TopicPartition
 from odradek.core.wire.fetch import EpochEndOffset, FetchPartition, PartitionData
 from odradek.core.wire.schema import INT64_MAX, maker
 
@@ -67,6 +68,7 @@ class Follower:
         "fenced",
         "guards_committed",
         "high_watermark",
+        "inherits_refusal",
         "keep_records",
         "leader_high_watermark",
         "listeners",
@@ -74,6 +76,7 @@ class Follower:
         "must_be_emptied",
         "name",
         "partition",
+        "refused_since",
         "throttle",
         "unclean_epoch",
     )
@@ -110,6 +113,10 @@ class Follower:
         it has, the log must be kept. The leader may have proposed an ISR with this replica, or may have no data itself,
         because a broker that has lost its disk stays electable until it registers again."""
         self.backoff_until: Instant = 0
+        self.refused_since: Instant | None = None
+        """Since when the leader has responded only with errors or corrupt records; None if it has not."""
+        self.inherits_refusal = False
+        """Whether an earlier leader has refused this replica for `STALL_MS`, and none has served it since."""
         self._leader_start: Offset = log.start
         """The leader's log start offset, from which a damaged log would be replicated again."""
         self._start_to_follow: Offset = 0
@@ -124,10 +131,7 @@ class Follower:
         """Whether this follower has refused to truncate committed records."""
         self._copying = False
         """Whether the log was empty at some time in this leader epoch, and has not caught up with the leader since.
-
-        While this is true, the leader keeps every tombstone and transaction marker that this log still needs
-        (`Progress.copying`).
-        """
+        Meanwhile the leader keeps every tombstone and transaction marker that this log needs (`Progress.copying`)."""
         self._append_refused = False
         """Whether the log has refused to append records from the leader, and this has already been logged."""
         self.copied_before = NO_EPOCH
@@ -150,6 +154,17 @@ class Follower:
         """Begin to follow. `committed` is the partition's high watermark as this node knew it before, as
         leader or follower."""
         self.high_watermark = self.leader_high_watermark = max(self.log.start, min(committed, self.log.written))
+
+    @property
+    def blames_leader(self) -> bool:
+        """Whether the leader is at fault for `refused_since`, and this replica could lead in its place. A refusal that
+        has outlasted a change of the leader is not the fault of one leader."""
+        return self.electable and not self.inherits_refusal and not self.fenced and self.failure is None
+
+    def succeed(self, earlier: "Follower", now: Instant) -> None:
+        """Take over what the follower of the previous leader epoch has learned about refusals."""
+        is_long_refused = earlier.refused_since is not None and earlier.refused_since <= now - STALL_MS * MS
+        self.inherits_refusal = earlier.inherits_refusal or is_long_refused
 
     # Fetch requests ----------------------------------------------------------------------------------------------
 
@@ -237,6 +252,8 @@ class Follower:
                 self._charge_throttle(self.throttle, len(data.records), data.high_watermark, now)
             self._append_refused = False
         self._errors = 0
+        self.refused_since = None
+        self.inherits_refusal = False
         self.leader_high_watermark = data.high_watermark
         # The high watermark of a new leader may lie before what it has compacted; its first own record does not.
         if self.log.end >= data.high_watermark and self.log.latest_epoch == self.epoch:
@@ -304,6 +321,8 @@ class Follower:
                 self._append_refused = True
                 number = self.partition.partition
                 out.note("records of the leader not appended", topic=self.name, partition=number, why=str(refused))
+            if refused.code is ErrorCode.CORRUPT_MESSAGE:
+                self.refused_since = self.refused_since or now.mono
             self._back_off(now)
             self.undone(now, out)
             return False
@@ -353,6 +372,7 @@ class Follower:
         if code is ErrorCode.FENCED_LEADER_EPOCH:
             self.fenced = True
         else:
+            self.refused_since = self.refused_since or now.mono
             self._back_off(now)
 
     def _is_elsewhere(self, start: Offset) -> bool:

@@ -9,7 +9,7 @@ from odradek.core.base.machine import Out
 from odradek.core.replica.context import ReplicaContext
 from odradek.core.replica.fetcher import Fetcher, NodeLink
 from odradek.core.replica.follower import Follower
-from odradek.core.types import Instant, NodeId, Now, TopicPartition
+from odradek.core.types import MS, Instant, NodeId, Now, TopicPartition
 
 
 class Following:
@@ -59,8 +59,13 @@ class Following:
         """Send the fetches for newly followed partitions. Call it once after a series of `follow` calls, so that the
         partitions of one leader share a fetch."""
         for leader in self._fetch_due:
+            self._fetchers[leader].expect_response(now.mono)  # An older fetch may still hold up the next one.
             self._fetchers[leader].fetch_if_due(now, out)
         self._fetch_due.clear()
+
+    def stalled_leaders(self, duration_ms: int, now: Instant) -> list[NodeId]:
+        """Return the leaders from which this node has been unable to replicate for `duration_ms`."""
+        return [leader for leader, fetcher in self._fetchers.items() if fetcher.is_stalled(now - duration_ms * MS)]
 
     def earliest(self, due: Instant | None) -> Instant | None:
         """The earlier of `due` and the time at which `wake` must be called next; None for never."""

@@ -6,8 +6,8 @@ without followers is confirmed at once.
 
 With fewer than `min.insync.replicas` in sync, the replicas that are out of sync must respond too, and they may be down
 for long. This broker's session with the controller then stands in for them: they can be elected only after the
-controller has fenced this broker. That may happen at any time when a connection is lost, so the controller too must
-have responded after the confirmation began.
+controller has fenced or deposed this broker. That may happen at any time when a connection is lost, so the controller
+too must have responded after the confirmation began.
 
 Invariant: only responses to requests that were sent after a confirmation began count for it. So no possible successor
 led in a later epoch at that moment, and the leader has every record that was acknowledged.

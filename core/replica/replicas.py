@@ -124,6 +124,8 @@ class Replicas:
                 replica.predecessor = (followed[0], high_watermark)
         else:
             replica = Follower(partition, name, log, state.leader_epoch, self.context, self._reads)
+            if isinstance(current, Follower):
+                replica.succeed(current, now.mono)
         assert log.name not in self.by_log, log.name
         self.by_partition[partition] = self.by_log[log.name] = replica
         if log.latest_epoch > state.leader_epoch:

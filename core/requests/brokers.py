@@ -101,6 +101,7 @@ def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
         assert controller.log_ends is not None
         reported.extend(controller.log_ends.receive(controller.image, body, now.mono))
         decision = controller.heartbeat(body, controller_tasks.handover_known(node, body.broker_epoch))
+        decision.reply.stalled_leaders = tuple(sorted(controller.stalled_leaders))
         controller_tasks.renew_session(node, body.broker_epoch, call.session.conn, now)
         if not controller_tasks.knows_its_fencing(node, body.current_metadata_offset + 1):
             decision.reply.is_caught_up = False
@@ -111,8 +112,9 @@ def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
         return decision
 
     respond(broker, call, decide, now, out)
-    if metadata.controller_tasks is not None:
-        metadata.controller_tasks.log_comparison.on_heartbeat(body, reported, now, out)
+    if (controller_tasks := metadata.controller_tasks) is not None:
+        controller_tasks.depose_stalled_leaders(body, now, out)
+        controller_tasks.log_comparison.on_heartbeat(body, reported, now, out)
 
 
 def unregister(broker: Broker, call: Call, now: Now, out: Out) -> None:

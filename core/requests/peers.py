@@ -6,6 +6,7 @@ Invariant: the response needs neither the disk nor another node.
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.kernel.broker import Broker
+from odradek.core.limits import MIB
 from odradek.core.types import NodeId, Now
 from odradek.core.wire.peers import CheckPeerRequest, CheckPeerResponse
 
@@ -13,6 +14,9 @@ from odradek.core.wire.peers import CheckPeerRequest, CheckPeerResponse
 def check(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Handle a CheckPeer request (key 20032)."""
     body: CheckPeerRequest = call.body
+    if body.wants_padding:
+        broker.reply(call, CheckPeerResponse(padding=bytes(MIB)), out)
+        return
     watchdog = broker.watchdog
     watchdog.checked_by(body.status, now, out)
     response = CheckPeerResponse(

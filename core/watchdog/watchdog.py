@@ -8,6 +8,9 @@ reports the result to its peers, and then, wherever the other nodes suffice:
 * the controller does not choose it as the leader of a new partition, or as a preferred leader;
 * it resigns as the active controller, and does not run for election.
 
+A broker from which the others cannot replicate may know of no fault. The controller deposes it on their reports
+(`metadata.leader_reports`), and it then gives way like an impaired one.
+
 Invariant: the watchdog uses only changes that are safe at any time: of an ISR, a fencing, and a resignation. So a wrong
 judgement costs no record. A node without peers is never woken for it.
 """
@@ -105,6 +108,10 @@ class Watchdog:
     def _interval_ms(self) -> int:
         return max(CHECK_MS_MIN, self._broker.config.broker_heartbeat_interval_ms)
 
+    @property
+    def _deposed(self) -> frozenset[NodeId]:
+        return frozenset() if self._registration is None else self._registration.deposed_brokers
+
     # Events ------------------------------------------------------------------------------------------------------
 
     def start(self, registration: BrokerRegistration | None, now: Now, out: Out) -> None:
@@ -156,6 +163,8 @@ class Watchdog:
         self._give_way(now, out)
         self._send_clients_on(now, out)
         self._send(self.peers.probes, now, out)
+        if self._registration is not None:
+            self._registration.report_stalled_leaders(now, out)  # It shares this timer, so an idle node wakes less.
         self._schedule(now)
 
     def checked_by(self, status: PeerStatus, now: Now, out: Out) -> None:
@@ -304,9 +313,9 @@ class Watchdog:
                 observe(node, UNREACHABLE, f"runs, but cannot be reached at {Address(target.host, target.port)}")
         for faulty_node, detail in self.clock.wrong_clocks(peers.clock_offsets_ms()).items():
             observe(faulty_node, WRONG_CLOCK, detail)
-        for (node, kind), detail in earlier.items():
-            if (node, kind) not in self._observed:
-                out.emit(Observed(node, kind, detail, lasts_ms=0))
+        for (faulty_node, kind), detail in earlier.items():
+            if (faulty_node, kind) not in self._observed:
+                out.emit(Observed(faulty_node, kind, detail, lasts_ms=0))
 
     # Giving way --------------------------------------------------------------------------------------------------
 
@@ -318,7 +327,7 @@ class Watchdog:
         self._publish_impaired(now, out)
         if context.impaired and broker.ready:
             broker.replicas.review(now, out)  # An election or a new topic may have added leaders since the last check.
-        raft.stands_aside = bool(self.impairment) and self._other_voters_suffice()
+        raft.stands_aside = (bool(self.impairment) or context.id in self._deposed) and self._other_voters_suffice()
         if raft.stands_aside:
             raft.resign(raft.epoch, now, out)
         if self._registration is not None:
@@ -328,7 +337,7 @@ class Watchdog:
         """Pass the impaired brokers to this node's leaders and controller. If most brokers are impaired, none is
         avoided, because the others could not do the work of all."""
         broker, context = self._broker, self._broker.replicas.context
-        nodes = self.peers.impaired() | ({context.id} if self.impairment else set())
+        nodes = self.peers.impaired() | self._deposed | ({context.id} if self.impairment else set())
         impaired = frozenset(node for node in nodes if node in context.brokers)
         if 2 * len(impaired) > len(context.brokers):
             impaired = frozenset()

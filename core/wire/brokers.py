@@ -85,6 +85,8 @@ class BrokerHeartbeatRequest:
     offline_log_dirs: tuple[bytes, ...] = array(uuid, since=1, tag=0)
     cordoned_log_dirs: tuple[bytes, ...] | None = array(uuid, since=2, default=None, nullable=True, tag=1)
     log_ends: tuple[ReportedLogEnd, ...] = array(ReportedLogEnd, since=2, tag=1000)
+    stalled_leaders: tuple[int, ...] = array(int32, since=2, tag=1001)
+    """The brokers from which the sender cannot replicate. Kafka has no such field."""
 
 
 @message(key=63, versions=(0, 2), flexible=0)
@@ -96,6 +98,8 @@ class BrokerHeartbeatResponse:
     is_caught_up: bool = boolean()
     is_fenced: bool = boolean(default=True)
     should_shut_down: bool = boolean()
+    stalled_leaders: tuple[int, ...] = array(int32, since=2, tag=1000)
+    """The brokers from which at least two others cannot replicate. Kafka has no such field."""
 
 
 @message(key=64, versions=(0, 0), flexible=0)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from odradek.core.wire.schema import array, boolean, int16, int32, int64, message, nested, string, struct
+from odradek.core.wire.schema import array, boolean, bytes_, int16, int32, int64, message, nested, string, struct
 
 
 @struct
@@ -31,6 +31,8 @@ class CheckPeerRequest:
     """Report the sender's status, and request that of the receiver. Every listener serves it, also without a quorum."""
 
     status: PeerStatus = nested(PeerStatus)
+    wants_padding: bool = boolean(tag=0)
+    """Whether this is a transfer test (see `cluster.stalled_leaders`), which exchanges no status."""
 
 
 @message(key=20032, versions=(0, 0), flexible=0)
@@ -43,5 +45,7 @@ class CheckPeerResponse:
     """The time on the machine's own clock, even if the node knows it to be wrong."""
     impaired_nodes: tuple[int, ...] = array(int32)
     """The nodes that have themselves reported to this one that they are impaired."""
+    padding: bytes = bytes_(tag=0)
+    """In a transfer test, 1 MiB without a meaning."""
     clock_wait_ms: int = int64(tag=1)
     """For how long the node still deletes nothing by age, because of a jump of its clock."""

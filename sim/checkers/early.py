@@ -9,7 +9,7 @@ check:
     ForgottenInTime    a transactional id expires only after `transactional.id.expiration.ms` without a change
     FencedInTime       a broker whose connection is open is fenced only after a session without a heartbeat
     ShrunkInTime       a follower with its records leaves the ISR only after `replica.lag.time.max.ms` behind, or if it
-                       has itself declared that it is impaired
+                       has itself declared that it is impaired, or the controller has deposed it
 
 Clients check the rest: `members` the eviction from a group, and `committers` the expiry of offsets.
 """
@@ -42,7 +42,7 @@ from odradek.sim.checkers.id_changes import IdChanges
 from odradek.sim.checkers.invariants import Marks
 from odradek.sim.plans.plan import Plan
 from odradek.sim.world import Violation, World
-from odradek.sim.world.host import Host
+from odradek.sim.world.host import AMONG_NODES, Host
 
 HEARTBEAT: Final = (63).to_bytes(2, "big")
 """The first bytes of a BrokerHeartbeat request."""
@@ -102,7 +102,7 @@ class Early:
         self.since: dict[tuple[object, ...], Moment] = {}
         """When a transaction, or a state of a transactional id, was first seen on any node."""
         self.impaired_at: dict[int, Instant] = {}
-        """By node id, the true time of the last step in which the node was impaired."""
+        """By node id, the true time of the last step in which the node was impaired, or deposed as a stalled leader."""
         self.judges: dict[str, Callable[[Host, Node, Process, Any], None]] = {
             SEGMENTS_DELETED: self._deleted,
             TRANSACTION_TIMED_OUT: self._aborted,
@@ -124,6 +124,8 @@ class Early:
         node, marks, seen = host.node, self.marks[host.name], self.processes[host.name]
         if node is None:
             return
+        if node.stage in AMONG_NODES and (controller := node.broker.metadata.controller) is not None:
+            self.impaired_at.update(dict.fromkeys(controller.stalled_leaders, self.world.now))
         if node.broker.watchdog.impairment:
             self.impaired_at[node.broker.config.node_id] = self.world.now
         if marks.last_note_step == marks.steps:

@@ -21,6 +21,7 @@ COUNTS = {
     "Controller": (11_194, 1839, 11),
     "Controller_compare": (1354, 240, 7),
     "Controller_damage": (43_182, 5553, 7),
+    "Controller_depose": (158, 74, 7),
     "Controller_ease": (1705, 314, 9),
     "Controller_failover": (6755, 1063, 11),
     "Controller_force": (519, 161, 7),
@@ -31,7 +32,9 @@ COUNTS = {
     "Controller_return": (22_323, 3082, 12),
     "Controller_shrink": (2063, 305, 5),
     "Elr": (38_577, 3726, 21),
+    "Elr_depose_alone": (348, 51, 8),
     "Elr_compare": (2859, 340, 12),
+    "Elr_depose": (6488, 557, 12),
     "Elr_force": (3054, 386, 12),
     "Elr_full": (556, 62, 9),
     "Elr_kill": (14_668, 2091, 13),
@@ -90,6 +93,7 @@ COUNTS = {
 
 GUARDS = [
     ("Controller", "Go", "\\A r \\in Live(Draft) : seen[r] >= HandOver(b)", "Controller_leave", "NobodyIsMissed"),
+    ("Elr", "Depose", "Successors(ctl, Replicas, Replicas \\ fenced) # {}", "Elr_depose_alone", "CandidateCompleteness"),
     ("Elr", "AlterIsr", "isr \\intersect fenced = {}", "Elr_three", "FencedNotInIsr"),
     (
         "Elr",

@@ -15,6 +15,7 @@ from tests.support.lab import Act, Lab
 from tests.support.lab_cluster import LabCluster
 
 PROMISED_MS = 45_000
+MTU_BYTES = 1500
 YEAR_MS = 365 * 86_400_000
 SYNCS = (ef.Sync, ef.Replace)
 
@@ -30,6 +31,10 @@ class BadMachines(LabCluster):
     def __init__(self, count: int = 3, **more: Any) -> None:
         self.is_blocked = lambda source, target, port: False
         """Decides whether a firewall rejects a new connection."""
+        self.loses_large = lambda source, target: False
+        """Decides whether a path loses the frames above `MTU_BYTES`."""
+        self.stuck: set[tuple[int, int]] = set()
+        """The ends of connections, as (node, connection id), from which nothing arrives any more."""
         super().__init__(count, **{"min_insync_replicas": "2"} | more)
         assert self.run(30_000, lambda: self.ready)
         self.run(3000)
@@ -39,6 +44,11 @@ class BadMachines(LabCluster):
             lab.feed(ev.Closed(dial.conn))
         else:
             super()._connect(node, lab, dial)
+
+    def carries(self, source: int, conn: int, target: int, frame: Any) -> bool:
+        if len(frame) > MTU_BYTES and self.loses_large(source, target):
+            self.stuck.add((source, conn))
+        return (source, conn) not in self.stuck and super().carries(source, conn, target, frame)
 
     def slow_disk(self, node: int, ms: int | None, effects: tuple[type, ...] = SYNCS) -> None:
         """Let these effects take `ms`, or with None until `heal`."""
@@ -65,6 +75,7 @@ class BadMachines(LabCluster):
     def heal(self) -> None:
         """End all faults."""
         self.is_blocked = lambda source, target, port: False
+        self.loses_large = lambda source, target: False
         self.cut.clear()
         wall = sorted(lab.wall for lab in self.labs.values())[len(self.labs) // 2]
         for lab in self.labs.values():
@@ -86,10 +97,10 @@ class BadMachines(LabCluster):
         request.topics[0].assignments = (CreatableReplicaAssignment(partition_index=0, broker_ids=tuple(replicas)),)
         assert self.request(replicas[-1], request).topics[0].error_code == 0
 
-    def write(self, topic: str, within_ms: int = 1000) -> bool:
+    def write(self, topic: str, within_ms: int = 1000, size: int = 1) -> bool:
         """Send one record to the leader, and return whether it is acknowledged in time."""
         client = self.client(self.partition(topic).leader)
-        client.send(production(topic, batch(b"x"), timeout_ms=30_000), 12)
+        client.send(production(topic, batch(b"x" * size), timeout_ms=30_000), 12)
         return self.run(within_ms, client.responses_waiting) and not produced(client.take()).error_code
 
     def faults(self, *observers: int) -> set[tuple[int, str]]:

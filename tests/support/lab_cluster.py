@@ -191,9 +191,13 @@ class LabCluster:
             return False
         while frames:
             frame = frames.popleft()
-            if (node, other[0]) not in self.cut:
+            if self.carries(node, conn, other[0], frame):
                 self.labs[other[0]].feed(ev.Received(ConnId(other[1]), memoryview(bytearray(frame[4:]))))
         return True
+
+    def carries(self, source: int, conn: int, target: int, frame: Any) -> bool:
+        """Return whether a frame arrives that `source` has sent on its connection `conn`."""
+        return (source, target) not in self.cut
 
     # Clients -----------------------------------------------------------------------------------------------------
 

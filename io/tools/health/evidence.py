@@ -121,6 +121,8 @@ class NodeState(NamedTuple):
     observations: Sequence[Observation] = ()
     stalled: Sequence[tuple[TopicPartition, int]] = ()
     """The partitions that this node leads and that commit nothing, each with the node that it waits for."""
+    stalled_leaders: Sequence[int] = ()
+    """The leaders from which this node has been unable to replicate for some seconds."""
 
 
 def parse_state(text: str) -> NodeState | None:
@@ -147,6 +149,7 @@ def parse_state(text: str) -> NodeState | None:
                 (TopicPartition(str(topic), int(number)), int(node))
                 for topic, number, node in fields.get("stalled", ())
             ],
+            stalled_leaders=[int(node) for node in fields.get("stalled_leaders", ())],
             observations=[
                 Observation(int(node), str(kind), str(detail), str(advice))
                 for node, kind, detail, advice, *_ in fields.get("observations", ())

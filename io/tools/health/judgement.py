@@ -19,7 +19,7 @@ from odradek.io.tools.health.bucket import conflicts_with_bucket, unreadable_rec
 from odradek.io.tools.health.elections import election_findings
 from odradek.io.tools.health.evidence import Evidence, Gap, NodeEvidence
 from odradek.io.tools.health.findings import KINDS, Finding, Health, Kind, TroubledPartition
-from odradek.io.tools.health.machines import machine_faults
+from odradek.io.tools.health.machines import machine_faults, stalled_leaders
 from odradek.io.tools.mirror.status import STOPPED
 from odradek.io.tools.topic_order import is_internal
 
@@ -343,7 +343,8 @@ def _damaged_replicas(evidence: Evidence) -> set[tuple[int, TopicPartition]]:
 def _partitions(evidence: Evidence, troubled: Mapping[TopicPartition, TroubledPartition]) -> Iterator[Finding]:
     """Yield one finding for each kind of trouble among the `troubled` partitions. The usual advice, `odradek partition
     list`, only prints the metadata. So other advice is given if the metadata does not show the trouble: when the quorum
-    has no leader, or the logs are damaged."""
+    has no leader, the logs are damaged, or the leaders are at fault."""
+    stalled = stalled_leaders(list(evidence.nodes.values()))
     damaged = {topic_partition for _, topic_partition in _damaged_replicas(evidence)}
     for kind, (what, advice) in _TROUBLES.items():
         affected = [topic_partition for topic_partition, partition in troubled.items() if partition.kind is kind]
@@ -353,6 +354,8 @@ def _partitions(evidence: Evidence, troubled: Mapping[TopicPartition, TroubledPa
             advice = "Bring back the quorum first: until then no other replica takes over."
         elif damaged.issuperset(affected):
             advice = f"Their logs are damaged: see the finding {kinds.QUARANTINE.name}."
+        elif leaders := sorted(stalled.intersection(troubled[partition].state.leader for partition in affected)):
+            advice = f"Check the network of {_named('node', leaders)}, from which the other replicas cannot replicate."
         yield Finding(
             kind, f"{_some(len(affected), 'partition')} {what}: {_first(affected)}", advice, amount=len(affected)
         )
@@ -367,12 +370,15 @@ def _stalled(evidence: Evidence, troubled: Mapping[TopicPartition, TroubledParti
         if node.state
         for partition, cause in node.state.stalled
     }
+    stalled = stalled_leaders(list(evidence.nodes.values()))
     causes = {}
     for partition, member in _all_partitions(evidence):
         leader = evidence.nodes.get(member.leader)
         if leader is None or (partition in troubled and troubled[partition].kind is not kinds.UNDER_REPLICATED):
             continue
-        if leader.failure or (leader.id, partition) in reported:
+        if leader.id in stalled and (leader.id, partition) in reported:
+            causes[partition] = leader.id
+        elif leader.failure or (leader.id, partition) in reported:
             causes[partition] = reported.get((leader.id, partition), leader.id)
     if causes:
         nodes = sorted(set(causes.values()))

@@ -1,6 +1,7 @@
 """This module makes the findings about faulty machines, from what the nodes have observed of themselves and of each
 other."""
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 
 from odradek.io.tools.health.evidence import NodeEvidence, Observation
@@ -20,3 +21,11 @@ def machine_faults(nodes: Sequence[NodeEvidence]) -> Iterator[Finding]:
         observers = f"node{'s' if len(by_observer) > 1 else ''} {', '.join(map(str, by_observer))}"
         text = f"node {node} {observation.detail} ({kind}, observed by {observers})"
         yield Finding(MACHINE_FAULT, text, observation.advice, [node])
+
+
+def stalled_leaders(nodes: Sequence[NodeEvidence]) -> set[int]:
+    """Return the brokers from which at least two nodes cannot replicate. Such a leader takes its followers for the
+    faulty ones."""
+    states = [node.state for node in nodes if node.state is not None]
+    reports = Counter(leader for state in states for leader in state.stalled_leaders)
+    return {leader for leader, count in reports.items() if count > 1}

@@ -31,6 +31,7 @@ MIN_ISR: Final = 2
 """The `min.insync.replicas` of the topics of simulated clusters."""
 
 AFTER_DAMAGE: Final = "it needs a damaged disk, which few seeds have"
+AFTER_A_STALL: Final = "a leader must stall for 15 s; `tests/sim/test_bad_machine.py` has such runs"
 BY_OPERATOR: Final = "only the workload `operator` does that"
 
 UNSEEN: Final[dict[str, dict[str, str]]] = {
@@ -77,6 +78,7 @@ UNSEEN: Final[dict[str, dict[str, str]]] = {
         "GiveUp": AFTER_DAMAGE,
         **dict.fromkeys(("ElectUnclean", "RecoverQuorum", "Reconcile"), BY_OPERATOR),
         "GiveWay": "it needs a restored disk while the other replicas are absent",
+        "Depose": AFTER_A_STALL,
         "Ease": "only the workload `insync` lowers min.insync.replicas",
         "Unclean \\/ isr # {}": "simulated clusters have unclean elections switched off",
     },
@@ -86,6 +88,7 @@ UNSEEN: Final[dict[str, dict[str, str]]] = {
         'r \\notin ctl.elr \\/ Bug = "stale"': "a part of Mend",
         **dict.fromkeys(("Rot", "GiveUp"), AFTER_DAMAGE),
         "ElectUnclean": BY_OPERATOR,
+        "Depose": AFTER_A_STALL,
         "Mend": "it is judged as Recopy of PartitionReplication",
         **dict.fromkeys(("Learn", "Produce", "Flush", "Copy", "Commit"), "logs are tied to PartitionReplication"),
         "pos[l][f] # has[l] \\/ has[f] # has[l]": "a part of Copy",

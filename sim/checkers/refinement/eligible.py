@@ -192,8 +192,8 @@ class Eligible:
                 follower = Fn({"epoch": 0, "isr": frozenset()})
                 walk.stand({"seen": function(dict.fromkeys(self.brokers, follower))})
                 return [("Compare", (leader,))]
-            case "ElectUnclean", ():
-                return [("ElectUnclean", (leader,))]
+            case "ElectUnclean" | "Depose", ():
+                return [(label.action, (leader,))]
         return None
 
     def _late(self, broker: int) -> list[Step]:

@@ -147,7 +147,8 @@ def test_a_node_whose_checks_all_come_late_logs_its_fault_once():
     lab = cluster.labs[slow]
 
     def logged():
-        return [note.text for note in lab.notes if dict(note.fields).get("fault") == "slow-disk"]
+        texts = [note.text for note in lab.notes if note.fields.get("fault") == "slow-disk"]
+        return [text for text in texts if text in (FAULT_OBSERVED, FAULT_OVER)]
 
     for _ in range(15):
         del cluster.labs[slow]  # Its process stands still.

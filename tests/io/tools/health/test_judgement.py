@@ -140,3 +140,13 @@ def test_a_partition_without_progress_is_critical_and_names_the_node_that_it_wai
 
     assert str(health.status) == "critical"
     assert health.findings[0].text == f"1 partition without progress, waiting for node {cause}: t-0"
+
+
+def test_a_leader_from_which_two_nodes_cannot_replicate_is_named_in_place_of_its_followers():
+    leader = reporting(1, stalled=[(TopicPartition("t", 0), 3)])
+    followers = [reporting(number, stalled_leaders=[1]) for number in (2, 3)]
+
+    assert judge(cluster(leader, *followers)).findings[0].nodes == [1]
+    assert judge(cluster(leader, followers[1])).findings[0].nodes == [3]
+    shrunk = judge(cluster(reporting(1), *followers, isr=(1,)))
+    assert shrunk.findings[0].advice.startswith("Check the network of node 1,")

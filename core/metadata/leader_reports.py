@@ -1,0 +1,108 @@
+"""This module lets the active controller replace a leader from which other brokers cannot replicate.
+
+Each heartbeat names the leaders that its broker finds stalled (see `cluster.stalled_leaders`). A broker that at least
+two live brokers report loses each of its partitions that has a successor (`quorum.leaders.depose_stalled`), and gets no
+others while the reports last. One report is not enough, so a faulty follower cannot depose a good leader.
+
+The reports are kept in memory only. Every heartbeat repeats them, so a new controller has them within one interval.
+
+Invariant: a report counts only in the broker epoch in which it was made, and while its broker is not fenced.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from odradek.core.base.machine import Out
+from odradek.core.base.observations import FaultKind, Observed
+from odradek.core.errors import Refused
+from odradek.core.quorum import level
+from odradek.core.quorum.image import Image
+from odradek.core.quorum.leaders import Reporters, depose_stalled
+from odradek.core.types import NodeId, Now, Offset
+from odradek.core.wire.brokers import BrokerHeartbeatRequest
+
+if TYPE_CHECKING:
+    from odradek.core.metadata.metadata_log import MetadataLog
+
+REPORTERS_MIN: Final = 2
+
+STALLED_LEADER: Final = FaultKind(
+    "stalled-leader",
+    "Check the network of that machine, above all its MTU, and read its log. "
+    "Until then it leads only the partitions that no other replica can take over.",
+)
+
+LEADERS_DEPOSED: Final = "other brokers cannot replicate from a leader, which loses its partitions"
+
+
+class Report(NamedTuple):
+    """The leaders that the last heartbeat of one broker has named."""
+
+    broker_epoch: int
+    leaders: list[NodeId]
+
+
+class LeaderReports:
+    """This machine handles the reports of stalled leaders during one term of the active controller."""
+
+    __slots__ = ("_decided", "_metadata", "_reports")
+
+    def __init__(self, metadata: MetadataLog) -> None:
+        self._metadata = metadata
+        self._reports: dict[NodeId, Report] = {}
+        """The report of each broker that names any leader."""
+        self._decided: tuple[Offset, Reporters] | None = None
+        """The end of the metadata log and the reporters when a search last found no partition to move."""
+
+    def on_heartbeat(self, heartbeat: BrokerHeartbeatRequest, now: Now, out: Out) -> list[NodeId]:
+        """Store the report of a heartbeat, and decide what follows. Returns the brokers that have lost partitions."""
+        metadata, controller = self._metadata, self._metadata.controller
+        if controller is None or not (heartbeat.stalled_leaders or self._reports):
+            return []
+        self._store(controller.image, heartbeat)
+        reporters = self._reporters(controller.image)
+        controller.stalled_leaders = frozenset(reporters)
+        for leader, nodes in reporters.items():
+            detail = f"runs, but nodes {', '.join(map(str, nodes))} cannot replicate from it"
+            out.emit(Observed(leader, STALLED_LEADER, detail, controller.config().broker_session_timeout_ms))
+        if not reporters or self._decided == (metadata.log.end, reporters):
+            return []
+
+        records, deposed = controller.decide(depose_stalled, reporters)
+        if not records:
+            self._decided = (metadata.log.end, reporters)
+            return []
+        try:
+            metadata.propose(records, None, now, out)
+        except Refused as refused:  # The brokers repeat their reports.
+            out.note("the controller cannot write", level="warning", why=str(refused))
+            return []
+        out.note(LEADERS_DEPOSED, level="warning", brokers=deposed, partitions=len(records))
+        return list(deposed)
+
+    def _store(self, image: Image, heartbeat: BrokerHeartbeatRequest) -> None:
+        node = NodeId(heartbeat.broker_id)
+        if level.reached(image, level.STALLED_LEADERS) and _is_live(image, node, heartbeat.broker_epoch):
+            named = frozenset(heartbeat.stalled_leaders) - {node}
+            leaders = [leader for leader in image.live_brokers() if leader in named]
+            self._reports[node] = Report(heartbeat.broker_epoch, leaders)
+        self._reports = {
+            reporter: report
+            for reporter, report in self._reports.items()
+            if report.leaders and _is_live(image, reporter, report.broker_epoch)
+        }
+
+    def _reporters(self, image: Image) -> Reporters:
+        """Return the live brokers that enough others report, each with those others."""
+        reporters: dict[NodeId, list[NodeId]] = {}
+        for reporter in sorted(self._reports):
+            for leader in self._reports[reporter].leaders:
+                reporters.setdefault(leader, []).append(reporter)
+        live = frozenset(image.live_brokers())
+        return {leader: nodes for leader, nodes in reporters.items() if len(nodes) >= REPORTERS_MIN and leader in live}
+
+
+def _is_live(image: Image, node: NodeId, broker_epoch: int) -> bool:
+    broker = image.brokers.get(node)
+    return broker is not None and broker.epoch == broker_epoch and not broker.fenced
