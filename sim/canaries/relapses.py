@@ -76,6 +76,9 @@ RECOVERY_KEEPS_THE_LEVEL: Final = (
 """With these edits, a recovery of the quorum raises no feature level."""
 
 RELAPSES: Final[dict[str, Relapse]] = {
+    "leader-that-loses-large-messages": _without(
+        "core.metadata.leader_reports", "len(nodes) >= REPORTERS_MIN", "False", "WorkingLeader"
+    ),
     "added-again-after-a-recovery": _without(
         "core.quorum.topics", "if not era.number or epoch < 0:", "if True:", "OneLeaderPerEpoch"
     ),

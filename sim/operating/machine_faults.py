@@ -8,7 +8,7 @@ Invariant: a fault strikes only `Episode.host`, and leaves no hidden damage for 
 
 from collections.abc import Callable
 from functools import partial
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, Protocol
 
 import attrs
 
@@ -18,6 +18,7 @@ from odradek.core.types import MS, NodeId
 from odradek.sim.clients.client import Client, Program, Sleep
 from odradek.sim.operating.acts import Operator, wait_until
 from odradek.sim.world import Violation
+from odradek.sim.world.faults import MTU_BYTES
 from odradek.sim.world.host import WRONG_CLOCK_MS, Host
 from odradek.sim.world.randomness import between, chosen
 from odradek.sim.world.settled import is_fully_replicated
@@ -31,6 +32,14 @@ CLOCK_JUMP_WAIT_MS: Final = 12_000
 YEAR_MS: Final = 365 * 86_400_000
 
 
+class Endure(Protocol):
+    """Returns a program that checks for some seconds that the cluster serves its clients."""
+
+    def __call__(self, padding_bytes: int = 0, must_move: bool = False) -> Program:
+        """The check pads its records with `padding_bytes`. With `must_move`, the faulty machine cannot serve such a
+        client, so it must also lose the leadership of the partitions."""
+
+
 class Episode(NamedTuple):
     """The time in which one machine has one fault."""
 
@@ -38,8 +47,7 @@ class Episode(NamedTuple):
     operator: Operator
     host: Host
     """The machine that misbehaves."""
-    endure: Callable[[], Program]
-    """Returns a program that checks for some seconds that the cluster serves its clients."""
+    endure: Endure
 
 
 def dies(episode: Episode) -> Program:
@@ -181,6 +189,23 @@ def is_cut_off(episode: Episode, is_inbound: bool) -> Program:
     client.net.heal()
 
 
+def loses_large_messages(episode: Episode) -> Program:
+    """Lose the large messages that the machine sends. Heartbeats and probes are small, and arrive."""
+    client, _, host, endure = episode
+    client.net.lose_large((host.name, "*"), MTU_BYTES, UNTIL_ENDED_MS)
+    yield from endure(padding_bytes=MTU_BYTES, must_move=True)
+    client.net.heal()
+
+
+def accepts_no_connections(episode: Episode) -> Program:
+    """Refuse or ignore new connections to the machine, while the open ones work. The checking client has none open."""
+    client, _, host, endure = episode
+    chosen(client.rng, (client.net.refuse, client.net.accept_none))(host.name, UNTIL_ENDED_MS)
+    client.disconnect_all()
+    yield from endure(must_move=True)
+    client.net.heal()
+
+
 FAULTS: Final[dict[str, Callable[[Episode], Program]]] = {
     "death": dies,
     "hung process": hangs,
@@ -194,6 +219,8 @@ FAULTS: Final[dict[str, Callable[[Episode], Program]]] = {
     "wrong shared clock": shares_wrong_clock,
     "cut off inbound": partial(is_cut_off, is_inbound=True),
     "cut off outbound": partial(is_cut_off, is_inbound=False),
+    "large messages lost": loses_large_messages,
+    "no new connections": accepts_no_connections,
 }
 
 

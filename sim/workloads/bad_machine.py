@@ -6,7 +6,9 @@ fault of `operating/machine_faults.py`. The plan stays within the fault budget.
 
 Invariants: no checker accepts the loss of a committed record or offset, whatever has struck it. While a fault lasts,
 every partition of a topic of this workload acknowledges a record, and a group commits an offset, within
-`PROMISED_MS` (WorkingLeader). After the fault, all replicas get in sync without an operator's decision (NothingHeld).
+`PROMISED_MS` (WorkingLeader). If the fault keeps its machine from serving, the committed metadata names other leaders
+by then (LeadershipMoves). No controller deposes a machine that no fault has struck (HealthyLeaderStays). After the
+fault, all replicas get in sync without an operator's decision (NothingHeld).
 """
 
 from collections.abc import Generator
@@ -100,15 +102,19 @@ def _play_episodes(client: Client, operator: Operator) -> Program:
     yield from setup(client, (TOPIC,))
     yield from client.coordinator(NAME)
     yield from _wait_until_in_sync(operator, "the start")
+    struck: list[Host] = []
     for fault, role in client.plan.options["episodes"]:
         host = _host_with(role, operator)
         if not quorum_survives_wipe(host, operator.hosts):
             continue  # In a quorum whose voters can change, a node whose disk was replaced is no voter any more.
+        struck.append(host)
         description = f"{fault} of {host.name} ({role})"
         client.world.step(host.name, f"fault {description}")
         client.world.count("faults")
         client.world.count(TOOK_EFFECT + fault)
-        yield from FAULTS[fault](Episode(client, operator, host, partial(_endure, client, operator, description)))
+        yield from FAULTS[fault](
+            Episode(client, operator, host, partial(_endure, client, operator, struck, description))
+        )
         operator.start(operator.hosts)
         yield client.gap()
         yield from _wait_until_in_sync(operator, description)
@@ -132,8 +138,17 @@ def _host_with(role: str, operator: Operator) -> Host:
     return sorted(operator.hosts, key=rank, reverse=True)[ROLES.index(role)]
 
 
-def _endure(client: Client, operator: Operator, description: str) -> Program:
-    """Write to each partition and commit an offset, again and again for some seconds."""
+def _endure(
+    client: Client,
+    operator: Operator,
+    struck: list[Host],
+    description: str,
+    padding_bytes: int = 0,
+    must_move: bool = False,
+) -> Program:
+    """Write to each partition and commit an offset, again and again for some seconds (see `Endure`). `struck` are the
+    machines of all episodes so far."""
+    faulty = struck[-1]
     world = client.world
     began = world.now
     end = began + between(client.rng, 1000, 8000) * MS
@@ -142,7 +157,7 @@ def _endure(client: Client, operator: Operator, description: str) -> Program:
     partitions = [(NAME, index) for index in range(TOPIC.partitions)] + [(OFFSETS_TOPIC, offsets_index)]
     while world.now < end:
         for topic, index in partitions:
-            while not (yield from _write(client, operator, (topic, index))):
+            while not (yield from _write(client, operator, (topic, index), padding_bytes)):
                 waited_ms = (world.now - began) // MS
                 if waited_ms > PROMISED_MS:
                     raise Violation(
@@ -150,9 +165,27 @@ def _endure(client: Client, operator: Operator, description: str) -> Program:
                     )
                 yield Sleep(300)
         yield client.gap()
+        _check_deposed(operator, struck, description)
+
+    def has_moved() -> bool:
+        return all(state.leader != faulty.plan.node_id for state in operator.evidence.image.topics[NAME].partitions)
+
+    if must_move and not (yield from wait_until(has_moved, PROMISED_MS - (world.now - began) // MS)):
+        raise Violation("LeadershipMoves", f"{faulty.name} still leads {PROMISED_MS} ms after {description}")
 
 
-def _write(client: Client, operator: Operator, partition: NamedPartition) -> Generator[ClientOperation, Any, bool]:
+def _check_deposed(operator: Operator, struck: list[Host], description: str) -> None:
+    """Check that only machines that a fault has struck count as stalled leaders."""
+    struck_ids = {host.plan.node_id for host in struck}
+    for host in operator.hosts:
+        controller = None if host.node is None else host.node.broker.metadata.controller
+        if controller is not None and (healthy := controller.stalled_leaders - struck_ids):
+            raise Violation("HealthyLeaderStays", f"{host.name} deposes the nodes {sorted(healthy)} in {description}")
+
+
+def _write(
+    client: Client, operator: Operator, partition: NamedPartition, padding_bytes: int
+) -> Generator[ClientOperation, Any, bool]:
     """Send one write to the leader that the newest committed metadata names, and return whether it was acknowledged."""
     topic, index = partition
     leader_id = operator.evidence.image.topics[topic].partitions[index].leader
@@ -164,7 +197,7 @@ def _write(client: Client, operator: Operator, partition: NamedPartition) -> Gen
         response = yield from client.request(commit, REQUEST_MS, version=9, at=leader)
         return response is not None and not response.topics[0].partitions[0].error_code
     now = client.world.now
-    batch = messages.batch([Payload(f"{NAME}-{now}", 0)], [EPOCH_WALL_MS + now // MS], key=b"probe")
+    batch = messages.batch([Payload(f"{NAME}-{now}", padding_bytes)], [EPOCH_WALL_MS + now // MS], key=b"probe")
     produce = messages.produce(partition, batch, acks=-1)
     response = yield from client.request(produce, REQUEST_MS, version=messages.BY_NAME, at=leader)
     return response is not None and not messages.produced(response).error_code

@@ -17,6 +17,7 @@ from odradek.sim.workloads import (
     acls,
     aimed,
     audit,
+    bad_links,
     bad_machine,
     compaction,
     controllers,
@@ -94,6 +95,7 @@ WORKLOADS: Final[dict[str, Workload]] = {
     "acls": Workload(acls.extend, acls.attach, share=0.8, fits=acls.fits),
     "aimed": Workload(aimed.extend, share=0.5),
     "audit": Workload(audit.extend, audit.attach, share=0.25, fits=audit.fits),
+    "bad-links": Workload(bad_links.extend, fits=bad_links.fits),
     "bad-machine": Workload(
         bad_machine.extend,
         bad_machine.attach,

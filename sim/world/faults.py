@@ -18,12 +18,15 @@ from odradek.sim.world import World, damage
 from odradek.sim.world.aiming import AFTER_US, HOLD, TARGET, Aiming
 from odradek.sim.world.bucket import BUCKET_FAULTS
 from odradek.sim.world.host import Host
-from odradek.sim.world.net import Net
+from odradek.sim.world.net import ACCEPT_NONE, LOSE_LARGE, Net
 from odradek.sim.world.randomness import between, chosen
 from odradek.sim.world.settled import is_fully_replicated, quorum_survives_wipe, unsettled
 from odradek.sim.world.windows import REQUEST, SERVING, Window
 
 REFUSALS_MAX: Final = 6
+
+MTU_BYTES: Final = 1400
+"""The largest message that a path with a wrong MTU carries."""
 
 STABLE_MS: Final = 1500
 """The time between two network partitions, in which the cluster can recover."""
@@ -426,6 +429,21 @@ def _clog(faults: Faults, host: Host, options: Options) -> None:
         faults.net.block((host.name, "*"), int(options["ms"]))
 
 
+def _draw_large_loss(rng: Random) -> Options:
+    return {"ms": between(rng, 1000, 40_000), "way": chosen(rng, ("out", *DIRECTIONS)), "bytes": MTU_BYTES}
+
+
+def _lose_large(faults: Faults, host: Host, options: Options) -> None:
+    if options["way"] in ("in", "both"):
+        faults.net.lose_large(("*", host.name), int(options["bytes"]), int(options["ms"]))
+    if options["way"] in ("out", "both"):
+        faults.net.lose_large((host.name, "*"), int(options["bytes"]), int(options["ms"]))
+
+
+def _accept_none(faults: Faults, host: Host, options: Options) -> None:
+    faults.net.accept_none(host.name, int(options["ms"]))
+
+
 def _skew(faults: Faults, host: Host, options: Options) -> None:
     host.skew_ms += int(options["by_ms"])
     faults.world.took_effect("skew")
@@ -509,6 +527,8 @@ KINDS: Final[dict[str, Kind]] = {
         lambda f, host, options: f.net.reset_some(host.name, options["share"] / 100, options["cut"] / 100),
     ),
     "refuse": Kind(2, False, _during(100, 3000), lambda f, host, options: f.net.refuse(host.name, int(options["ms"]))),
+    LOSE_LARGE: Kind(0, False, _draw_large_loss, _lose_large),
+    ACCEPT_NONE: Kind(0, False, _during(1000, 30_000), _accept_none),
     "write_back": Kind(20, False, _none, _write_back),
     "slow": Kind(6, False, lambda rng: {"ms": between(rng, 100, 5000), "factor": chosen(rng, (5, 50))}, _slow),
     "hang": Kind(2, False, _during(100, 4000), _hang),

@@ -32,6 +32,8 @@ PACKETS: Final = 6
 """When a send is split in two, the second part travels in this many packets and arrives with the slowest."""
 UNREAD: Final = 0.3
 """The probability that a dying process has unread bytes, so that its machine resets the connection."""
+LOSE_LARGE: Final = "lose_large"
+ACCEPT_NONE: Final = "accept_none"
 
 
 class End(Protocol):
@@ -61,6 +63,7 @@ class Pipe:
         "conn",
         "ended",
         "held",
+        "is_stuck",
         "last",
         "not_before",
         "overdue_since",
@@ -83,6 +86,8 @@ class Pipe:
         """The pieces in flight, in order."""
         self.held = 0
         """The number of deliveries in this direction that are held back because a fault blocks the network path."""
+        self.is_stuck = False
+        """Whether the path has lost a large message. TCP repeats it in vain, and delivers nothing in the meantime."""
         self.overdue_since: Instant = 0
         """Since when a delivery is overdue; 0 if none is."""
         self.ended = False
@@ -91,6 +96,11 @@ class Pipe:
         """For each frame that a node sent and no node has read yet, the step in which it was sent."""
         self.to: End | None = None
         """The reading endpoint; None when it is gone."""
+
+    @property
+    def blocking_fault(self) -> str:
+        """The fault that keeps this direction from delivering; empty if none does."""
+        return LOSE_LARGE if self.is_stuck else self.conn.net.blocked(self.path)
 
     def hold(self, now: Instant) -> None:
         """Hold back one piece, because its path is blocked."""
@@ -110,7 +120,7 @@ class Pipe:
         if self.not_before > conn.net.world.now:
             conn.net.world.at(self.not_before, "net", self.deliver)
             return
-        if conn.net.may_block and conn.net.blocked(self.path):
+        if conn.net.may_block and self.blocking_fault:
             self.hold(conn.net.world.now)
             return
         self.overdue_since = 0
@@ -145,6 +155,8 @@ class Conn:
         """Give bytes to the network."""
         if not data or self.pipes[not to_server].to is None:
             return
+        if self.net.may_block and self.net.loses(self.pipes[to_server].path, len(data)):
+            self.pipes[to_server].is_stuck = True
         if self.net.cuts and len(data) > 1:
             size = between(self.rng, 1, len(data) - 1)
             size = size if self.rng.random() < 0.5 or size < 7 else 7
@@ -163,7 +175,7 @@ class Conn:
             return
         pipe.ended = not piece
         pipe.queue.append(piece)
-        if net.may_block and (fault := net.blocked(pipe.path)):
+        if net.may_block and (fault := pipe.blocking_fault):
             pipe.hold(world.now)
             world.took_effect(fault)
         else:
@@ -178,7 +190,8 @@ class Conn:
         retransmission. TCP doubles the time between retransmissions, so that may take as long as the block lasted."""
         now = self.net.world.now
         for pipe in self.pipes.values():
-            if not pipe.held or self.net.blocked(pipe.path):
+            pipe.is_stuck = pipe.is_stuck and self.net.loses(pipe.path, NEVER)
+            if not pipe.held or pipe.blocking_fault:
                 continue
             pipe.last = max(pipe.last, now + between(self.rng, 0, now - (pipe.overdue_since or now)))
             held, pipe.held = pipe.held, 0
@@ -218,7 +231,7 @@ class Conn:
         """Stop retransmitting in one direction: held bytes are lost, and only this share of the bytes in flight
         arrives."""
         pipe = self.pipes[to_server]
-        kept = 0 if pipe.overdue_since or self.net.blocked(pipe.path) else int(len(pipe.queue) * share)
+        kept = 0 if pipe.overdue_since or pipe.blocking_fault else int(len(pipe.queue) * share)
         while len(pipe.queue) > kept:
             pipe.queue.pop()
             pipe.ended = False
@@ -261,6 +274,10 @@ class Net:
         """Machines without power."""
         self._blocks: dict[tuple[str, str], tuple[Instant, str]] = {}
         """By path: until when it is blocked, and by which fault."""
+        self._size_limits: dict[tuple[str, str], tuple[Instant, int]] = {}
+        """By path: until when it loses large messages, and the most bytes of a message that it still carries."""
+        self._not_accepting: dict[str, Instant] = {}
+        """By server: until when attempts to connect to it get no reply."""
         self.may_block = False
         """Whether any path may be blocked."""
         self._refusing: dict[str, Instant] = {}
@@ -285,7 +302,10 @@ class Net:
         delay = skewed(rng, *self.delay_us) * US * 2
 
         def arrive() -> None:
-            if self.blocked((client, server)) or self.blocked((server, client)) or self._is_firewalled(client, server):
+            if is_ignored := self._not_accepting.get(server, 0) > self.world.now:
+                self.world.took_effect(ACCEPT_NONE)
+            is_blocked = self.blocked((client, server)) or self.blocked((server, client))
+            if is_ignored or is_blocked or self._is_firewalled(client, server):
                 self.world.count("connect timed out")
                 self.world.after(patience_ms * MS, client, lambda: then(None))
                 return
@@ -331,17 +351,36 @@ class Net:
         self.may_block = True
         self.world.at(until, "net", self.unclog)
 
+    def lose_large(self, path: tuple[str, str], bytes_max: int, ms: int) -> None:
+        """For a while, let a path lose each message of more than `bytes_max`, as a wrong MTU does; "*" is any end."""
+        until = self.world.now + ms * MS
+        self._size_limits[path] = max((until, bytes_max), self._size_limits.get(path, (0, 0)))
+        self.may_block = True
+        self.world.at(until, "net", self.unclog)
+
+    def loses(self, path: tuple[str, str], size: int) -> bool:
+        """Return whether the path from one end to the other loses a message of `size` bytes."""
+        return any(
+            source in ("*", path[0]) and target in ("*", path[1]) and size > bytes_max
+            for (source, target), (_, bytes_max) in self._size_limits.items()
+        )
+
     def unclog(self) -> None:
         """Release the bytes that are no longer blocked."""
         now = self.world.now
         self._blocks = {path: held for path, held in self._blocks.items() if held[0] > now}
-        self.may_block = bool(self._blocks or self.powered_off)
+        self._size_limits = {path: limit for path, limit in self._size_limits.items() if limit[0] > now}
+        self.may_block = bool(self._blocks or self._size_limits or self.powered_off)
         for conn in list(self.conns.values()):
             conn.release()
 
     def refuse(self, server: str, ms: int) -> None:
         """Refuse new connections to `server` for `ms` milliseconds."""
         self._refusing[server] = self.world.now + ms * MS
+
+    def accept_none(self, server: str, ms: int) -> None:
+        """For a while, let new connections to `server` time out, as a full backlog does. The open ones work."""
+        self._not_accepting[server] = max(self.world.now + ms * MS, self._not_accepting.get(server, 0))
 
     def add_firewall_rule(self, path: tuple[str, str], resets: bool) -> None:
         """Until `heal`, let no connection be opened along `path`. Those that were opened along it are reset, or without
@@ -392,6 +431,8 @@ class Net:
     def heal(self) -> None:
         """End all faults of the network."""
         self._blocks.clear()
+        self._size_limits.clear()
+        self._not_accepting.clear()
         self._refusing.clear()
         self._firewall_rules.clear()
         for conn in self._stalled:

@@ -44,3 +44,25 @@ def test_a_cluster_without_a_working_leader_fails_the_run(monkeypatch):
     monkeypatch.setitem(FAULTS, "death", all_die)
 
     assert perform(with_one_episode("death"), hashed=False).rule == "WorkingLeader"
+
+
+def test_a_deposition_is_compared_with_the_specifications():
+    outcome = perform(with_one_episode("large messages lost"), hashed=False)
+
+    assert outcome.tallies["spec Controller.Depose"] == outcome.tallies["spec Elr.Depose"] > 0
+
+
+def test_the_deposition_of_a_healthy_machine_fails_the_run(monkeypatch):
+    def strikes_another(episode):
+        other = next(host for host in episode.operator.hosts if host is not episode.host)
+        yield from FAULTS["large messages lost"](episode._replace(host=other))
+
+    monkeypatch.setitem(FAULTS, "death", strikes_another)
+
+    assert perform(with_one_episode("death"), hashed=False).rule == "HealthyLeaderStays"
+
+
+def test_a_machine_that_cannot_serve_and_still_leads_fails_the_run(monkeypatch):
+    monkeypatch.setitem(FAULTS, "death", lambda episode: episode.endure(must_move=True))
+
+    assert perform(with_one_episode("death"), hashed=False).rule == "LeadershipMoves"

@@ -236,3 +236,32 @@ def test_nothing_overtakes_what_a_clog_held_back_when_it_was_about_to_land():
         pair.run()
 
         assert bytes(pair.server.data) == sent
+
+
+def test_a_lost_large_message_holds_up_only_its_own_direction_and_connection():
+    pair = Pair()
+    stuck, other = pair.dial(), pair.dial()
+    pair.net.lose_large(("n1", "*"), 4, 5000)
+    stuck.send(False, b"large")
+    stuck.send(False, b"late")
+    stuck.send(True, b"large")
+    other.send(False, b"tiny")
+    pair.run(4000)
+    assert (pair.client.data, pair.server.data) == (b"tiny", b"large")
+
+    pair.run()
+
+    assert pair.client.data == b"tinylargelate"
+
+
+def test_a_server_that_accepts_no_connection_keeps_its_open_ones():
+    pair = Pair()
+    old = pair.dial()
+    pair.net.accept_none("n1", 60_000)
+
+    assert pair.dial() is None
+    old.send(True, b"hello")
+    pair.run()
+    assert pair.server.data == b"hello"
+    pair.net.heal()
+    assert pair.dial() is not None
