@@ -463,10 +463,11 @@ class Links:
 
     def abandon_lane(self, lane: str, now: Now, out: Out) -> None:
         """Close every link of a lane on which requests wait, whether they were sent or not. They fail before this
-        returns."""
+        returns, and may be sent again without a backoff."""
         for link in [link for key, link in self.links.items() if key.lane == lane]:
             if link.sent or link.queued:
                 self._drop(link, None, RequestFailure.BROKEN, now, out)
+                link.retry_at = 0
 
     def forget(self, lane: str, host: str, port: int, out: Out) -> None:
         """Close and remove a link whose last request has ended. A login that is in progress is dropped with it."""

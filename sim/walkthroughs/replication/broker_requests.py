@@ -307,8 +307,9 @@ def _standby_controller_defers(sandbox: Sandbox) -> None:
     active = cluster.peers[0]
     kind = brokers.ControllerRegistrationRequest
     del active.handlers[kind]
-    for epoch in (1, 2):
-        cluster.announce(0, epoch)
+    cluster.announce(0, 1)
+    active.take(kind, SOON_MS)
+    cluster.announce(0, 2)  # A new term ends the request that waits, although the address is the same.
     active.take(kind, SOON_MS).disconnect()
     for error in (ErrorCode.NOT_CONTROLLER, ErrorCode.UNSUPPORTED_VERSION):
         active.expect_none(kind, 1000 - SOON_MS)
