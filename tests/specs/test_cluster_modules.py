@@ -93,7 +93,13 @@ COUNTS = {
 
 GUARDS = [
     ("Controller", "Go", "\\A r \\in Live(Draft) : seen[r] >= HandOver(b)", "Controller_leave", "NobodyIsMissed"),
-    ("Elr", "Depose", "Successors(ctl, Replicas, Replicas \\ fenced) # {}", "Elr_depose_alone", "CandidateCompleteness"),
+    (
+        "Elr",
+        "Depose",
+        "Successors(ctl, Replicas, Replicas \\ fenced) # {}",
+        "Elr_depose_alone",
+        "CandidateCompleteness",
+    ),
     ("Elr", "AlterIsr", "isr \\intersect fenced = {}", "Elr_three", "FencedNotInIsr"),
     (
         "Elr",
