@@ -14,6 +14,9 @@ METADATA_TOPIC: Final = "__cluster_metadata"
 INTERNAL_TOPICS: Final = (OFFSETS_TOPIC, TRANSACTIONS_TOPIC, SHARE_STATE_TOPIC)
 """Topics that belong to coordinators: clients see them as internal, and they are compacted."""
 
+LAST_APPLIED_TOPIC: Final = "__odradek_apply"
+"""The topic in which `odradek apply --remember` keeps the declared values. To brokers it is an ordinary topic."""
+
 _ALLOWED: Final = frozenset("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-")
 
 

@@ -24,7 +24,7 @@ from odradek.core.config.topic_policy import (
 from odradek.core.configs import BrokerConfig, with_dynamic
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.quorum.image import BROKER_RESOURCE, TOPIC_RESOURCE, PartitionImage, is_true
-from odradek.core.quorum.names import INTERNAL_TOPICS
+from odradek.core.quorum.names import INTERNAL_TOPICS, LAST_APPLIED_TOPIC
 from odradek.core.quorum.view import View
 
 MIN_ISR: Final = "min.insync.replicas"
@@ -90,7 +90,7 @@ def _min_isr(config: BrokerConfig, overrides: Mapping[str, str]) -> int:
 
 def _check_name(config: BrokerConfig, name: str) -> None:
     text = config.topic_policy_name_pattern
-    if not text or name == REGISTRY_TOPIC:  # No user has chosen the name of the schema registry's topic.
+    if not text or name in (REGISTRY_TOPIC, LAST_APPLIED_TOPIC):  # No user has chosen these names.
         return
     try:
         pattern = name_pattern(text)

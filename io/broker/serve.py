@@ -80,7 +80,7 @@ GC_THRESHOLDS = (20_000, 50, 100)
 """The thresholds of the garbage collector. With the defaults, thousands of live objects would be checked every few
 requests."""
 
-Declarations = Callable[[argparse.Namespace], Callable[[str, bool], None] | None]
+Declarations = Callable[[argparse.Namespace], Callable[[str, bool], list[str]] | None]
 """A function that reads the topics that the options declare, if any. It returns a function that creates them, given the
 node's address and whether further brokers may be starting. Both raise `Failed`."""
 
@@ -191,7 +191,7 @@ def options(argv: list[str]) -> argparse.Namespace:
     return args
 
 
-def serve(args: argparse.Namespace, create: Callable[[str, bool], None] | None = None) -> int:
+def serve(args: argparse.Namespace, create: Callable[[str, bool], list[str]] | None = None) -> int:
     """Bind the listeners and lock the data directory, run the node, and then release both. Returns the exit code."""
     if args.exit_with_parent:
         end_with_parent()
@@ -248,12 +248,13 @@ def serve(args: argparse.Namespace, create: Callable[[str, bool], None] | None =
 
 
 def _create_declared(
-    args: argparse.Namespace, create: Callable[[str, bool], None], brokers: str, alone: bool, notes: Notes
+    args: argparse.Namespace, create: Callable[[str, bool], list[str]], brokers: str, alone: bool, notes: Notes
 ) -> None:
     """Create the topics that `--init` or KAFKA_CREATE_TOPICS declares. Without `--init` a failure is only a warning, as
     in the Docker images that read that variable."""
     try:
-        create(brokers, not alone)
+        for warning in create(brokers, not alone):
+            notes.tell("a declaration is not followed as written", level="warning", why=warning)
     except Failed as error:
         if args.init:
             raise

@@ -11,7 +11,6 @@ from itertools import product
 
 from odradek.core.errors import Refused
 from odradek.core.security.acl import (
-    APPLICABLE,
     CLUSTER_NAME,
     WILDCARD,
     Acl,
@@ -23,9 +22,17 @@ from odradek.core.security.acl import (
 )
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.cli.listings import output_option, show_rows
-from odradek.io.cli.terminal import Parser, add_cluster_options, client, run, verbs
+from odradek.io.cli.terminal import Parser, add_cluster_options, client, run, verbs, warn
 from odradek.io.client import Client
-from odradek.io.client.admin.acls import ROLES, create_acls, delete_acls, list_acls
+from odradek.io.client.admin.acls import (
+    ROLES,
+    create_acls,
+    delete_acls,
+    list_acls,
+    operations_of,
+    why_doubtful,
+    why_without_effect,
+)
 
 PROG = "odradek acl"
 NAMED = {
@@ -63,6 +70,7 @@ def add(argv: list[str]) -> int:
     if "consumer" in args.roles and not (args.TOPIC and args.GROUP):
         raise Usage("--consumer needs --topic and --group")
     acls = [_entry(acl_filter) for acl_filter in _filters(args, PatternType.LITERAL)]
+    warn(dict.fromkeys(f"{why}." for acl in acls if (why := why_doubtful(acl, "--prefixed"))))
     with client(args) as connected:
         create_acls(connected, acls)
     _show(acls, args, "Added")
@@ -177,11 +185,9 @@ def _entry(acl_filter: AclFilter) -> Acl:
         acl.check()
     except Refused as refused:
         raise Usage(refused.message) from None
-    suitable = [
-        operation
-        for operation in Operation
-        if operation is Operation.ALL or APPLICABLE[acl.resource_type] >> operation & 1
-    ]
+    if why := why_without_effect(acl, "--prefixed"):
+        raise Usage(why)
+    suitable = operations_of(acl.resource_type)
     if acl.operation not in suitable:
         kind, names = ResourceType(acl.resource_type).name, ", ".join(operation.name for operation in suitable)
         raise Usage(f"{kind} has no operation {Operation(acl.operation).name}: use {names}")

@@ -1,176 +1,135 @@
-"""The command `odradek apply` shows how a cluster differs from a file, and with `--execute` makes it match.
+"""The command `odradek apply` shows how a cluster differs from files of declarations, and with `--execute` makes it
+match them. With `--export`, it prints the declarations of a cluster.
 
-Each declaration is compared just before it is applied, so it sees the effects of those before it.
-
-Invariant: nothing changes if the file has an invalid line. After that, an error ends only its own change.
+Invariant: nothing changes if a file has an invalid entry. After that, an error ends only its own change, and the
+removals.
 """
 
 import argparse
-import sys
-from collections import Counter
-from collections.abc import Iterator
-from contextlib import contextmanager
-from enum import StrEnum
 from functools import partial
+from importlib.resources import files
 
-from odradek.io.base.errors import Failed
+from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.text import shown
-from odradek.io.cli.apply_schemas import schema_changes
-from odradek.io.cli.listings import output_option, show_errors, show_result
+from odradek.io.cli.apply_report import DRIFT_EXIT_CODE, Report
+from odradek.io.cli.apply_schemas import SchemaPlanner
+from odradek.io.cli.listings import output_option, show_errors
 from odradek.io.cli.registry_options import REGISTRY_VARIABLE, add_registry_options, registry_client
 from odradek.io.cli.replicas import set_replicas
-from odradek.io.cli.terminal import Parser, add_cluster_options, client, run, warn
+from odradek.io.cli.terminal import Parser, add_cluster_options, client, put, run, warn
 from odradek.io.client import Client
-from odradek.io.client.errors import ClientError, Unreachable
-from odradek.io.tools.apply.changes import Change, Consent, Difference
-from odradek.io.tools.apply.resources import acl_changes, resource_changes
-from odradek.io.tools.apply.topics import topic_changes
-from odradek.io.tools.declared import Declared, DeclaredSchema, read_declared
-from odradek.io.web.registry.errors import RegistryError
+from odradek.io.tools.apply.declarations import Declared
+from odradek.io.tools.apply.export import document_of, yaml_text
+from odradek.io.tools.apply.last_applied import LastApplied
+from odradek.io.tools.apply.plan import Consent, Options, Plan
+from odradek.io.tools.apply.planning import plan_cluster
+from odradek.io.tools.apply.reading import read_cluster
+from odradek.io.tools.declared import read_declared
+from odradek.io.tools.jsonlines import row_line
 
-DRIFT_EXIT_CODE = 3
-CONSEQUENCES = {
-    Consent.SHORTER_RETENTION: "let brokers delete records that they keep now",
-    Consent.FEWER_REPLICAS: "remove replicas",
-}
-
-
-class Result(StrEnum):
-    """What has become of a difference."""
-
-    DIFFERS = "differs"
-    UNKNOWN = "unknown"
-    CHANGED = "changed"
-    FAILED = "failed"
+EXAMPLES = """examples:
+  odradek apply --export > cluster.yaml
+  odradek apply cluster.yaml --strict           # has anything drifted?
+  odradek apply cluster.yaml --execute
+  odradek apply teams/ --prune --execute"""
 
 
 def main(argv: list[str]) -> int:
     """Run `odradek apply`; returns the exit code."""
-    return run(_apply, argv)
+    return run(_run, argv)
 
 
 def _parser() -> Parser:
     parser = Parser(
         "odradek apply",
-        "Make a cluster match a file of topics, settings, users, ACLs, quotas and schemas.  Nothing is deleted.\n"
+        "Make a cluster match files of topics, settings, users, ACLs, quotas and schemas.  Only --prune removes any.\n"
         f"The exit code is 0 if the cluster matches, {DRIFT_EXIT_CODE} if it differs, and 1 after an error.",
-        "examples:\n  odradek apply cluster.jsonl\n  odradek apply cluster.jsonl --execute",
+        EXAMPLES,
     )
-    parser.add_argument("file", metavar="FILE", help="one JSON object on each line, as for --init")
-    parser.add_argument("--execute", action="store_true", help="make the changes; without this, only show them")
-    for consent, consequence in CONSEQUENCES.items():
-        about = f"also make changes that {consequence}"
-        parser.add_argument(consent.value, dest="allowed", action="append_const", const=consent, default=[], help=about)
+    add = parser.add_argument
+    flag = partial(add, action="store_true")
+    add("files", nargs="*", metavar="FILE", help="YAML or JSON lines; a folder of such files; - for standard input")
+    flag("--execute", help="make the changes; without this, only show them")
+    flag("--strict", help="what the files do not declare is drift too")
+    flag("--prune", help="reset and remove what the files do not declare; users and ACLs only within a scope")
+    for consent in Consent:
+        about = f"also make changes that {consent.effect}"
+        add(consent.value, dest="consents", action="append_const", const=consent, default=[], help=about)
+    about = "a principal of the nodes or of this command, which --prune spares; may be repeated"
+    add("--protect", metavar="User:NAME", type=_principal, action="append", default=[], help=about)
+    flag("--remember", help="store the declared values; one that is the same as last time removes no data")
+    flag("--allow-if-changed", help="--remember, and let a changed value shorten a retention or remove replicas")
+    flag("--export", help="print the declarations of the cluster, without secrets")
+    flag("--json-schema", help="print the JSON Schema of the YAML format, for editors")
     output_option(parser, "one object for each difference")
     add_registry_options(parser)
     add_cluster_options(parser, streams=True)
     return parser
 
 
-def _apply(argv: list[str]) -> int:
-    args = _parser().parse_args(argv)
-    if not args.file:
-        raise Failed("the name of the file is empty")
-    declared = read_declared(args.file, {}, registry=True)
+def _principal(text: str) -> str:
+    if not all(text.partition(":")):
+        raise argparse.ArgumentTypeError(f"{text!r} is not a principal: write User:NAME")
+    return text
+
+
+def _run(argv: list[str]) -> int:
+    parser = _parser()
+    args = parser.parse_args(argv)
+    args.remember |= args.allow_if_changed
+    if args.export or args.json_schema:
+        has_others = args.execute or args.strict or args.prune or args.consents or args.protect or args.remember
+        if args.files or has_others or (args.export and args.json_schema):
+            raise Usage("--export and --json-schema only print: use one alone, and redirect its output with > FILE")
+    elif not args.files:
+        parser.error("name a FILE, or get a first one with --export")
+    if Consent.TOPIC_DELETION in args.consents and not args.prune:
+        raise Usage(f"{Consent.TOPIC_DELETION.value} has no effect without --prune")
+    if args.json_schema:
+        put(files("odradek.io.tools.apply").joinpath("cluster.schema.json").read_bytes())
+        return 0
+    return _export(args) if args.export else _apply(args)
+
+
+def _export(args: argparse.Namespace) -> int:
+    with client(args) as connected:
+        state = read_cluster(connected, Declared())
+    document, warnings = document_of(state.declared)
+    if args.output == "json":
+        put(row_line(document))
+    else:
+        missing = "".join(f"# Missing from this export: {subject}.\n" for subject in map(shown, state.gaps))
+        put(missing + (yaml_text(document) or "topics: []\n"))
+    warn(warnings)
+    return show_errors(f"the export lacks {subject}: {error}" for subject, error in state.gaps.items())
+
+
+def _apply(args: argparse.Namespace) -> int:
+    declared = read_declared(args.files, {}, registry=True)
+    warn(declared.warnings)
+    if declared.empty_files and args.prune:
+        raise Failed(f"--prune would remove all that {declared.empty_files[0]} should declare: fill or delete the file")
     if declared.records:
         warn([f"{declared.records[0][0]}: records are skipped, because only --init writes them"])
     with client(args) as connected:
-        application = Application(args, connected)
-        for origin, changes in _comparisons(args, connected, declared):
-            application.process(origin, changes)
-    return application.finish()
+        plan = _make_plan(args, connected, declared)
+        report = Report(plan, args.output, is_strict=args.strict, executes=args.execute)
+        for step in plan.execute() if args.execute else plan.steps:
+            report.show_step(step)
+        if args.execute and plan.options.last_applied is not None:
+            plan.options.last_applied.save(declared, report.failed_origins)
+    return report.finish()
 
 
-def _comparisons(
-    args: argparse.Namespace, connected: Client, declared: Declared
-) -> Iterator[tuple[str, Iterator[Change]]]:
-    """Yield the origin of each declaration, with a generator that compares it.
-
-    Topics get their own retention before the brokers' default changes. ACLs are last, as they may restrict this client.
-    """
+def _make_plan(args: argparse.Namespace, connected: Client, declared: Declared) -> Plan:
+    state = read_cluster(connected, declared)
+    last_applied = LastApplied(connected) if args.remember else None
+    plan = Plan(declared, state, Options(args.consents, args.prune, args.protect, last_applied, args.allow_if_changed))
+    schemas = SchemaPlanner(registry_client(args), plan.add, warn) if declared.schemas and args.registry else None
     for schema in declared.schemas:
-        yield schema.origin, _schema_changes(args, schema)
-    for name, topic in declared.topics.items():
-        yield topic.origin, topic_changes(connected, name, topic, partial(set_replicas, connected, throttle=None))
-    for resource in declared.resources.values():
-        yield resource.origin, resource_changes(connected, resource)
-    if declared.acls:
-        yield args.file, acl_changes(connected, list(declared.acls))
-
-
-def _schema_changes(args: argparse.Namespace, schema: DeclaredSchema) -> Iterator[Change]:
-    if not args.registry:
-        raise Failed(f"a schema needs a registry: name it with --registry or {REGISTRY_VARIABLE}")
-    yield from schema_changes(registry_client(args), schema)
-
-
-class Application:
-    """One run of the command: it validates or executes changes, prints them, and counts their results."""
-
-    def __init__(self, args: argparse.Namespace, connected: Client) -> None:
-        self._args = args
-        self._client = connected
-        self._results: Counter[Result] = Counter()
-        self._errors = 0
-
-    def process(self, origin: str, changes: Iterator[Change]) -> None:
-        """Handle the changes of one declaration."""
-        with self._reporting_errors(origin):
-            for change in changes:
-                result = Result.FAILED
-                with self._reporting_errors(origin):
-                    result = self._attempt(origin, change)
-                for difference in change.differences:
-                    is_unknown = result is Result.DIFFERS and not difference.is_certain
-                    self._show(difference, Result.UNKNOWN if is_unknown else result)
-
-    def _attempt(self, origin: str, change: Change) -> Result:
-        if change.warning:
-            warn([change.warning])
-        if change.needs is not None and change.needs not in self._args.allowed:
-            resource = change.differences[0].resource
-            refusal = f"the change of {resource} would {CONSEQUENCES[change.needs]}: it needs {change.needs.value}"
-            if self._args.execute:
-                raise Failed(refusal)
-            warn([f"{origin}: {refusal}"])
-        if self._args.execute:
-            change.execute()
-            return Result.CHANGED
-        if change.validate is not None:
-            change.validate()
-        return Result.DIFFERS
-
-    @contextmanager
-    def _reporting_errors(self, origin: str) -> Iterator[None]:
-        """Print an error and go on, unless no broker can be used, so that each further line would fail or wait too."""
-        try:
-            yield
-        except (ClientError, Failed, RegistryError) as error:
-            if isinstance(error, ClientError) and not self._client.has_connected:
-                raise
-            if isinstance(error, Unreachable):
-                self._client.cluster(())
-            self._errors += 1
-            show_errors([f"{origin}: {error}"])
-
-    def _show(self, difference: Difference, result: Result) -> None:
-        self._results[result] += 1
-        resource, name, current, declared, _ = difference
-        text = shown(f"{result:<8} {resource}: {name}: {'(none)' if current is None else current} -> {declared}")
-        fields = {"resource": resource, "property": name, "current": current, "declared": declared}
-        show_result(self._args.output, text, **fields, result=result.value)
-
-    def finish(self) -> int:
-        """Print the summary, and return the exit code."""
-        if self._errors:
-            print(f"Errors: {self._errors}. Changes made: {self._results[Result.CHANGED]}.", file=sys.stderr)
-            return 1
-        if self._results[Result.DIFFERS]:
-            summary = "Nothing was changed: add --execute."
-        elif self._results[Result.UNKNOWN]:
-            summary = "The cluster matches the file, but some secrets cannot be compared: --execute writes them."
-        else:
-            summary = "The cluster matches the file."
-        if self._args.output == "text":
-            print(summary)
-        return DRIFT_EXIT_CODE if self._results[Result.DIFFERS] else 0
+        with plan.planning(schema.origin):
+            if schemas is None:
+                raise Failed(f"a schema needs a registry: name it with --registry or {REGISTRY_VARIABLE}")
+            schemas.plan(schema)
+    plan_cluster(plan, partial(set_replicas, connected, throttle=None))
+    return plan

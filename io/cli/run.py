@@ -36,7 +36,7 @@ The exit code is that of the command.
 
 examples:
   odradek run -- mvn test
-  odradek run --nodes 3 --registry --init kafka.jsonl -- go test ./..."""
+  odradek run --nodes 3 --registry --init kafka.yaml -- go test ./..."""
 
 
 def main(argv: list[str]) -> int:

@@ -19,17 +19,17 @@ def main(argv: list[str]) -> int:
     return serve.main(argv, _populating)
 
 
-def _populating(args: argparse.Namespace) -> Callable[[str, bool], None] | None:
+def _populating(args: argparse.Namespace) -> Callable[[str, bool], list[str]] | None:
     if not args.init and not (args.env and os.environ.get("KAFKA_CREATE_TOPICS")):
         return None
     from odradek.io.tools.declared import read_declared  # noqa: PLC0415 - start-up time
     from odradek.io.tools.populate import populate  # noqa: PLC0415
 
-    declared = read_declared(args.init, os.environ if args.env else {})
+    declared = read_declared([args.init] if args.init else [], os.environ if args.env else {})
 
-    def create(brokers: str, growing: bool) -> None:
+    def create(brokers: str, growing: bool) -> list[str]:
         if not brokers:
             raise Failed("declared topics need a PLAINTEXT listener: create them with odradek topic create")
-        populate(brokers, declared, growing)
+        return populate(brokers, declared, growing)
 
     return create

@@ -10,9 +10,10 @@ import os
 from odradek.io.base.errors import Failed
 from odradek.io.base.parent import end_with_parent
 from odradek.io.broker.ready import ready_line
+from odradek.io.cli.terminal import warn
 from odradek.io.testing import Broker, Cluster
-from odradek.io.tools.declared import Declared, read_declared
-from odradek.io.tools.populate import populate
+from odradek.io.tools.apply.declarations import Declared
+from odradek.io.tools.declared import read_declared
 
 
 def start_options(parser: argparse.ArgumentParser, announces: bool = True) -> None:
@@ -32,7 +33,7 @@ def prepare(args: argparse.Namespace, registry: bool) -> Declared:
     """
     if args.exit_with_parent:
         end_with_parent()
-    return read_declared(args.init, os.environ, registry)
+    return read_declared([args.init] if args.init else [], os.environ, registry)
 
 
 def provide(declared: Declared, brokers: str, registry_url: str | None = None) -> None:
@@ -40,20 +41,27 @@ def provide(declared: Declared, brokers: str, registry_url: str | None = None) -
     if registry_url and declared.schemas:
         _register(declared, registry_url)
         _encode(declared, registry_url)
-    if declared.topics or declared.resources or declared.acls:
-        populate(brokers, declared)
+    if declared.has_resources:
+        from odradek.io.tools.populate import populate  # noqa: PLC0415 - start-up time
+
+        warn(populate(brokers, declared))
+    else:
+        warn(declared.warnings)
 
 
 def _register(declared: Declared, url: str) -> None:
-    from odradek.io.cli.apply_schemas import schema_changes  # noqa: PLC0415 - they need an extra
+    from odradek.io.cli.apply_schemas import SchemaPlanner  # noqa: PLC0415 - they need an extra
+    from odradek.io.tools.apply.plan import Change  # noqa: PLC0415
     from odradek.io.web.registry.client import RegistryClient  # noqa: PLC0415
-    from odradek.io.web.registry.errors import RegistryError  # noqa: PLC0415
+
+    def execute_at_once(change: Change) -> bool:
+        change.execute()
+        return True
 
     for schema in declared.schemas:
         try:
-            for change in schema_changes(RegistryClient(url), schema):
-                change.execute()
-        except (Failed, RegistryError) as error:
+            SchemaPlanner(RegistryClient(url), execute_at_once, warn).plan(schema)
+        except Failed as error:
             raise Failed(f"{schema.origin}: {error}") from None
 
 

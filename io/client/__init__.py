@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from odradek.core.wire.membership import Coordinator, FindCoordinatorResponse
 
 ENDPOINT_CONTROLLERS = 2
+ANONYMOUS = "User:ANONYMOUS"
 PATIENCE_S = 30.0
 """How long a failing operation is retried, in seconds."""
 
@@ -156,6 +157,12 @@ class Client(AdminMethods):
     def has_connected(self) -> bool:
         """Whether any broker has ever responded."""
         return self._has_connected
+
+    @property
+    def principal(self) -> str | None:
+        """The principal that brokers give this client. It is None for a certificate or a token, from which only the
+        brokers can derive it."""
+        return ANONYMOUS if self._security is None else self._security.principal
 
     # -- connections
 

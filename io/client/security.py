@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 from odradek.core.config.authentication import LISTENER_SETTINGS, OAUTHBEARER, SCRAM_512, TOKEN_URL, ListenerSettings
 from odradek.core.config.foreign import has_no_effect
-from odradek.core.config.jaas import known_mechanism, module_of
+from odradek.core.config.jaas import known_mechanism, module_of, options
 from odradek.core.config.node import PROTOCOLS
 from odradek.core.config.secured import missing_for_login
 from odradek.core.config.setting import ConfigError, shown
@@ -25,6 +25,7 @@ from odradek.io.base.oauth import TokenSource
 from odradek.io.base.reloading import Reloading
 from odradek.io.base.tls.contexts import client_context, reason
 from odradek.io.base.tls.stores import FILES, key_pair
+from odradek.io.client import ANONYMOUS
 from odradek.io.client.errors import ClientError, MechanismNotOffered, NotAuthenticated
 from odradek.io.client.link import Address
 from odradek.io.client.msk import MECHANISM, IamIdentity, as_oauthbearer, iam_identity
@@ -46,6 +47,9 @@ ALIASES = {
 }
 """librdkafka's names of properties, each with the name in Java's client."""
 
+_OWN_KEY = ("ssl.keystore.location", "ssl.key.location", "ssl.keystore.key", "ssl.certificate.location")
+"""With one of these properties, a client presents a certificate."""
+
 _KNOWN = frozenset({PROTOCOL, MECHANISM, EXTENSIONS, "sasl.oauthbearer.method", *LISTENER_SETTINGS})
 
 
@@ -59,6 +63,8 @@ class ClientSecurity:
         self._credentials: OwnCredentials | None = None
         self._tokens: TokenSource | None = None
         self._iam_signer: IamSigner | None = None
+        self.principal: str | None = ANONYMOUS
+        """See `Client.principal`."""
         try:
             identity = iam_identity(texts)
             if identity is not None:
@@ -67,6 +73,8 @@ class ClientSecurity:
             if "SSL" in protocol:
                 files = [settings[name] for name in FILES]
                 self._context = Reloading(files, lambda: client_context(settings, key_pair(settings)), ConfigError)
+                if any(texts.get(name) for name in _OWN_KEY):
+                    self.principal = None
             if "SASL" in protocol:
                 self._prepare_login(texts, identity)
         except ConfigError as error:
@@ -87,6 +95,8 @@ class ClientSecurity:
             )
         self._credentials = OwnCredentials(settings, Entropy(os.urandom(32)))
         self._credentials.extensions |= extensions
+        is_token = settings.mechanism == OAUTHBEARER or options(settings).get("tokenauth", "").lower() == "true"
+        self.principal = None if is_token else f"User:{self._credentials.user}"
 
     def wrap(self, sock: socket.socket, host: str) -> socket.socket:
         """Perform the TLS handshake on a socket, and return the TLS socket; without TLS, return the socket itself.

@@ -1,5 +1,7 @@
-"""This module parses what the file of `--init` or `odradek apply`, and `KAFKA_CREATE_TOPICS`, declare. It contacts no
+"""This module reads the files of `odradek apply` and `--init`, and the variable `KAFKA_CREATE_TOPICS`. It contacts no
 cluster; `populate.py` and `apply/` do that.
+
+The content of a file, not its name, shows whether it is YAML or JSON lines.
 
 Invariant: each declaration, and each error, has its origin: the file and the line, or the variable.
 """
@@ -7,73 +9,51 @@ Invariant: each declaration, and each error, has its origin: the file and the li
 import json
 import os
 import re
-from collections.abc import Mapping
-from typing import Any, NamedTuple
+import sys
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import nullcontext
+from functools import partial
 
-from odradek.core.security.acl import Acl
 from odradek.io.base.encodings import Utf8
 from odradek.io.base.errors import Failed
-from odradek.io.tools.apply import lines
-from odradek.io.tools.jsonlines import BadLine, Wanted, parsed, record_of
+from odradek.io.tools.apply.declarations import DEFAULT, Declared, DeclaredTopic
+from odradek.io.tools.apply.entries import LINE_KINDS, SECTIONS, EntryParser, RecordEntry, parse_record
+from odradek.io.tools.apply.fields import Fields
+from odradek.io.tools.jsonlines import BadLine, Unfinished, parsed
 
 VARIABLE = "KAFKA_CREATE_TOPICS"
-KINDS = ("create", "subject", "topic", "broker", "group", "user", "allow", "deny", "quota")
-"""The fields that show what a line declares."""
+STANDARD_INPUT = "-"
 BYTES_MAX = 16 << 20
+FOLDER_ENTRIES_MAX = 100_000
+ENDINGS = (".yaml", ".yml", ".jsonl", ".ndjson")
+"""The files of a folder that are read. One that ends in `.json` may be a schema, so its first key decides."""
 NAME = r"[A-Za-z0-9._-]{1,249}"
 ENTRY = re.compile(rf"({NAME})(?::([1-9][0-9]{{0,8}})?(?::([1-9][0-9]{{0,3}})?(?::([a-z,]*))?)?)?")
+FIRST_KEY = re.compile(r'(?:\s|#[^\n]*+)*+\{\s*+"?([\w-]*)')
+"""This matches a text that begins with a brace, apart from comments, and captures its first key."""
 
 
-class DeclaredTopic(NamedTuple):
-    """A topic to be created. For `partitions` and `replicas`, -1 stands for the broker's default."""
-
-    origin: str
-    partitions: int
-    replicas: int
-    configs: dict[str, str]
-
-
-class DeclaredSchema(NamedTuple):
-    origin: str
-    subject: str
-    path: str
-    type: str | None
-    """AVRO, JSON or PROTOBUF; None if the file's name and content decide."""
-    compatibility: str | None
-    references: list[str]
-    """Each has the form NAME=SUBJECT[:VERSION]."""
-
-
-class Declared(NamedTuple):
-    """All that the file and the environment variable declare."""
-
-    topics: dict[str, DeclaredTopic]
-    schemas: list[DeclaredSchema]
-    records: list[tuple[str, Wanted]]
-    """Each record comes with its origin."""
-    unencoded: list[tuple[int, str]]
-    """The index of a record, and its part ("key" or "value") that is still JSON although it has a schema."""
-    resources: dict[str, lines.DeclaredResource]
-    """The users, the quotas, and the settings of groups and brokers, by their field `resource`."""
-    acls: dict[Acl, str]
-    """Each ACL with its origin."""
-
-
-def read_declared(path: str | None, environment: Mapping[str, str], registry: bool = False) -> Declared:
-    """Parse the declarations in the file at `path` and in `KAFKA_CREATE_TOPICS`. The file takes precedence over the
-    variable. Schemas are allowed only if `registry` is true. Raises `Failed`."""
-    declared = Declared(_listed(environment), [], [], [], {}, {})
-    for number, line in enumerate(_lines(path) if path else (), 1):
-        origin = f"{path}, line {number}"
+def read_declared(paths: Sequence[str], environment: Mapping[str, str], registry: bool = False) -> Declared:
+    """Parse the declarations in these files and folders, and in `KAFKA_CREATE_TOPICS`. The path `-` is standard input.
+    A file takes precedence over the variable. Schemas are allowed only if `registry` is true. Raises `Failed`."""
+    listed = _listed(environment)
+    declared = Declared()
+    records = []
+    for path in _files(paths):
+        records += _add_file(declared, path)
+    declared.topics = listed | declared.topics
+    for origin, fields in records:
         try:
-            if line.strip() and not line.lstrip().startswith(b"#"):
-                _add(declared, parsed(line), origin, os.path.dirname(path or ""))
+            declared.records.append((origin, parse_record(declared, fields)))
         except BadLine as error:
             raise Failed(f"{origin}: {error}") from None
+        except RecursionError:
+            raise Failed(f"{origin}: the record is nested too deeply") from None
     if declared.schemas and not registry:
         raise Failed(
             f"{declared.schemas[0].origin}: a schema needs a registry: use odradek dev or odradek run --registry"
         )
+    declared.warnings = list(dict.fromkeys(declared.warnings))
     return declared
 
 
@@ -86,91 +66,131 @@ def _listed(environment: Mapping[str, str]) -> dict[str, DeclaredTopic]:
         if entry is None:
             raise Failed(f"{VARIABLE}: {ascii(text)[:80]} is not NAME:PARTITIONS:REPLICAS[:CLEANUP_POLICY]")
         configs = {"cleanup.policy": entry[4]} if entry[4] else {}
-        topics[entry[1]] = DeclaredTopic(VARIABLE, int(entry[2] or -1), int(entry[3] or -1), configs)
+        topics[entry[1]] = DeclaredTopic(VARIABLE, int(entry[2] or DEFAULT), int(entry[3] or DEFAULT), configs)
     return topics
 
 
-def _lines(path: str) -> list[bytes]:
+def _files(paths: Sequence[str]) -> list[str]:
+    """Replace each folder by its files of declarations. A file that is reached twice is read once."""
+    files: dict[str, str] = {}
+    for path in paths:
+        if not path:
+            raise Failed("the name of the file is empty")
+        found = list(_files_in(path)) if path != STANDARD_INPUT and os.path.isdir(path) else [path]
+        if not found:
+            raise Failed(f"the folder {path} has no file that ends in {', '.join(ENDINGS)}")
+        for file in found:
+            files.setdefault(os.path.realpath(file), file)
+    return list(files.values())
+
+
+def _files_in(folder: str) -> Iterator[str]:
+    """Yield the files of declarations in a folder and below it, but no hidden ones.
+
+    A subfolder that cannot be read is an error, because `--prune` would remove what its files declare.
+    """
+
+    def fail(error: OSError) -> None:
+        raise Failed(f"cannot read {error.filename}: {error.strerror}")
+
+    visited = set()
+    entry_count = 0
+    for directory, subfolders, names in os.walk(folder, onerror=fail, followlinks=True):
+        visited.add(os.path.realpath(directory))
+        entry_count += len(subfolders) + len(names)
+        if entry_count > FOLDER_ENTRIES_MAX:
+            raise Failed(f"the folder {folder} has more than {FOLDER_ENTRIES_MAX} entries: name a smaller one")
+        subfolders[:] = [
+            name
+            for name in sorted(subfolders)
+            if not name.startswith(".") and os.path.realpath(os.path.join(directory, name)) not in visited
+        ]
+        for path in (os.path.join(directory, name) for name in sorted(names) if not name.startswith(".")):
+            is_json = path.lower().endswith(".json")
+            if path.lower().endswith(ENDINGS) or (is_json and _first_key(_read(path)) in (*SECTIONS, *LINE_KINDS)):
+                yield path
+
+
+def _name_of(path: str) -> str:
+    return "standard input" if path == STANDARD_INPUT else path
+
+
+def _read(path: str) -> str:
+    """Return the text of a file without a byte-order mark, and with plain line ends."""
+    name = _name_of(path)
     try:
-        with open(path, "rb") as file:
+        with nullcontext(sys.stdin.buffer) if path == STANDARD_INPUT else open(path, "rb") as file:
             data = file.read(BYTES_MAX + 1)
         if len(data) > BYTES_MAX:
-            raise Failed(f"{path} is larger than {BYTES_MAX} bytes: write the records with odradek produce --json")
+            raise Failed(f"{name} is larger than {BYTES_MAX} bytes: write the records with odradek produce --json")
         convert = Utf8(guess=True)
-        return (convert(data) + convert(b"")).splitlines()
+        data = re.sub(rb"\r\n?", b"\n", convert(data) + convert(b""))
     except OSError as error:
-        raise Failed(f"cannot read {path}: {error.strerror}") from None
+        raise Failed(f"cannot read {name}: {error.strerror}") from None
     except UnicodeError:
-        raise Failed(f"{path} is not text in UTF-8 or UTF-16: save it as UTF-8") from None
+        raise Failed(f"{name} is not text in UTF-8 or UTF-16: save it as UTF-8") from None
+    lines = []
+    for number, line in enumerate(data.split(b"\n"), 1):
+        try:  # A comment that an editor has saved in another encoding does no harm.
+            lines.append(line.decode(errors="replace" if line.lstrip().startswith(b"#") else "strict"))
+        except UnicodeError:
+            raise Failed(f"{name}, line {number}: this is not UTF-8: save the file as UTF-8") from None
+    return "\n".join(lines)
 
 
-def _add(declared: Declared, fields: Any, origin: str, directory: str) -> None:
-    if not isinstance(fields, dict) or not fields.keys() & KINDS:
-        raise BadLine(f"expected an object with one of the fields {', '.join(map(json.dumps, KINDS))}")
-    if "create" in fields:
-        topic = _topic(fields, origin)
-        if (earlier := declared.topics.get(fields["create"])) and earlier.origin != VARIABLE:
-            raise BadLine(f"this topic is already declared in {earlier.origin}")
-        declared.topics[fields["create"]] = topic
-    elif "subject" in fields:
-        if declared.records:
-            raise BadLine("a schema comes after a record: move it above all records")
-        declared.schemas.append(_schema(fields, origin, directory))
-    elif fields.keys() & {"allow", "deny"} and "value" not in fields:
-        declared.acls.update(dict.fromkeys(lines.parse_acls(fields), origin))
-    elif "topic" in fields:
-        declared.records.append((origin, _record(declared, fields)))
-    else:
-        entry = lines.parse_resource(fields, origin, directory)
-        if entry.resource in declared.resources:
-            raise BadLine(f"{entry.resource} is already declared in {declared.resources[entry.resource].origin}")
-        declared.resources[entry.resource] = entry
+def _first_key(text: str) -> str | None:
+    match = FIRST_KEY.match(text)
+    return match[1] if match else None
 
 
-def _schema(fields: dict[str, Any], origin: str, directory: str) -> DeclaredSchema:
-    lines.check_fields(fields, "a schema", "subject", "file", "type", "compatibility", "references")
-    if not all(isinstance(fields.get(name), str) and fields[name] for name in ("subject", "file")):
-        raise BadLine('a schema needs two strings: "subject" and "file"')
-    return DeclaredSchema(
-        origin,
-        fields["subject"],
-        os.path.join(directory, fields["file"]),
-        _choice(fields, "type", "AVRO|JSON|PROTOBUF"),
-        _choice(fields, "compatibility", "NONE|(BACKWARD|FORWARD|FULL)(_TRANSITIVE)?"),
-        lines.list_field(fields, "references") if "references" in fields else [],
-    )
+def _is_json_lines(text: str) -> bool:
+    """A document of the YAML format can be written as JSON too. It then begins with the name of a section."""
+    key = _first_key(text)
+    if key == "scope":
+        return re.search(r'^ *\{ *"scope" *: *\{[^{}\n]*\} *\} *$', text, re.MULTILINE) is not None
+    return key is not None and key not in SECTIONS and not key.startswith("x-")
 
 
-def _choice(fields: dict[str, Any], name: str, pattern: str) -> str | None:
-    """Return an optional field in capitals, which must match the pattern."""
-    if name not in fields:
-        return None
-    text = lines.text_field(fields, name).upper()
-    if not re.fullmatch(pattern, text):
-        raise BadLine(f'"{name}" is {text[:80]!r}: use {pattern}')
-    return text
+def _add_file(declared: Declared, path: str) -> list[RecordEntry]:
+    """Add the declarations of a file, and return its records."""
+    text = _read(path)
+    name = _name_of(path)
+    parser = EntryParser(declared, name, os.path.dirname(path))
+    try:
+        if _is_json_lines(text):
+            for entry in _json_lines(text):
+                parser.add_line(entry)
+        else:
+            for document in _documents(text):
+                parser.add_document(document)
+    except BadLine as error:
+        raise Failed(f"{name}, line {error.line}: {error}") from None
+    if not parser.entry_count:
+        declared.empty_files.append(name)
+        declared.warnings.append(f"{name} declares nothing.")
+    return parser.records
 
 
-def _topic(fields: dict[str, Any], origin: str) -> DeclaredTopic:
-    lines.check_fields(fields, "a topic", "create", "partitions", "replicas", "configs")
-    if not isinstance(fields["create"], str) or not re.fullmatch(NAME, fields["create"]):
-        raise BadLine('"create" is not the name of a topic: use up to 249 letters, digits, ".", "_" and "-"')
-    for name, most in (("partitions", 2**31 - 1), ("replicas", 2**15 - 1)):
-        if type(count := fields.get(name, 1)) is not int or not 1 <= count <= most:
-            raise BadLine(f'"{name}" is not a number from 1 to {most}')
-    configs = lines.object_field(fields, "configs") if "configs" in fields else {}
-    texts = {name: lines.setting_text(name, value) for name, value in configs.items()}
-    return DeclaredTopic(origin, fields.get("partitions", -1), fields.get("replicas", -1), texts)
+def _json_lines(text: str) -> Iterator[Fields]:
+    for number, line in enumerate(text.split("\n"), 1):
+        if not line.strip() or line.lstrip().startswith("#"):
+            continue
+        try:
+            parsed(line.encode())  # Its errors have the column and an excerpt.
+            entry = json.loads(line, object_pairs_hook=partial(Fields, number))
+        except Unfinished:
+            advice = "each line must have one whole object. To spread an entry over several lines, use the YAML format"
+            raise BadLine(f"the JSON of this line is not complete: {advice}", number) from None
+        except (BadLine, RecursionError) as error:
+            raise BadLine(str(error), number) from None
+        yield entry if isinstance(entry, Fields) else Fields(number)
 
 
-def _record(declared: Declared, fields: dict[str, Any]) -> Wanted:
-    for part in ("key", "value"):
-        typed = any(schema.subject == f"{fields['topic']}-{part}" for schema in declared.schemas)
-        if typed := typed and fields.get(part) is not None and f"{part}_original" not in fields:
-            declared.unencoded.append((len(declared.records), part))
-        if typed or isinstance(fields.get(part), dict | list):
-            fields[part] = json.dumps(fields[part], ensure_ascii=False, separators=(",", ":"))
-    record = record_of(fields)
-    if record.topic not in declared.topics:
-        raise BadLine(f'the topic {ascii(record.topic)[:80]} is not declared: add a line with "create" above')
-    return record
+def _documents(text: str) -> Iterator[Fields]:
+    from odradek.io.tools.apply.yaml_file import read_documents  # noqa: PLC0415 - start-up time
+
+    for line, document in read_documents(text):
+        if isinstance(document, Fields):
+            yield document
+        elif document is not None:
+            raise BadLine('expected YAML with sections such as "topics:", or one JSON object on each line', line)

@@ -9,6 +9,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from itertools import groupby
 
+import attrs
+
 from odradek.core.errors import ErrorCode
 from odradek.core.records.read import Record
 from odradek.io.base.errors import Failed
@@ -16,19 +18,30 @@ from odradek.io.client import Client
 from odradek.io.client.admin.topics import create_topics
 from odradek.io.client.errors import ClientError
 from odradek.io.client.producer import Producer
-from odradek.io.tools.apply.changes import Change
-from odradek.io.tools.apply.resources import acl_changes, resource_changes
-from odradek.io.tools.declared import Declared, DeclaredTopic
+from odradek.io.tools.apply.adapting import adapt
+from odradek.io.tools.apply.declarations import Declared, DeclaredTopic, Scope
+from odradek.io.tools.apply.plan import Consent, Options, Plan
+from odradek.io.tools.apply.planning import plan_resources
+from odradek.io.tools.apply.principals import Principals
+from odradek.io.tools.apply.reading import ClusterState, read_cluster
+from odradek.io.tools.declared import VARIABLE
 
 PATIENCE_S = 30.0
 RETRY_S = 0.5
 
 
-def populate(brokers: str, declared: Declared, growing: bool = False) -> None:
-    """Create the topics and write their records. With `growing`, further brokers may be starting, so wait until there
-    are enough for the replication factor. Raises `Failed`."""
+def populate(brokers: str, declared: Declared, growing: bool = False) -> list[str]:
+    """Create the topics and write their records. Returns warnings, and raises `Failed`.
+
+    With `growing`, further brokers may be starting, so this waits until there are enough for the replication factor.
+    Otherwise the cluster is complete, and the declarations are adapted to what it can do.
+    """
+    warnings = [*declared.warnings]
     with Client(brokers, client_id="odradek-init", patience_s=PATIENCE_S) as client:
-        has_topics = bool(declared.resources and client.metadata().topics)
+        with _naming("the cluster"):
+            state = read_cluster(client, attrs.evolve(declared, topics={}, scope=Scope({})))
+        if not growing:
+            warnings += adapt(declared, state, fixed_origin=VARIABLE)
         until = time.monotonic() + PATIENCE_S * growing
         new = {name for name, topic in declared.topics.items() if _create(client, name, topic, until)}
         producer = Producer(client, told=lambda delivery: None)
@@ -43,19 +56,21 @@ def populate(brokers: str, declared: Declared, growing: bool = False) -> None:
                     producer.put(name, record.partition, Record(0, timestamp, record.key, record.value, record.headers))
             with _naming(records[0][0] + " or one of the next" * (len(records) > 1)):
                 producer.flush()
-        for resource in declared.resources.values():
-            _execute(resource.origin, resource_changes(client, resource), has_topics)
-        if declared.acls:
-            _execute(next(iter(declared.acls.values())), acl_changes(client, list(declared.acls)), has_topics)
+        _apply_resources(declared, state)
+    return warnings
 
 
-def _execute(origin: str, changes: Iterator[Change], has_topics: bool) -> None:
-    """Make the changes. One that could delete records is refused if the cluster had topics before this start."""
-    with _naming(origin):
-        for change in changes:
-            if change.needs is not None and has_topics:
-                raise Failed(f"this could delete records: start without it, and use odradek apply {change.needs.value}")
-            change.execute()
+def _apply_resources(declared: Declared, state: ClusterState) -> None:
+    """Apply all but the topics. A change that could delete records is refused if the cluster had topics before."""
+    plan = Plan(declared, state, Options(consents=() if state.metadata.topics else (Consent.SHORTER_RETENTION,)))
+    with _naming("the cluster"):
+        plan_resources(plan, Principals(plan))
+        failed = next((step for step in plan.execute() if step.error), None)
+    if failed is not None and failed.missing_consent is not None:
+        advice = f"start without it, and use odradek apply {failed.missing_consent.value}"
+        raise Failed(f"{failed.origin}: this could delete records: {advice}")
+    if failed is not None:
+        raise Failed(f"{failed.origin}: {failed.error}")
 
 
 def _create(client: Client, name: str, topic: DeclaredTopic, until: float) -> bool:

@@ -8,9 +8,11 @@ import pytest
 import yaml
 
 from odradek.core.types import VERSION
+from odradek.io.tools.declared import read_declared
 from tests.docs.markdown import blocks
 from tests.shipping.kubelet import expand
 from tests.shipping.programs import CHART, ROOT, CommandFailed, output_of, program
+from tests.support.applying import PRODUCTION, SHOP_SCOPE
 from tests.support.releases import unpack
 
 MANUAL = blocks((ROOT / "docs/operating/kubernetes.md").read_text("utf-8"))
@@ -113,10 +115,66 @@ def test_text_stays_text_in_the_script_of_the_job(tmp_path):
     (job,) = (item for item in objects.values() if item["kind"] == "Job")
     script = expand(pod_of(job)["containers"][0]["command"][2], {})
 
-    applied = output_of("bash", "-c", 'odradek() { cat "$2"; }\n' + script.replace("/tmp/", f"{tmp_path}/"))
+    applied = output_of(
+        "bash", "-c", 'odradek() { [[ $2 == --help ]] || cat "$2"; }\n' + script.replace("/tmp/", f"{tmp_path}/")
+    )
 
     assert json.loads(applied) == {"create": "-x", "configs": {"name": text}}
     assert applied.strip() == objects["ConfigMap/odradek-declared"]["data"]["cluster.jsonl"]
+
+
+def job_of(values):
+    (job,) = (item for item in render(values).values() if item["kind"] == "Job")
+    return job
+
+
+@pytest.mark.parametrize(
+    ("setup", "help_text", "options"),
+    [
+        ({}, "--remember --allow-if-changed", "--allow-if-changed --execute"),
+        ({"allowDataRemoval": False}, "--remember --allow-if-changed", "--remember --execute"),
+        ({}, "the help of an earlier image", "--execute"),
+    ],
+)
+def test_the_job_removes_data_only_for_a_changed_value(tmp_path, setup, help_text, options):
+    script = expand(pod_of(job_of({"topics": [{"name": "a"}], "setup": setup}))["containers"][0]["command"][2], {})
+    stand_in = f'odradek() {{ if [[ $2 == --help ]]; then echo {help_text}; else echo "${{@:3}}"; fi; }}\n'
+
+    assert output_of("bash", "-c", stand_in + script.replace("/tmp/", f"{tmp_path}/")).strip() == options
+
+
+def test_a_file_for_apply_declares_the_same_as_values(tmp_path):
+    def declared_by(text):
+        (tmp_path / "file").write_text(text)
+        declared = read_declared([str(tmp_path / "file")], {})
+        users = {name: user._replace(origin="", password=None) for name, user in declared.users.items()}
+        tables = (declared.topics, declared.settings, declared.quotas)
+        values = [{key: entry[1:] for key, entry in table.items()} for table in tables]
+        return values, users, declared.acls.keys(), declared.scope
+
+    text = SHOP_SCOPE + PRODUCTION
+    objects = render(yaml.safe_load(text) | {"sasl": {"existingSecret": "users", "acls": True}})
+    lines = objects["ConfigMap/odradek-declared"]["data"]["cluster.jsonl"]
+
+    assert declared_by(lines) == declared_by(text)
+    assert "/etc/odradek/sasl/shop-app" in lines
+
+
+def test_all_objects_get_the_common_labels_and_only_the_job_its_own_annotations():
+    setup = {"annotations": {"a": "job"}, "podAnnotations": {"b": "own"}, "podLabels": {"inject": "false"}}
+    values = {"commonLabels": {"team": "shop"}, "podAnnotations": {"b": "all"}, "setup": setup}
+    values |= {"topics": [{"name": "a"}], "alerts": {"enabled": True, "labels": {"team": "shop", "release": "p"}}}
+    objects = render(values)
+    job = job_of(values)
+    nodes = objects["StatefulSet/odradek"]["spec"]
+
+    assert {item["metadata"]["labels"].get("team") for item in objects.values()} == {"shop"}
+    assert objects["PrometheusRule/odradek"]["metadata"]["labels"]["release"] == "p"
+    assert job["metadata"]["annotations"] == {"a": "job"}
+    assert job["spec"]["template"]["metadata"]["annotations"] == {"b": "own"}
+    assert job["spec"]["template"]["metadata"]["labels"].items() >= {"team": "shop", "inject": "false"}.items()
+    assert nodes["template"]["metadata"]["annotations"] == {"b": "all"}
+    assert "team" not in nodes["selector"]["matchLabels"]
 
 
 def test_a_new_topic_or_user_restarts_no_node():
@@ -155,6 +213,10 @@ def test_every_alert_is_limited_to_its_cluster():
         ({"tls": {"enabled": True}}, "'enabled' not allowed"),
         ({"topics": [{"name": "a b"}]}, "does not match"),
         ({"topics": [{"name": "a", "replicas": 3}]}, "cannot have 3 replicas"),
+        ({"topics": [{"name": "a"}, {"name": "a", "partitions": 2}]}, "lists a twice"),
+        ({"acls": [{"deny": "User:a", "operations": ["Read"], "topic": "a"}]}, "without sasl.acls"),
+        ({"acls": [{"deny": "User:a", "operations": ["Read"], "topic": "a-*"}]}, "does not match"),
+        ({"commonLabels": {"app.kubernetes.io/name": "a"}}, "sets app.kubernetes.io/name itself"),
         ({"replicas": 3, "persistence": {"enabled": False}}, "need persistence"),
         ({"external": {"enabled": True}}, "external.hosts has 0 names"),
         ({"sasl": {"users": [{"name": "shop"}]}}, "need sasl.existingSecret"),

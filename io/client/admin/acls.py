@@ -1,14 +1,19 @@
-"""This module lists, creates and deletes ACLs, and defines the rights that a producer and a consumer need."""
+"""This module lists, creates and deletes ACLs, and defines the rights that a producer and a consumer need. It also
+recognizes the ACLs that a broker would store although they do not do what they seem to."""
 
 from collections.abc import Iterable, Sequence
 
+from odradek.core.quorum.names import why_invalid
 from odradek.core.security.acl import (
+    APPLICABLE,
     CREATION,
     ENTRY,
     FILTER,
+    WILDCARD,
     Acl,
     AclFilter,
     Operation,
+    PatternType,
     ResourceType,
     as_fields,
     of_fields,
@@ -20,10 +25,14 @@ from odradek.core.wire.acls import (
     DeleteAclsRequest,
     DescribeAclsRequest,
 )
+from odradek.core.wire.cluster import DescribeClusterRequest
+from odradek.core.wire.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.io.client import Client
 from odradek.io.client.errors import ADMIN_RETRIABLE, ClientError, check
 
 ALL = AclFilter()
+METADATA_WITH_RIGHTS = 8
+"""The first version of Metadata that reports the authorized operations (KIP-430)."""
 
 ROLES: dict[str, dict[int, tuple[Operation, ...]]] = {
     "producer": {
@@ -33,6 +42,62 @@ ROLES: dict[str, dict[int, tuple[Operation, ...]]] = {
     "consumer": {ResourceType.TOPIC: (Operation.READ, Operation.DESCRIBE), ResourceType.GROUP: (Operation.READ,)},
 }
 """The operations, by resource type, that the options `--producer` and `--consumer` of Kafka's ACL tool grant."""
+
+
+def operations_of(kind: int) -> list[Operation]:
+    """Return the operations that an ACL for this type of resource can have."""
+    return [operation for operation in Operation if operation is Operation.ALL or APPLICABLE[kind] >> operation & 1]
+
+
+def why_without_effect(acl: Acl, prefix_option: str) -> str | None:
+    """Explain why no topic can match an ACL. Returns None if one can, or if the ACL is not about topics.
+    `prefix_option` is how the user asks for a prefix."""
+    is_prefix = acl.pattern_type == PatternType.PREFIXED
+    if acl.resource_type != ResourceType.TOPIC or (acl.name == WILDCARD and not is_prefix):
+        return None
+    if WILDCARD in acl.name:
+        advice = f"for a prefix, leave the * out and use {prefix_option}; for all topics, use * alone without that"
+        return f"no topic can match {acl.name[:80]!r}, because * is no wildcard in a name: {advice}"
+    if why_invalid(acl.name) and not (is_prefix and acl.name in (".", "..")):
+        return f'no topic can match {acl.name[:80]!r}: name one topic, with letters, digits, ".", "_" and "-"'
+    return None
+
+
+def why_doubtful(acl: Acl, prefix_option: str) -> str | None:
+    """Explain why an ACL that can have an effect was probably meant otherwise, or return None."""
+    kind, _, user = acl.principal.partition(":")
+    if WILDCARD in acl.name and (acl.name != WILDCARD or acl.pattern_type == PatternType.PREFIXED):
+        return f"The * in {acl.name[:80]!r} matches only a *. For a prefix, leave it out and use {prefix_option}"
+    if WILDCARD in user and user != WILDCARD:
+        return f"The * in {acl.principal[:80]!r} matches only a *. Name each user, or use User:* for all"
+    if kind != "User" and kind.lower() == "user":
+        return f"{acl.principal[:80]!r} matches no user. Write User: with exactly these capitals"
+    return None
+
+
+def rights_on_cluster(client: Client) -> int | None:
+    """Return the bit set of the operations that this client may do with the cluster, or None if the broker does not
+    report it."""
+    if not client.retry(client.any).has(DescribeClusterRequest):
+        return None
+    response = client.retry(
+        lambda: client.any().ask(DescribeClusterRequest(include_cluster_authorized_operations=True))
+    )
+    check(response.error_code, "the cluster", response.error_message)
+    return response.cluster_authorized_operations if response.cluster_authorized_operations >= 0 else None
+
+
+def rights_on_topics(client: Client, names: Sequence[str]) -> dict[str, int]:
+    """Return the bit set of the operations that this client may do with each topic, as far as the broker reports it."""
+    if not names or client.retry(client.any).version(MetadataRequest) < METADATA_WITH_RIGHTS:
+        return {}
+    topics = tuple(MetadataRequestTopic(name=name) for name in names)
+    request = MetadataRequest(topics=topics, allow_auto_topic_creation=False, include_topic_authorized_operations=True)
+    return {
+        topic.name: topic.topic_authorized_operations
+        for topic in client.retry(lambda: client.any().ask(request)).topics
+        if topic.name and not topic.error_code and topic.topic_authorized_operations >= 0
+    }
 
 
 def list_acls(client: Client, wanted: AclFilter = ALL) -> list[Acl]:

@@ -131,11 +131,14 @@ def delete_topics(client: Client, names: Iterable[str]) -> Outcomes:
     return client.retry_each(names, attempt, retriable=ADMIN_RETRIABLE, applied=applied)
 
 
-def grow_topic(client: Client, name: str, count: int, assignment: Sequence[Sequence[int]] = ()) -> ClientError | None:
-    """Raise the number of partitions to `count`.  `assignment` has the replicas of the new ones."""
+def grow_topic(
+    client: Client, name: str, count: int, assignment: Sequence[Sequence[int]] = (), *, dry: bool = False
+) -> ClientError | None:
+    """Raise the number of partitions to `count`.  `assignment` has the replicas of the new ones.  With `dry`, only
+    check whether that is possible."""
     assignments = tuple(CreatePartitionsAssignment(broker_ids=tuple(nodes)) for nodes in assignment)
     topics = (CreatePartitionsTopic(name=name, count=count, assignments=assignments or None),)
-    request = CreatePartitionsRequest(topics=topics, timeout_ms=TIMEOUT_MS)
+    request = CreatePartitionsRequest(topics=topics, timeout_ms=TIMEOUT_MS, validate_only=dry)
     before = _partition_counts(client, (name,)).get(name, 0)
 
     def attempt(pending: list[str]) -> Outcomes:

@@ -22,12 +22,21 @@ clusterDomain: cluster.local
 # Settings of the nodes, with Kafka's names: {num.partitions: 6}.  ${env:NAME} refers to a variable of extraEnv.
 config: {}
 
-# The chart keeps these topics: [{name: orders, partitions: 6, replicas: 3, config: {retention.ms: 86400000}}]
-topics: []
+# The chart keeps these declarations true.  They have the format of `odradek apply` (docs/operating/apply.md).
+topics: [] # [{name: orders, partitions: 6, replicas: 3, config: {retention.ms: 1d}}]
+brokers: []
+groups: []
+users: [] # Each password is the user's key of sasl.existingSecret, whatever source the entry names.
+acls: []
+quotas: []
 
-# The job that creates topics and users.
+# The job that applies the declarations.
 setup:
-  allowDataRemoval: true # With false, the job fails instead of shortening a retention or removing replicas.
+  # The job shortens a retention or removes replicas only if the declared value has changed.  With false, it then fails.
+  allowDataRemoval: true
+  annotations: {}
+  podAnnotations: {} # In addition to those of all pods.
+  podLabels: {} # Such as {sidecar.istio.io/inject: "false"}.
   resources: {requests: {cpu: 50m, memory: 64Mi}}
 
 persistence:
@@ -102,6 +111,9 @@ extraVolumes: []
 extraVolumeMounts: []
 affinity: {} # The default prefers different machines and zones.
 terminationGracePeriodSeconds: 60
+
+# The labels of all objects and pods.
+commonLabels: {}
 
 # These values apply to all pods.
 podAnnotations: {}

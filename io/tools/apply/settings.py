@@ -1,54 +1,118 @@
-"""This module compares the settings of topics, groups and brokers, and recognizes the values that delete records."""
+"""This module plans the changes of the settings of topics, groups and brokers."""
 
 import re
-from collections.abc import Iterator, Mapping
-from decimal import Decimal
+from collections.abc import Mapping
 from functools import partial
-from math import inf
 
-from odradek.io.client import Client
-from odradek.io.client.admin.configs import ALL_BROKERS, BROKER, TOPIC, ConfigEntry, change_configs, describe_configs
-from odradek.io.tools.apply.changes import HIDDEN, Change, Consent, Difference
-from odradek.io.tools.apply.lines import DeclaredSettings, Secret
-from odradek.io.tools.retention import BROKER_DEFAULTS, shortening
+from odradek.io.base.errors import Failed
+from odradek.io.client.admin.configs import ALL_BROKERS, BROKER, GROUP, TOPIC, ConfigEntry, change_configs
+from odradek.io.tools.apply.declarations import ConfigResource, DeclaredSettings, Secret
+from odradek.io.tools.apply.deleting_settings import (
+    deletes_records,
+    normalized,
+    reset_deletes_records,
+    values_in_force,
+)
+from odradek.io.tools.apply.plan import HIDDEN, Change, Consent, Difference, Plan
+from odradek.io.tools.apply.reading import ORIGIN, is_system_topic
+from odradek.io.tools.moments import is_size_setting
+from odradek.io.tools.retention import shortening
 
-NUMBER = re.compile(r"[+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+)([eE][+-]?[0-9]{1,3})?")
-RETENTION_LIMIT = re.compile(r"(log\.|delete\.|log\.cleaner\.delete\.)?retention\.(ms|bytes)")
-"""The limits beyond which records are deleted. A local retention is none of them: the bucket keeps those records."""
+AGREED_SETTINGS = ("min.insync.replicas", "durability")
+"""A cluster stores these among the defaults of its brokers by itself, and refuses to remove them."""
+CONNECTION_SETTING = re.compile(r"(listener|advertised\.listener|ssl\.|sasl\.|principal\.)")
+"""The nodes and this command may need these settings of a broker to connect and to log in."""
+UNCHANGED = "the declared value has not changed since the last run, so the cluster keeps the one that removes less"
 
 
-def settings_changes(client: Client, declared: DeclaredSettings) -> Iterator[Change]:
-    """Compare the settings of one resource. They change in one request, because they may be valid only together."""
-    if not declared.configs:
-        return
-    entries = {entry.name: entry for entry in describe_configs(client, declared.kind, [declared.name])[declared.name]}
-    values = {}
-    differences = []
+def plan_settings(plan: Plan, resource: ConfigResource, declared: DeclaredSettings) -> None:
+    """Plan the settings of a declared resource that exists. They change in one request, because they may be valid only
+    together."""
+    if declared.configs:
+        plan.state.require(resource)
+    entries = plan.state.entries.get(resource, {})
+    values: dict[str, str | None] = {}
+    differences = {}
     for name, source in declared.configs.items():
+        entry = entries.get(name)
+        if isinstance(source, Secret) and source.is_optional and not source.is_available and entry and entry.own:
+            plan.unread_secrets += 1
+            continue
         value = source.read() if isinstance(source, Secret) else source
-        if difference := _difference(declared.resource, name, entries.get(name), value, isinstance(source, Secret)):
+        if difference := _difference(str(resource), name, entry, value, isinstance(source, Secret)):
             values[name] = value
-            differences.append(difference)
-    if not values:
-        return
-    deletes = any(
-        deletes_records(name, value, current)
-        for current in _values_in_force(client, declared)
-        for name, value in values.items()
-    )
-    execute = partial(change_configs, client, declared.kind, declared.name, values)
-    change = Change(differences, execute, partial(execute, dry=True))
-    if deletes:
-        estimate = shortening(client, declared.name, values) if declared.kind == TOPIC else None
-        change = change._replace(needs=Consent.SHORTER_RETENTION, warning=estimate.text if estimate else "")
-    yield change
+            differences[name] = difference
+    for name, difference in _resets(plan, resource, declared.configs).items():
+        values[name] = None
+        differences[name] = difference
+
+    deleting = [name for name, value in values.items() if _deletes(plan, resource, name, value)]
+    if (last := plan.options.last_applied) is not None:
+        for name in list(deleting):
+            is_inherited = name not in entries or not entries[name].own
+            if not last.has_changed(str(resource), name, values[name], is_inherited):
+                plan.leave([differences.pop(name)], UNCHANGED, is_drift=False)
+                deleting.remove(name)
+                del values[name]
+    if values:
+        plan.add(_change(plan, resource, declared.origin, values, list(differences.values()), deleting))
+
+
+def plan_undeclared_settings(plan: Plan) -> None:
+    """List the settings of the groups and brokers that are not declared. Those of groups can be pruned."""
+    for resource in plan.state.declared.settings:
+        if resource in plan.declared.settings:
+            continue
+        differences = _undeclared(plan, resource, {})
+        if resource.kind == GROUP and plan.options.prunes:
+            change = _change(plan, resource, ORIGIN, dict.fromkeys(differences), list(differences.values()), [])
+            plan.add(change._replace(is_removal=True))
+        else:
+            plan.leave(list(differences.values()), f"the file does not declare {resource}")
+
+
+def check_units(values: Mapping[str, str | None]) -> None:
+    """Explain a duration or a size whose unit was not understood. A broker would only call it no number."""
+    for name, value in values.items():
+        if value is None or not re.fullmatch(r"[0-9][0-9.,_ ]*[A-Za-z]+", value):
+            continue
+        if name.endswith(".ms"):
+            units = "ms, s, m (minutes), h, d, w or y (365 days), as in 30d; months have no unit"
+            raise Failed(f"{name} is {value[:80]!r}, which is no duration: use {units}")
+        if is_size_setting(name):
+            raise Failed(f"{name} is {value[:80]!r}, which is no size: use kB, MB, GB, TB, KiB, MiB, GiB or TiB")
+
+
+def _change(
+    plan: Plan,
+    resource: ConfigResource,
+    origin: str,
+    values: dict[str, str | None],
+    differences: list[Difference],
+    deleting: list[str],
+) -> Change:
+    """Make the change that sets `values`, of which None removes a setting. `deleting` are those that delete records."""
+
+    def validate() -> None:
+        check_units({item.property: item.declared for item in differences})
+        change_configs(plan.client, *resource, values, dry=True)
+
+    sentences = [_deletion_text(plan, resource, values)] if deleting else []
+    sentences += [
+        f"The present value of the secret {difference.property} of {resource} cannot be read back."
+        for difference in differences
+        if difference.current == HIDDEN and difference.is_certain
+    ]
+    needs = Consent.SHORTER_RETENTION if deleting and not plan.options.allows_changed else None
+    execute = partial(change_configs, plan.client, *resource, values)
+    return Change(origin, differences, execute, validate, needs, " ".join(sentences))
 
 
 def _difference(resource: str, name: str, entry: ConfigEntry | None, value: str, is_secret: bool) -> Difference | None:
     """An inherited value differs even if it is equal, because it would follow a later change of the default."""
     if entry is None:
         return Difference(resource, name, None, HIDDEN if is_secret else value)
-    if entry.own and entry.value is not None and _normalized(entry.value) == _normalized(value):
+    if entry.own and entry.value is not None and normalized(entry.value) == normalized(value):
         return None
     if is_secret or entry.sensitive:
         is_certain = not (entry.own and entry.sensitive)
@@ -57,37 +121,61 @@ def _difference(resource: str, name: str, entry: ConfigEntry | None, value: str,
     return Difference(resource, name, current, value)
 
 
-def _normalized(text: str) -> list[str | Decimal]:
-    """Return a value without the differences in spelling that a broker removes, as in `.50`, `TRUE` and `a, b`."""
-    items = [item.strip() for item in text.split(",")]
-    items = [item.lower() if item.lower() in ("true", "false") else item for item in items]
-    return [Decimal(item) if NUMBER.fullmatch(item) else item for item in dict.fromkeys(items) if item]
+def _undeclared(plan: Plan, resource: ConfigResource, declared: Mapping[str, object]) -> dict[str, Difference]:
+    """Return the settings that a resource has of its own, and that the file does not name."""
+    present: Mapping[str, str | Secret] = {}
+    if resource.kind == TOPIC and not is_system_topic(plan.state.topics[resource.name]):
+        present = plan.state.declared.topics[resource.name].configs
+    elif resource in plan.state.declared.settings:
+        present = plan.state.declared.settings[resource].configs
+    return {
+        name: Difference(str(resource), name, HIDDEN if isinstance(value, Secret) else value, None)
+        for name, value in present.items()
+        if name not in declared and not (resource == (BROKER, ALL_BROKERS) and name in AGREED_SETTINGS)
+    }
 
 
-def _values_in_force(client: Client, declared: DeclaredSettings) -> Iterator[dict[str, str]]:
-    """Yield the present settings of each resource that the declaration affects: defaults affect every broker."""
-    is_default = (declared.kind, declared.name) == (BROKER, ALL_BROKERS)
-    names = [str(node) for node in client.nodes()] if is_default else [declared.name]
-    for entries in describe_configs(client, declared.kind, names).values():
-        values = {entry.name: entry.value for entry in entries if entry.value is not None}
-        for name, unit_ms in BROKER_DEFAULTS["retention.ms"].items():
-            if name in values:
-                values.setdefault("log.retention.ms", str(int(values[name]) * unit_ms))
-        yield values
+def _resets(plan: Plan, resource: ConfigResource, declared: Mapping[str, object]) -> dict[str, Difference]:
+    """Return the undeclared settings of a declared resource that are to be reset, and list the others."""
+    resets = {}
+    for name, difference in _undeclared(plan, resource, declared).items():
+        if not plan.options.prunes:
+            plan.leave([difference])
+        elif resource.kind == BROKER and CONNECTION_SETTING.match(name):
+            plan.leave([difference], "the nodes may need it to connect")
+        else:
+            resets[name] = difference
+    return resets
 
 
-def deletes_records(name: str, value: str, current: Mapping[str, str]) -> bool:
-    """Whether this value of a setting lets brokers delete records that the `current` settings keep."""
-    if RETENTION_LIMIT.fullmatch(name):
-        return _limit(value) < _limit(current.get(name, "-1"))
-    if name in ("cleanup.policy", "log.cleanup.policy"):
-        return not set(_normalized(value)) <= set(_normalized(current.get(name, "")))
-    return name == "remote.storage.enable" and current.get(name) == "true" and _normalized(value) == ["false"]
+def _deletes(plan: Plan, resource: ConfigResource, name: str, value: str | None) -> bool:
+    """Whether a new value, or with None the removal of the setting, lets brokers delete records."""
+    if resource.kind == GROUP:
+        return False
+    affected = [plan.state.entries[resource]]
+    if resource == (BROKER, ALL_BROKERS):
+        affected = list(plan.state.brokers.values()) or affected
+    if value is not None:
+        return any(deletes_records(name, value, values_in_force(entries)) for entries in affected)
+    defaults = _broker_defaults(plan) if resource.kind == TOPIC else []
+    return any(reset_deletes_records(name, values_in_force(entries), defaults) for entries in affected)
 
 
-def _limit(text: str) -> float:
-    """Parse a retention limit. A negative one is no limit, and nor is a text that the broker will refuse."""
-    try:
-        return int(text) if int(text) >= 0 else inf
-    except ValueError:
-        return inf
+def _broker_defaults(plan: Plan) -> list[Mapping[str, str]]:
+    """Return the settings of each broker as they are now, and as they are after the plan. A topic that loses a setting
+    inherits from both, because brokers change after topics."""
+    now = [values_in_force(entries) for entries in plan.state.brokers.values()]
+    defaults: list[Mapping[str, str]] = [*now]
+    for resource, declared in plan.declared.settings.items():
+        if resource.kind == BROKER:
+            values = {name: value for name, value in declared.configs.items() if isinstance(value, str)}
+            reset = _undeclared(plan, resource, declared.configs)
+            defaults += [{name: broker[name] for name in broker if name not in reset} | values for broker in now]
+    return defaults
+
+
+def _deletion_text(plan: Plan, resource: ConfigResource, values: Mapping[str, str | None]) -> str:
+    if resource.kind == BROKER:
+        return f"Each topic that inherits these settings from {resource} can lose records, for good."
+    estimate = shortening(plan.client, resource.name, values)
+    return estimate.text if estimate else f"With these settings, {resource} can lose records sooner, for good."

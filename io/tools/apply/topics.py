@@ -1,63 +1,221 @@
-"""This module compares a declared topic with the cluster."""
+"""This module plans the creation, the change and the deletion of topics."""
 
-from collections.abc import Callable, Iterator
-from functools import partial
+from collections.abc import Callable
+from contextlib import suppress
+from functools import cached_property, partial
 
-from odradek.core.errors import ErrorCode
+from odradek.core.config.topic_policy import DELETION_PROTECTION, MIN_FACTOR_RULE, MIN_ISR_RULE
+from odradek.core.quorum.names import metric_name
+from odradek.core.security.acl import APPLICABLE, Operation, ResourceType
 from odradek.io.base.errors import Failed
-from odradek.io.client import Client
+from odradek.io.base.text import lasting, plural
+from odradek.io.client import TopicPartition
+from odradek.io.client.admin.acls import rights_on_topics
 from odradek.io.client.admin.configs import TOPIC
-from odradek.io.client.admin.topics import create_topics, grow_topic, replication_factors
+from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
+from odradek.io.client.admin.topics import create_topics, delete_topics, grow_topic
 from odradek.io.client.errors import ClientError
-from odradek.io.tools.apply.changes import Change, Consent, Difference
-from odradek.io.tools.apply.lines import DeclaredSettings
-from odradek.io.tools.apply.settings import settings_changes
-from odradek.io.tools.declared import DeclaredTopic
+from odradek.io.tools.apply.declarations import DEFAULT, ConfigResource, DeclaredSettings, DeclaredTopic
+from odradek.io.tools.apply.last_applied import REPLICAS
+from odradek.io.tools.apply.plan import Change, Consent, Difference, Plan
+from odradek.io.tools.apply.reading import ORIGIN
+from odradek.io.tools.apply.settings import UNCHANGED, check_units, plan_settings
+from odradek.io.tools.balance.factor import with_factor
+from odradek.io.tools.balance.model import Impossible, Load, Site
+from odradek.io.tools.balance.survey import survey
+
+SetReplicas = Callable[[str, int], None]
+"""This function gives a topic a replication factor, and waits until the replicas are in sync."""
 
 
-def topic_changes(
-    client: Client, name: str, declared: DeclaredTopic, set_replicas: Callable[[str, int], None]
-) -> Iterator[Change]:
-    """Yield the creation of the topic, or else the changes of its replicas, settings and partitions.
+class TopicPlanner:
+    """A `TopicPlanner` adds the steps for topics to a plan.
 
-    Replicas come first, because a higher `min.insync.replicas` may need them.
+    The cluster validates each change against its present state. What depends on earlier steps is validated here: the
+    cluster's limit on partitions, names that collide, and partitions that need new replicas first.
     """
-    resource = f"topic {name}"
-    topic = client.find_topics([name])[name]
-    if isinstance(topic, ClientError):
-        if topic.code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-            raise topic
-        yield _creation(client, name, declared)
-        return
 
-    factors = replication_factors(client, {name: topic})[name]
-    if declared.replicas > 0 and factors != [declared.replicas]:
-        difference = Difference(resource, "replicas", ",".join(map(str, factors)), str(declared.replicas))
-        needs = Consent.FEWER_REPLICAS if any(declared.replicas < factor for factor in factors) else None
-        yield Change([difference], partial(set_replicas, name, declared.replicas), needs=needs)
+    def __init__(self, plan: Plan, set_replicas: SetReplicas) -> None:
+        self._plan = plan
+        self._state = plan.state
+        self._client = plan.client
+        self._set_replicas = set_replicas
+        self._partition_count = sum(len(topic.partitions) for topic in plan.state.metadata.topics.values())
+        """How many partitions the cluster has after the steps so far."""
+        self._new_names: dict[str, str] = {}
+        """The topics that earlier steps create, by their names in metrics, which must differ."""
 
-    yield from settings_changes(client, DeclaredSettings(declared.origin, resource, TOPIC, name, {**declared.configs}))
+    def plan_declared(self, name: str, declared: DeclaredTopic) -> None:
+        """Plan the creation of the topic, or else the changes of its replicas, settings and partitions.
 
-    count = len(topic.partitions)
-    if 0 < declared.partitions < count:
-        raise Failed(f"{resource} has {count} partitions, and cannot shrink to {declared.partitions}: declare {count}")
-    if declared.partitions > count:
-        difference = Difference(resource, "partitions", str(count), str(declared.partitions))
-        yield Change([difference], partial(_grow, client, name, declared.partitions))
+        Replicas come first, because a higher `min.insync.replicas` may need them.
+        """
+        resource = ConfigResource(TOPIC, name)
+        if name not in self._state.topics:
+            self._state.require(resource)
+            self._plan_creation(name, declared)
+            return
+        changes_factor = self._plan_replicas(name, declared)
+        plan_settings(self._plan, resource, DeclaredSettings(declared.origin, declared.configs))
+        self._plan_partitions(name, declared, changes_factor)
 
+    def plan_undeclared(self) -> None:
+        """List or delete the topics within the scope that are not declared."""
+        for name, topic in self._state.declared.topics.items():
+            if name in self._plan.declared.topics:
+                continue
+            differences = [Difference(f"topic {name}", "partitions", str(topic.partitions), None)]
+            if not self._plan.options.prunes or Consent.TOPIC_DELETION not in self._plan.options.consents:
+                self._plan.leave(differences, f"deleting a topic needs {Consent.TOPIC_DELETION.value}")
+                continue
+            validate = partial(self._check_deletion, name)
+            consequence = self._deletion_text(name)
+            execute = partial(self._delete, name)
+            self._plan.add(Change(ORIGIN, differences, execute, validate, consequence=consequence, is_removal=True))
 
-def _creation(client: Client, name: str, topic: DeclaredTopic) -> Change:
-    def create(dry: bool = False) -> None:
-        create_topics(
-            client, [name], partitions=topic.partitions, replicas=topic.replicas, configs=topic.configs, dry=dry
-        ).checked()
+    # -- creation
 
-    counts = {"partitions": topic.partitions, "replicas": topic.replicas}
-    properties = {key: str(count) if count > 0 else "(default)" for key, count in counts.items()} | topic.configs
-    differences = [Difference(f"topic {name}", key, None, value) for key, value in properties.items()]
-    return Change(differences, create, partial(create, dry=True))
+    def _plan_creation(self, name: str, topic: DeclaredTopic) -> None:
+        count = topic.partitions if topic.partitions != DEFAULT else self._broker_number("num.partitions") or 1
 
+        def create(dry: bool = False) -> None:
+            create_topics(
+                self._client,
+                [name],
+                partitions=topic.partitions,
+                replicas=topic.replicas,
+                configs=topic.configs,
+                dry=dry,
+            ).checked()
 
-def _grow(client: Client, name: str, count: int) -> None:
-    if error := grow_topic(client, name, count):
-        raise error
+        def validate() -> None:
+            check_units(topic.configs)
+            create(dry=True)
+            self._check_partition_limit(name, count)
+            if other := self._new_names.get(metric_name(name)):
+                raise Failed(f"topic {name} collides with topic {other}: names must differ in more than . and _")
+
+        counts = {"partitions": topic.partitions, REPLICAS: topic.replicas}
+        properties = {key: "(default)" if value == DEFAULT else str(value) for key, value in counts.items()}
+        differences = [
+            Difference(f"topic {name}", key, None, text) for key, text in (properties | topic.configs).items()
+        ]
+        if self._plan.add(Change(topic.origin, differences, create, validate)):
+            self._partition_count += count
+            self._new_names[metric_name(name)] = name
+
+    def _check_partition_limit(self, name: str, added: int) -> None:
+        limit = self._broker_number("limits.partitions")
+        if limit and self._partition_count + added > limit:
+            total = self._partition_count + added
+            raise Failed(f"with topic {name}, the cluster would have {total} partitions: limits.partitions is {limit}")
+
+    def _broker_number(self, name: str) -> int:
+        """Return the highest value that a broker has for a setting, or 0 if none shows it."""
+        return max((int(value) for value in self._state.broker_values(name) if value.strip().isdecimal()), default=0)
+
+    # -- replicas and partitions
+
+    def _plan_replicas(self, name: str, topic: DeclaredTopic) -> bool:
+        """Returns whether the replication factor will change."""
+        factors = self._state.factors[name]
+        if topic.replicas == DEFAULT or factors == [topic.replicas]:
+            return False
+        resource = f"topic {name}"
+        differences = [Difference(resource, REPLICAS, ",".join(map(str, factors)), str(topic.replicas))]
+        removes = topic.replicas < factors[-1]
+        last = self._plan.options.last_applied
+        if removes and last is not None and not last.has_changed(resource, REPLICAS, str(topic.replicas)):
+            self._plan.leave(differences, UNCHANGED, is_drift=False)
+            return False
+
+        def validate() -> None:
+            self._plan.require_alter_right()
+            try:
+                with_factor(*self._survey, name, topic.replicas)
+            except Impossible as error:
+                raise Failed(str(error)) from None
+            if removes:
+                self._check_factor_rules(name, topic.replicas)
+
+        needs = Consent.FEWER_REPLICAS if removes and not self._plan.options.allows_changed else None
+        consequence = f"Brokers will delete their copies of {resource}, until each partition has {topic.replicas}."
+        execute = partial(self._set_replicas, name, topic.replicas)
+        return self._plan.add(Change(topic.origin, differences, execute, validate, needs, consequence * removes))
+
+    @cached_property
+    def _survey(self) -> tuple[list[Site], list[Load]]:
+        return survey(self._client, 0)
+
+    def _check_factor_rules(self, name: str, factor: int) -> None:
+        for rule in (MIN_FACTOR_RULE, MIN_ISR_RULE):
+            if factor < (minimum := self._broker_number(rule)):
+                raise Failed(f"topic {name} would have replication factor {factor}, which breaks {rule}={minimum}")
+
+    def _plan_partitions(self, name: str, topic: DeclaredTopic, changes_factor: bool) -> None:
+        count = self._state.declared.topics[name].partitions
+        if topic.partitions in (DEFAULT, count):
+            return
+        if topic.partitions < count:
+            raise Failed(
+                f"topic {name} has {count} partitions, and cannot shrink to {topic.partitions}: declare {count}"
+            )
+
+        def grow(dry: bool = False) -> None:
+            if error := grow_topic(self._client, name, topic.partitions, dry=dry):
+                raise error
+
+        def validate() -> None:
+            if changes_factor:  # The cluster would judge the new partitions by the present factor.
+                self._check_factor_rules(name, topic.replicas)
+                self._check_right(name, Operation.ALTER)
+            else:
+                grow(dry=True)
+            self._check_partition_limit(name, topic.partitions - count)
+
+        differences = [Difference(f"topic {name}", "partitions", str(count), str(topic.partitions))]
+        consequence = (
+            f"The new partitions of topic {name} cannot be removed again. New records of a key may go to another "
+            "partition than its old ones. A Kafka Streams application with state that reads this topic fails until it "
+            "is reset."
+        )
+        if self._plan.add(Change(topic.origin, differences, grow, validate, consequence=consequence)):
+            self._partition_count += topic.partitions - count
+
+    # -- deletion
+
+    @cached_property
+    def _rights(self) -> dict[str, int]:
+        return rights_on_topics(self._client, list(self._state.topics))
+
+    def _check_right(self, name: str, operation: Operation) -> None:
+        if name in self._rights and not self._rights[name] >> operation & 1:
+            right = operation.name.capitalize()
+            raise Failed(f"this change needs the right {right} on topic {name} (TOPIC_AUTHORIZATION_FAILED)")
+
+    def _check_deletion(self, name: str) -> None:
+        """DeleteTopics has no mode for validation, so this repeats the checks of the brokers."""
+        self._state.require(ConfigResource(TOPIC, name))
+        protection = DELETION_PROTECTION.name
+        if self._state.declared.topics[name].configs.get(protection) == "true":
+            raise Failed(f"topic {name} has {protection}=true: declare the topic, or turn that off by hand")
+        if "false" in self._state.broker_values("delete.topic.enable"):
+            raise Failed(f"topic {name} cannot be deleted, because the brokers have delete.topic.enable=false")
+        if self._plan.cluster_rights != APPLICABLE[ResourceType.CLUSTER]:  # All on the cluster deletes any topic.
+            self._check_right(name, Operation.DELETE)
+
+    def _delete(self, name: str) -> None:
+        delete_topics(self._client, [name]).checked()
+
+    def _deletion_text(self, name: str) -> str:
+        records = "all its records"
+        partitions = [TopicPartition(name, partition.number) for partition in self._state.topics[name].partitions]
+        if all(partition.leader >= 0 for partition in self._state.topics[name].partitions):
+            with suppress(ClientError):
+                ends = offsets_at(self._client, dict.fromkeys(partitions, LATEST))
+                starts = offsets_at(self._client, dict.fromkeys(partitions, EARLIEST))
+                records = f"about {plural(sum(ends.values()) - sum(starts.values()), 'record')}"
+        text = f"This deletes topic {name} with {records}, and the offsets that groups have committed for it"
+        if trash_ms := self._broker_number("log.trash.ms"):
+            return f"{text}. The trash keeps its records for at most {lasting(trash_ms / 1000)}."
+        return f"{text}, for good."

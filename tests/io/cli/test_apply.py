@@ -4,15 +4,11 @@ import json
 
 import pytest
 
+from odradek.core.security.acl import Acl, Operation, PatternType, Permission, ResourceType
 from odradek.io.client import Client
-from odradek.io.testing import SERVE, Broker, held_port
+from odradek.io.testing import SERVE, Broker, Cluster, held_port
 from odradek.io.web.registry.service import SchemaRegistry
-from tests.support.applying import check_applying, write_lines
-
-AUTHORIZER = {
-    "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-    "super.users": "User:ANONYMOUS",
-}
+from tests.support.applying import AUTHORIZER, PRODUCTION, check_applying, check_export_drift_and_pruning, write_lines
 
 
 @pytest.fixture(scope="module")
@@ -34,6 +30,11 @@ def apply(odradek, broker, tmp_path, monkeypatch):
 
 def test_each_kind_of_resource_is_compared_created_and_changed(broker, tmp_path, capfd):
     check_applying(broker.bootstrap_servers, tmp_path, capfd)
+
+
+def test_three_nodes_are_exported_drift_and_are_pruned(tmp_path, capfd, monkeypatch):
+    with Cluster(config=AUTHORIZER) as cluster:
+        check_export_drift_and_pruning(cluster.bootstrap_servers, tmp_path, capfd, monkeypatch)
 
 
 def test_what_init_has_created_stays_although_the_file_lacks_it(apply, odradek):
@@ -109,3 +110,50 @@ def test_a_schema_is_registered_once_and_an_incompatible_one_fails_the_preview(a
         assert [apply(lines, option, *more).code for more in ([], ["--execute"], [])] == [3, 0, 0]
         (tmp_path / "order.avsc").write_text(json.dumps("long"))
         assert "incompatible" in apply(lines, option).err
+
+
+def test_init_adapts_a_production_file_to_one_node_without_rights(odradek, tmp_path):
+    more = """
+brokers:
+  - {id: defaults, config: {topic.policy.min.replication.factor: 3, min.insync.replicas: 2}}
+  - {id: 7, config: {log.cleaner.threads: 2}}
+"""
+    (tmp_path / "cluster.yaml").write_text(PRODUCTION.partition("14s}}")[2] + more)
+    archive = "topics: [{name: archive, replicas: 3, config: {remote.storage.enable: true, min.insync.replicas: 2}}]"
+    (tmp_path / "archive.yaml").write_text(
+        f"{archive}\nrecords: [{{topic: archive, key: 010, value: {{a: no, b: 1e3}}}}]"
+    )
+
+    with Broker(command=(*SERVE, f"--init={tmp_path}")) as node:
+        address = f"-b{node.bootstrap_servers}"
+        assert odradek.ok("consume", "archive", "-e", "-f", "%k=%v", address).out == '010={"a":"no","b":1e3}'
+        assert odradek.ok("topic", "list", address).lines == ["010", "archive", "shop.orders", "shop.prices"]
+        assert "shop-app" in odradek.ok("quota", "list", address).out
+        for adaptation in ("replication factor is 1", "no broker 7", "no bucket", "ACLs are skipped", "shop-app"):
+            assert adaptation in node.log()
+
+
+def test_a_duration_is_shown_with_its_unit_and_months_are_refused(apply, name):
+    assert "360000 (6 min)" in apply([{"create": name, "configs": {"retention.ms": "6m"}}]).out
+    assert "months have no unit" in apply([{"create": name, "configs": {"retention.ms": "6M"}}]).err
+    assert "GiB" in apply([{"create": name, "configs": {"retention.bytes": "10G"}}]).err
+
+
+def test_acl_add_refuses_a_topic_that_nothing_can_match_and_warns_of_other_stars(apply, odradek):
+    add = ("acl", "add", "--deny-principal", "User:star", "--operation", "Read")
+
+    refused = odradek(*add, "--topic", "payroll-*")
+
+    assert (refused.code, "--prefixed" in refused.err) == (2, True)
+    assert "--prefixed" in odradek.ok(*add, "--group", "payroll-*").err
+
+
+def test_the_export_leaves_out_an_acl_without_effect_and_says_so(apply, broker, odradek):
+    acl = Acl(ResourceType.TOPIC, "payroll-*", PatternType.LITERAL, "User:old", "*", Operation.READ, Permission.DENY)
+    with Client(broker.bootstrap_servers) as client:
+        client.create_acls([acl])
+
+    exported = odradek.ok("apply", "--export")
+
+    assert "User:old" in exported.err
+    assert "undeclared ACL of User:old" in odradek.ok("apply", "-", stdin=exported.bytes).out

@@ -98,7 +98,7 @@ def test_a_restart_repeats_no_record(tmp_path, odradek):
 
 
 def test_a_topic_that_the_broker_rejects_stops_it_with_the_line(tmp_path):
-    (tmp_path / "init").write_text('\n{"create": "t", "replicas": 3}\n')
+    (tmp_path / "init").write_text('\n{"create": "t", "configs": {"retention.ms": "soon"}}\n')
 
     done = finished(*SERVE, "--ephemeral", "--init", "init")
 

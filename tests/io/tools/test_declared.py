@@ -14,7 +14,7 @@ def test_a_file_is_read_as_editors_save_it_and_wins_over_the_variable(tmp_path, 
     text = '# é\r\n{"create": "a", "configs": {"x": true}}\r\n\r\n{"topic": "b", "value": "é"}'
     (tmp_path / "init").write_bytes(text.encode(encoding))
 
-    found = read_declared(str(tmp_path / "init"), {VARIABLE: "a:1:1, b:2:3:compact,"})
+    found = read_declared([str(tmp_path / "init")], {VARIABLE: "a:1:1, b:2:3:compact,"})
 
     assert found.topics["a"][1:] == (-1, -1, {"x": "true"})
     assert found.topics["b"][1:] == (2, 3, {"cleanup.policy": "compact"})
@@ -24,7 +24,7 @@ def test_a_file_is_read_as_editors_save_it_and_wins_over_the_variable(tmp_path, 
 @pytest.mark.parametrize("text", ["a:x:1", "a:0:1", ":1:1", "a b:1:1", "a:1:1:compact:x"])
 def test_an_invalid_entry_of_the_variable_is_named(text):
     with pytest.raises(Failed, match=f"{VARIABLE}: '{text}'"):
-        read_declared(None, {VARIABLE: text})
+        read_declared([], {VARIABLE: text})
 
 
 @pytest.mark.parametrize(
@@ -42,7 +42,7 @@ def test_an_error_names_its_line(tmp_path, line):
     (tmp_path / "init").write_text(f'{{"create": "a"}}\n\n{line}\n')
 
     with pytest.raises(Failed, match="init, line 3: "):
-        read_declared(str(tmp_path / "init"), {})
+        read_declared([str(tmp_path / "init")], {})
 
 
 def test_any_object_is_accepted_or_named(tmp_path):
@@ -54,7 +54,7 @@ def test_any_object_is_accepted_or_named(tmp_path):
         fields = {name: chance.choice(values) for name in chance.sample(names, 2)}
         (tmp_path / "init").write_text(json.dumps(fields))
         try:
-            read_declared(str(tmp_path / "init"), {VARIABLE: "a"}, registry=True)
+            read_declared([str(tmp_path / "init")], {VARIABLE: "a"}, registry=True)
         except Failed as error:
             errors.append(str(error))
 
@@ -79,7 +79,7 @@ def test_any_value_in_a_valid_line_is_accepted_or_named(tmp_path, valid):
     for fields in [valid, *(valid | {name: value} for name in valid for value in values)]:
         (tmp_path / "init").write_text(json.dumps(fields))
         try:
-            read_declared(str(tmp_path / "init"), {}, registry=True)
+            read_declared([str(tmp_path / "init")], {}, registry=True)
         except Failed as error:
             assert fields is not valid
             errors.append(str(error))

@@ -13,12 +13,18 @@ replicate_internal_topics() {
     topics=$(odradek topic list) || return
     for topic in $topics; do
         case $topic in
-        __consumer_offsets) odradek topic alter "$topic" --replicas=3 || return ;;
+        __consumer_offsets | __odradek_apply) odradek topic alter "$topic" --replicas=3 || return ;;
         __transaction_state | __share_group_state)
             odradek topic alter "$topic" --replicas=3 --config=min.insync.replicas=2 || return
             ;;
         esac
     done
+}
+
+# Applies a file with an option that came in release 0.6.0.  An earlier image applies it without, and removes no data.
+apply_with() {
+    [[ $(odradek apply --help) == *"$2"* ]] || set -- "$1"
+    odradek apply "$@" --execute
 }
 
 # Runs a function that ends with `exec`, and starts it anew when a password or the trusted authorities have changed.

@@ -1,4 +1,7 @@
-{{/* The file for `odradek apply`: the topics, users and rights of the values.  It is empty if they have none. */}}
+{{/*
+The file for `odradek apply`: the declarations of the values.  It is empty if they have none.
+It has JSON lines, because during an update, or with an earlier image.tag, a release that knows no YAML reads it.
+*/}}
 {{- define "odradek.declarations" -}}
 {{- $hasGrown := include "odradek.hasGrown" . }}
 {{- $defaultFactor := include "odradek.settingsByName" . | fromJson | dig "default.replication.factor" "" | int }}
@@ -25,18 +28,30 @@
 {{- range $name, $value := $agreed }}
 {{- if contains "${" $value }}{{ $_ := unset $agreed $name }}{{ end }}{{/* Only a node can resolve a reference. */}}
 {{- end }}
-{{- if and $agreed (gt (int .Values.replicas) 1) }}
+{{- if eq (int .Values.replicas) 1 }}{{ $agreed = dict }}{{ end }}
+{{- range .Values.brokers }}
+{{- $configs := include "odradek.configs" .config | fromJson }}
+{{- if eq (toString .id) "defaults" }}{{ $agreed = mergeOverwrite $agreed $configs }}
+{{- else }}
+{{ dict "broker" .id "configs" $configs | toJson }}
+{{- end }}
+{{- end }}
+{{- if $agreed }}
 {{ dict "broker" "defaults" "configs" $agreed | toJson }}
 {{- end }}
+{{- range .Values.groups }}
+{{ dict "group" .name "configs" (include "odradek.configs" .config | fromJson) | toJson }}
+{{- end }}
 
-{{- $users := list }}
-{{- range .Values.sasl.users }}{{ $users = append $users .name }}{{ end }}
-{{- range uniq $users }}
-{{ dict "user" . "password" (dict "file" (print "/etc/odradek/sasl/" .)) | toJson }}
+{{- $logins := dict }}
+{{- range .Values.sasl.users }}{{ $_ := set $logins .name dict }}{{ end }}
+{{- range .Values.users }}{{ if .password }}{{ $_ := set $logins .name (pick . "mechanisms" "iterations") }}{{ end }}{{ end }}
+{{- range $name, $login := $logins }}
+{{ merge (dict "user" $name "password" (dict "file" (print "/etc/odradek/sasl/" $name))) $login | toJson }}
 {{- end }}
 
 {{- $rights := dict "produce" (list "Write" "topic") "consume" (list "Read" "topic") "groups" (list "Read" "group") }}
-{{- range $user := .Values.sasl.users }}
+{{- range $user := concat (.Values.sasl.users | default list) (.Values.users | default list) }}
 {{- range $list, $right := $rights }}
 {{- range get $user $list | default list }}
 {{- $isPrefix := and (hasSuffix "*" .) (ne . "*") }}
@@ -45,4 +60,19 @@
 {{- end }}
 {{- end }}
 {{- end }}
+{{- range concat (.Values.acls | default list) (.Values.quotas | default list) }}
+{{ toJson . }}
+{{- end }}
+{{- with .Values.scope }}
+{{ dict "scope" . | toJson }}
+{{- end }}
+{{- end }}
+
+{{/* The settings of a group or a broker, as a JSON object.  The source of a secret stays a map. */}}
+{{- define "odradek.configs" -}}
+{{- $configs := dict }}
+{{- range $name, $value := . }}
+{{- $_ := set $configs $name (ternary $value (include "odradek.settingValue" $value) (kindIs "map" $value)) }}
+{{- end }}
+{{- toJson $configs }}
 {{- end }}

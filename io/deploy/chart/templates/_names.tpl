@@ -67,6 +67,7 @@ namespace: {{ $root.Release.Namespace | quote }}
 labels:
   {{- include "odradek.selector" (initial .) | nindent 2 }}
   app.kubernetes.io/managed-by: {{ $root.Release.Service }}
+  {{- with $root.Values.commonLabels }}{{ toYaml . | nindent 2 }}{{ end }}
 {{- end }}
 
 {{/* The domain in which each node has the name of its pod. */}}

@@ -28,6 +28,7 @@
 {{/*
 The metadata and the spec of a pod, up to the `env` list of its container, which the caller may continue.
 The argument has `root`, `component`, `resources`, the bash `script`, and the `users` whom a web server admits.
+It may have the pod's own `labels` and `annotations`, which take precedence over those of all pods.
 The script is part of the pod, not of a ConfigMap, so that a pod keeps it until a rolling update reaches that pod.
 */}}
 {{- define "odradek.pod" -}}
@@ -38,8 +39,8 @@ metadata:
   labels:
     {{- include "odradek.selector" (list $root .component) | nindent 4 }}
     {{- if $isNode }}{{ include "odradek.fixedLabels" $root | nindent 4 }}{{ end }}
-    {{- with $values.podLabels }}{{ toYaml . | nindent 4 }}{{ end }}
-  {{- with $values.podAnnotations }}
+    {{- with mergeOverwrite (dict) ($values.commonLabels | default dict) ($values.podLabels | default dict) (.labels | default dict) }}{{ toYaml . | nindent 4 }}{{ end }}
+  {{- with mergeOverwrite (dict) ($values.podAnnotations | default dict) (.annotations | default dict) }}
   annotations: {{ toJson . }}
   {{- end }}
 spec:

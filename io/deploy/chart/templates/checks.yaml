@@ -1,5 +1,6 @@
 {{- /* This template makes no object.  It refuses values that are valid each, but do not work together. */}}
 {{- $replicas := int .Values.replicas }}
+{{- $hasAuthorizer := include "odradek.settingsByName" . | fromJson | dig "authorizer.class.name" "" }}
 
 {{- if and (gt $replicas 1) (not .Values.persistence.enabled) }}
 {{- fail "three nodes need persistence.enabled, because a voter must keep its log when its pod is replaced" }}
@@ -18,6 +19,34 @@
 {{- range .Values.sasl.users }}
 {{- if and (or .produce .consume .groups) (not $.Values.sasl.acls) }}
 {{- fail (printf "the rights of the user %s have no effect without sasl.acls=true" .name) }}
+{{- end }}
+{{- end }}
+
+{{- range .Values.users }}
+{{- if and .password (not $.Values.sasl.existingSecret) }}
+{{- fail (printf "the password of the user %s needs sasl.existingSecret" .name) }}
+{{- end }}
+{{- if and .password (not (regexMatch "^[A-Za-z0-9][A-Za-z0-9._-]*$" .name)) }}
+{{- fail (printf "the name of the user %s cannot be a key of sasl.existingSecret" .name) }}
+{{- end }}
+{{- if and (or .produce .consume .groups) (not $hasAuthorizer) }}
+{{- fail (printf "the rights of the user %s have no effect without sasl.acls=true" .name) }}
+{{- end }}
+{{- end }}
+{{- if and .Values.acls (not $hasAuthorizer) }}{{ fail "acls have no effect without sasl.acls=true" }}{{ end }}
+
+{{- range $section, $key := dict "topics" "name" "groups" "name" "users" "name" "brokers" "id" }}
+{{- $seen := dict }}
+{{- range get $.Values $section | default list }}
+{{- $name := get . $key | toString }}
+{{- if hasKey $seen $name }}{{ fail (printf "%s lists %s twice: merge the two entries" $section $name) }}{{ end }}
+{{- $_ := set $seen $name true }}
+{{- end }}
+{{- end }}
+
+{{- range $name, $_ := .Values.commonLabels }}
+{{- if regexMatch "^(app.kubernetes.io/(name|instance|component|managed-by)|odradek/.*)$" $name }}
+{{- fail (printf "commonLabels: the chart sets %s itself: remove it" $name) }}
 {{- end }}
 {{- end }}
 

@@ -1,0 +1,208 @@
+"""A plan is the list of changes that make a cluster match its declarations.
+
+`odradek apply` makes the same plan with and without `--execute`: the cluster is read once, and each change is validated
+as it is added. The preview prints the steps, and `--execute` runs them. So a change that fails its validation fails in
+both, and nothing is changed that the preview does not show.
+
+Invariant: planning changes nothing. A resource is removed only if all changes that are no removals have succeeded,
+because its replacement may be among them.
+"""
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from enum import Enum
+from functools import cached_property
+from typing import NamedTuple
+
+from odradek.core.security.acl import Operation
+from odradek.io.base.errors import Failed
+from odradek.io.client.admin.acls import rights_on_cluster
+from odradek.io.client.errors import ClientError, Unreachable
+from odradek.io.tools.apply.declarations import Declared
+from odradek.io.tools.apply.last_applied import LastApplied
+from odradek.io.tools.apply.reading import ClusterState
+
+HIDDEN = "(secret)"
+"""What a difference shows in place of a password or a secret setting."""
+NOT_REMOVED = "nothing is removed while other changes fail, because they may be what replaces it"
+
+
+class Consent(Enum):
+    """A kind of change that removes data, and is made only with this option of `odradek apply`."""
+
+    SHORTER_RETENTION = "--allow-shorter-retention"
+    FEWER_REPLICAS = "--allow-fewer-replicas"
+    TOPIC_DELETION = "--allow-topic-deletion"
+
+    @property
+    def effect(self) -> str:
+        """What such changes do, to follow "would"."""
+        return {
+            Consent.SHORTER_RETENTION: "let brokers delete records that they keep now",
+            Consent.FEWER_REPLICAS: "remove replicas",
+            Consent.TOPIC_DELETION: "delete topics with their records",
+        }[self]
+
+
+class Options(NamedTuple):
+    """What the user allows a plan to do."""
+
+    consents: Sequence[Consent] = ()
+    prunes: bool = False
+    protected: Sequence[str] = ()
+    """Principals of the nodes and of this command, for when they cannot be found out."""
+    last_applied: LastApplied | None = None
+    """If given, a declared value that has not changed since that run removes no data: the cluster keeps its own."""
+    allows_changed: bool = False
+    """Whether a declared value that has changed since `last_applied` needs no consent."""
+
+
+class Difference(NamedTuple):
+    """One property in which the cluster differs from the file."""
+
+    resource: str
+    property: str
+    current: str | None
+    """The value in the cluster, or None if it has none."""
+    declared: str | None
+    """The value in the file, or None if it has none."""
+    is_certain: bool = True
+    """False for a secret that the cluster has, but that cannot be compared. It is written, and is no drift."""
+
+
+class Change(NamedTuple):
+    """Differences that are removed together, and the function that removes them."""
+
+    origin: str
+    differences: Sequence[Difference]
+    execute: Callable[[], object]
+    validate: Callable[[], object]
+    """Raises the error that `execute` would meet after the earlier steps of the plan, and changes nothing."""
+    needs: Consent | None = None
+    consequence: str = ""
+    """Whole sentences about what cannot be undone."""
+    is_removal: bool = False
+    """Whether it removes a resource that is not declared."""
+
+
+class Step(NamedTuple):
+    """A change in a plan, or the error of a declaration for which no change could be planned."""
+
+    origin: str
+    change: Change | None
+    error: str = ""
+    """Why the change cannot succeed."""
+    missing_consent: Consent | None = None
+
+    @property
+    def refusal(self) -> str:
+        """Why the change may not be made, or ""."""
+        if self.change is None or self.missing_consent is None:
+            return ""
+        consent = self.missing_consent
+        if self.change.is_removal:
+            return f"nothing is removed while other changes lack {consent.value}"
+        return f"the change of {self.change.differences[0].resource} would {consent.effect}: it needs {consent.value}"
+
+    @property
+    def is_removal(self) -> bool:
+        return self.change is not None and self.change.is_removal
+
+    @property
+    def will_run(self) -> bool:
+        return not self.error and self.missing_consent is None
+
+
+class Leftover(NamedTuple):
+    """A difference that the plan leaves in the cluster."""
+
+    difference: Difference
+    reason: str
+    """Why it stays although the user asked for its removal, or ""."""
+    is_drift: bool = True
+    """False for what must stay, such as the login of this command."""
+
+
+class Plan:
+    """The steps for one cluster, in their order, and what will still differ after them."""
+
+    def __init__(self, declared: Declared, state: ClusterState, options: Options) -> None:
+        self.declared = declared
+        self.state = state
+        self.client = state.client
+        self.options = options
+        self.steps: list[Step] = []
+        self.leftovers: list[Leftover] = []
+        self.unread_secrets = 0
+        """How many optional secrets were not compared, because their source is missing."""
+        self.locks_out = False
+        """Whether a step ends the right of this client to make the later ones."""
+
+    def add(self, change: Change) -> bool:
+        """Validate a change, and append it. Returns whether it will be made."""
+        missing_consent = None if change.needs in self.options.consents else change.needs
+        error = ""
+        try:
+            change.validate()
+        except (ClientError, Failed) as failure:
+            error = self._explained(failure)
+        if change.is_removal and not error:
+            if any(step.error for step in self._obstacles_to_removals):
+                error = NOT_REMOVED
+            elif self.locks_out:
+                error = "nothing is removed, because the new ACLs end this command's right to do so"
+            elif self._obstacles_to_removals:
+                missing_consent = self._obstacles_to_removals[0].missing_consent
+        self.steps.append(Step(change.origin, change, error, missing_consent))
+        return self.steps[-1].will_run
+
+    @cached_property
+    def _obstacles_to_removals(self) -> list[Step]:
+        """The steps that will not run and are no removals. They are all planned before the first removal."""
+        return [step for step in self.steps if not step.will_run and not step.is_removal]
+
+    @contextmanager
+    def planning(self, origin: str) -> Iterator[None]:
+        """Plan one declaration. An error becomes a step, and does not keep the others from being planned."""
+        try:
+            yield
+        except (ClientError, Failed) as error:
+            self.steps.append(Step(origin, None, self._explained(error)))
+
+    def leave(self, differences: Sequence[Difference], reason: str = "", is_drift: bool = True) -> None:
+        """Record things that the file does not declare, and that stay. Without `--prune`, that needs no reason."""
+        shown_reason = reason if self.options.prunes or not is_drift else ""
+        self.leftovers += [Leftover(difference, shown_reason, is_drift) for difference in differences]
+
+    @cached_property
+    def cluster_rights(self) -> int | None:
+        """The bit set of the operations that this client may do with the cluster, if the brokers report it."""
+        return rights_on_cluster(self.client)
+
+    def require_alter_right(self) -> None:
+        """Validate a request that has no mode for validation, and needs the right Alter on the cluster."""
+        if self.cluster_rights is not None and not self.cluster_rights >> Operation.ALTER & 1:
+            raise Failed("this change needs the right Alter on the cluster (CLUSTER_AUTHORIZATION_FAILED)")
+
+    def execute(self) -> Iterator[Step]:
+        """Run the steps, and yield each with the error that it has met. Raises `ClientError` if no broker is left."""
+        has_failed = False
+        for step in self.steps:
+            error = NOT_REMOVED if step.is_removal and step.will_run and has_failed else self._run(step)
+            has_failed |= bool(error) and not step.is_removal
+            yield step._replace(error=error)
+
+    def _run(self, step: Step) -> str:
+        """Make the change of a step if it may be made. Returns its error, or ""."""
+        if step.change is None or not step.will_run:
+            return step.refusal or step.error
+        try:
+            step.change.execute()
+        except (ClientError, Failed) as error:
+            return self._explained(error)
+        return ""
+
+    def _explained(self, error: ClientError | Failed) -> str:
+        if isinstance(error, Unreachable):
+            self.client.cluster(())  # This raises if no broker is left, so that each further step would wait too.
+        return str(error)

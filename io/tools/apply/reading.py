@@ -1,0 +1,224 @@
+"""This module reads a running cluster into declarations, for the comparison and for `odradek apply --export`.
+
+The number of requests depends on the kinds of resources, and hardly on how many topics, users and ACLs there are.
+
+Invariant: what cannot be read is recorded as an error, and never taken to be absent.
+"""
+
+import re
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import cached_property
+from uuid import uuid4
+
+from odradek.core.config.schemas import REGISTRY_TOPIC
+from odradek.core.errors import ErrorCode
+from odradek.core.security.sasl.scram import ITERATIONS_MIN
+from odradek.core.wire.metadata import MetadataRequest
+from odradek.io.client import Client, Topic
+from odradek.io.client.admin.acls import list_acls
+from odradek.io.client.admin.configs import (
+    ALL_BROKERS,
+    BROKER,
+    GROUP,
+    TOPIC,
+    ConfigEntry,
+    config_resources,
+    read_configs,
+)
+from odradek.io.client.admin.partitions import reassignments
+from odradek.io.client.admin.quotas import list_quotas
+from odradek.io.client.admin.throttles import RATES, SENDERS, TAKERS
+from odradek.io.client.admin.topics import replication_factors
+from odradek.io.client.admin.users import users
+from odradek.io.client.errors import ClientError, Unreachable, Unsupported, is_denied
+from odradek.io.tools.apply.declarations import (
+    SCOPE_KINDS,
+    ConfigResource,
+    Declared,
+    DeclaredQuota,
+    DeclaredSettings,
+    DeclaredTopic,
+    DeclaredUser,
+    Secret,
+)
+
+ORIGIN = "the cluster"
+THROTTLES = (*RATES, SENDERS, TAKERS)
+USERS = "users"
+ACLS = "ACLs"
+QUOTAS = "quotas"
+GROUPS = "the settings of groups"
+HIDDEN_TOPICS = "topics that this user may not describe"
+PROBES_MAX = 100
+METADATA_WITHOUT_CREATION = 4
+"""Before this version of Metadata, a request that names a topic may create it."""
+
+
+class ClusterState:
+    """A `ClusterState` is what a cluster had at one time."""
+
+    def __init__(self, client: Client) -> None:
+        self.client = client
+        self.metadata = client.metadata()
+        self.declared = Declared()
+        """The declarations that would give the cluster its present state. A secret is a reference to a variable."""
+        self.topics: dict[str, Topic] = {}
+        """The metadata of each topic of `declared`."""
+        self.factors: dict[str, list[int]] = {}
+        """The distinct replication factors of each topic's partitions."""
+        self.entries: dict[ConfigResource, dict[str, ConfigEntry]] = {}
+        """All settings of each resource that was read, also the inherited ones."""
+        self.credentials: dict[str, dict[str, int]] = {}
+        """The iteration count of each user's SCRAM mechanisms."""
+        self.errors: dict[str, ClientError] = {}
+        """Why something could not be read. The key is a resource, as the output names it, or a kind such as `ACLS`."""
+
+    @property
+    def gaps(self) -> dict[str, ClientError]:
+        """The `errors`, without those which only show that the cluster has no such feature."""
+        return {
+            subject: error
+            for subject, error in self.errors.items()
+            if not isinstance(error, Unsupported) and error.code != ErrorCode.SECURITY_DISABLED
+        }
+
+    def require(self, subject: object) -> None:
+        """Raise the error with which reading a resource, or a kind of resource, has failed."""
+        if error := self.errors.get(str(subject)):
+            raise error
+
+    @cached_property
+    def brokers(self) -> dict[str, dict[str, ConfigEntry]]:
+        """All settings of each live broker that shows them to this client. They are read at the first use."""
+        names = [str(node) for node in sorted(self.metadata.nodes)]
+        try:
+            described = read_configs(self.client, BROKER, names).succeeded
+        except ClientError:
+            return {}
+        return {name: {entry.name: entry for entry in entries} for name, entries in described.items()}
+
+    def broker_values(self, name: str) -> list[str]:
+        """Return the value of a setting on each of the `brokers` that reveals one."""
+        return [value for entries in self.brokers.values() if name in entries and (value := entries[name].value)]
+
+    @cached_property
+    def is_reassigning(self) -> bool:
+        """Whether a reassignment is running, or may be."""
+        try:
+            return bool(reassignments(self.client))
+        except ClientError:
+            return True
+
+
+def read_cluster(client: Client, wanted: Declared) -> ClusterState:
+    """Read the resources that `wanted` declares, and all others within its scope. For the whole cluster, pass an empty
+    `Declared`. Raises `ClientError` only if no broker can be used.
+
+    The result leaves out what belongs to the cluster's own operation: system topics that are not declared, and the
+    throttles of a running reassignment.
+    """
+    state = ClusterState(client)
+    _read_topics(state, wanted)
+    _read_groups_and_brokers(state, wanted)
+    if wanted.users or wanted.compares_any("users"):
+        with _recording(state, USERS):
+            _read_users(state)
+    if wanted.quotas or wanted.compares_any("users", "clients"):
+        with _recording(state, QUOTAS):
+            quotas = sorted(list_quotas(client).items(), key=repr)
+            state.declared.quotas = {entity: DeclaredQuota(ORIGIN, values) for entity, values in quotas if values}
+    if wanted.acls or wanted.compares_any(*SCOPE_KINDS):
+        with _recording(state, ACLS):
+            state.declared.acls = dict.fromkeys(list_acls(client), ORIGIN)
+    return state
+
+
+def is_system_topic(topic: Topic) -> bool:
+    """Whether brokers, the schema registry or this command keep their own state in the topic."""
+    return topic.internal or topic.name == REGISTRY_TOPIC or topic.name.startswith(("__", "_confluent"))
+
+
+@contextmanager
+def _recording(state: ClusterState, subject: str) -> Iterator[None]:
+    try:
+        yield
+    except ClientError as error:
+        if isinstance(error, Unreachable):
+            state.client.cluster(())  # This raises if no broker is left, so that each further request would wait too.
+        state.errors[subject] = error
+
+
+def _read_topics(state: ClusterState, wanted: Declared) -> None:
+    listed = [
+        name
+        for name, topic in sorted(state.metadata.topics.items())
+        if not is_system_topic(topic) and wanted.is_compared("topics", name)
+    ]
+    # The list of all topics silently lacks those that this client may not describe. A request that names one is denied.
+    prefixes = ("",) if wanted.scope is None else wanted.scope.of("topics")[:PROBES_MAX]
+    probes = [f"{prefix[:200]}{uuid4().hex}" for prefix in prefixes]
+    if probes and state.client.any().version(MetadataRequest) < METADATA_WITHOUT_CREATION:
+        probes = []
+    found = state.client.find_topics([*wanted.topics, *listed, *probes])
+    for name, error in found.errors.items():
+        if name in probes and is_denied(error):
+            state.errors[HIDDEN_TOPICS] = error
+        elif name not in probes and error.code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+            state.errors[str(ConfigResource(TOPIC, name))] = error
+
+    state.topics = found.succeeded
+    state.factors = replication_factors(state.client, state.topics)
+    own_settings = _read_settings(state, TOPIC, list(state.topics))
+    for name, topic in state.topics.items():
+        configs = {key: value for key, value in own_settings.get(name, {}).items() if isinstance(value, str)}
+        state.declared.topics[name] = DeclaredTopic(ORIGIN, len(topic.partitions), state.factors[name][-1], configs)
+
+
+def _read_groups_and_brokers(state: ClusterState, wanted: Declared) -> None:
+    names = {kind: [name for other, name in wanted.settings if other == kind] for kind in (BROKER, GROUP)}
+    if wanted.scope is None:
+        names[BROKER] += [ALL_BROKERS, *map(str, sorted(state.metadata.nodes))]
+    if wanted.compares_any("groups"):
+        with _recording(state, GROUPS):
+            names[GROUP] += [
+                name for name in config_resources(state.client, GROUP) if wanted.is_compared("groups", name)
+            ]
+    for kind in (BROKER, GROUP):
+        for name, configs in _read_settings(state, kind, names[kind]).items():
+            if configs:
+                state.declared.settings[ConfigResource(kind, name)] = DeclaredSettings(ORIGIN, configs)
+
+
+def _read_settings(state: ClusterState, kind: int, names: list[str]) -> dict[str, dict[str, str | Secret]]:
+    """Add these resources to `state.entries`, and return the settings that each has of its own."""
+    described = read_configs(state.client, kind, names)
+    state.errors |= {str(ConfigResource(kind, name)): error for name, error in described.errors.items()}
+    own_settings = {}
+    for name, entries in described.succeeded.items():
+        resource = ConfigResource(kind, name)
+        state.entries[resource] = {entry.name: entry for entry in entries}
+        own_settings[name] = {
+            entry.name: _variable_for(f"{resource} {entry.name}") if entry.sensitive else entry.value or ""
+            for entry in entries
+            if entry.own and not (entry.name in THROTTLES and state.is_reassigning)
+        }
+    return own_settings
+
+
+def _read_users(state: ClusterState) -> None:
+    state.credentials = users(state.client)
+    variables = set()
+    for name, credentials in sorted(state.credentials.items()):
+        password = _variable_for(f"password {name}")
+        while password.variable in variables:  # Such as for the users a-b and a.b.
+            password = password._replace(variable=f"{password.variable}_")
+        variables.add(password.variable)
+        counts = set(credentials.values())
+        iterations = max(counts) if len(counts) == 1 and ITERATIONS_MIN not in counts else None
+        state.declared.users[name] = DeclaredUser(ORIGIN, password, sorted(credentials), iterations)
+
+
+def _variable_for(subject: str) -> Secret:
+    """No cluster reveals a secret, so it becomes a reference to a variable such as PASSWORD_SHOP."""
+    return Secret(variable=re.sub(r"[^A-Z0-9]", "_", subject.upper()), is_optional=True)

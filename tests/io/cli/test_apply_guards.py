@@ -1,0 +1,244 @@
+"""What `odradek apply` never prunes, and when it may remove data."""
+
+import json
+
+import pytest
+
+from odradek.io.client import Client
+from odradek.io.client.link import Link
+from odradek.io.testing import Broker, Cluster, held_port
+from tests.support.applying import AUTHORIZER
+from tests.support.scraping import wait_until
+
+EVERYTHING = 'scope: {topics: ["*"], users: ["*"]}\n'
+PRUNE_ALL = ("--prune", "--allow-topic-deletion", "--allow-shorter-retention", "--execute")
+
+
+@pytest.fixture
+def apply(odradek):
+    return lambda text, *options: odradek("apply", "-", *options, stdin=text.encode())
+
+
+@pytest.fixture
+def broker(monkeypatch):
+    with Broker(config=AUTHORIZER) as running:
+        monkeypatch.setenv("ODRADEK_BROKERS", running.bootstrap_servers)
+        yield running
+
+
+@pytest.fixture
+def secured(monkeypatch, tmp_path, request):
+    """A node with SASL, which has a listener for controllers and so logs in as `node`. Each password is $TEA."""
+    monkeypatch.setenv("TEA", "tea")
+    (tmp_path / "password").write_text("tea")
+    with held_port() as held:
+        controller = f"127.0.0.1:{held.getsockname()[1]}"
+        config = AUTHORIZER | {
+            "listeners": f"SASL_PLAINTEXT://127.0.0.1:0,CONTROLLER://{controller}",
+            "listener.security.protocol.map": "SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:SASL_PLAINTEXT",
+            "controller.listener.names": "CONTROLLER",
+            "controller.quorum.voters": f"1@{controller}",
+            "node.id": "1",
+            "sasl.username": "node",
+            "sasl.password.file": str(tmp_path / "password"),
+            "super.users": "User:node",
+        }
+        with Broker(config=config | getattr(request, "param", {})) as running:
+            monkeypatch.setenv("ODRADEK_BROKERS", running.bootstrap_servers)
+            yield running
+
+
+def login(user):
+    return "-Xsecurity.protocol=SASL_PLAINTEXT", f"-Xsasl.username={user}", "-Xsasl.password=tea"
+
+
+def results(outcome):
+    return {(row["resource"], row["property"]): row["result"] for row in outcome.objects}
+
+
+def setting(odradek, topic, name):
+    return odradek.ok("topic", "describe", topic, "--json", "--all-configs").objects[0]["configs"][name]
+
+
+def test_system_topics_and_their_settings_stay(broker, apply, odradek):
+    odradek.ok("topic", "create", "_schemas", "-c", "cleanup.policy=compact")
+    odradek.ok("topic", "create", "__consumer_offsets", "-p", 1)
+    odradek.ok("topic", "create", "scratch")
+
+    outcome = apply(EVERYTHING + "topics: [{name: _schemas}]", *PRUNE_ALL, "--json")
+
+    assert results(outcome) == {("topic scratch", "partitions"): "changed"}
+    assert odradek.ok("topic", "list").lines == ["__consumer_offsets", "_schemas"]
+
+
+def test_an_empty_file_prunes_nothing(broker, apply, odradek):
+    odradek.ok("topic", "create", "orders")
+
+    outcome = apply("# The template has left this empty.\ntopics:\n", *PRUNE_ALL)
+
+    assert (outcome.code, "declares nothing" in outcome.err) == (1, True)
+    assert odradek.ok("topic", "list").lines == ["orders"]
+
+
+def test_a_topic_stays_if_its_replacement_cannot_be_created(broker, apply, odradek):
+    odradek.ok("topic", "create", "old")
+
+    assert apply("topics: [{name: new, replicas: 3}]", *PRUNE_ALL).code == 1
+    assert odradek.ok("topic", "list").lines == ["old"]
+
+
+@pytest.mark.parametrize(
+    ("own", "defaults", "needs_flag"),
+    [
+        ("retention.ms=30d", "", True),
+        ("retention.ms=1d", "", False),
+        ("retention.ms=-1", "", True),
+        ("retention.bytes=1GB", "", False),
+        ("cleanup.policy=compact", "", True),
+        ("min.compaction.lag.ms=1d", "", True),
+        ("max.message.bytes=1000", "", False),
+        ("retention.ms=3d", "log.retention.ms: 1d", True),
+    ],
+)
+def test_a_reset_needs_the_flag_if_the_inherited_value_keeps_less(
+    at_broker, apply, odradek, name, own, defaults, needs_flag
+):
+    odradek.ok("topic", "create", name, "-c", own)
+    text = f"scope: {{topics: [{name}]}}\ntopics: [{{name: {name}}}]\n"
+
+    rows = apply(text + f"brokers: [{{id: defaults, config: {{{defaults}}}}}]", "--prune", "--json").objects
+
+    assert rows[0]["declared"] is None
+    assert ("needs" in rows[0], "consequence" in rows[0]) == (needs_flag, needs_flag)
+
+
+def test_the_throttles_of_a_running_reassignment_stay(apply, odradek, monkeypatch):
+    text = "topics: [{name: orders, partitions: 1, replicas: 1}]\nbrokers: [{id: 1, config: {}}]"
+    with Cluster() as cluster:
+        monkeypatch.setenv("ODRADEK_BROKERS", cluster.nodes[0].bootstrap_servers)
+        apply(text, "--execute")
+        odradek.ok("partition", "reassign", "orders:0=1", "--wait")
+        cluster.nodes[2].stop()  # The move to node 3 then stays in progress.
+        odradek.ok("partition", "reassign", "orders:0=3")
+        odradek.ok("topic", "alter", "orders", "-c", "leader.replication.throttled.replicas=0:1")
+        odradek.ok("broker", "alter", 1, "-c", "leader.replication.throttled.rate=1000")
+        wait_until(lambda: setting(odradek, "orders", "leader.replication.throttled.replicas"), "the throttle")
+        wait_until(lambda: len(odradek.ok("partition", "list", "--json").objects[0]["replicas"]) == 2, "the move")
+
+        assert apply(text, "--strict", *PRUNE_ALL).lines == ["The cluster matches the file."]
+        assert "throttled" not in odradek.ok("apply", "--export").out
+
+        with Client(cluster.nodes[0].bootstrap_servers) as client:
+            client.reassign(dict.fromkeys(client.reassignments())).checked()
+        assert apply(text, "--strict").out.count("leader.replication.throttled.r") == 2
+
+
+def test_the_logins_and_rights_of_the_nodes_and_of_the_command_stay(secured, apply):
+    users = "".join(f"- {{name: {user}, password: {{env: TEA}}}}\n" for user in ("node", "ci", "intern"))
+    acls = """
+    - {allow: "User:ci", operations: [Alter, DescribeConfigs], cluster: true}
+    - {allow: "User:*", operations: [Describe, DescribeConfigs], topic: "*"}
+    - {allow: "User:*", operations: [Read], group: "*"}
+    - {allow: "User:intern", operations: [All], cluster: true}
+    """
+    assert apply(f"users:\n{users}acls:{acls}", "--execute", *login("node")).code == 0
+
+    outcome = apply(EVERYTHING, "--prune", "--execute", "--json", *login("ci"))
+
+    assert outcome.code == 0, outcome.err
+    by_result = {}
+    for (resource, _), result in results(outcome).items():
+        by_result.setdefault(result, set()).add(resource)
+    assert by_result["kept"] == {"user node", "user ci", "ACL of User:ci"}
+    assert results(outcome)["ACL of User:*", "DESCRIBE on topic *"] == "undeclared"
+    assert results(outcome)["ACL of User:*", "READ on group *"] == "changed"
+    assert by_result["changed"] == {"user intern", "ACL of User:intern", "ACL of User:*"}
+    assert apply(EVERYTHING, "--strict", *login("ci")).code == 3
+
+
+HIDDEN_LOGIN = {
+    "listener.name.controller.scram-sha-512.sasl.jaas.config": (
+        'org.apache.kafka.common.security.scram.ScramLoginModule required username="peer" password="tea";'
+    )
+}
+
+
+@pytest.mark.parametrize("secured", [HIDDEN_LOGIN], indirect=True)
+def test_no_user_is_pruned_while_the_login_of_the_nodes_is_hidden(secured, apply):
+    users = "users: [{name: peer, password: {env: TEA}}, {name: intern, password: {env: TEA}}]"
+    assert apply(users, "--execute", *login("node")).code == 0
+
+    def pruned(*options):
+        outcome = apply(EVERYTHING, "--prune", "--execute", "--json", *options, *login("node"))
+        return {row["resource"]: row["result"] for row in outcome.objects}
+
+    assert pruned() == {"user peer": "undeclared", "user intern": "undeclared"}
+    assert pruned("--protect", "User:peer") == {"user peer": "kept", "user intern": "changed"}
+
+
+def test_a_user_with_few_rights_learns_what_was_not_compared_and_what_would_fail(secured, apply, odradek):
+    rights = '[{allow: "User:team", operations: [DescribeConfigs, Describe], topic: orders}]'
+    setup = f"topics: [{{name: orders}}]\nusers: [{{name: team, password: {{env: TEA}}}}]\nacls: {rights}"
+    odradek.ok("apply", "-", "--execute", *login("node"), stdin=setup.encode())
+
+    outcome = apply("topics: [{name: orders}]", *login("team"))
+
+    assert outcome.code == 0
+    assert outcome.lines[-1].startswith("The cluster has what the file declares. Not compared: topics that this")
+    assert apply("topics: [{name: orders}]", "--strict", *login("team")).code == 1
+    assert apply("topics: [{name: orders, partitions: 2}]", *login("team")).code == 1
+    assert odradek("apply", "--export", *login("team")).code == 1
+
+
+def test_only_a_changed_declaration_shortens_a_retention(broker, apply, odradek):
+    def job(retention, option="--allow-if-changed"):
+        config = f"{{retention.ms: {retention}, max.message.bytes: 1000}}"
+        code = apply(f"topics: [{{name: orders, config: {config}}}]", option, "--execute").code
+        return code, int(setting(odradek, "orders", "retention.ms")) // 86_400_000
+
+    odradek.ok("broker", "alter", "--defaults", "-c", "topic.policy.name.pattern=orders")
+    odradek.ok("topic", "create", "orders")
+    assert job("3d") == (0, 3)  # Nobody has chosen the inherited seven days.
+
+    odradek.ok("topic", "alter", "orders", "-c", "retention.ms=30d", "-c", "max.message.bytes=2000")
+    assert job("3d") == (0, 30)
+    assert setting(odradek, "orders", "max.message.bytes") == "1000"
+
+    assert [job("2d", "--remember"), job("2d", "--remember"), job("2d")] == [(1, 30), (1, 30), (0, 2)]
+
+
+def test_the_first_run_that_remembers_keeps_a_retention_that_was_set_by_hand(broker, apply, odradek):
+    odradek.ok("topic", "create", "orders", "-c", "retention.ms=30d")
+
+    outcome = apply("topics: [{name: orders, config: {retention.ms: 3d}}]", "--allow-if-changed", "--execute")
+
+    assert outcome.lines[-1] == "The cluster has what the file declares, except for 1 value that it keeps."
+    assert setting(odradek, "orders", "retention.ms") == str(30 * 86_400_000)
+
+
+def test_a_rule_for_topics_is_applied_to_the_replicas_that_earlier_steps_leave(apply, odradek, monkeypatch):
+    with Cluster() as cluster:
+        monkeypatch.setenv("ODRADEK_BROKERS", cluster.bootstrap_servers)
+        odradek.ok("topic", "create", "thin", "-r", 1, "-p", 1)
+        odradek.ok("broker", "alter", "--defaults", "-c", "topic.policy.min.replication.factor=3")
+        wait_until(lambda: apply("topics: [{name: thin, partitions: 2}]").code == 1, "the rule")
+
+        def codes(fields, *options):
+            return [apply(f"topics: [{{name: thin, {fields}}}]", *options, *more).code for more in ([], ["--execute"])]
+
+        assert codes("replicas: 4") == [1, 1]
+        assert codes("replicas: 3, partitions: 2") == [3, 0]
+        assert codes("replicas: 2", "--allow-fewer-replicas") == [1, 1]
+
+
+def test_an_unchanged_file_takes_few_requests(broker, apply, monkeypatch):
+    names = [f"topic-{number}" for number in range(300)]
+    with Client(broker.bootstrap_servers) as client:
+        client.create_topics(names, partitions=1, configs={"retention.ms": "1000"}).checked()
+    text = json.dumps({"topics": [{"name": name, "config": {"retention.ms": "1s"}} for name in names]})
+    requests = []
+    send = Link.send
+    monkeypatch.setattr(Link, "send", lambda link, body, **more: requests.append(body) or send(link, body, **more))
+
+    assert apply(text, "--strict").lines == ["The cluster matches the file."]
+    assert 3 < len(requests) < 20
