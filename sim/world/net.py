@@ -330,8 +330,8 @@ class Net:
     @property
     def has_faults(self) -> bool:
         """Whether a fault may now keep two running machines from opening a connection, or from using one."""
-        is_refusing = any(until > self.world.now for until in self._refusing.values())
-        return bool(self._blocks or self._firewall_rules) or is_refusing
+        is_refusing = any(until > self.world.now for until in (*self._refusing.values(), *self._not_accepting.values()))
+        return bool(self._blocks or self._size_limits or self._firewall_rules) or is_refusing
 
     def blocked(self, path: tuple[str, str]) -> str:
         """The fault that blocks the path from one end to the other; empty if none does."""
