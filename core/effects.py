@@ -128,6 +128,16 @@ class HardLink(NamedTuple):
     then: Any
 
 
+class Release(NamedTuple):
+    """Close the descriptor of a file that the node does not expect to use soon, if that needs no sync.
+
+    The node emits this only for a driver that sets `Started.releases`.  It has no completion, and changes nothing that
+    the node can see: a later effect opens the file again.
+    """
+
+    file: FileName
+
+
 class List(NamedTuple):
     """List the data directory. `Done.value` is a sorted tuple of (file name, size in bytes) for every file."""
 
@@ -274,7 +284,7 @@ class Halt(NamedTuple):
     why: str
 
 
-_OnFiles = Append | Sync | Read | Truncate | Replace | Remove | HardLink | List | Clean | StopCleaning
+_OnFiles = Append | Sync | Read | Truncate | Replace | Remove | HardLink | Release | List | Clean | StopCleaning
 ObjectEffect = PutObject | GetObject | DeleteObject | ListObjects
 Effect = _OnFiles | ObjectEffect | LookUpSchema | Dial | Send | Close | Pause | Resume | Taken | Note | Halt
 

@@ -208,6 +208,9 @@ class Limits:
     journal_range_bytes_max: int = 256 * KIB
     """A file with more unsynced bytes than this is synced directly, because writing them twice would cost more."""
 
+    journal_erasure_ms: int = 10_000
+    """The least time between two commit journals that begin only because the old one has records of a removed log."""
+
     certificate_ms: int = 50
     """The maximum delay between the fsync of a segment and the entry in the commit journal (a certificate) that records
     how far the segment is synced."""

@@ -53,6 +53,7 @@ from odradek.core.requests.serving import (
     for_own_requests,
     serve_own_request,
 )
+from odradek.core.trash.tokens import MAY_FAIL, TRASH_TOKENS, EffectFailed
 from odradek.core.types import MS, Instant, Now
 
 SCANNED_BYTES_PER_WORK = 100
@@ -271,6 +272,8 @@ class Node:
             self.life.cleaner.done(value, now, out)
         elif type(token) in TOKENS:
             self.broker.metadata.done(token, now, out)
+        elif type(token) in TRASH_TOKENS:
+            self.broker.open_trash().completed(token, value, now, out)
         elif type(token) is ProducersRead:
             # Each of these reads starts the next one, through a whole log.
             task = CallbackTask(
@@ -299,6 +302,8 @@ class Node:
         elif type(token) is Copied:
             assert self.life.cleaner is not None
             self.life.cleaner.failed(event.why, now, out)
+        elif type(token) in TRASH_TOKENS and (type(token) in MAY_FAIL or event.why == "ENOSPC"):
+            self.broker.open_trash().completed(token, EffectFailed(event.why), now, out)
         elif type(token) in TOKENS and event.why == "ENOSPC":
             self.broker.metadata.failed(token, now, out)
         else:

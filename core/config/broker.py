@@ -429,9 +429,9 @@ _LOG = (
     ),
     _long(
         "log.trash.bytes",
-        -1,
-        "The most bytes in the trash of a node, besides those of log.set.aside.bytes; -1: half of the disk. An Odradek "
-        "setting.",
+        LONG_MAX,
+        "The most bytes in the trash of a node, besides those of log.set.aside.bytes; -1: half of the disk. By default "
+        "only a lack of space limits it. An Odradek setting.",
         -1,
         dynamic=True,
     ),

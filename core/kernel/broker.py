@@ -128,6 +128,7 @@ class Broker:
         "producer_ids",
         "read_ahead",
         "ready",
+        "releases_files",
         "replica_fetches",
         "replica_sessions",
         "replicas",
@@ -155,6 +156,8 @@ class Broker:
     identity: Identity
     links_files: bool
     """Whether the driver performs the effect `HardLink`."""
+    releases_files: bool
+    """Whether the driver performs the effect `Release`."""
     handlers: Mapping[int, Handler]
     """The handler of each API key, for requests that this node sends to itself as a broker. They skip authorization."""
     delegates: Mapping[int, Handler]

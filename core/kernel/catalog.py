@@ -121,7 +121,7 @@ class Catalog:
         expected = broker.metadata.expected(elections=False)
         deleted = self._image.trash | expected.trash
         names = {topic_id: topic.name for topic_id, topic in deleted.items()} | known_topics(broker.metadata)
-        self.discards.knew(names, expected.era.number)
+        self.discards.knew(names, expected)
         configs: dict[TopicId, LogConfig] = {}
         logs = []
         for name in broker.store.directory.names:
@@ -147,7 +147,7 @@ class Catalog:
             current = self._image.topics_by_id.get(topic.id)
             if current is None or current.name != topic.name:  # It may have been restored under another name.
                 self.discards.knew({topic.id: topic.name})
-                self._remove_topic(topic.id, now, out)
+                self._remove_topic(topic, now, out)
         for name in sorted(self._image.topics):
             self._apply_topic(self._image.topics[name], None, now, out)
         self.discards.review(now, out)
@@ -163,8 +163,8 @@ class Catalog:
         for record in records:
             if isinstance(record, RemoveTopicRecord):
                 touched.pop(bytes(record.topic_id), None)
-                for log in self._remove_topic(bytes(record.topic_id), now, out):
-                    self.discards.topic_deleted(bytes(record.topic_id), log, now, out)
+                if (topic := self._broker.topics_by_id.get(bytes(record.topic_id))) is not None:
+                    self.discards.topic_deleted(topic, self._remove_topic(topic, now, out), now, out)
             elif isinstance(record, EraseTopicRecord):
                 self.discards.topic_erased(bytes(record.topic_id), now, out)
                 self._trash_changed(bytes(record.topic_id), now, out)
@@ -282,7 +282,7 @@ class Catalog:
         broker = self._broker
         partition = TopicPartition(topic_image.topic_id, index)
         name = log_name(partition)
-        self.discards.take_back(name)
+        self.discards.take_back(name, now)
         log = broker.store.logs.get(name)
         if log is None:
             log = broker.store.create(name, log_settings, now)
@@ -347,12 +347,10 @@ class Catalog:
         for hooks in self._hooks:
             hooks.dropped(self._broker, partition)
 
-    def _remove_topic(self, topic_id: TopicId, now: Now, out: Out) -> list[Log]:
+    def _remove_topic(self, topic: Topic, now: Now, out: Out) -> list[Log]:
         """Stop serving a deleted topic, and fail the requests that wait for it. Returns its logs on this node."""
         broker = self._broker
-        topic = broker.topics_by_id.pop(topic_id, None)
-        if topic is None:
-            return []
+        del broker.topics_by_id[topic.id]
         del broker.topics[topic.name]
         broker.deleted_traffic.add(topic.traffic)
         broker.copied.add(topic.copied)
@@ -360,7 +358,7 @@ class Catalog:
         for index in range(len(topic.leaders)):
             if topic.name in broker.coordinators:
                 broker.coordinators[topic.name].leaderless(index, now, out)
-            partition = TopicPartition(topic_id, index)
+            partition = TopicPartition(topic.id, index)
             self._drop(partition, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, out)
             if log_name(partition) in broker.store.logs:
                 logs.append(broker.store.logs[log_name(partition)])

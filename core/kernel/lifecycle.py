@@ -29,6 +29,8 @@ from odradek.core.kernel.broker import Broker
 from odradek.core.kernel.catalog import Catalog
 from odradek.core.kernel.machine_settings import first_voters, metadata_log_config, own_voter
 from odradek.core.log import facts as log_facts
+from odradek.core.log.losses import LOSSES_FILE
+from odradek.core.log.trash_names import TOPICS_FILE
 from odradek.core.maintenance.retention import Retention
 from odradek.core.maintenance.scrub import Scrub
 from odradek.core.metadata.admission import NodeAdmission
@@ -123,6 +125,7 @@ class Life:
         self.stage = Stage.OPENING
         self._broker.compaction_enabled = event.cleans and self._broker.config.log_cleaner_enable
         self._broker.links_files = event.links
+        self._broker.releases_files = event.releases
         self._broker.store.begin(now, out, event.boot_id)
 
     def directory_opened(self, fact: log_facts.DirectoryOpened, now: Now, out: Out) -> None:
@@ -133,6 +136,7 @@ class Life:
         self.stage = Stage.LOADING
         store.directory.tail_bytes_left = self._broker.config.log_set_aside_bytes
         self.clean = store.directory.clean is not None or not fact.names
+        store.read_files((LOSSES_FILE, TOPICS_FILE), now, out)
         self._opening_logs[METADATA_LOG] = None
         store.open(METADATA_LOG, metadata_log_config(), now, out)
 
@@ -275,6 +279,8 @@ class Life:
         broker = self._broker
         broker.watchdog.metadata_changed(now, out)
         self._poke_trash(now)
+        if self.stage is Stage.JOINING and self._broker_registration is not None:
+            self._catalog.discards.catch_up(records, now)
         if broker.ready and self._broker_registration is not None:
             self._catalog.publish(records, now, out)
             self.scrub.configure(now)
@@ -305,6 +311,8 @@ class Life:
             self._broker.replicas.review(now, out)  # A follower that a high watermark waits for may be fenced now.
             self.scrub.configure(now)
             self._poke_cleaner(now)
+        elif self.stage is Stage.JOINING and self._broker_registration is not None:
+            self._catalog.discards.remember_absent_topics(now)
 
     # The end -----------------------------------------------------------------------------------------------------
 

@@ -31,6 +31,7 @@ from odradek.core.log.flushing import FlushTimes
 from odradek.core.log.fullness import Fullness
 from odradek.core.log.index_cache import IndexCache
 from odradek.core.log.journal import JournalEntry
+from odradek.core.log.journal_erasure import JournalErasure
 from odradek.core.log.log import Log
 from odradek.core.log.marker import MARKER, clean_marker
 from odradek.core.log.producer_budget import ProducerBudget
@@ -76,6 +77,7 @@ class Committer:
         "closing_frame",
         "deleted_log_removals",
         "dirty",
+        "erasure",
         "flushes",
         "fullness",
         "generations",
@@ -115,6 +117,7 @@ class Committer:
         """Is called with a log that is about to be emptied, so that the trash can keep its files."""
         self.journal_overdue = False
         """Whether a new journal is due, and had to wait because a frame of the old one was in flight."""
+        self.erasure = JournalErasure(limits)
         self.indexes = IndexCache(limits.index_bytes_total)
         self.flushes = FlushTimes()
         self.producers = ProducerBudget(limits.producers_max, self.logs)
@@ -179,6 +182,7 @@ class Committer:
         self.flushes.forget(name)
         self.watermarks.forget(name)
         self.recorder.drop(name, files, now)
+        self.erasure.log_removed(name, now)
         if self.checkpoint is not None:
             self.checkpoint.steady(name, out)
 
@@ -338,6 +342,7 @@ class Committer:
                     out.do(made(Sync, (segment.file, made(FileSynced, (current.number,)), False)))
                     current.waiting += 1
                 else:
+                    self.erasure.journaled.add(log.name)
                     for at, _, data in held[:count]:
                         current.entries.append(made(JournalEntry, (journal.RANGE, log.name, segment.base, at, data)))
                 self.batches += count
@@ -405,6 +410,7 @@ class Committer:
         has itself been synced."""
         self.since_checkpoint = self.unscanned = 0
         self.journal_overdue = False
+        self.erasure.journal_begins()
         self.checkpoint = Checkpoint(self.recorder, old)
         self.checkpoint.begin(out)
 
@@ -464,6 +470,8 @@ class Committer:
             due = other
         if (other := self.watermarks.deadline) is not None and (due is None or other < due):
             due = other
+        if (other := self.erasure.deadline) is not None and (due is None or other < due):
+            due = other
         return due
 
     def wake(self, now: Now, out: Out) -> None:
@@ -472,6 +480,9 @@ class Committer:
             return
         if self.postponed is not None:
             self.has_large_append, self.postponed = False, None
+        if self.erasure.take_due(now) and self.checkpoint is None and not (self.fullness.full or self.refusal):
+            self.journal_overdue = True
+            self._shorten_recovery(out)
         if self.recorder.lazy_due is not None and self.recorder.lazy_due <= now.mono:
             self._put_frame([], 0, out)
         for name in self.flushes.take(now.mono):

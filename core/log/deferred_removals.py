@@ -7,6 +7,7 @@ Invariant: no item is returned before the frame that records it is synced. Items
 times, and for equal times in the order in which they were added.
 """
 
+from collections.abc import Iterable
 from heapq import heapify, heappop, heappush
 from typing import NamedTuple
 
@@ -61,6 +62,11 @@ class DeferredRemovals:
     def has(self, name: str) -> bool:
         """Return whether a removal is queued for the log `name`."""
         return name in self._counts
+
+    @property
+    def names(self) -> Iterable[str]:
+        """The names of the logs for which a removal is queued."""
+        return self._counts.keys()
 
     def withdraw(self, name: str) -> list[DeferredRemoval]:
         """Dequeue and return all removals of the log `name`, in the order in which they were added.

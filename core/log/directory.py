@@ -40,6 +40,7 @@ class Directory:
 
     __slots__ = (
         "clean",
+        "contents",
         "damaged",
         "dropped_tails",
         "files",
@@ -65,6 +66,8 @@ class Directory:
         durability. An unchanged boot id only suggests that, so any sign of a lost write ends it (`record_loss`)."""
         self.watermarks: dict[str, Watermark] = {}
         """The stored high watermarks of the logs that are not open yet."""
+        self.contents: dict[FileName, bytes | None] = {}
+        """The small files that `Store.read_files` has read; None for a file that cannot be read."""
         self.had_failed = False
         """Whether the last run ended because a write or a sync failed."""
         self.pictures = Pictures()

@@ -30,7 +30,7 @@ from odradek.core.types import Buffer, FileName, Offset
 
 _FRAME: Final = struct.Struct(">4sqqII")
 _SEALED: Final = struct.Struct(">qqI")
-_ENTRY: Final = struct.Struct(">BHqqI")
+ENTRY_HEADER: Final = struct.Struct(">BHqqI")
 _CERTIFICATE: Final = struct.Struct(">qqIi")
 _MAGIC: Final = b"OJF1"
 _NAMES_DURABLE_FRAME: Final = 1 << 62
@@ -77,12 +77,16 @@ class Frame(NamedTuple):
     size: int
 
 
-class _StoredFrame(NamedTuple):
+class StoredFrame(NamedTuple):
     """An intact frame that occupies the bytes from `position` to before `end` of a journal file."""
 
     sequence: int
     position: int
     end: int
+
+    def entries(self, file: memoryview) -> Iterator[JournalEntry]:
+        """Yield the entries of the frame, given the content of its file."""
+        return _entries(file[self.position + _FRAME.size : self.end])
 
 
 class Parsed(NamedTuple):
@@ -129,15 +133,19 @@ def frame(salt: int, number: int, entries: list[JournalEntry], durable: int = 0)
     """Build a journal frame from the entries, whose data is referenced and not copied. `durable` is the number of the
     last frame of this journal that is known to be durable, or 0."""
     distance = number - durable if durable and number - durable < _DISTANCES else 0
-    sequence = _NAMES_DURABLE_FRAME + number * _DISTANCES + distance
+    return frame_with_sequence(salt, _NAMES_DURABLE_FRAME + number * _DISTANCES + distance, entries)
+
+
+def frame_with_sequence(salt: int, sequence: int, entries: list[JournalEntry]) -> Frame:
+    """Build a journal frame with this value in the field `sequence` of its header."""
     payload: list[Buffer] = []
     length = 0
     for kind, name, base, position, data in entries:
         label = name.encode()
         size = len(data)
-        payload.append(_ENTRY.pack(kind, len(label), base, position, size) + label)
+        payload.append(ENTRY_HEADER.pack(kind, len(label), base, position, size) + label)
         payload.append(data)
-        length += _ENTRY.size + len(label) + size
+        length += ENTRY_HEADER.size + len(label) + size
     crc = crc32c(_SEALED.pack(salt, sequence, length))
     for chunk in payload:
         crc = crc32c(chunk, crc)
@@ -149,8 +157,8 @@ def parse(data: Buffer, salt: int, take: Callable[[list[JournalEntry]], None] | 
     """Parse a journal, and return the entries of all its intact frames in order. If `take` is given, it receives the
     entries frame by frame, and they are not kept in the result."""
     view = memoryview(data)
-    frames = list(_intact_frames(data, salt))
-    ascending: dict[int, _StoredFrame] = {}
+    frames = list(intact_frames(data, salt))
+    ascending: dict[int, StoredFrame] = {}
     end = 0
     last_sequence = -1
     damaged = False
@@ -174,7 +182,7 @@ def parse(data: Buffer, salt: int, take: Callable[[list[JournalEntry]], None] | 
     entries: list[JournalEntry] = []
     accepted = _in_order_of_writing(frames) if damaged else ascending.values()
     for stored in accepted:
-        (take or entries.extend)(list(_entries(view[stored.position + _FRAME.size : stored.end])))
+        (take or entries.extend)(list(stored.entries(view)))
     torn = end < len(view)
     has_gap = number_before_gap is not None
     garbled = has_gap or (torn and not _is_beginning(view[end:], salt))
@@ -182,7 +190,7 @@ def parse(data: Buffer, salt: int, take: Callable[[list[JournalEntry]], None] | 
     return Parsed(entries, end, torn, has_gap, damaged, garbled, headless)
 
 
-def _in_order_of_writing(frames: list[_StoredFrame]) -> list[_StoredFrame]:
+def _in_order_of_writing(frames: list[StoredFrame]) -> list[StoredFrame]:
     """Return each frame once, sorted by sequence. A misplaced frame must not hide the older frames that follow it in
     the file, because they may have the only copies of acknowledged records."""
     by_sequence = {stored.sequence: stored for stored in frames}
@@ -209,7 +217,7 @@ def _is_beginning(rest: memoryview, salt: int) -> bool:
     return (magic, owner) == (_MAGIC, salt) and len(payload) < length and not whole
 
 
-def _intact_frames(data: Buffer, salt: int) -> Iterator[_StoredFrame]:
+def intact_frames(data: Buffer, salt: int) -> Iterator[StoredFrame]:
     """Yield every frame of this journal whose CRC is right, in the order of the file. Other bytes are skipped."""
     view = memoryview(data)
     searchable = data if isinstance(data, bytes | bytearray) else bytes(view)
@@ -221,15 +229,15 @@ def _intact_frames(data: Buffer, salt: int) -> Iterator[_StoredFrame]:
         payload = view[position + _FRAME.size : end]
         is_intact = end <= len(view) and crc32c(payload, crc32c(_SEALED.pack(salt, sequence, length))) == crc
         if is_intact:
-            yield _StoredFrame(sequence, position, end)
+            yield StoredFrame(sequence, position, end)
         position = searchable.find(beginning, end if is_intact else position + 1)
 
 
 def _entries(payload: memoryview) -> Iterator[JournalEntry]:
     at = 0
     while at < len(payload):
-        kind, label, base, position, size = _ENTRY.unpack_from(payload, at)
-        at += _ENTRY.size
+        kind, label, base, position, size = ENTRY_HEADER.unpack_from(payload, at)
+        at += ENTRY_HEADER.size
         name = bytes(payload[at : at + label]).decode()
         at += label
         yield JournalEntry(kind, name, base, position, payload[at : at + size])

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import re
 from collections import deque
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Iterable
 from random import Random
 from typing import Any, Final, NamedTuple
 
@@ -146,6 +146,20 @@ class Store:
         `events.Started`."""
         self.boot_id = boot_id
         self._enqueue(lambda now, out: open_directory(boot_id, self.limits, out), self._opened, now, out)
+
+    def read_files(self, files: Iterable[FileName], now: Now, out: Out) -> None:
+        """Read those of these small files that exist into `Directory.contents`, before any log that is opened later."""
+        directory = self.directory
+        assert directory is not None, "begin first"
+        existing = [file for file in files if file in directory.files]
+
+        def script(now: Now, out: Out) -> Script:
+            results = yield [Read(file, 0, max(1, directory.files[file]), None) for file in existing]
+            for file, data in zip(existing, results, strict=True):
+                directory.contents[file] = None if isinstance(data, Fault) else bytes(data)
+
+        if existing:
+            self._enqueue(script, lambda result, now, out: None, now, out)
 
     def open(self, name: str, config: LogConfig, now: Now, out: Out) -> None:
         """Recover one log, after the logs requested earlier, and emit `LogOpened`. A log without files is opened

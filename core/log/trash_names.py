@@ -18,6 +18,9 @@ from odradek.core.types import NO_OFFSET, Offset, WallMs
 
 TRASH_FOLDER: Final = "trash/"
 
+TOPICS_FILE: Final = f"{TRASH_FOLDER}topics"
+"""The file with the names of the deleted and forgotten topics that have entries (see `trash.absent_topics`)."""
+
 SET_ASIDE_FOLDER: Final = "set-aside/"
 """The folder in which releases up to 0.4.0 kept the records that a follower lost in an unclean election."""
 

@@ -4,6 +4,7 @@ A right on the cluster does not include the names of topics. A topic that the cl
 placeholder name.
 """
 
+import re
 from heapq import nsmallest
 
 from odradek.core.base.machine import Out
@@ -35,6 +36,9 @@ from odradek.core.wire.trash import (
 
 def describe_trash(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Handle a DescribeTrash request (key 20040). The pages are in the order of the paths and the topic ids."""
+    if call.body.readers_of:
+        broker.delegates[call.api_key](broker, call, now, out)
+        return
     entries = broker.open_trash().entries
     topics = {topic_id.hex(): topic for topic_id, topic in broker.metadata.image.trash.items()}
     keys = [key for key in (*topics, *entries) if key > call.body.cursor and _is_visible(broker, call, key)]
@@ -87,9 +91,8 @@ def _entry(broker: Broker, call: Call, entry: Entry) -> TrashEntry:
     if partition is None:
         return described
     described.topic_id, described.partition_index = partition
-    image = broker.metadata.image
-    if topic := image.topics_by_id.get(partition.topic_id) or image.trash.get(partition.topic_id):
-        described.topic = visible_topic_name(broker, call.session, topic.name)
+    if name := broker.open_trash().name_of(partition.topic_id):
+        described.topic = visible_topic_name(broker, call.session, name)
     if entry.is_open_log and not (log := broker.store.logs[origin.log]).quarantined:
         described.restorable = True
         described.last_epoch = describe_log(partition, log.latest_epoch, log).last_epoch
@@ -118,6 +121,8 @@ def empty_trash(broker: Broker, call: Call, now: Now, out: Out) -> None:
         for path in body.paths:
             if path in trash.entries:
                 trash.erase(trash.entries[path], REQUESTED, now, out)
+            elif re.fullmatch("[0-9a-f]{32}", path):
+                trash.erasure.request(bytes.fromhex(path), now, out)
         broker.reply(call, EmptyTrashResponse(), out)
 
 

@@ -11,8 +11,7 @@ read or written, is cut without a copy. A loss is reported in any case.
 from __future__ import annotations
 
 from collections import deque
-from functools import partial
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.effects import Append, Read, Remove, Sync
@@ -20,14 +19,13 @@ from odradek.core.errors import Refused
 from odradek.core.limits import MIB
 from odradek.core.log.log import Probe, Slice
 from odradek.core.log.losses import Loss
-from odradek.core.log.segment import log_file
 from odradek.core.log.tokens import Dropped
 from odradek.core.log.trash_names import EntryOrigin, Reason
 from odradek.core.replica.follower import Follower
-from odradek.core.trash.completions import EffectFailed, read_token, write_token
 from odradek.core.trash.entries import Entry
 from odradek.core.trash.ports import TrashServices
-from odradek.core.types import FileName, Now, Offset
+from odradek.core.trash.tokens import Copy, CopyAppended, CopyProbed, CopyRead, CopySynced, EffectFailed
+from odradek.core.types import Now
 
 if TYPE_CHECKING:
     from odradek.core.trash.trash import Trash
@@ -35,19 +33,6 @@ if TYPE_CHECKING:
 READ_BYTES: Final = MIB
 
 CUT: Final = "records that may have been committed are cut, because the elected leader lacks them"
-
-
-class Copy(NamedTuple):
-    """The progress of one copy."""
-
-    origin: EntryOrigin
-    end: Offset
-    """The offset after the last record that was copied."""
-    size: int = 0
-
-    @property
-    def file(self) -> FileName:
-        return log_file(self.origin.folder, self.origin.first)
 
 
 class Cuts:
@@ -64,7 +49,7 @@ class Cuts:
         truncates them."""
         self._followers.append(follower)
         if len(self._followers) == 1:
-            self._trash.losses.when_loaded(self._begin, now, out)
+            self._begin(now, out)
 
     def _begin(self, now: Now, out: Out) -> None:
         while self._followers and not self._followers[0].is_truncating:
@@ -108,14 +93,16 @@ class Cuts:
             except Refused:
                 found = None
         if isinstance(found, Probe):
-            out.do(Read(found.file, found.at, found.size, read_token(self._broker, partial(self._probed, copy, found))))
+            out.do(Read(found.file, found.at, found.size, CopyProbed(copy, found)))
         elif found is not None and 0 < found.size <= free:
             file, at, size = found.slices[0]
-            out.do(Read(file, at, size, read_token(self._broker, partial(self._read, copy, found))))
+            out.do(Read(file, at, size, CopyRead(copy, found)))
         else:
             self._finish(copy, out)
 
-    def _probed(self, copy: Copy, probe: Probe, data: Any, now: Now, out: Out) -> None:
+    def probed(self, token: CopyProbed, data: bytes | EffectFailed, now: Now, out: Out) -> None:
+        """Find the next batches in the bytes that were read."""
+        copy, probe = token
         follower = self._followers[0]
         if isinstance(data, EffectFailed) and probe.is_index:
             data = b""  # The log then treats the index as damaged, and finds the batches without it.
@@ -125,33 +112,37 @@ class Cuts:
             follower.log.learn(probe, data, now, out)
             self._copy(copy, now, out)
 
-    def _read(self, copy: Copy, batches: Slice, data: Any, now: Now, out: Out) -> None:
+    def read(self, token: CopyRead, data: bytes | EffectFailed, out: Out) -> None:
+        """Append the batches that were read to the copy."""
+        copy, batches = token
         if isinstance(data, EffectFailed) or len(data) != batches.size:
             self._finish(copy, out)
         else:
             longer = copy._replace(end=batches.next, size=copy.size + batches.size)
-            out.do(Append(copy.file, (data,), write_token(self._broker, partial(self._appended, longer))))
+            out.do(Append(copy.file, (data,), CopyAppended(longer)))
 
-    def _appended(self, copy: Copy, result: Any, now: Now, out: Out) -> None:
+    def appended(self, copy: Copy, result: object, now: Now, out: Out) -> None:
+        """Go on with the copy, or give it up if the disk is full."""
         if isinstance(result, EffectFailed):
             self._finish(copy._replace(size=0), out)
         else:
             self._copy(copy, now, out)
 
     def _finish(self, copy: Copy, out: Out) -> None:
-        out.do(Sync(copy.file, write_token(self._broker, partial(self._synced, copy)), behind=True))
+        out.do(Sync(copy.file, CopySynced(copy), behind=True))
 
-    def _synced(self, copy: Copy, result: Any, now: Now, out: Out) -> None:
+    def synced(self, copy: Copy, now: Now, out: Out) -> None:
+        """Enter a complete copy in the trash, and report its loss if it is one."""
         abandoned = not self._followers[0].is_truncating  # The follower of the next epoch begins again.
         if abandoned or not copy.size or self._bytes_max(copy) <= 0:
             out.do(Remove(copy.file, Dropped("", copy.file)))
             copy = Copy(copy.origin, copy.origin.first)
         else:
-            self._trash.add(Entry(copy.origin.folder, copy.origin, copy.size, (copy.file,)), now, out)
+            self._trash.add(Entry(copy.origin.folder, copy.origin, copy.size, {copy.file: copy.size}), now, out)
         if copy.origin.reason is Reason.LOST and not abandoned:
             self._report_loss(copy, out)
         else:
-            self._release(None, now, out)
+            self._release(now, out)
 
     def _report_loss(self, copy: Copy, out: Out) -> None:
         topic, partition = self._followers[0].name, self._followers[0].partition.partition
@@ -161,9 +152,13 @@ class Cuts:
         out.note(CUT, level="warning", topic=topic, partition=partition, **offsets, file=file)
         losses = self._trash.losses
         loss = Loss(losses.next_number(), topic, partition, first, end, copy.origin.at, file, copy.end, copy.size)
-        losses.add(loss, out, self._release)
+        losses.add(loss, out, self)
 
-    def _release(self, result: Any, now: Now, out: Out) -> None:
+    def losses_stored(self, is_durable: bool, now: Now, out: Out) -> None:
+        """Let the follower truncate, now that its loss is listed or the disk has refused the list."""
+        self._release(now, out)
+
+    def _release(self, now: Now, out: Out) -> None:
         follower = self._followers[0]
         if follower.is_truncating:
             follower.records_kept(now, out)

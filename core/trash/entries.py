@@ -1,6 +1,8 @@
 """This module defines the entries of the trash, and finds them in the listing of a data directory."""
 
 import re
+from collections.abc import Mapping
+from types import MappingProxyType
 from typing import Final, NamedTuple
 
 from odradek.core.log.inventory import Inventory
@@ -12,7 +14,7 @@ from odradek.core.log.trash_names import (
     Reason,
     origin_of,
 )
-from odradek.core.types import FileName, WallMs
+from odradek.core.types import FileName, TopicId, WallMs
 
 UNKNOWN_TIME: Final = -1
 
@@ -27,7 +29,18 @@ class Entry(NamedTuple):
     """Where the entry is in the data directory. This also identifies it."""
     origin: EntryOrigin
     size: int
-    files: tuple[FileName, ...] = ()
+    files: Mapping[FileName, int] = MappingProxyType({})
+    """The size of each file, in the order in which they can be removed. An open log has none."""
+
+    def with_files(self, files: Mapping[FileName, int]) -> "Entry":
+        """Return the entry with other files."""
+        return self._replace(size=sum(files.values()), files=files)
+
+    @property
+    def topic_ids(self) -> list[TopicId]:
+        """The topics whose logs the entry came from. The topics inside a commit journal are not included."""
+        names = (self.origin.log,) if self.origin.log else self.files
+        return [topic_id for topic_id in dict.fromkeys(map(topic_of_file, names)) if topic_id is not None]
 
     @property
     def is_open_log(self) -> bool:
@@ -38,6 +51,12 @@ class Entry(NamedTuple):
 def entry_path(file: FileName) -> str:
     """Return the path of the entry to which a file of the trash belongs."""
     return "/".join(file.split("/")[:2])
+
+
+def topic_of_file(path: str) -> TopicId | None:
+    """Return the topic whose log is named in a path of the data directory, or None if it names no log."""
+    match = re.search(r"([0-9a-f]{32})-\d", path)
+    return None if match is None or path.startswith(SET_ASIDE_FOLDER) else bytes.fromhex(match[1])
 
 
 def stored_entries(files: Inventory, now: WallMs) -> list[Entry]:
@@ -56,5 +75,5 @@ def stored_entries(files: Inventory, now: WallMs) -> list[Entry]:
         if origin is not None:
             # The removal of a folder's last file removes the folder, so the deepest files come first.
             own_files.sort(key=lambda file: -file.count("/"))
-            entries.append(Entry(path, origin, sum(map(files.get, own_files)), tuple(own_files)))
+            entries.append(Entry(path, origin, 0).with_files({file: files[file] for file in own_files}))
     return entries

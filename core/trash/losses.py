@@ -7,18 +7,17 @@ Invariant: the report of a loss outlives the copy of its records in the trash.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
-from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from collections.abc import Collection
+from typing import TYPE_CHECKING, Final, Protocol
 
 from odradek.core.base.machine import Out
-from odradek.core.effects import Read, Replace
+from odradek.core.effects import Replace
 from odradek.core.log.losses import LOSSES_FILE, UNKNOWN_END, Loss, LossList, decode
 from odradek.core.log.trash_names import Reason
 from odradek.core.replica.leader import Leader
-from odradek.core.trash.completions import Continuation, EffectFailed, read_token, write_token
 from odradek.core.trash.entries import Entry, entry_path
 from odradek.core.trash.ports import TrashServices
+from odradek.core.trash.tokens import EffectFailed, LossesStored
 from odradek.core.types import MS, FileName, Now
 
 if TYPE_CHECKING:
@@ -31,6 +30,13 @@ RETRY_MS: Final = 5_000
 ELECTED: Final = "this replica was elected although it may lack committed records"
 
 
+class LossListWaiter(Protocol):
+    """A follower's truncation or a request that waits until a change of the list of losses is written."""
+
+    def losses_stored(self, is_durable: bool, now: Now, out: Out) -> None:
+        """The write has ended. It is not durable if the disk is full."""
+
+
 class LossReports:
     """This class keeps the list of losses of one node in `LOSSES_FILE`."""
 
@@ -40,28 +46,15 @@ class LossReports:
         """The copies of lost records that the list did not name at the start. A crash may have interrupted them."""
         self._broker = broker
         self._trash = trash
-        self._loading = False
-        self._after_load: list[Callable[[Now, Out], None]] = []
         self._saving = False
         self._unsaved = False
-        self._after_save: list[Continuation] = []
-        """The continuations to run when the next write of `LOSSES_FILE` has ended."""
+        self._waiting_for_this_write: list[LossListWaiter] = []
+        self._waiting_for_next_write: list[LossListWaiter] = []
 
-    def load(self, size: int, out: Out) -> None:
-        """Read `LOSSES_FILE`, which has `size` bytes."""
-        self._loading = True
-        out.do(Read(LOSSES_FILE, 0, max(size, 1), read_token(self._broker, partial(self._loaded, size))))
-
-    def when_loaded(self, action: Callable[[Now, Out], None], now: Now, out: Out) -> None:
-        """Call `action` as soon as the list has been read."""
-        if self._loading:
-            self._after_load.append(action)
-        else:
-            action(now, out)
-
-    def _loaded(self, size: int, data: Any, now: Now, out: Out) -> None:
-        losses = None if isinstance(data, EffectFailed) else decode(data)
-        if losses is None and size:
+    def load(self, data: bytes | None, now: Now, out: Out) -> None:
+        """Take the content of `LOSSES_FILE`, which is empty if there is no such file, and None if it cannot be read."""
+        losses = None if data is None else decode(data)
+        if losses is None and data != b"":
             out.note("the list of lost records is damaged", level="warning", file=LOSSES_FILE)
             self.stored.unlisted = 1
             self.stored.last_number = now.wall  # Above every number that was used.
@@ -69,10 +62,6 @@ class LossReports:
         else:
             self.stored = losses or self.stored
             self._match_with_trash(out)
-        self._loading = False
-        waiting, self._after_load = self._after_load, []
-        for action in waiting:
-            action(now, out)
 
     def _match_with_trash(self, out: Out) -> None:
         """Forget the files that are gone, and give their time to those of earlier releases, whose names lack it."""
@@ -88,36 +77,40 @@ class LossReports:
         self.unlisted_entries = list(entries.values())
         self.files_erased(gone, out)
 
-    def _save(self, out: Out, then: Continuation | None = None) -> None:
-        """Write the list of losses to `LOSSES_FILE`, and then call `then`. Only one write is in flight at a time; the
-        next write includes all changes made meanwhile."""
+    def _save(self, out: Out, waiter: LossListWaiter | None = None) -> None:
+        """Write the list of losses to `LOSSES_FILE`, and then notify `waiter`. Only one write is in flight at a time;
+        the next write includes all changes made meanwhile."""
         self._unsaved = True
-        if then is not None:
-            self._after_save.append(then)
+        if waiter is not None:
+            self._waiting_for_next_write.append(waiter)
         if self._saving or self._broker.store.committer.refusal:
             return
         self._saving = True
         self._unsaved = False
-        waiting, self._after_save = self._after_save, []
-        out.do(Replace(LOSSES_FILE, self.stored.encode(), write_token(self._broker, partial(self._saved, waiting))))
+        self._waiting_for_this_write = self._waiting_for_next_write
+        self._waiting_for_next_write = []
+        out.do(Replace(LOSSES_FILE, self.stored.encode(), LossesStored()))
 
-    def _saved(self, waiting: list[Continuation], result: Any, now: Now, out: Out) -> None:
+    def saved(self, result: object, now: Now, out: Out) -> None:
+        """Handle the end of a write, which is repeated if the disk was full."""
+        waiting = self._waiting_for_this_write
+        self._waiting_for_this_write = []
         self._saving = False
         if self._unsaved:
             self._save(out)
         elif isinstance(result, EffectFailed):
             self._unsaved = True
             self._broker.timers.set(self, now.mono + RETRY_MS * MS)
-        for then in waiting:
-            then(result, now, out)
+        for waiter in waiting:
+            waiter.losses_stored(not isinstance(result, EffectFailed), now, out)
 
-    def add(self, loss: Loss, out: Out, then: Continuation | None = None) -> None:
-        """List a loss, and call `then` when the list is written."""
+    def add(self, loss: Loss, out: Out, waiter: LossListWaiter | None = None) -> None:
+        """List a loss, and notify `waiter` when the list is written."""
         if len(self.stored.by_number) < LOSSES_MAX:
             self.stored.by_number[loss.number] = loss
         else:
             self.stored.unlisted += 1
-        self._save(out, then)
+        self._save(out, waiter)
 
     def next_number(self) -> int:
         """Return the number for a new loss."""
@@ -128,9 +121,7 @@ class LossReports:
         """Log and list a possible loss, because this node leads a partition after an unclean election. `unclean_epoch`
         is the leader epoch that began with that election. Each election is reported only once."""
         log, reported = leader.log, self.stored.reported_epochs
-        if self._loading:
-            self._after_load.append(partial(self.elected, leader, unclean_epoch))
-        elif unclean_epoch > reported.get(log.name, -1):
+        if unclean_epoch > reported.get(log.name, -1):
             logs = self._broker.store.logs
             if len(reported) > 2 * len(logs):
                 reported = self.stored.reported_epochs = {name: reported[name] for name in reported if name in logs}
@@ -140,11 +131,11 @@ class LossReports:
             out.note(ELECTED, level="warning", topic=leader.name, partition=number, first_offset=first)
             self.add(Loss(self.next_number(), leader.name, number, first, UNKNOWN_END, now.wall), out)
 
-    def dismiss(self, numbers: Collection[int], unlisted: bool, then: Continuation, out: Out) -> None:
+    def dismiss(self, numbers: Collection[int], unlisted: bool, waiter: LossListWaiter, out: Out) -> None:
         """Stop reporting the losses with these numbers; their files stay until they expire.
 
-        With `unlisted`, also clear the count of the losses that did not fit into the list.  `then` runs when the list
-        is durable, or with an `EffectFailed` if the disk is full.
+        With `unlisted`, also clear the count of the losses that did not fit into the list.  `waiter` is notified
+        when the list is written.
         """
         for loss in self.stored.undismissed:
             if loss.number in numbers and loss.file:
@@ -153,7 +144,7 @@ class LossReports:
                 del self.stored.by_number[loss.number]
         if unlisted:
             self.stored.unlisted = 0
-        self._save(out, then)
+        self._save(out, waiter)
 
     def files_erased(self, files: Collection[FileName], out: Out) -> None:
         """Record that these files have left the trash. Their losses are still reported."""

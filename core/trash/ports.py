@@ -12,3 +12,5 @@ class TrashServices(ReplicaServices, Protocol):
     metadata: MetadataLog
     links_files: bool
     """Whether the driver performs the effect `HardLink`."""
+    releases_files: bool
+    """Whether the driver performs the effect `Release`."""

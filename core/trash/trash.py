@@ -9,12 +9,12 @@ The node does not judge whether records are worth keeping. They enter in one of 
 
 The reason for an entry decides only how long it stays, and what is erased first when space is needed.
 
-Invariant: an entry is erased only because it has expired, because space is needed, or on request.
+Invariant: an entry is erased only because it has expired, because space is needed, on request, or with its topic
+(`erasure`).
 """
 
 import re
-from collections.abc import Iterable
-from functools import partial
+from collections.abc import Container, Iterable
 from itertools import islice
 from typing import Any, Final
 
@@ -23,19 +23,24 @@ from odradek.core.configs import BrokerConfig
 from odradek.core.effects import HardLink, Remove, Sync
 from odradek.core.errors import Refused
 from odradek.core.limits import MIB
-from odradek.core.log.inventory import Inventory
+from odradek.core.log.directory import Directory
 from odradek.core.log.log import Log
 from odradek.core.log.losses import LOSSES_FILE
 from odradek.core.log.tail_files import TAIL_FILE_NAME
 from odradek.core.log.tokens import Dropped
-from odradek.core.log.trash_names import EntryOrigin, Reason
+from odradek.core.log.trash_names import TOPICS_FILE, EntryOrigin, Reason
 from odradek.core.quorum.records import EraseTopicRecord
-from odradek.core.trash.completions import EffectFailed, read_token
+from odradek.core.trash import tokens
+from odradek.core.trash.absent_topics import AbsentTopics
 from odradek.core.trash.cuts import Cuts
-from odradek.core.trash.entries import Entry, stored_entries
+from odradek.core.trash.deletions import Deletion
+from odradek.core.trash.descriptors import Descriptors
+from odradek.core.trash.entries import Entry, entry_path, stored_entries
+from odradek.core.trash.erasure import Erasure
 from odradek.core.trash.losses import LossReports
+from odradek.core.trash.old_journals import OldJournals
 from odradek.core.trash.ports import TrashServices
-from odradek.core.types import MS, FileName, Instant, Now, WallMs
+from odradek.core.types import MS, FileName, Instant, Now, TopicId, WallMs
 
 CHECK_MS: Final = 60_000
 """The longest time between two checks for expired entries."""
@@ -44,11 +49,14 @@ CHECK_MS_MIN: Final = 1_000
 ENTRIES_MAX: Final = 30_000
 """The most entries that the trash holds, not counting those of `KEPT_UNTIL_EMPTIED`."""
 ERASED_AT_ONCE: Final = 100
-"""The most entries, and the most topics, that one check erases. The next check then follows at once."""
+"""The most entries, and the most topics, that one check lets expire. The next check then follows at once."""
 
 FREE_BYTES_MIN: Final = 1024 * MIB
 FREE_SHARE_DIVISOR: Final = 20
 """The trash gives up space to keep `FREE_BYTES_MIN` free, or the disk's size divided by this number if that is less."""
+
+HALF_OF_THE_DISK: Final = -1
+"""The value of `log.trash.bytes` that stands for half of the size of the disk."""
 
 KEPT_UNTIL_EMPTIED: Final = (Reason.FORGOTTEN, Reason.REPAIR)
 """Only an operator erases the logs that the metadata has forgotten, and the files that a repair has replaced."""
@@ -76,6 +84,10 @@ class Trash:
         self._broker = broker
         self.entries: dict[str, Entry] = {}
         """The entries by their path."""
+        self.paths_by_topic: dict[TopicId, dict[str, None]] = {}
+        """The paths of the entries that came from the logs of each topic."""
+        self.removals: dict[FileName, None] = {}
+        """The erased files whose removal is not durable yet."""
         self.sizes = dict.fromkeys(Reason, 0)
         """The bytes of all entries, by reason."""
         self.counts = dict.fromkeys(Reason, 0)
@@ -83,23 +95,73 @@ class Trash:
         """The bytes that were erased before their time since the node started, because space was needed."""
         self.losses = LossReports(broker, self)
         self.cuts = Cuts(broker, self)
+        self.absent = AbsentTopics(broker)
+        self.erasure = Erasure(broker, self)
+        self.old_journals = OldJournals(broker, self)
+        self._descriptors = Descriptors(broker)
         self._check_at: Instant | None = None
         self._bytes_to_free = 0
         """How many bytes the trash must still give up because the disk is full, or nearly so."""
         self._space_settles_at: Instant = 0
         """Until this time, the state of the disk may not show the space that the trash has freed."""
 
+    def completed(self, token: Any, result: Any, now: Now, out: Out) -> None:
+        """Handle the end of a disk effect with one of the `TRASH_TOKENS`. `result` is its value, or `EffectFailed`."""
+        if self._broker.store.committer.refusal:
+            return  # The data directory has failed, or is closing.
+        match token:
+            case tokens.CopyProbed():
+                self.cuts.probed(token, result, now, out)
+            case tokens.CopyRead():
+                self.cuts.read(token, result, out)
+            case tokens.CopyAppended(copy):
+                self.cuts.appended(copy, result, now, out)
+            case tokens.CopySynced(copy):
+                self.cuts.synced(copy, now, out)
+            case tokens.Linked():
+                self._linked(token, result, out)
+            case tokens.EntryFileRemoved(file):
+                self.removals.pop(file, None)
+            case tokens.LossesStored():
+                self.losses.saved(result, now, out)
+            case tokens.TopicsStored():
+                self.absent.stored(result, now)
+            case tokens.OldJournalRead():
+                self.old_journals.read(token, result, now, out)
+            case _:
+                self.old_journals.replaced(token, result, now, out)
+
+    # Topics ------------------------------------------------------------------------------------------------------
+
+    def name_of(self, topic_id: TopicId) -> str:
+        """Return the name of a topic, or "" if neither the metadata nor this node knows it."""
+        image = self._broker.metadata.image
+        return (image.topics_by_id.get(topic_id) or image.trash.get(topic_id) or self.absent.get(topic_id)).name
+
+    def may_hold(self, topic_id: TopicId) -> bool:
+        """Return whether the trash has, or may have, records of a topic."""
+        return topic_id in self.paths_by_topic or self.old_journals.may_hold(topic_id)
+
+    def topic_absent(self, topic_id: TopicId, name: str, deletion: Deletion, now: Now) -> None:
+        """Remember a topic that was deleted or forgotten (see `AbsentTopics.remember`)."""
+        self.absent.remember(topic_id, name, deletion, now)
+        self.check_within(CHECK_MS_MIN, now)
+
     # Adding ------------------------------------------------------------------------------------------------------
 
-    def load(self, files: Inventory, now: Now, out: Out) -> None:
+    def load(self, directory: Directory, now: Now, out: Out) -> None:
         """Find the entries of earlier runs, and take in the tail files that the recovery could not use."""
+        files = directory.files
         for entry in stored_entries(files, now.wall):
             self.enter(entry)
+            self.old_journals.add(entry)
         for file in files.files:
             if file.endswith(".tail") and re.fullmatch(TAIL_FILE_NAME, file) and self._broker.links_files:
                 origin = self.unused(EntryOrigin(now.wall, Reason.LOST, file.partition("/")[0]))
-                self._link(origin, {file: files[file]}, now, out, removes_sources=True)
-        self.losses.load(files.get(LOSSES_FILE), out)
+                self._link(origin, {file: files[file]}, now, out, is_move=True)
+        self.losses.load(directory.contents.pop(LOSSES_FILE, b""), now, out)
+        if TOPICS_FILE in directory.contents:
+            self.absent.load(directory.contents.pop(TOPICS_FILE), now, out)
         self.check_within(0, now)
 
     def keep_open(self, log: Log, reason: Reason, at: WallMs, now: Now) -> None:
@@ -107,6 +169,7 @@ class Trash:
         first, end = log.extent if log.quarantined else (log.earliest, log.end)
         log.missed_markers_below = log.end  # A transaction that ends from now on writes no marker into this log.
         self.enter(Entry(log.name, EntryOrigin(at, reason, log.name, first, end), log.size))
+        self._descriptors.release(log.name, now)
         self.check_within(CHECK_MS_MIN, now)
 
     def keep_files(self, log: Log, reason: Reason, now: Now, out: Out) -> None:
@@ -127,25 +190,26 @@ class Trash:
             self._link(self.unused(EntryOrigin(now.wall, Reason.DAMAGED)), sizes, now, out)
 
     def _link(
-        self, origin: EntryOrigin, sizes: dict[FileName, int], now: Now, out: Out, removes_sources: bool = False
+        self, origin: EntryOrigin, sizes: dict[FileName, int], now: Now, out: Out, is_move: bool = False
     ) -> Entry:
         """Add an entry that consists of second names for the files in `sizes`."""
         targets = {source: f"{origin.folder}/{source.rpartition('/')[2]}" for source in sizes}
-        entry = Entry(origin.folder, origin, sum(sizes.values()), tuple(targets.values()))
-
-        def linked(source: FileName, result: Any, now: Now, out: Out) -> None:
-            if isinstance(result, EffectFailed):
-                out.note(NOT_KEPT, level="warning", file=source)
-                rest = self.take_out(entry.path)
-                if rest is not None and (files := tuple(file for file in rest.files if file != targets[source])):
-                    self.enter(rest._replace(size=rest.size - sizes[source], files=files))
-            elif removes_sources:
-                out.do(Remove(source, Dropped("", source)))
-
+        entry = Entry(origin.folder, origin, 0).with_files({targets[source]: size for source, size in sizes.items()})
         for source, target in targets.items():
-            out.do(HardLink(source, target, read_token(self._broker, partial(linked, source))))
+            out.do(HardLink(source, target, tokens.Linked(source, target, is_move)))
         self.add(entry, now, out)
         return entry
+
+    def _linked(self, token: tokens.Linked, result: object, out: Out) -> None:
+        if isinstance(result, tokens.EffectFailed):
+            out.note(NOT_KEPT, level="warning", file=token.source)
+            self.old_journals.forget(token.target)
+            if (entry := self.entries.get(entry_path(token.target))) is not None and token.is_move:
+                self.enter(entry.with_files({token.source: entry.size}))  # The trash takes the file where it is.
+            elif entry is not None:
+                self._take_files_out(entry, {token.target})
+        elif token.is_move:
+            out.do(Remove(token.source, Dropped("", token.source)))
 
     def unused(self, origin: EntryOrigin) -> EntryOrigin:
         """Return `origin`, with a later time if another entry has its folder."""
@@ -156,6 +220,7 @@ class Trash:
     def add(self, entry: Entry, now: Now, out: Out) -> None:
         """Enter and log a new entry."""
         self.enter(entry)
+        self.old_journals.add(entry)
         out.note(ADDED, entry=entry.path, bytes=entry.size)
         self.check_within(CHECK_MS_MIN, now)
 
@@ -165,6 +230,8 @@ class Trash:
         self.entries[entry.path] = entry
         self.sizes[entry.origin.reason] += entry.size
         self.counts[entry.origin.reason] += 1
+        for topic_id in entry.topic_ids:
+            self.paths_by_topic.setdefault(topic_id, {})[entry.path] = None
 
     # Removing ----------------------------------------------------------------------------------------------------
 
@@ -174,6 +241,10 @@ class Trash:
         if entry is not None:
             self.sizes[entry.origin.reason] -= entry.size
             self.counts[entry.origin.reason] -= 1
+            for topic_id in entry.topic_ids:
+                del self.paths_by_topic[topic_id][path]
+                if not self.paths_by_topic[topic_id]:
+                    del self.paths_by_topic[topic_id]
         return entry
 
     def erase(self, entry: Entry, why: str, now: Now, out: Out, early: bool = False) -> None:
@@ -188,10 +259,26 @@ class Trash:
         self._bytes_to_free = max(0, self._bytes_to_free - entry.size)
         if entry.is_open_log:
             self._broker.store.delete(entry.path, now, out)
-        for file in entry.files:
-            out.do(Remove(file, Dropped("", file)))
+        self._remove_files(entry.files, out)
         if reason is Reason.LOST:
             self.losses.files_erased(entry.files, out)
+
+    def erase_files(self, entry: Entry, files: list[FileName], why: str, out: Out) -> None:
+        """Remove some files of an entry, and keep the others."""
+        out.note(ERASED, level="info", entry=entry.path, files=len(files), why=why)
+        self._take_files_out(entry, dict.fromkeys(files))
+        self._remove_files(files, out)
+
+    def _take_files_out(self, entry: Entry, files: Container[FileName]) -> None:
+        self.take_out(entry.path)
+        if rest := {file: size for file, size in entry.files.items() if file not in files}:
+            self.enter(entry.with_files(rest))
+
+    def _remove_files(self, files: Iterable[FileName], out: Out) -> None:
+        for file in files:
+            self.old_journals.forget(file)
+            self.removals[file] = None
+            out.do(Remove(file, tokens.EntryFileRemoved(file)))
 
     # Bounds ------------------------------------------------------------------------------------------------------
 
@@ -218,11 +305,12 @@ class Trash:
             self._expire_entries(now, out)
             self._expire_topics(now, out)
         self._evict(now, out)
+        is_erasing = self.erasure.check(now, out)
         if count_before - len(self.entries) >= ERASED_AT_ONCE:
             self.check_within(1, now)
-        elif _evictable(self.counts) and broker.store.committer.fullness.scarce:
+        elif is_erasing or (_evictable(self.counts) and broker.store.committer.fullness.scarce):
             self.check_within(CHECK_MS_MIN, now)
-        elif _evictable(self.counts) or broker.metadata.image.trash:
+        elif _evictable(self.counts) or broker.metadata.image.trash or self.erasure.is_pending:
             self.schedule(now)
 
     def schedule(self, now: Now) -> None:
@@ -287,7 +375,7 @@ class Trash:
     def _why_too_large(self) -> str:
         """Return which bound the trash exceeds, or "". Lost records have a limit of their own (see `cuts`)."""
         limit, disk_bytes = self._broker.config.log_trash_bytes, self._broker.space.total
-        if limit < 0 < disk_bytes:
+        if limit == HALF_OF_THE_DISK and disk_bytes > 0:
             limit = disk_bytes // 2
         if self._bytes_to_free:
             return "the disk needs the space"

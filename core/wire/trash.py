@@ -8,6 +8,8 @@ from odradek.core.wire.schema import array, boolean, int16, int32, int64, messag
 
 ITEMS_MAX: Final = 500
 """The most entries and topics in one response to DescribeTrash, and in one EmptyTrash request."""
+GROUPS_MAX: Final = 10
+"""The most groups of each kind in one response to DescribeTrash."""
 
 
 @message(key=20040, versions=(0, 0), flexible=0)
@@ -15,6 +17,11 @@ class DescribeTrashRequest:
     """Request one page of the trash of the node that gets the request. `cursor` is empty for the first page."""
 
     cursor: str = string()
+    readers_of: str = string(tag=0)
+    """The name that a restored topic is to get. If it is set, the response has the groups that read this name, instead
+    of a page. Release 0.5 ignores it."""
+    restored_id: bytes = uuid(tag=1)
+    """With `readers_of`, the id of the topic that is to be restored."""
 
 
 @struct
@@ -26,7 +33,7 @@ class TrashEntry:
     """Where the entry is in the data directory. This also identifies it."""
     reason: str = string()
     topic: str = string()
-    """The name of the topic; empty if the metadata no longer has it."""
+    """The name of the topic; empty if neither the metadata nor the node knows it."""
     topic_id: bytes = uuid()
     partition_index: int = int32(default=-1)
     first_offset: int = int64(default=-1)
@@ -62,6 +69,11 @@ class DescribeTrashResponse:
     topics: tuple[TrashTopic, ...] = array(TrashTopic)
     entries: tuple[TrashEntry, ...] = array(TrashEntry)
     next_cursor: str = string()
+    running_groups: tuple[str, ...] = array(string, tag=0)
+    """The groups of this coordinator that have members, and subscribe to `readers_of` or have offsets for that name."""
+    standalone_groups: tuple[str, ...] = array(string, tag=1)
+    """The groups whose consumers assign partitions themselves, and have committed offsets in a newer topic with that
+    name. A broker cannot see whether they still run."""
 
 
 @struct
@@ -145,7 +157,10 @@ class RestoreTopicsResponse:
 @message(key=20042, versions=(0, 0), flexible=0)
 class EmptyTrashRequest:
     """Erase either deleted topics on all brokers, or the entries with these paths on the node that gets the request.
-    What is not in the trash is ignored."""
+    What is not in the trash is ignored.
+
+    A path may also be the id of a topic that the metadata lacks, in hexadecimal. The node then erases all that it has
+    of that topic."""
 
     topic_ids: tuple[bytes, ...] = array(uuid)
     paths: tuple[str, ...] = array(string)

@@ -17,7 +17,7 @@ from collections import deque
 from collections.abc import Callable
 from typing import Any, Protocol
 
-from odradek.core.effects import Append, HardLink, List, Read, Remove, Replace, Sync, Truncate
+from odradek.core.effects import Append, HardLink, List, Read, Release, Remove, Replace, Sync, Truncate
 from odradek.core.events import Done, Event, Failed
 from odradek.core.types import Buffer, FileName, Instant, made
 from odradek.io.broker.failed_sync import forget_last_run, record_failure
@@ -115,6 +115,7 @@ class Disk:
             Replace: self.replace,
             Remove: self.remove,
             HardLink: self.link,
+            Release: self.release,
             List: self.list,
         }
         """The method that performs each type of effect."""
@@ -253,6 +254,12 @@ class Disk:
         self.owed = True
         self.syncs[False].setdefault(effect.to, SyncJob(None, 0, (), []))
         self.syncs[True].setdefault(effect.to, SyncJob(None, 0, (), [])).thens.append(effect.then)
+
+    def release(self, effect: Release) -> None:
+        """Close a file, unless it is in use or has unsynced writes."""
+        file = self.files.table.get(effect.file)
+        if file is not None and file.idle and file.closable and effect.file not in self.held:
+            self.files.forget(effect.file)
 
     def list(self, effect: List) -> None:
         """List the directory; all effects requested before are visible."""

@@ -9,6 +9,7 @@ from base64 import urlsafe_b64encode
 from collections.abc import Mapping, Sequence
 
 from odradek.core.errors import ErrorCode
+from odradek.core.wire.trash import DescribeTrashRequest
 from odradek.io.base.errors import Usage
 from odradek.io.base.text import shown, sized
 from odradek.io.cli.lazily import verb_in
@@ -32,6 +33,10 @@ from odradek.io.client.admin.topics import (
 
 PROG = "odradek topic"
 PARTITIONS_MAX = 2**31 - 1
+TRASH_HINT = (
+    "Note: `odradek trash list` shows whether the records are kept, and until when. "
+    "`odradek trash restore` brings a topic back."
+)
 RESULTS = {
     "created": "Created topic {}.",
     "valid": "Topic {} can be created.",
@@ -120,8 +125,13 @@ def delete(argv: list[str]) -> int:
     args = parser.parse_args(argv)
     with client(args) as connected:
         outcomes = delete_topics(connected, dict.fromkeys(args.names))
+        has_trash = None in outcomes.values() and connected.controller().has(DescribeTrashRequest)
     tolerated = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if args.if_exists else None
-    return _report(args, outcomes, "deleted", tolerated, "missing")
+    code = _report(args, outcomes, "deleted", tolerated, "missing")
+    if has_trash and args.output == "text":
+        sys.stdout.flush()
+        print(TRASH_HINT, file=sys.stderr)
+    return code
 
 
 def _report(

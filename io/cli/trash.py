@@ -4,7 +4,7 @@ Invariant: nothing changes without `--execute`.
 """
 
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from odradek.core.errors import ErrorCode
 from odradek.core.wire.trash import RestoredPartition
@@ -47,9 +47,14 @@ def listing(argv: list[str]) -> int:
     return show_errors(errors)
 
 
-def _selected(items: list[trash.Item], names: Sequence[str]) -> list[trash.Item]:
-    wanted = set(filter(None, names))  # An entry without a topic must not match an empty argument.
-    return [item for item in items if not names or item.id in wanted or item.summary.topic in wanted]
+def _selected(
+    items: list[trash.Item],
+    names: Sequence[str],
+    select: Callable[[list[trash.Item], str], list[trash.Item]] = trash.select,
+) -> list[trash.Item]:
+    """Return the items that one of the names selects, in their order; all items if there are no names."""
+    selected = {id(item) for name in names for item in select(items, name)}
+    return [item for item in items if not names or id(item) in selected]
 
 
 def _show(output: str, items: list[trash.Item]) -> None:
@@ -92,6 +97,9 @@ def restore(argv: list[str]) -> int:
     parser.add_argument("name", metavar="TOPIC|ID", help="the topic's name or, if several had that name, its id")
     parser.add_argument("--as", dest="new_name", metavar="NAME", help="restore the topic under this name")
     parser.add_argument("--execute", action="store_true", help="restore it; without this, only show the plan")
+    parser.add_argument(
+        "--force", action="store_true", help="restore it although consumers are running, which may read it again"
+    )
     output_option(parser)
     add_cluster_options(parser)
     args = parser.parse_args(argv)
@@ -102,8 +110,11 @@ def restore(argv: list[str]) -> int:
         name = item.summary.topic if args.new_name is None else args.new_name
         if not name:
             raise ClientError("the topic needs a name: give it one with --as NAME")
+        request = trash.restore_request(reports, item, name, not args.execute)
         try:
-            partitions = trash.restore_topic(connected, trash.restore_request(reports, item, name, not args.execute))
+            partitions = trash.restore_topic(connected, request, args.force, lambda text: warn([text]))
+        except trash.GroupsAreRunning as error:
+            raise ClientError(f"{error}; --force restores it anyway") from error
         except ClientError as error:
             if error.code == ErrorCode.TOPIC_ALREADY_EXISTS and item.deleted is not None:
                 raise ClientError(
@@ -152,13 +163,17 @@ def empty(argv: list[str]) -> int:
     args = parser.parse_args(argv)
     with client(args) as connected:
         reports, errors = trash.describe_trash(connected)
-        items = _selected(trash.items_of(reports), args.names)
+        listed = trash.items_of(reports)
+        items = _selected(listed, args.names, trash.select_to_erase)
         for name in args.names:
-            if not _selected(items, [name]):
+            if not trash.select(items, name):
                 raise ClientError(f"the trash has no topic or entry {shown(name)}: see `{PROG} list`")
         if args.execute:
-            trash.erase(connected, items)
+            paths = set(args.names)  # A path names one entry, and not its whole topic.
+            trash.erase(connected, items, whole_topics=[item for item in items if item.id not in paths])
     _show(args.output, items)
+    if spared := len(_selected(listed, args.names)) - len(items):
+        warn([f"{spared} entries of another topic with the same name stay: give their ids to erase them"])
     _conclude(args.output, args.execute, "Erased." if items else "The trash is empty.")
     return show_errors(errors)
 

@@ -77,5 +77,10 @@ DATA_LOSS_CANARIES: Final = (
              Edit(MIRROR + "comparison", "if wanted != actual:", "if partition in writable:")),
     _drawn("DL16", "a follower truncates lost records without saving them", "LossIsSetAside", 3, "operator",
            Edit(CORE + "replica.follower", " or 0 <= log.epochs.at(first) < self.unclean_epoch", "")),
+    _drawn("DL17", "the commit journal keeps the records of an erased topic", "ErasedIsGone", 1, "erasure",
+           Edit(CORE + "log.commit", "self.erasure.log_removed(name, now)", "pass")),
+    scripted("DL18", "a moved replica outlasts the erasure of its topic", "ErasedTopicLeavesNoBytes",
+             Edit(CORE + "trash.erasure", "list(trash.paths_by_topic.get(topic_id, ()))",
+                  "[path for path in trash.paths_by_topic.get(topic_id, ()) if '/' not in path]")),
 )
 # fmt: on

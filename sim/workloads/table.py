@@ -23,6 +23,7 @@ from odradek.sim.workloads import (
     controllers,
     crowd,
     dense,
+    erasure,
     fast_ending,
     insync,
     logins,
@@ -86,6 +87,7 @@ class Workload(NamedTuple):
 SHARES_IF_DENSE: Final = {
     **{"dense": 1.0, "fast-ending": 1.0, "transactions": 0.25, "zombies": 0.2, "controllers": 0.15},
     **{"compaction": 0.1, "tiering": 0.1, "crowd": 0.05, "mixed": 0.05, "shares": 0.05, "walkthroughs": 0.0},
+    "erasure": 0.05,
 }
 """The workloads that fit a dense plan, each with the share of the dense seeds that draw it. The others take most of
 their steps after the faults, or need a cluster that is quiet for a while."""
@@ -110,6 +112,7 @@ WORKLOADS: Final[dict[str, Workload]] = {
     "dense": Workload(
         dense.extend, share=0.8, is_first=True, others=lambda plan, wanted: wanted & SHARES_IF_DENSE.keys()
     ),
+    "erasure": Workload(erasure.extend, erasure.attach, share=0.1, fits=erasure.fits),
     "fast-ending": Workload(fast_ending.extend, fast_ending.attach, share=0.85),
     "insync": Workload(insync.extend, insync.attach, share=0.25, fits=insync.fits),
     "logins": Workload(logins.extend, logins.attach, share=0.25),

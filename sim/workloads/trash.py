@@ -14,7 +14,7 @@ import attrs
 from odradek.core.types import MS
 from odradek.core.wire import trash
 from odradek.core.wire.topics import DeleteTopicsRequest, DeleteTopicState
-from odradek.sim.checkers.model import Payload
+from odradek.sim.checkers.model import NamedPartition, Payload
 from odradek.sim.clients import messages
 from odradek.sim.clients.admins import setup
 from odradek.sim.clients.client import Client, ClientOperation, Program, Sleep
@@ -34,8 +34,8 @@ RESTORED: Final = "partitions restored from the trash without a gap"
 
 
 def fits(plan: Plan) -> bool:
-    """The workload needs the newest feature level, and a plan that loses no committed record."""
-    return not (plan.beyond or {"operator", "upgrade"} & set(plan.workloads))
+    """The workload needs the newest feature level, no loss of committed records, and its own `log.trash.ms`."""
+    return not (plan.beyond or {"erasure", "operator", "upgrade"} & set(plan.workloads))
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
@@ -57,7 +57,8 @@ def _delete_and_restore(client: Client, operator: Operator) -> Program:
     while client.more() and not client.final:
         yield client.gap()
         for index in range(TOPIC.partitions):
-            acknowledged_ends[index] = max(acknowledged_ends[index], (yield from _write(client, operator, index)))
+            end = yield from write_record(client, operator, (TOPIC.name, index), b"key")
+            acknowledged_ends[index] = max(acknowledged_ends[index], end)
         yield from client.request(DeleteTopicsRequest(topics=(DeleteTopicState(name=TOPIC.name),)), REQUEST_MS, 6)
         yield client.gap()
         while TOPIC.name not in operator.evidence.image.topics:
@@ -65,17 +66,20 @@ def _delete_and_restore(client: Client, operator: Operator) -> Program:
             yield Sleep(200)
 
 
-def _write(client: Client, operator: Operator, index: int) -> Generator[ClientOperation, Any, int]:
+def write_record(
+    client: Client, operator: Operator, partition: NamedPartition, key: bytes
+) -> Generator[ClientOperation, Any, int]:
     """Try once to write a record. Return the offset after it if it was acknowledged, and otherwise 0."""
-    topic = operator.evidence.image.topics.get(TOPIC.name)
+    name, index = partition
+    topic = operator.evidence.image.topics.get(name)
     leader = next(
         (host for host in operator.hosts if topic and host.plan.node_id == topic.partitions[index].leader), None
     )
     if leader is None or not (yield from client.reached(leader.name)):
         return 0
     now = client.world.now
-    batch = messages.batch([Payload(f"{KIND}-{now}", 0)], [EPOCH_WALL_MS + now // MS], key=b"key")
-    request = messages.produce((TOPIC.name, index), batch, acks=-1)
+    batch = messages.batch([Payload(f"{client.plan.kind}-{now}", 0)], [EPOCH_WALL_MS + now // MS], key=key)
+    request = messages.produce(partition, batch, acks=-1)
     response = yield from client.request(request, REQUEST_MS, messages.BY_NAME, leader.name)
     if response is None or messages.produced(response).error_code:
         return 0

@@ -233,7 +233,7 @@ class Host:
         self.watcher.began(self)
         self.boots += self.timed_disk.failed
         self.timed_disk.failed = False
-        self.post(ev.Started(self.boot_id, cleans=self.worker is not None, links=True))
+        self.post(ev.Started(self.boot_id, cleans=self.worker is not None, links=True, releases=True))
 
     @property
     def boot_id(self) -> str:
@@ -444,6 +444,8 @@ class Host:
                 self.on_note(effect.text)
             return
         match effect:
+            case ef.Release():
+                pass  # A simulated file has no descriptor.
             case ef.Dial():
                 self._dial(effect)
             case ef.Close(conn):

@@ -57,6 +57,7 @@ def test_a_driver_of_a_node_meets_no_effect_that_it_does_not_know(earlier: Any) 
     on_request = {"Clean", "StopCleaning"}  # Only for a driver that sets `Started.cleans`.
     on_request |= {"Taken"}  # Only for one that feeds `Offered`.
     on_request |= {"HardLink"}  # Only for one that sets `Started.links`.
+    on_request |= {"Release"}  # Only for one that sets `Started.releases`.
     on_request |= {"PutObject", "GetObject", "DeleteObject", "ListObjects"}  # Only with `remote.storage.url`.
     on_request |= {"LookUpSchema"}  # Only for a topic that validates schema ids.
     assert sorted({*PRESENT["effects"]} - {*earlier["effects"]} - on_request) == []

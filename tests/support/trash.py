@@ -42,3 +42,20 @@ def erase_topic(client, name):
     """Delete a topic, and erase it from the trash."""
     (deleted,) = client.request(deletion(name)).responses
     assert client.request(EmptyTrashRequest(topic_ids=(deleted.topic_id,))).error_code == 0
+
+
+def as_client(target):
+    """Return as much of an `io.client.Client` as the functions for the trash need."""
+    nodes = {report.node: report.node for report in reports(target)}
+
+    def link(node=None):
+        return SimpleNamespace(ask=lambda body: request(target, body, node))
+
+    return SimpleNamespace(nodes=lambda: nodes, at=link, node=link, controller=link, retry=lambda act: act())
+
+
+def empty(target, name):
+    """Do what `odradek trash empty NAME --execute` does."""
+    selected = trash.select_to_erase(items(target), name)
+    assert selected, name
+    trash.erase(as_client(target), selected, whole_topics=selected)

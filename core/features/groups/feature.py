@@ -13,13 +13,21 @@ from odradek.core.features.feature import Feature
 from odradek.core.features.groups.apis import APIS
 from odradek.core.features.groups.config import group_config
 from odradek.core.features.groups.service import GroupCoordinator
-from odradek.core.kernel.broker import Broker
+from odradek.core.kernel.broker import Broker, Handler
 from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.core.replica.topic import Topic
+from odradek.core.requests.declaration import Lazy
 from odradek.core.types import Now, TopicId
+from odradek.core.wire.keys import ApiKey
 
 if TYPE_CHECKING:
     from odradek.core.metrics.metric import Table
+
+
+def _describe_readers() -> Handler:
+    from odradek.core.features.groups.trash_handlers import describe_readers
+
+    return describe_readers
 
 
 class GroupsFeature(Feature["GroupCoordinator"]):
@@ -28,6 +36,7 @@ class GroupsFeature(Feature["GroupCoordinator"]):
 
     name = "groups"
     apis = APIS
+    delegated = ((ApiKey.DESCRIBE_TRASH, Lazy(_describe_readers)),)
     coordinator_topic = OFFSETS_TOPIC
     loads_at_start = True
 

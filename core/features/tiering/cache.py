@@ -20,13 +20,14 @@ from odradek.core.base.machine import Out
 from odradek.core.base.traffic import TierTraffic
 from odradek.core.base.work import Computation, Sliced
 from odradek.core.effects import Append, Remove
+from odradek.core.features.tiering import names
 from odradek.core.features.tiering.downloads import ChunkDownload, Downloads, Range
 from odradek.core.features.tiering.formats import check_chunk
 from odradek.core.features.tiering.pages import ChunkLocation
 from odradek.core.features.tiering.store_requests import StoreCalls
 from odradek.core.log.tier import CACHE, Awaited
 from odradek.core.records.batch import LENGTH_OVERHEAD, header_fields
-from odradek.core.types import Buffer, FileName, Instant, Now
+from odradek.core.types import Buffer, FileName, Instant, Now, TopicId
 
 if TYPE_CHECKING:
     from odradek.core.features.tiering.ports import TieringServices
@@ -57,11 +58,12 @@ class BatchTable(NamedTuple):
 class CachedChunk:
     """A chunk in the cache: its file, the index of its batches, and the aborted transactions that overlap it."""
 
-    __slots__ = ("aborted", "ahead", "checked", "entry", "file", "key", "memory", "table")
+    __slots__ = ("aborted", "ahead", "checked", "entry", "file", "key", "memory", "table", "topic_id")
 
     def __init__(self, key: Range, file: FileName, location: ChunkLocation, table: BatchTable, ahead: int) -> None:
         self.key = key
         self.file = file
+        self.topic_id = names.topic_in(location.part)
         self.entry = entry = location.chunk
         self.aborted = [txn for txn in location.segment.aborted if txn.first < entry.next and txn.marker >= entry.base]
         self.table = table
@@ -107,6 +109,11 @@ class ChunkCache:
     def clear(self, out: Out) -> None:
         """Evict all chunks, because the disk is full."""
         for chunk in list(self._chunks.values()):
+            self.drop(chunk, out)
+
+    def topic_deleted(self, topic_id: TopicId, out: Out) -> None:
+        """Evict the chunks of a deleted topic, so that its erasure finds none of its records here."""
+        for chunk in [chunk for chunk in self._chunks.values() if chunk.topic_id == topic_id]:
             self.drop(chunk, out)
 
     def remove_leftovers(self, out: Out) -> None:
@@ -189,6 +196,8 @@ class ChunkCache:
             download, chunk = self._writing.pop(ticket)
             chunk.checked = now.mono
             self._chunks[chunk.key] = self.by_file[chunk.file] = chunk
+            if chunk.topic_id not in self._broker.metadata.image.topics_by_id:
+                self.drop(chunk, out)  # The topic was deleted during the download.
             download.finish(now, out)
 
     def write_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:

@@ -50,6 +50,10 @@ class TieringFeature(Feature["Tiering"], ReplicaHooks):
         if tiering is not None:
             tiering.cache.clear(out)
 
+    def topic_deleted(self, broker: Broker, topic: Topic, now: Now, out: Out) -> None:
+        if (tiering := self.if_loaded(broker)) is not None:
+            tiering.cache.topic_deleted(topic.id, out)
+
     def remote_storage(self, broker: Broker) -> RemoteStorage:
         return self.of(broker)
 

@@ -12,7 +12,7 @@ Invariant: a name is used for one content only. The names of one folder sort by 
 import re
 from typing import Final, NamedTuple
 
-from odradek.core.types import Offset, TopicPartition
+from odradek.core.types import Offset, TopicId, TopicPartition
 
 MANIFEST: Final = "manifest"
 PAGE: Final = "page"
@@ -59,6 +59,11 @@ class ObjectName(NamedTuple):
 def incarnation_in(text: str) -> bytes:
     """Return the id of the cluster in whose folder an object or a tier's folder lies."""
     return bytes.fromhex(text.partition("/")[0])
+
+
+def topic_in(text: str) -> TopicId:
+    """Return the id of the topic to whose tier an object belongs."""
+    return bytes.fromhex(text.split("/")[2].partition("-")[0])
 
 
 def logs_of(incarnation: bytes) -> str:

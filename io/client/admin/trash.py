@@ -1,6 +1,6 @@
 """These functions list and empty the trash of a cluster, and restore topics from it."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from odradek.core.log.trash_names import Reason
@@ -9,6 +9,7 @@ from odradek.core.wire.trash import (
     ITEMS_MAX,
     BrokerCopies,
     DescribeTrashRequest,
+    DescribeTrashResponse,
     EmptyTrashRequest,
     PartitionCopy,
     RestorableTopic,
@@ -18,6 +19,7 @@ from odradek.core.wire.trash import (
     TrashTopic,
     copy_of,
 )
+from odradek.io.base.text import shown
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin import txns
 from odradek.io.client.errors import ClientError, check
@@ -52,6 +54,16 @@ class Item(NamedTuple):
     @property
     def is_topic(self) -> bool:
         return self.deleted is not None or self.summary.reason == Reason.FORGOTTEN.value
+
+    @property
+    def is_of_absent_topic(self) -> bool:
+        """Whether the item is a deleted or forgotten topic, or has the files of a deleted one."""
+        return self.summary.reason in (Reason.DELETED.value, Reason.FORGOTTEN.value)
+
+    @property
+    def topic_id_text(self) -> str:
+        """The id of the topic from which the item came; empty if that is no single topic, or is not known."""
+        return id_text(bytes(self.summary.topic_id)) if any(self.summary.topic_id) else ""
 
 
 def describe_trash(client: Client) -> tuple[list[BrokerTrash], list[ClientError]]:
@@ -122,23 +134,97 @@ def _copies(item: Item, node: int) -> Iterator[PartitionCopy]:
     return (copy_of(entry) for holder, entry in item.entries if holder == node and entry.restorable)
 
 
-def restore_topic(client: Client, request: RestoreTopicsRequest) -> tuple[RestoredPartition, ...]:
-    """Send a request from `restore_request`, and return the outcome for each partition. Raises `ClientError`."""
+class GroupsAreRunning(ClientError):
+    """A restore was refused, because it could make running consumers read the topic's records again."""
+
+
+def restore_topic(
+    client: Client,
+    request: RestoreTopicsRequest,
+    ignore_groups: bool = False,
+    on_warning: Callable[[str], None] = lambda text: None,
+) -> tuple[RestoredPartition, ...]:
+    """Send a request from `restore_request`, and return the outcome for each partition.
+
+    Raises `ClientError`. Unless `ignore_groups` is set, that includes `GroupsAreRunning` if a group with members reads
+    the topic's name, or if a broker does not report its groups.
+    """
+    if not ignore_groups:
+        try:
+            _check_groups(client, request.topics[0], on_warning)
+        except GroupsAreRunning:
+            _send_restore(client, RestoreTopicsRequest(topics=request.topics, validate_only=True))
+            raise  # Nobody should stop consumers for a restore that would fail for another reason.
+    return _send_restore(client, request)
+
+
+def _send_restore(client: Client, request: RestoreTopicsRequest) -> tuple[RestoredPartition, ...]:
     (result,) = client.controller().ask(request).topics
     check(result.error_code, f"topic {result.name}", result.error_message)
     return result.partitions
 
 
-def erase(client: Client, items: Iterable[Item]) -> None:
-    """Erase these items for good. Raises `ClientError`."""
+def _check_groups(client: Client, topic: RestorableTopic, on_warning: Callable[[str], None]) -> None:
+    def from_all_brokers() -> list[DescribeTrashResponse]:
+        responses = []
+        for node, address in sorted(client.nodes().items()):
+            response = client.at(address).ask(DescribeTrashRequest(readers_of=topic.name, restored_id=topic.deleted_id))
+            check(response.error_code, f"the groups of node {node}", response.error_message)
+            responses.append(response)
+        return responses
+
+    try:
+        responses = client.retry(from_all_brokers)
+    except ClientError as error:
+        raise GroupsAreRunning(f"it is not known whether consumers of {topic.name} are running: {error}") from error
+    if running := sorted({group for response in responses for group in response.running_groups}):
+        raise GroupsAreRunning(
+            f"running consumers of {topic.name} could read its records again: stop the members of "
+            f"{_groups_text(running)}, and start them after the restore"
+        )
+    if standalone := sorted({group for response in responses for group in response.standalone_groups}):
+        on_warning(
+            f"consumers of {_groups_text(standalone)} have read a newer topic {topic.name} without joining their "
+            "group: if they run during the restore, they keep their positions, and read its records again"
+        )
+
+
+def _groups_text(groups: list[str]) -> str:
+    return f"{'group' if len(groups) == 1 else 'groups'} {', '.join(map(shown, groups))}"
+
+
+def select(items: Sequence[Item], name: str) -> list[Item]:
+    """Return the items with this path, topic id or topic name."""
+    return [item for item in items if name and name in (item.id, item.summary.topic, item.topic_id_text)]
+
+
+def select_to_erase(items: Sequence[Item], name: str) -> list[Item]:
+    """Like `select`. But if the name is that of a deleted or forgotten topic, the entries of another topic that has the
+    name now are left out."""
+    selected = select(items, name)
+    gone = {item.topic_id_text for item in selected if item.is_of_absent_topic}
+    return [item for item in selected if not gone or not item.topic_id_text or item.topic_id_text in gone]
+
+
+def erase(client: Client, items: Iterable[Item], whole_topics: Iterable[Item] = ()) -> None:
+    """Erase these items for good. Raises `ClientError`.
+
+    A deleted or forgotten topic is erased everywhere on every running broker. Below feature level 5, a deleted topic
+    consists of several items; that happens to it only if one of them is in `whole_topics` too.
+    """
     topic_ids = []
     paths: dict[int, list[str]] = {}
+    outside_metadata = [item for item in whole_topics if item.is_of_absent_topic and item.deleted is None]
     for item in items:
         if item.deleted is not None:
             topic_ids.append(item.deleted.topic_id)
             continue
+        if item.is_topic:
+            outside_metadata.append(item)
         for node, entry in item.entries:
             paths.setdefault(node, []).append(entry.path)
+    if ids := list(dict.fromkeys(item.summary.topic_id.hex() for item in outside_metadata)):
+        paths = {node: ids + paths.get(node, []) for node in sorted({*client.nodes(), *paths})}
     for node, of_node in paths.items():
         for start in range(0, len(of_node), ITEMS_MAX):
             response = client.node(node).ask(EmptyTrashRequest(paths=tuple(of_node[start : start + ITEMS_MAX])))

@@ -20,8 +20,9 @@ from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.node import Node
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
+from odradek.core.trash.tokens import TRASH_TOKENS
 
-APART: Final = frozenset([FileToken, FrameWritten])
+APART: Final = frozenset([FileToken, FrameWritten, *TRASH_TOKENS])
 """The types of I/O tokens whose completion changes no log. A token is the object by which a node recognizes which of
 its operations has completed."""
 

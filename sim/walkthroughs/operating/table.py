@@ -12,6 +12,7 @@ from odradek.sim.walkthroughs.operating import (
     monitoring,
     precedence,
     starting,
+    trash,
 )
 from odradek.sim.walkthroughs.sandbox import ScriptsByFeature
 
@@ -32,5 +33,7 @@ SCRIPTS: Final[ScriptsByFeature] = {
         starting.settings_are_checked_at_the_start,
         missing_brokers.groups_begin_with_enough_brokers,
         data_directory.starts_keep_unknown_logs,
+        trash.erased_topic_leaves_no_bytes,
+        trash.restore_sees_running_consumers,
     ),
 }

@@ -3,6 +3,7 @@
 import pytest
 
 from odradek.core.errors import ErrorCode
+from odradek.core.kernel.discards import FORGOTTEN
 from odradek.core.quorum.image import BROKER_RESOURCE
 from odradek.core.wire.topics import CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest
 from tests.io.tools.offline.test_recover_quorum import recover
@@ -12,7 +13,7 @@ from tests.support.lab_cluster import LabCluster
 from tests.support.mirrored import TOPIC, ScriptedMirror, source_batch
 from tests.support.sharing import Sharer, queue
 from tests.support.transacting import with_producer
-from tests.support.trash import reasons, restore
+from tests.support.trash import items, restore
 
 ACCEPT = 1
 
@@ -106,6 +107,10 @@ def test_a_topic_that_a_recovered_quorum_has_forgotten_is_not_taken_for_deleted(
         cluster.up(node)
         assert cluster.run(60_000, lambda: cluster.ready)
 
-    assert "forgotten" in reasons(cluster)
+    assert [note.fields["topic"] for note in cluster.labs[2].notes if note.text == FORGOTTEN] == ["t"]
+    cluster.kill(2)
+    cluster.up(2)  # Its own metadata no longer has the name.
+    assert cluster.run(60_000, lambda: cluster.ready)
+    assert ("t", "forgotten") in [(item.summary.topic, item.summary.reason) for item in items(cluster)]
     (outcome,) = restore(cluster, "t").partitions
     assert (outcome.leader_id, outcome.end_offset) == (2, 1)

@@ -10,6 +10,8 @@ from odradek.core.quorum.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image
 from odradek.core.wire.commits import OffsetFetchRequest, OffsetFetchRequestGroup
 from odradek.core.wire.groups import ListGroupsRequest
 from odradek.core.wire.trash import EmptyTrashRequest
+from odradek.io.client.admin import trash
+from odradek.io.client.errors import ClientError
 from tests.core.trash.test_losses import kill, log, one_holder, partition, start
 from tests.support.exchanges import (
     alter,
@@ -22,6 +24,7 @@ from tests.support.exchanges import (
     deletion,
     find,
     init_producer,
+    join_alone,
     listed,
     produce,
     produced,
@@ -29,7 +32,7 @@ from tests.support.exchanges import (
     read_all,
 )
 from tests.support.lab import Lab
-from tests.support.trash import items, reasons, request, restore, restoring
+from tests.support.trash import as_client, items, reasons, request, restore, restoring
 
 
 def deleted_topic(**more):
@@ -109,6 +112,46 @@ def test_a_name_in_use_is_refused_and_each_topic_of_that_name_keeps_its_own_reco
 
     assert (listed(client, "t", -1).offset, read_all(client, "second")) == (3, [b"second"])
     assert [committed(client, "g", name).committed_offset for name in ("t", "second")] == [2, 1]
+
+
+def restore_as_the_command_does(lab, name, **more):
+    return trash.restore_topic(as_client(lab), restoring(lab, name, position=0), **more)
+
+
+def test_a_restore_is_refused_while_a_group_with_offsets_of_the_name_has_members():
+    lab, client, _ = deleted_topic()
+    join_alone(client, "g")
+    create(client, "t")
+    with pytest.raises(ClientError) as name_in_use:
+        restore_as_the_command_does(lab, "t")
+    assert name_in_use.value.code == ErrorCode.TOPIC_ALREADY_EXISTS
+    client.request(deletion("t"))
+
+    with pytest.raises(trash.GroupsAreRunning, match="group g,"):
+        restore_as_the_command_does(lab, "t")
+
+    assert "t" not in lab.node.broker.topics
+    lab.sleep(120_000)  # The member's session ends.
+    restore_as_the_command_does(lab, "t")
+    assert committed(client, "g", "t").committed_offset == 2
+
+
+@pytest.mark.parametrize(("name", "ignore_groups"), [("t", True), ("other", False)])
+def test_a_running_group_does_not_prevent_a_forced_restore_or_one_under_another_name(name, ignore_groups):
+    lab, client, _ = deleted_topic()
+    join_alone(client, "g")
+    restore_as_the_command_does(lab, name, ignore_groups=ignore_groups)
+    assert name in lab.node.broker.topics
+
+
+def test_a_restore_warns_of_a_group_without_members_that_has_read_a_newer_topic_of_the_name():
+    lab, client, _ = deleted_topic()
+    create(client, "t")
+    commit(client, "g", "t", 0)
+    client.request(deletion("t"))
+    warnings = []
+    restore_as_the_command_does(lab, "t", on_warning=warnings.append)
+    assert ["group g " in text for text in warnings] == [True]
 
 
 def test_a_retry_from_before_the_deletion_is_recognised():

@@ -4,7 +4,7 @@ from random import Random
 
 import pytest
 
-from odradek.core.effects import HardLink
+from odradek.core.effects import HardLink, Release, Sync
 from odradek.core.events import SpaceMeasured
 from odradek.core.limits import Limits
 from odradek.core.log.fullness import RESERVE
@@ -113,6 +113,27 @@ def test_the_least_valuable_entries_make_room_first():
     assert reasons(lab) == ["lost", "deleted", "cut"]
     lab.feed(*[SpaceMeasured(total=20_000, usable=950)] * 2)  # The second does not show the freed space yet.
     assert (reasons(lab), lab.node.broker.trash.evicted_bytes) == (["lost", "deleted"], 200)
+
+
+@pytest.mark.parametrize(("setting", "left"), [({}, ["deleted"]), ({"log_trash_bytes": "-1"}, [])])
+def test_an_entry_beyond_half_of_the_disk_stays_unless_a_user_has_set_that_limit(setting, left):
+    lab = with_entries("deleted", **setting)
+    lab.feed(SpaceMeasured(total=160, usable=60))
+    lab.sleep(120_000)
+    assert reasons(lab) == left
+
+
+def test_the_files_of_deleted_topics_are_synced_and_then_released():
+    lab, client = booted(config={"durability": "replicated"})
+    lab.node.broker.releases_files = True
+    segment = f"{create(client, 't').hex()}-0/{0:020}.log"
+    produce(client, "t", batch(b"record"))
+    effects = []
+    lab.hold = effects.append
+    lab.fail = lambda effect: effects.append(effect) if isinstance(effect, Release) else None
+    client.request(deletion("t"))
+    lab.sleep(5_000)
+    assert [type(effect) for effect in effects if effect.file == segment] == [Sync, Release]
 
 
 @pytest.mark.parametrize(("stays_full", "left"), [(False, ["repair", "lost"]), (True, ["repair"])])

@@ -1,9 +1,9 @@
-"""A disk with one descriptor is never busy without a thread that will wake it."""
+"""How a disk opens and closes its files."""
 
 import threading
 from random import Random
 
-from odradek.core.effects import Append, Read, Remove, Replace, Sync, Truncate
+from odradek.core.effects import Append, Read, Release, Remove, Replace, Sync, Truncate
 from odradek.io.broker.disk import Disk
 
 
@@ -22,4 +22,27 @@ def test_a_file_that_waits_for_a_descriptor_always_has_a_wake_up_to_come(tmp_pat
             bell.clear()
             disk.collect()
             disk.flush()
+    disk.close()
+
+
+def test_a_released_file_is_closed_only_when_it_is_synced_and_can_be_used_again(tmp_path):
+    bell = threading.Event()
+    disk = Disk(str(tmp_path), bell.set, 10)
+
+    def perform(*effects):
+        for effect in effects:
+            disk.acts[type(effect)](effect)
+        disk.flush()
+        while disk.busy:
+            assert bell.wait(60)
+            bell.clear()
+            disk.collect()
+        return disk.files.open
+
+    assert perform(Append("a", (b"x",), 0), Release("a"), Release("missing")) == 1
+    assert perform(Release("a")) == 1
+    perform(Sync("a", 0))
+    assert perform(Release("a")) == 0
+    perform(Read("a", 0, 1, 0))
+    assert disk.events[-1].value == b"x"
     disk.close()

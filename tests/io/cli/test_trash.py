@@ -1,11 +1,11 @@
-"""`odradek trash` on three real nodes, with librdkafka as the client."""
+"""`odradek trash` on real nodes, with librdkafka as the client."""
 
 import json
 import subprocess
 import time
 
 from odradek.io.client import Client, TopicPartition
-from odradek.io.testing import Cluster
+from odradek.io.testing import Broker, Cluster
 
 CONFIG = {
     "auto.create.topics.enable": "false",
@@ -63,3 +63,39 @@ def test_a_transactional_topic_comes_back_after_a_kill_and_its_group_goes_on():
             read += [(message.offset(), message.value()) for message in consumer.consume(2, 0.5) if not message.error()]
         consumer.close()
         assert read == [(4, b"unread"), (8, b"new")]
+
+
+def test_a_restore_waits_for_a_running_consumer_and_an_erasure_leaves_no_byte(tmp_path):
+    from confluent_kafka import Consumer, Producer  # noqa: PLC0415
+
+    def files_with_records():
+        found = subprocess.run(["grep", "-rl", "jane@example", tmp_path], capture_output=True, text=True, check=False)
+        return found.stdout.split()
+
+    with Broker(home=tmp_path, config=CONFIG, durability="sync") as broker:
+        servers = {"bootstrap.servers": broker.bootstrap_servers}
+        odradek(broker, "topic create customers --partitions 8")
+        producer = Producer(servers | {"linger.ms": 100})
+        deadline = time.monotonic() + 60
+        while not any("journal" in file for file in files_with_records()):  # Only a wide commit uses the journal.
+            assert time.monotonic() < deadline
+            for partition in range(8):
+                producer.produce("customers", "jane@example.org", partition=partition)
+            assert producer.flush(60) == 0
+        consumer = Consumer(servers | {"group.id": "billing", "auto.offset.reset": "earliest"})
+        consumer.subscribe(["customers"])
+        assert consumer.poll(60).error() is None
+
+        deleted = odradek(broker, "topic delete customers")
+        assert (deleted.stdout, "odradek trash" in deleted.stderr) == ("Deleted topic customers.\n", True)
+        assert "group billing" in odradek(broker, "trash restore customers --execute", code=1).stderr
+        odradek(broker, "trash restore customers --force")
+        consumer.close()
+        odradek(broker, "trash restore customers --execute")
+
+        assert odradek(broker, "topic delete customers --json").stderr == ""
+        odradek(broker, "trash empty customers --execute")
+        deadline = time.monotonic() + 60
+        while files_with_records() and time.monotonic() < deadline:
+            time.sleep(0.2)
+        assert files_with_records() == []

@@ -3,7 +3,7 @@
 Invariant: a topic is restored only under the name, and with no other gaps, than its preview showed.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from hashlib import sha256
 
 from starlette.responses import RedirectResponse, Response
@@ -68,8 +68,10 @@ def restore(visit: Visit) -> Response:
             if visit.posted and (visit.text("preview") or visit.text("previewed") != _fingerprint(name, partitions)):
                 return RedirectResponse(url("restore-topic", id=topic_id, name=name), 303)
             if visit.posted:
-                partitions = _restored(client, reports, item, name, dry=False)
-                return _done(visit, name, partitions, trash.abort_orphaned_transactions(client, name, partitions))
+                warnings: list[str] = []
+                partitions = _restored(client, reports, item, name, dry=False, on_warning=warnings.append)
+                warnings += trash.abort_orphaned_transactions(client, name, partitions)
+                return _done(visit, name, partitions, warnings)
     except FAILURES as error:
         failure = error
         partitions = ()
@@ -85,12 +87,18 @@ def restore(visit: Visit) -> Response:
 
 
 def _restored(
-    client: Client, reports: list[trash.BrokerTrash], item: trash.Item, name: str, *, dry: bool
+    client: Client,
+    reports: list[trash.BrokerTrash],
+    item: trash.Item,
+    name: str,
+    *,
+    dry: bool,
+    on_warning: Callable[[str], None] = lambda text: None,
 ) -> tuple[RestoredPartition, ...]:
     if not name:
         raise Rejected("This topic has lost its name: give it one.")
     try:
-        return trash.restore_topic(client, trash.restore_request(reports, item, name, dry))
+        return trash.restore_topic(client, trash.restore_request(reports, item, name, dry), on_warning=on_warning)
     except ClientError as error:
         if error.code == ErrorCode.TOPIC_ALREADY_EXISTS and item.deleted is not None:
             raise Rejected(f"Topic {name} exists: choose another name, or delete that topic first.", 409) from None
