@@ -61,15 +61,15 @@ def restore(visit: Visit) -> Response:
         raise Rejected("The trash has no topic with this id: it was restored or erased.", 404)
     name = visit.given["name"] = visit.text("name").strip() or item.summary.topic
     partitions: Sequence[RestoredPartition] = ()
+    warnings: list[str] = []
     failure = None
     try:
         with visit.client() as client:
-            partitions = _restored(client, reports, item, name, dry=True)
+            partitions = _restored(client, reports, item, name, dry=True, on_warning=warnings.append)
             if visit.posted and (visit.text("preview") or visit.text("previewed") != _fingerprint(name, partitions)):
                 return RedirectResponse(url("restore-topic", id=topic_id, name=name), 303)
             if visit.posted:
-                warnings: list[str] = []
-                partitions = _restored(client, reports, item, name, dry=False, on_warning=warnings.append)
+                partitions = _restored(client, reports, item, name, dry=False)
                 warnings += trash.abort_orphaned_transactions(client, name, partitions)
                 return _done(visit, name, partitions, warnings)
     except FAILURES as error:
@@ -80,6 +80,7 @@ def restore(visit: Visit) -> Response:
         failure=failure,
         item=item,
         errors=errors,
+        warnings=warnings,
         partitions=partitions,
         previewed=_fingerprint(name, partitions),
         rows_max=ROWS,
@@ -99,6 +100,8 @@ def _restored(
         raise Rejected("This topic has lost its name: give it one.")
     try:
         return trash.restore_topic(client, trash.restore_request(reports, item, name, dry), on_warning=on_warning)
+    except trash.GroupsAreRunning as error:
+        raise Rejected(f"{error}. Only the command can restore it anyway, with --force.", 409) from None
     except ClientError as error:
         if error.code == ErrorCode.TOPIC_ALREADY_EXISTS and item.deleted is not None:
             raise Rejected(f"Topic {name} exists: choose another name, or delete that topic first.", 409) from None

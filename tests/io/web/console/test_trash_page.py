@@ -1,11 +1,14 @@
 """The console lists the trash, and restores a deleted topic after a preview."""
 
 import re
+from contextlib import closing
 from functools import partial
 
 import pytest
+from confluent_kafka import Consumer
 
-from odradek.io.client import Client
+from odradek.io.client import Client, TopicPartition
+from odradek.io.client.admin.groups import commit
 from odradek.io.client.admin.topics import delete_topics
 from odradek.io.web.console.app import console
 from odradek.io.web.console.options import Options
@@ -48,3 +51,24 @@ def test_a_name_that_is_in_use_or_invalid_is_refused_and_another_works(url, form
     assert f"Topic {name} exists: choose another name" in ask(form).text
     assert ask(f"{form}&name=not%20valid").status == 400
     assert ask(renamed, hidden_fields(renamed)).headers["location"] == f"partitions?topic={name}-old"
+
+
+def test_a_restore_warns_of_a_group_that_read_a_newer_topic_and_waits_while_it_runs(url, form, client, name, at_broker):
+    def is_refused():
+        consumer.poll(0.1)
+        return ask(form).status == 409
+
+    topic(client, name, [record(b"newer")])
+    commit(client, f"{name}-readers", {TopicPartition(name, 0): 1})
+    assert delete_topics(client, [name]) == {name: None}
+    until(lambda: "without joining their group" in ask(form).text)
+    previewed = hidden_fields(form)
+    settings = {"bootstrap.servers": at_broker.bootstrap_servers, "group.id": f"{name}-readers", "log_level": 0}
+    with closing(Consumer(settings)) as consumer:
+        consumer.subscribe([name, f"{name}-other"])
+        topic(client, f"{name}-other")
+        until(is_refused)
+        refused = ask(form, previewed)
+
+    assert (refused.status, f"stop the members of group {name}-readers" in refused.text) == (409, True)
+    assert name not in client.cluster(None).topics
