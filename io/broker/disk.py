@@ -482,7 +482,8 @@ class Disk:
         why = "ENOSPC" if file.full else "EIO" if self.health.dead else ""
         if not why:
             try:
-                self._before_change(file)
+                if not file.change_is_known:
+                    self._before_change(file)
                 file.written += 1
                 write_all(file, pending[0][0] if len(pending) == 1 else [c for chunks, _, _ in pending for c in chunks])
             except OSError as error:

@@ -39,7 +39,8 @@ class OpenFile:
     """
 
     __slots__ = (
-        "cut", "fd", "full", "lock", "name", "parents", "pending", "pins", "size", "synced", "written", "written_back",
+        "change_is_known", "cut", "fd", "full", "lock", "name", "parents", "pending", "pins", "size", "synced",
+        "written", "written_back",
     )  # fmt: skip
 
     def __init__(self, name: FileName, fd: int, size: int) -> None:
@@ -60,6 +61,9 @@ class OpenFile:
         size must not be sent."""
         self.full = False
         """Whether an append has just failed, so that the appends after it must fail too."""
+        self.change_is_known = False
+        """Whether `Presence` needs no notice of the next change, because it will check this file anyway or does not
+        watch it. This saves a call for each append."""
         self.pending: Pending = []
         self.lock = Lock()
 

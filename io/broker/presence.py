@@ -56,6 +56,7 @@ class Presence:
 
     def changing(self, file: OpenFile) -> str:
         """Watch a file that is about to be appended to or truncated. Its predecessor is checked for a last time."""
+        file.change_is_known = True
         folder = file.parents[0]
         previous = self._newest.get(folder)
         if previous is file:
@@ -91,6 +92,9 @@ class Presence:
         return ""
 
     def _compare(self, file: OpenFile | ListedFile) -> str:
+        """Compare a file with what its name refers to. Its next change must be reported to `changing` again."""
+        if isinstance(file, OpenFile):
+            file.change_is_known = False
         path = os.path.join(self._path, file.name)
         try:
             status = os.stat(file.name, dir_fd=self._root, follow_symlinks=False)
