@@ -59,7 +59,7 @@ class _Totals:
     def consequences(self, overwrite: bool) -> Iterator[str]:
         """A sentence for each kind of conflict with a compacted target."""
         for conflict, count in self.conflicts.items():
-            condition = "" if overwrite else "with --overwrite, "
+            condition = "with --overwrite, " if conflict.holds_back and not overwrite else ""
             yield f"{condition}{plural(count, 'record')} would {conflict.consequence}: {conflict.finding}"
 
 

@@ -7,6 +7,7 @@ Connect and Spring always copy the record into its letter. The letters of share 
 key and the value. Invariant: such a letter is never sent as it is, because it would be a tombstone.
 
 Invariant: a letter that could replace a newer value or a tombstone in a compacted topic is sent only with `overwrite`.
+The exception is a user who may read neither the target nor its settings, and who gets a warning.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -53,7 +54,7 @@ class Letter(NamedTuple):
     """Why it is not sent. It is empty for a letter that can be sent."""
     note: str = ""
     conflict: Conflict | None = None
-    """What it would destroy in a compacted target. Without `overwrite`, that is also its obstacle."""
+    """What it would destroy in a compacted target. If that holds it back, it is also its obstacle."""
 
 
 class Replay:
@@ -136,7 +137,8 @@ class Replay:
                 if index % REFRESH_LETTERS == 0:
                     self._check.refresh()
                 if candidate is not None and (conflict := self._check.conflict_of(candidate)):
-                    yield letter._replace(conflict=conflict, obstacle="" if self._overwrite else conflict.finding)
+                    is_held_back = conflict.holds_back and not self._overwrite
+                    yield letter._replace(conflict=conflict, obstacle=conflict.finding if is_held_back else "")
                 elif not letter.obstacle and letter.record.key is None and self._check.is_compacted(letter.target):
                     yield letter._replace(obstacle="it has no key, and the target is compacted")
                 else:

@@ -36,6 +36,8 @@ class Conflict(NamedTuple):
     """What was seen in the target."""
     consequence: str
     """What the record does if it is sent nevertheless. It completes the sentence "The record would …"."""
+    holds_back: bool = True
+    """Whether the record is sent only if the user chooses to overwrite. Otherwise the conflict is a warning."""
 
 
 REPLACES = "replace a newer value for good"
@@ -51,6 +53,11 @@ UNREADABLE = Conflict("the target is compacted, and this user may not read it to
 TOO_SLOW = Conflict("the target is compacted, and could not be read in time to look for newer values", MAY_REPLACE)
 UNKNOWN_POLICY = Conflict(
     "the target may be compacted and have a newer value: this user may not read its settings", MAY_REPLACE
+)
+NOT_CHECKED = Conflict(
+    "this user may read neither the target nor its settings, so a compacted target was not ruled out",
+    MAY_REPLACE,
+    holds_back=False,  # The right to write has always been enough for a replay, and nothing speaks against this one.
 )
 
 
@@ -124,6 +131,8 @@ class ConflictCheck:
     def conflict_of(self, candidate: Candidate) -> Conflict | None:
         """What speaks against sending a candidate. One without a conflict is assumed to be sent."""
         values = self._targets[candidate.target]
+        if values is UNREADABLE and self.is_compacted(candidate.target) is None:
+            return NOT_CHECKED
         conflict = values if isinstance(values, Conflict) else _conflict_with(values, candidate)
         conflict = conflict or self._accept(candidate)
         return UNKNOWN_POLICY if conflict and self.is_compacted(candidate.target) is None else conflict

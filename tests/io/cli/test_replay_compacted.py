@@ -161,3 +161,18 @@ def test_a_user_without_the_rights_to_check_sends_only_what_is_seen_to_be_safe(o
         "read": [f"skip: {replay_conflicts.UNKNOWN_POLICY.finding}", "send"],
         "describe-configs": [f"skip: {replay_conflicts.UNREADABLE.finding}"] * 2,
     }
+
+
+def test_a_user_who_may_only_write_to_the_target_is_warned_and_sends_as_in_earlier_releases(odradek, monkeypatch):
+    settings = {"authorizer.class.name": STANDARD_AUTHORIZER, "allow.everyone.if.no.acl.found": "true"}
+    with Broker(config=settings) as broker, Client(broker.bootstrap_servers) as client:
+        monkeypatch.setenv("ODRADEK_BROKERS", broker.bootstrap_servers)
+        topic(client, "plain", [record(b"old", b"ann"), record(b"new", b"ann")])
+        topic(client, "plain-dlq", [letter("plain", 0, b"ann", b"old")])
+        odradek.ok("acl", "add", "--allow-principal", "User:ANONYMOUS", "--topic", "plain", "--operation", "write")
+
+        messages = odradek.ok("topic", "replay", "plain-dlq", "--execute").err
+
+    assert replay_conflicts.NOT_CHECKED.finding in messages
+    assert "--overwrite" not in messages
+    assert "Sent 1 record." in messages
