@@ -49,6 +49,7 @@ def replay(visit: Visit) -> Response:
         rows=((letter, lens.message(letter.partition, letter.record)) for letter in letters),
         sendable=[_position(letter) for letter in letters if not letter.obstacle],
         conflicting=[_position(letter) for letter in letters if letter.conflict],
+        held_back=sum(bool(letter.conflict and letter.obstacle) for letter in letters),
         consequences=Counter(letter.conflict.consequence for letter in letters if letter.conflict),
         sendings=sendings_of(visit, topic, [(letter.partition, letter.offset) for letter in letters]),
     )
@@ -80,7 +81,7 @@ def _send(visit: Visit, topic: Topic) -> Response:
                 sending = Sending(int(time() * 1000), letter.target)
                 visit.backend.replayed.add(topic, (letter.partition, letter.offset), sending)
     targets = ", ".join(dict.fromkeys(letter.target for letter in letters))
-    overwritten = sum(letter.conflict is not None for letter in letters)
+    overwritten = sum(letter.conflict is not None and letter.conflict.holds_back for letter in letters)
     remark = f" {overwritten} of them overwrote keys of a compacted topic." if overwritten and not failure else ""
     return visit.done(f"{outcome} from {topic.name} to {targets}.{remark}{failure}", url("messages", topic=topic.name))
 
