@@ -48,6 +48,12 @@ Patience = Backoff
 """`Patience` and `Place` are the names that `Backoff` and `TopicPartition` had in release 0.2."""
 
 
+def replication_factor(replicas: Collection[int], adding: Collection[int] = ()) -> int:
+    """Return the replication factor of a partition. During a reassignment, its `replicas` are the old and the new ones
+    together (KIP-455). As in Kafka's tool, those that the reassignment is `adding` do not count."""
+    return len(replicas) - len(adding)
+
+
 class Partition(NamedTuple):
     """A partition and its replicas; `leader` is -1 while there is none."""
 
@@ -60,7 +66,7 @@ class Partition(NamedTuple):
     def is_under_replicated(self, adding: Collection[int] = ()) -> bool:
         """Whether fewer replicas are in sync than are assigned. As in Kafka, replicas that a reassignment is `adding`
         are not expected to be in sync yet."""
-        return len(self.isr) < len(self.replicas) - len(adding)
+        return len(self.isr) < replication_factor(self.replicas, adding)
 
 
 class Topic(NamedTuple):

@@ -33,7 +33,7 @@ from odradek.core.wire.topics import (
     DeleteTopicsRequest,
     DeleteTopicState,
 )
-from odradek.io.client import Client, Topic
+from odradek.io.client import Client, Topic, replication_factor
 from odradek.io.client.admin.configs import TOPIC, ConfigEntry, change_request, describe_configs
 from odradek.io.client.errors import ADMIN_RETRIABLE, ClientError, check, error_of
 from odradek.io.client.retries import Results
@@ -203,19 +203,21 @@ def replication_factors(client: Client, topics: Mapping[str, Topic]) -> dict[str
     """Return the distinct replication factors of each topic's partitions, the lowest first. A topic usually has one,
     and a topic whose partitions are unknown has the factor 0.
 
-    During a reassignment, Metadata lists the old and the new replicas together (KIP-455). As in Kafka's tool, the
-    replicas that are being added do not count. They do count if this client cannot list the reassignments.
+    Replicas that a reassignment is adding count only if this client cannot list the reassignments.
     """
-    adding: dict[tuple[str, int], int] = {}
+    adding: dict[tuple[str, int], Sequence[int]] = {}
     # A reassignment ends when its new replicas are in sync, so without a lagging replica no request is needed.
     if any(partition.is_under_replicated() for topic in topics.values() for partition in topic.partitions):
         from odradek.io.client.admin.partitions import reassignments  # noqa: PLC0415 - it imports this module
 
         wait_s = min(REASSIGNMENTS_WAIT_S, client.deadline.left_s / 3)
         with suppress(ClientError), client.twin(wait_s, wait_s) as brief:
-            adding = {moved: len(move.adding) for moved, move in reassignments(brief).items()}
+            adding = {moved: move.adding for moved, move in reassignments(brief).items()}
     return {
-        name: sorted({len(part.replicas) - adding.get((name, part.number), 0) for part in topic.partitions}) or [0]
+        name: sorted(
+            {replication_factor(part.replicas, adding.get((name, part.number), ())) for part in topic.partitions}
+        )
+        or [0]
         for name, topic in topics.items()
     }
 

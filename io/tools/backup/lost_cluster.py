@@ -24,7 +24,7 @@ from odradek.core.records.read import records
 from odradek.core.types import Buffer, WallMs
 from odradek.core.types import TopicPartition as ById
 from odradek.io.base.errors import Failed
-from odradek.io.client import TopicPartition
+from odradek.io.client import TopicPartition, replication_factor
 from odradek.io.client.admin.groups import Committed
 from odradek.io.tools.backup.archive import Manifest, SavedLog, SavedTopic
 from odradek.io.tools.backup.save import Offsets
@@ -58,7 +58,9 @@ class LostCluster(LostLogs):
                 configs = {key: text for key, text in {**inherited, **own}.items() if key not in NEVER_COPIED}
                 if is_true(own.get(ENABLE)) and POLICY not in own and compacts:
                     configs[POLICY] = "delete"  # No topic can be made both tiered and compacted.
-                replicas = min(len(partition.replicas) - len(partition.removing) for partition in topic.partitions)
+                replicas = min(
+                    replication_factor(partition.replicas, partition.adding) for partition in topic.partitions
+                )
                 topics[name] = SavedTopic(name, replicas, configs, [SavedLog(0, 0)] * len(topic.partitions))
         groups, shares = self._groups() if with_groups else ({}, {})
         return Manifest(self.image.cluster_id, self.at, topics, groups, shares=shares)

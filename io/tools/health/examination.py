@@ -20,7 +20,7 @@ from odradek.core.types import NODE_STATE
 from odradek.core.wire.configs import DescribeConfigsRequest, DescribeConfigsResource
 from odradek.core.wire.log_dirs import DescribeLogDirsRequest
 from odradek.core.wire.node_state import DescribeNodeStateRequest
-from odradek.io.client import Client, Topic, TopicPartition
+from odradek.io.client import Client, Topic, TopicPartition, replication_factor
 from odradek.io.client.admin.cluster import Described, Quorum, describe_cluster, features_at, quorum_at
 from odradek.io.client.admin.configs import BROKER, TOPIC, describe_configs, read_configs
 from odradek.io.client.admin.partitions import reassignments
@@ -229,7 +229,14 @@ class _Examination:
                 {shortfall.topic: shortfall for state in self._states for shortfall in state.shortfalls}.values()
             )
         replicas = {
-            name: [len(p.replicas) for p in topics[name].partitions] for name in FACTOR_SETTINGS if name in topics
+            name: [
+                replication_factor(
+                    partition.replicas, self.found.adding.get(TopicPartition(name, partition.number), ())
+                )
+                for partition in topics[name].partitions
+            ]
+            for name in FACTOR_SETTINGS
+            if name in topics
         }
         brokers = [node for node in self._nodes.values() if node.broker]
         responsive = [str(node.id) for node in brokers if not node.failure and not node.fenced][:1]

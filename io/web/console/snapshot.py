@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from attrs import Factory, frozen
 
-from odradek.io.client import Topic, TopicPartition
+from odradek.io.client import Topic, TopicPartition, replication_factor
 from odradek.io.client.admin.cluster import Described, Node
 from odradek.io.client.admin.logs import LogDir
 from odradek.io.client.admin.partitions import Move
@@ -80,6 +80,8 @@ class TopicRow(NamedTuple):
     lag: int | None
     """The lag of the topic's slowest group."""
     trouble: str
+    factors: Sequence[int]
+    """The distinct replication factors of its partitions, the lowest first."""
     remote: int | None = None
 
 
@@ -182,7 +184,9 @@ def snapshot_of(report: Report, survey: Survey, sizes: Sizes, history: History) 
         for partition, partition_lag in group.partitions.items():
             lags.setdefault(partition.topic, Counter())[name] += partition_lag.lag
     topics = {
-        name: _topic(topic, _partitions(topic, report, survey, sizes), history.topics.get(name), lags.get(name, {}))
+        name: _topic(
+            topic, _partitions(topic, report, survey, sizes), survey, history.topics.get(name), lags.get(name, {})
+        )
         for name, topic in sorted(report.reading.cluster.topics.items())
     }
     partitions = [row for topic in topics.values() for row in topic.partitions]
@@ -214,8 +218,7 @@ def _partitions(topic: Topic, report: Report, survey: Survey, sizes: Sizes) -> l
     rows = []
     for partition in topic.partitions:
         key = TopicPartition(topic.name, partition.number)
-        adding = survey.moves[key].adding if key in survey.moves else ()
-        kind = partition_trouble(partition, adding, survey.isr_min.get(topic.name, 0))
+        kind = partition_trouble(partition, _adding(survey, key), survey.isr_min.get(topic.name, 0))
         trouble = "" if kind is None else TROUBLE_OF[kind]
         size = max(sizes[key].values()) if key in sizes else None
         start, end = report.reading.starts.get(key), report.reading.ends.get(key)
@@ -226,7 +229,16 @@ def _partitions(topic: Topic, report: Report, survey: Survey, sizes: Sizes) -> l
     return rows
 
 
-def _topic(topic: Topic, partitions: list[PartitionRow], rates: Series | None, lags: Mapping[str, int]) -> TopicRow:
+def _adding(survey: Survey, partition: TopicPartition) -> Sequence[int]:
+    return survey.moves[partition].adding if partition in survey.moves else ()
+
+
+def _topic(
+    topic: Topic, partitions: list[PartitionRow], survey: Survey, rates: Series | None, lags: Mapping[str, int]
+) -> TopicRow:
+    factors = {
+        replication_factor(row.replicas, _adding(survey, TopicPartition(row.name, row.number))) for row in partitions
+    }
     return TopicRow(
         name=topic.name,
         internal=topic.internal or is_internal(topic.name),
@@ -241,6 +253,7 @@ def _topic(topic: Topic, partitions: list[PartitionRow], rates: Series | None, l
         trouble=min(
             (partition.trouble for partition in partitions if partition.trouble), key=TROUBLES.index, default=""
         ),
+        factors=sorted(factors) or [0],
         remote=total(partition.remote for partition in partitions),
     )
 

@@ -11,11 +11,15 @@ def test_a_replica_that_is_being_added_does_not_count(odradek, tmp_path, monkeyp
         monkeypatch.setenv("ODRADEK_BROKERS", cluster.nodes[0].bootstrap_servers)
         odradek.ok("apply", tmp_path / "file", "--execute")
         odradek.ok("partition", "reassign", "orders:0=1", "--wait")
-        cluster.nodes[2].stop()  # The move to node 3 then stays in progress.
+        odradek.ok("topic", "create", "__consumer_offsets", "-p", 1, "-r", 1)
+        odradek.ok("partition", "reassign", "__consumer_offsets:0=1", "--wait")
+        cluster.nodes[2].stop()  # The moves to node 3 then stay in progress.
+        odradek.ok("partition", "reassign", "__consumer_offsets:0=1,2,3")
         odradek.ok("partition", "reassign", "orders:0=3")
-        wait_until(lambda: len(odradek.ok("partition", "list", "--json").objects[0]["replicas"]) == 2, "the move")
+        wait_until(lambda: len(odradek.ok("partition", "list", "--json").objects[-1]["replicas"]) == 2, "the move")
 
-        assert odradek.ok("topic", "list", "--json").objects[0]["replicas"] == 1
+        assert odradek.ok("topic", "list", "--json").objects[-1]["replicas"] == 1
+        assert "__consumer_offsets has 1 replica of a partition" in odradek("cluster", "health").out
         assert "ReplicationFactor: 1\t" in odradek.ok("topic", "describe", "orders").out
         assert "topic orders has replication factor 1" in odradek("cluster", "check").out
         assert odradek("apply", tmp_path / "file").code == 0

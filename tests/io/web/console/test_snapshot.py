@@ -51,6 +51,13 @@ def test_the_trouble_of_a_partition(state, trouble):
     assert taken(History(), 10, {PLACE: 1}, **state).topics["t"].trouble == trouble
 
 
+def test_a_replica_that_is_being_added_is_no_part_of_the_replication_factor():
+    moves = {PLACE: Move((1, 2), (2,), ())}
+
+    assert taken(History(), 10, {PLACE: 1}, isr=(1,), moves=moves).topics["t"].factors == [1]
+    assert taken(History(), 10, {PLACE: 1}, isr=(1,)).topics["t"].factors == [2]
+
+
 def test_a_partition_that_joins_the_lag_of_a_group_is_no_trend():
     history, group = History(), Group(**{**dict.fromkeys(Group._fields, ""), "name": "g", "members": ()})
     ends, report, trends = {PLACE: 100, Place("t", 1): 10**6}, None, []
