@@ -13,17 +13,19 @@ from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.text import shown
 from odradek.io.cli.apply_report import DRIFT_EXIT_CODE, Report
 from odradek.io.cli.apply_schemas import SchemaPlanner
+from odradek.io.cli.apply_subjects import read_schemas, read_subjects
 from odradek.io.cli.listings import output_option, show_errors
 from odradek.io.cli.registry_options import REGISTRY_VARIABLE, add_registry_options, registry_client
 from odradek.io.cli.replicas import set_replicas
 from odradek.io.cli.terminal import Parser, add_cluster_options, client, put, run, warn
 from odradek.io.client import Client
+from odradek.io.client.errors import ClientError
 from odradek.io.tools.apply.declarations import Declared
 from odradek.io.tools.apply.export import document_of, yaml_text
 from odradek.io.tools.apply.last_applied import LastApplied
 from odradek.io.tools.apply.plan import Consent, Options, Plan
 from odradek.io.tools.apply.planning import plan_cluster
-from odradek.io.tools.apply.reading import read_cluster
+from odradek.io.tools.apply.reading import SCHEMAS, read_cluster
 from odradek.io.tools.declared import read_declared
 from odradek.io.tools.jsonlines import row_line
 
@@ -92,14 +94,18 @@ def _run(argv: list[str]) -> int:
 
 
 def _export(args: argparse.Namespace) -> int:
+    read_registry = partial(read_schemas, registry_client(args)) if args.registry else None
     with client(args) as connected:
-        state = read_cluster(connected, Declared())
-    document, warnings = document_of(state.declared)
+        state = read_cluster(connected, Declared(), read_registry)
+    document, left_out = document_of(state.declared)
+    warnings = [*(f"Missing from this export: {subject}." for subject in state.skipped), *left_out]
     if args.output == "json":
         put(row_line(document))
     else:
-        missing = "".join(f"# Missing from this export: {subject}.\n" for subject in map(shown, state.gaps))
-        put(missing + (yaml_text(document) or "topics: []\n"))
+        comments = [*(f"Missing from this export: {subject}." for subject in state.gaps), *warnings]
+        if state.declared.schemas:
+            comments.append("Missing from this export: the ids, metadata and rules of schemas, and deleted versions.")
+        put("".join(f"# {shown(comment)}\n" for comment in comments) + (yaml_text(document) or "topics: []\n"))
     warn(warnings)
     return show_errors(f"the export lacks {subject}: {error}" for subject, error in state.gaps.items())
 
@@ -122,14 +128,27 @@ def _apply(args: argparse.Namespace) -> int:
 
 
 def _make_plan(args: argparse.Namespace, connected: Client, declared: Declared) -> Plan:
-    state = read_cluster(connected, declared)
+    uses_registry = args.registry and (args.registry_named or declared.schemas)
+    registry = registry_client(args) if uses_registry else None
+    state = read_cluster(connected, declared, partial(read_subjects, registry) if registry else None)
     last_applied = LastApplied(connected) if args.remember else None
     plan = Plan(declared, state, Options(args.consents, args.prune, args.protect, last_applied, args.allow_if_changed))
-    schemas = SchemaPlanner(registry_client(args), plan.add, warn) if declared.schemas and args.registry else None
-    for schema in declared.schemas:
-        with plan.planning(schema.origin):
-            if schemas is None:
+    if registry is None:
+        for schema in declared.schemas:
+            with plan.planning(schema.origin):
                 raise Failed(f"a schema needs a registry: name it with --registry or {REGISTRY_VARIABLE}")
-            schemas.plan(schema)
+    else:
+        _plan_schemas(plan, SchemaPlanner(registry, declared.schemas, plan.add, warn))
     plan_cluster(plan, partial(set_replicas, connected, throttle=None))
     return plan
+
+
+def _plan_schemas(plan: Plan, planner: SchemaPlanner) -> None:
+    for schema in planner.schemas:
+        with plan.planning(schema.origin):
+            planner.plan(schema)
+    if SCHEMAS not in plan.state.errors:
+        try:
+            planner.plan_undeclared(plan)
+        except Failed as error:
+            plan.state.errors[SCHEMAS] = ClientError(str(error))

@@ -81,6 +81,14 @@ class Report:
         has_drift = self._results[Result.DIFFERS] or (self._is_strict and self._results[Result.UNDECLARED])
         return DRIFT_EXIT_CODE if has_drift else 0
 
+    @property
+    def _has_rows_for_leftovers(self) -> bool:
+        """A script may take any JSON object for drift. So it gets none for what stays in the cluster, unless an option
+        or a scope shows that it expects them."""
+        options = self._plan.options
+        expects = self._is_strict or options.prunes or options.last_applied or self._plan.declared.scope
+        return self._output == "text" or bool(expects)
+
     def _unless_printed(self, message: str) -> list[str]:
         new = [] if message in self._printed else [shown(message)]
         self._printed.add(message)
@@ -98,6 +106,9 @@ class Report:
         if reason := notes.get("reason"):
             text += f" (stays: {reason})"
         fields = {"resource": resource, "property": name, "current": current, "declared": declared}
+        if result in (Result.UNDECLARED, Result.KEPT) and not self._has_rows_for_leftovers:
+            warn([shown(text)])
+            return
         given = {key: note for key, note in notes.items() if note}
         show_result(self._output, shown(text), **fields, result=result.value, **given)
 
@@ -125,7 +136,7 @@ class Report:
         return shown(" ".join(sentences))
 
     def _uncompared(self) -> list[str]:
-        gaps = list(self._plan.state.gaps)
+        gaps = [*self._plan.state.gaps, *self._plan.state.skipped]
         subjects = gaps[:GAPS_SHOWN_MAX]
         if len(gaps) > GAPS_SHOWN_MAX:
             subjects.append(f"{len(gaps) - GAPS_SHOWN_MAX} more resources")
@@ -135,9 +146,7 @@ class Report:
             subjects.append(f"{plural(self._plan.unread_secrets, 'optional secret')} without a source")
         if any(user.password is None for user in self._plan.declared.users.values()):
             subjects.append("the logins of users that have no password in the file")
-        if self._plan.declared.schemas:
-            subjects.append("undeclared subjects of the registry")
-        return subjects
+        return subjects + self._plan.uncompared
 
 
 def _readable(name: str, value: str) -> str:

@@ -35,7 +35,7 @@ def read_source(path: str, kind: str | None, references: Iterable[Reference]) ->
         raise Failed(f"{path} is not text in UTF-8 or UTF-16: save the schema as UTF-8")
     if not text.strip():
         raise Failed(f"{path} is empty")
-    return Source(kind or _kind(path, text), text, tuple(references))
+    return Source(kind or format_of(path, text), text, tuple(references))
 
 
 def reference(text: str) -> Reference:
@@ -46,7 +46,8 @@ def reference(text: str) -> Reference:
     return Reference(match[1], match[2], int(match[3] or -1))
 
 
-def _kind(path: str, text: str) -> str:
+def format_of(path: str, text: str) -> str:
+    """Detect the format of a schema from the name of its file and from its text. Raises `Failed`."""
     for ending, kind in ENDINGS.items():
         if path.lower().endswith(ending):
             return kind

@@ -58,9 +58,10 @@ def _register(declared: Declared, url: str) -> None:
         change.execute()
         return True
 
-    for schema in declared.schemas:
+    planner = SchemaPlanner(RegistryClient(url), declared.schemas, execute_at_once, warn)
+    for schema in planner.schemas:
         try:
-            SchemaPlanner(RegistryClient(url), execute_at_once, warn).plan(schema)
+            planner.plan(schema)
         except Failed as error:
             raise Failed(f"{schema.origin}: {error}") from None
 

@@ -26,7 +26,7 @@ STANDARD_INPUT = "-"
 BYTES_MAX = 16 << 20
 FOLDER_ENTRIES_MAX = 100_000
 ENDINGS = (".yaml", ".yml", ".jsonl", ".ndjson")
-"""The files of a folder that are read. One that ends in `.json` may be a schema, so its first key decides."""
+"""The files of a folder that are read. One that ends in `.json` may be a schema, so its keys decide."""
 NAME = r"[A-Za-z0-9._-]{1,249}"
 ENTRY = re.compile(rf"({NAME})(?::([1-9][0-9]{{0,8}})?(?::([1-9][0-9]{{0,3}})?(?::([a-z,]*))?)?)?")
 FIRST_KEY = re.compile(r'(?:\s|#[^\n]*+)*+\{\s*+"?([\w-]*)')
@@ -107,8 +107,23 @@ def _files_in(folder: str) -> Iterator[str]:
         ]
         for path in (os.path.join(directory, name) for name in sorted(names) if not name.startswith(".")):
             is_json = path.lower().endswith(".json")
-            if path.lower().endswith(ENDINGS) or (is_json and _first_key(_read(path)) in (*SECTIONS, *LINE_KINDS)):
+            if path.lower().endswith(ENDINGS) or (is_json and _may_declare(_read(path))):
                 yield path
+
+
+def _may_declare(text: str) -> bool:
+    """Whether a JSON file of a folder is meant to have declarations. If such a file were skipped because it is empty or
+    begins with an unusual key, `--prune` would remove what it should declare."""
+    key = _first_key(text) or ""
+    if not text.strip() or key in (*SECTIONS, *LINE_KINDS) or key.startswith("x-"):
+        return True
+    try:
+        first, _ = json.JSONDecoder().raw_decode(text.lstrip())
+    except (ValueError, RecursionError):
+        return False
+    return isinstance(first, dict) and (
+        "create" in first or any(isinstance(first.get(name), list) for name in SECTIONS)
+    )
 
 
 def _name_of(path: str) -> str:
@@ -148,6 +163,8 @@ def _is_json_lines(text: str) -> bool:
     key = _first_key(text)
     if key == "scope":
         return re.search(r'^ *\{ *"scope" *: *\{[^{}\n]*\} *\} *$', text, re.MULTILINE) is not None
+    if key == "client_metrics":
+        return re.search(r'"client_metrics"\s*:\s*"', text) is not None
     return key is not None and key not in SECTIONS and not key.startswith("x-")
 
 

@@ -190,7 +190,11 @@ def _check_drift_and_pruning(operator, exported, directory):
     """
     operator.execute(by_hand)
     own_right = {"kept": {("ACL of User:ANONYMOUS", "DESCRIBE on topic shop.prices")}}
-    operator.wait_for((0, {"undeclared": DRIFT_IN_SCOPE | DRIFT_ELSEWHERE, **own_right}), operator.apply, exported)
+    operator.wait_for(
+        (3, {"undeclared": DRIFT_IN_SCOPE | DRIFT_ELSEWHERE, **own_right}), operator.apply, exported, "--strict"
+    )
+    assert operator.apply(exported) == (0, {})
+    assert "undeclared topic billing.scratch" in operator.errors
     scoped = SHOP_SCOPE + exported
     assert operator.apply(scoped, "--strict") == (3, {"undeclared": DRIFT_IN_SCOPE, **own_right})
 
@@ -210,7 +214,9 @@ def _check_drift_and_pruning(operator, exported, directory):
     options = ("--prune", "--allow-topic-deletion", "--allow-shorter-retention")
     assert operator.execute(scoped, *options) == remaining - beyond_scope
     assert "This deletes topic shop.scratch" in operator.errors
-    operator.wait_for((0, {"undeclared": beyond_scope | DRIFT_ELSEWHERE, **own_right}), operator.apply, exported)
+    operator.wait_for(
+        (3, {"undeclared": beyond_scope | DRIFT_ELSEWHERE, **own_right}), operator.apply, exported, "--strict"
+    )
 
 
 def _sections(exported):

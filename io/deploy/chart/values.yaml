@@ -26,6 +26,7 @@ config: {}
 topics: [] # [{name: orders, partitions: 6, replicas: 3, config: {retention.ms: 1d}}]
 brokers: []
 groups: []
+client_metrics: []
 users: [] # Each password is the user's key of sasl.existingSecret, whatever source the entry names.
 acls: []
 quotas: []

@@ -6,7 +6,7 @@ Invariant: a secret is read only when it is needed, and no message contains one.
 """
 
 import os
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 import attrs
@@ -15,7 +15,7 @@ from odradek.core.security.acl import Acl
 from odradek.core.security.quota import Entity
 from odradek.io.base.errors import Failed
 from odradek.io.base.secret_files import read_secret
-from odradek.io.client.admin.configs import BROKER, GROUP, TOPIC
+from odradek.io.client.admin.configs import BROKER, CLIENT_METRICS, GROUP, TOPIC
 from odradek.io.tools.jsonlines import Wanted
 
 DEFAULT = -1
@@ -53,13 +53,13 @@ class DeclaredTopic(NamedTuple):
 
 
 class ConfigResource(NamedTuple):
-    """A topic, a group or a broker, as DescribeConfigs names it."""
+    """A topic, a group, a broker or a subscription to client metrics, as DescribeConfigs names it."""
 
     kind: int
     name: str
 
     def __str__(self) -> str:
-        noun = {TOPIC: "topic", GROUP: "group", BROKER: "broker"}[self.kind]
+        noun = {TOPIC: "topic", GROUP: "group", BROKER: "broker", CLIENT_METRICS: "client metrics"}[self.kind]
         return f"{noun} {self.name or 'defaults'}"
 
 
@@ -83,14 +83,25 @@ class DeclaredQuota(NamedTuple):
 
 
 class DeclaredSchema(NamedTuple):
+    """A version of a subject, a level of compatibility, or both."""
+
     origin: str
-    subject: str
-    path: str
-    type: str | None
+    subject: str | None
+    """None if this declares the level of the whole registry."""
+    path: str = ""
+    text: str = ""
+    """The schema itself, if it has no file."""
+    type: str | None = None
     """AVRO, JSON or PROTOBUF; None if the file's name and content decide."""
-    compatibility: str | None
-    references: list[str]
+    compatibility: str | None = None
+    references: Sequence[str] = ()
     """Each has the form NAME=SUBJECT[:VERSION]."""
+    version: int | None = None
+    """The number by which later references name this version. The registry may give it another one."""
+
+    @property
+    def has_version(self) -> bool:
+        return bool(self.path or self.text)
 
 
 class Scope(NamedTuple):
@@ -112,7 +123,7 @@ class Declared:
 
     topics: dict[str, DeclaredTopic] = attrs.Factory(dict)
     settings: dict[ConfigResource, DeclaredSettings] = attrs.Factory(dict)
-    """The settings of groups and brokers."""
+    """The settings of groups, of brokers and of subscriptions to client metrics."""
     users: dict[str, DeclaredUser] = attrs.Factory(dict)
     quotas: dict[Entity, DeclaredQuota] = attrs.Factory(dict)
     acls: dict[Acl, str] = attrs.Factory(dict)

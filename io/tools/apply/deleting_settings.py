@@ -14,6 +14,8 @@ RETENTION_LIMIT = re.compile(r"(log\.|delete\.|log\.cleaner\.delete\.)?retention
 POLICIES = ("cleanup.policy", "log.cleanup.policy")
 COMPACTION_DELAYS = ("min.compaction.lag.ms", "log.cleaner.min.compaction.lag.ms")
 """For this long, compaction spares a record that has a successor. The default is 0."""
+TRASH_LIMITS = ("log.trash.ms", "log.trash.bytes", "log.set.aside.ms", "log.set.aside.bytes")
+"""Beyond these limits, a node erases deleted topics and records that it has set aside."""
 
 
 def normalized(text: str) -> list[str | Decimal]:
@@ -49,6 +51,8 @@ def deletes_records(name: str, value: str, current: Mapping[str, str]) -> bool:
 def reset_deletes_records(name: str, current: Mapping[str, str], defaults: list[Mapping[str, str]]) -> bool:
     """Whether removing a setting can delete records. `defaults` has the settings of each broker from which the resource
     may then inherit. If the inherited value is not known, it counts as one that deletes."""
+    if name in TRASH_LIMITS:
+        return True
     if name in COMPACTION_DELAYS:
         return normalized(current.get(name, "0")) != [Decimal(0)]
     if name == TIERED:

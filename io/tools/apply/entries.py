@@ -27,7 +27,7 @@ from odradek.core.security.acl import (
 from odradek.core.security.quota import CLIENT_ID, IP, USER
 from odradek.core.security.sasl.scram import ITERATIONS_MAX, ITERATIONS_MIN, SCRAMS
 from odradek.io.client.admin.acls import operations_of, why_doubtful, why_without_effect
-from odradek.io.client.admin.configs import ALL_BROKERS, BROKER, GROUP
+from odradek.io.client.admin.configs import ALL_BROKERS, BROKER, CLIENT_METRICS, GROUP
 from odradek.io.tools.apply.declarations import (
     DEFAULT,
     SCOPE_KINDS,
@@ -46,9 +46,21 @@ from odradek.io.tools.apply.fields import JSON_LITERAL, Fields, Unquoted, is_pri
 from odradek.io.tools.jsonlines import BadLine, Wanted, record_of
 from odradek.io.tools.moments import setting_value, size_bytes
 
-SECTIONS = ("scope", "brokers", "topics", "groups", "users", "acls", "quotas", "schemas", "records")
+SECTIONS = ("scope", "brokers", "topics", "groups", "client_metrics", "users", "acls", "quotas", "schemas", "records")
 """The fields of a YAML document."""
-LINE_KINDS = ("create", "subject", "topic", "broker", "group", "user", "allow", "deny", "quota", "scope")
+LINE_KINDS = (
+    "create",
+    "subject",
+    "topic",
+    "broker",
+    "group",
+    "client_metrics",
+    "user",
+    "allow",
+    "deny",
+    "quota",
+    "scope",
+)
 """The fields that show what a JSON line declares."""
 ACL_RESOURCES = {
     "topic": ResourceType.TOPIC,
@@ -101,6 +113,7 @@ class EntryParser:
             "brokers": lambda entry: self._broker(entry, "id", "config"),
             "topics": lambda entry: self._topic(entry, "name", "config"),
             "groups": lambda entry: self._group(entry, "name", "config"),
+            "client_metrics": lambda entry: self._subscription(entry, "name", "config"),
             "users": lambda entry: self._user(entry, "name"),
             "acls": self._acls,
             "quotas": self._quota,
@@ -109,6 +122,8 @@ class EntryParser:
         }
         if "scope" in document:
             self._scope(document)
+            # With a section that has lost its entries, a scope looks like what is left of a failed template.
+            self.entry_count += all(document[name] is not None for name in document)
         for section, parse in parsers.items():
             entries = [] if document.get(section) is None else document[section]
             if not isinstance(entries, list) or not all(isinstance(entry, Fields) for entry in entries):
@@ -137,6 +152,8 @@ class EntryParser:
             self._user(entry, "user")
         elif "group" in entry:
             self._group(entry, "group", "configs")
+        elif "client_metrics" in entry:
+            self._subscription(entry, "client_metrics", "configs")
         elif "broker" in entry:
             self._broker(entry, "broker", "configs")
         elif entry.keys() == {"scope"}:
@@ -161,7 +178,6 @@ class EntryParser:
                 raise scope.error(kind, '"users" has the beginnings of names without User:')
             prefixes[kind] = (*prefixes.get(kind, ()), *added)
         self._declared.scope = Scope(prefixes)
-        self.entry_count += 1
 
     def _topic(self, entry: Fields, name_field: str, config_field: str) -> None:
         entry.check_names("a topic", name_field, "partitions", "replicas", config_field)
@@ -179,6 +195,10 @@ class EntryParser:
     def _group(self, entry: Fields, name_field: str, config_field: str) -> None:
         entry.check_names("a group", name_field, config_field)
         self._settings(entry, ConfigResource(GROUP, entry.text(name_field)), config_field)
+
+    def _subscription(self, entry: Fields, name_field: str, config_field: str) -> None:
+        entry.check_names("a subscription to client metrics", name_field, config_field)
+        self._settings(entry, ConfigResource(CLIENT_METRICS, entry.text(name_field)), config_field)
 
     def _broker(self, entry: Fields, id_field: str, config_field: str) -> None:
         entry.check_names("a broker", id_field, config_field)
@@ -284,14 +304,22 @@ class EntryParser:
         self._declared.acls.setdefault(acl, origin)
 
     def _schema(self, entry: Fields) -> None:
-        entry.check_names("a schema", "subject", "file", "type", "compatibility", "references")
+        entry.check_names("a schema", "subject", "file", "schema", "type", "compatibility", "references", "version")
+        is_only_level = entry.keys() == {"subject", "compatibility"}
+        if not is_only_level and ("file" in entry) == ("schema" in entry):
+            raise BadLine('a schema needs either "file" with its path, or "schema" with its text', entry.line)
+        text = entry.get("schema", "")
+        if not isinstance(text, str) or ("schema" in entry and not text.strip()):
+            raise entry.error("schema", '"schema" needs the text of a schema: put it in quotes, or after a |')
         schema = DeclaredSchema(
             self._origin(entry),
-            entry.text("subject"),
-            os.path.join(self._directory, entry.text("file")),
+            None if is_only_level and entry["subject"] is None else entry.text("subject"),
+            os.path.join(self._directory, entry.text("file")) if "file" in entry else "",
+            str(text),
             _choice(entry, "type", "AVRO|JSON|PROTOBUF"),
             _choice(entry, "compatibility", "NONE|(BACKWARD|FORWARD|FULL)(_TRANSITIVE)?"),
             entry.optional_texts("references"),
+            entry.integer("version", 1, 10**9 - 1) if "version" in entry else None,
         )
         self._declared.schemas.append(schema)
 
@@ -306,7 +334,8 @@ def parse_record(declared: Declared, entry: Fields) -> Wanted:
         if isinstance(value := entry.get(name), Unquoted):
             fields[name] = -1 if value == "-1" else entry.integer(name, 0, 2**63 - 1)
     for part in ("key", "value"):
-        has_schema = any(schema.subject == f"{fields.get('topic')}-{part}" for schema in declared.schemas)
+        subject = f"{fields.get('topic')}-{part}"
+        has_schema = any(schema.subject == subject and schema.has_version for schema in declared.schemas)
         needs_encoding = has_schema and fields.get(part) is not None and f"{part}_original" not in fields
         if needs_encoding:
             declared.unencoded.append((len(declared.records), part))

@@ -10,8 +10,8 @@ from itertools import groupby
 
 from odradek.core.security.acl import WILDCARD, Acl, Operation, PatternType, Permission, ResourceType
 from odradek.io.client.admin.acls import operations_of
-from odradek.io.client.admin.configs import ALL_BROKERS, BROKER
-from odradek.io.tools.apply.declarations import Declared, Secret
+from odradek.io.client.admin.configs import ALL_BROKERS, BROKER, GROUP
+from odradek.io.tools.apply.declarations import Declared, DeclaredSchema, Secret
 from odradek.io.tools.apply.entries import ACL_RESOURCES, QUOTA_ENTITIES, SECTIONS, EntryParser
 from odradek.io.tools.apply.fields import TYPOGRAPHIC_QUOTES, Fields, json_text
 from odradek.io.tools.jsonlines import BadLine
@@ -20,6 +20,9 @@ from odradek.io.tools.moments import UNITS_BYTES, UNITS_MS, is_size_setting
 Entry = dict[str, object]
 Document = dict[str, list[Entry]]
 """The entries of each section that has some."""
+
+TYPED_ELSEWHERE = re.compile(r"[yYnN]|[-+]?[0-9._]+([eE][-+]?[0-9]+)?|0o[0-7]+")
+"""Text that PyYAML may write without quotes, and that Helm or an editor then takes for a boolean or a number."""
 
 
 def document_of(declared: Declared) -> tuple[Document, list[str]]:
@@ -49,15 +52,18 @@ def yaml_text(document: Document) -> str:
 
         def represent_data(self, data: object) -> yaml.Node:
             node = super().represent_data(data)
-            if isinstance(data, str) and isinstance(node, yaml.ScalarNode) and data.startswith(TYPOGRAPHIC_QUOTES):
-                node.style = '"'
+            if isinstance(data, str) and isinstance(node, yaml.ScalarNode):
+                if data.startswith(TYPOGRAPHIC_QUOTES) or TYPED_ELSEWHERE.fullmatch(data):
+                    node.style = '"'
+                elif "\n" in data:  # In a block, the reader would refuse a line that begins with an unusual blank.
+                    node.style = "|" if data.isascii() else '"'
             if isinstance(node, yaml.CollectionNode):
                 is_words = isinstance(data, list) and all(isinstance(item, str) for item in data)
                 node.flow_style = is_words or (isinstance(data, dict) and "env" in data)
             return node
 
     return "\n".join(
-        yaml.dump({section: entries}, Dumper=Dumper, sort_keys=False, allow_unicode=True, width=120)
+        yaml.dump({section: entries}, Dumper=Dumper, sort_keys=False, allow_unicode=True, width=2**30)
         for section, entries in document.items()
     )
 
@@ -81,7 +87,7 @@ def _entries(declared: Declared) -> Iterator[tuple[str, Entry]]:
                 {"id": "defaults" if name == ALL_BROKERS else int(name), "config": _config(settings.configs)},
             )
         else:
-            yield "groups", {"name": name, "config": _config(settings.configs)}
+            yield "groups" if kind == GROUP else "client_metrics", {"name": name, "config": _config(settings.configs)}
     for name, user in declared.users.items():
         assert user.password is not None, name
         iterations = {"iterations": user.iterations} if user.iterations else {}
@@ -94,6 +100,19 @@ def _entries(declared: Declared) -> Iterator[tuple[str, Entry]]:
         yield "quotas", {**names, "quota": values}
     for _, acls in groupby(sorted(declared.acls, key=_grouping), _grouping):
         yield "acls", _acl_entry(list(acls))
+    for schema in declared.schemas:
+        yield "schemas", _schema_entry(schema)
+
+
+def _schema_entry(schema: DeclaredSchema) -> Entry:
+    fields = {
+        "version": schema.version,
+        "type": schema.type,
+        "compatibility": schema.compatibility,
+        "references": list(schema.references),
+        "schema": schema.text,
+    }
+    return {"subject": schema.subject} | {name: value for name, value in fields.items() if value}
 
 
 def _grouping(acl: Acl) -> tuple[str, Acl, bool]:

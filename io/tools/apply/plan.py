@@ -135,6 +135,8 @@ class Plan:
         self.leftovers: list[Leftover] = []
         self.unread_secrets = 0
         """How many optional secrets were not compared, because their source is missing."""
+        self.uncompared: list[str] = []
+        """What else was read, but not compared."""
         self.locks_out = False
         """Whether a step ends the right of this client to make the later ones."""
 

@@ -6,7 +6,7 @@ Invariant: what cannot be read is recorded as an error, and never taken to be ab
 """
 
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import cached_property
 from uuid import uuid4
@@ -20,6 +20,7 @@ from odradek.io.client.admin.acls import list_acls
 from odradek.io.client.admin.configs import (
     ALL_BROKERS,
     BROKER,
+    CLIENT_METRICS,
     GROUP,
     TOPIC,
     ConfigEntry,
@@ -37,6 +38,7 @@ from odradek.io.tools.apply.declarations import (
     ConfigResource,
     Declared,
     DeclaredQuota,
+    DeclaredSchema,
     DeclaredSettings,
     DeclaredTopic,
     DeclaredUser,
@@ -49,6 +51,8 @@ USERS = "users"
 ACLS = "ACLs"
 QUOTAS = "quotas"
 GROUPS = "the settings of groups"
+SUBSCRIPTIONS = "subscriptions to client metrics"
+SCHEMAS = "schemas"
 HIDDEN_TOPICS = "topics that this user may not describe"
 PROBES_MAX = 100
 METADATA_WITHOUT_CREATION = 4
@@ -73,6 +77,8 @@ class ClusterState:
         """The iteration count of each user's SCRAM mechanisms."""
         self.errors: dict[str, ClientError] = {}
         """Why something could not be read. The key is a resource, as the output names it, or a kind such as `ACLS`."""
+        self.skipped: list[str] = []
+        """What the cluster may have, but was not read although no request has failed."""
 
     @property
     def gaps(self) -> dict[str, ClientError]:
@@ -111,16 +117,19 @@ class ClusterState:
             return True
 
 
-def read_cluster(client: Client, wanted: Declared) -> ClusterState:
+def read_cluster(
+    client: Client, wanted: Declared, read_registry: Callable[[], list[DeclaredSchema]] | None = None
+) -> ClusterState:
     """Read the resources that `wanted` declares, and all others within its scope. For the whole cluster, pass an empty
-    `Declared`. Raises `ClientError` only if no broker can be used.
+    `Declared`. `read_registry` reads the schema registry, if one is named. Raises `ClientError` only if no broker can
+    be used.
 
     The result leaves out what belongs to the cluster's own operation: system topics that are not declared, and the
     throttles of a running reassignment.
     """
     state = ClusterState(client)
     _read_topics(state, wanted)
-    _read_groups_and_brokers(state, wanted)
+    _read_other_settings(state, wanted)
     if wanted.users or wanted.compares_any("users"):
         with _recording(state, USERS):
             _read_users(state)
@@ -131,6 +140,11 @@ def read_cluster(client: Client, wanted: Declared) -> ClusterState:
     if wanted.acls or wanted.compares_any(*SCOPE_KINDS):
         with _recording(state, ACLS):
             state.declared.acls = dict.fromkeys(list_acls(client), ORIGIN)
+    if read_registry is not None:
+        with _recording(state, SCHEMAS):
+            state.declared.schemas = read_registry()
+    elif REGISTRY_TOPIC in state.metadata.topics and wanted.compares_any("topics"):
+        state.skipped.append("schemas, which need --registry")
     return state
 
 
@@ -175,19 +189,32 @@ def _read_topics(state: ClusterState, wanted: Declared) -> None:
         state.declared.topics[name] = DeclaredTopic(ORIGIN, len(topic.partitions), state.factors[name][-1], configs)
 
 
-def _read_groups_and_brokers(state: ClusterState, wanted: Declared) -> None:
-    names = {kind: [name for other, name in wanted.settings if other == kind] for kind in (BROKER, GROUP)}
+def _read_other_settings(state: ClusterState, wanted: Declared) -> None:
+    """Read the settings of brokers, of groups and of subscriptions to client metrics."""
+    kinds = (BROKER, GROUP, CLIENT_METRICS)
+    names = {kind: [name for other, name in wanted.settings if other == kind] for kind in kinds}
     if wanted.scope is None:
         names[BROKER] += [ALL_BROKERS, *map(str, sorted(state.metadata.nodes))]
+        state.skipped += [f"the settings of broker {node}, which is not running" for node in _absent_brokers(state)]
+        with _recording(state, SUBSCRIPTIONS):
+            names[CLIENT_METRICS] += config_resources(state.client, CLIENT_METRICS)
     if wanted.compares_any("groups"):
         with _recording(state, GROUPS):
             names[GROUP] += [
                 name for name in config_resources(state.client, GROUP) if wanted.is_compared("groups", name)
             ]
-    for kind in (BROKER, GROUP):
+        if isinstance(state.errors.get(GROUPS), Unsupported):  # Kafka 4.0 has such settings, but cannot list them.
+            state.skipped.append("the settings of undeclared groups, which these brokers cannot list")
+    for kind in kinds:
         for name, configs in _read_settings(state, kind, names[kind]).items():
             if configs:
                 state.declared.settings[ConfigResource(kind, name)] = DeclaredSettings(ORIGIN, configs)
+
+
+def _absent_brokers(state: ClusterState) -> list[int]:
+    """Return the brokers that have replicas, but are not running."""
+    partitions = [partition for topic in state.metadata.topics.values() for partition in topic.partitions]
+    return sorted({node for partition in partitions for node in partition.replicas} - state.metadata.nodes.keys())
 
 
 def _read_settings(state: ClusterState, kind: int, names: list[str]) -> dict[str, dict[str, str | Secret]]:

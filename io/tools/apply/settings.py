@@ -1,13 +1,14 @@
-"""This module plans the changes of the settings of topics, groups and brokers."""
+"""This module plans the changes of the settings of topics, groups, brokers and subscriptions to client metrics."""
 
 import re
 from collections.abc import Mapping
-from functools import partial
 
 from odradek.io.base.errors import Failed
-from odradek.io.client.admin.configs import ALL_BROKERS, BROKER, GROUP, TOPIC, ConfigEntry, change_configs
+from odradek.io.client.admin.configs import ALL_BROKERS, BROKER, TOPIC, ConfigEntry, change_configs
+from odradek.io.client.errors import ClientError
 from odradek.io.tools.apply.declarations import ConfigResource, DeclaredSettings, Secret
 from odradek.io.tools.apply.deleting_settings import (
+    TRASH_LIMITS,
     deletes_records,
     normalized,
     reset_deletes_records,
@@ -22,6 +23,10 @@ AGREED_SETTINGS = ("min.insync.replicas", "durability")
 """A cluster stores these among the defaults of its brokers by itself, and refuses to remove them."""
 CONNECTION_SETTING = re.compile(r"(listener|advertised\.listener|ssl\.|sasl\.|principal\.)")
 """The nodes and this command may need these settings of a broker to connect and to log in."""
+SECRET_SETTING = re.compile(r"(password|secret|jaas\.config|keystore\.key|user\.info|auth\.token|secret\.access\.key)$")
+"""A broker reports that a setting is sensitive only if it lists the setting. Otherwise the name has to show it."""
+QUOTED_CHARS_MIN = 16
+"""A message that has this many characters from the beginning of a secret counts as quoting it."""
 UNCHANGED = "the declared value has not changed since the last run, so the cluster keeps the one that removes less"
 
 
@@ -59,12 +64,12 @@ def plan_settings(plan: Plan, resource: ConfigResource, declared: DeclaredSettin
 
 
 def plan_undeclared_settings(plan: Plan) -> None:
-    """List the settings of the groups and brokers that are not declared. Those of groups can be pruned."""
+    """List the settings of the groups, subscriptions and brokers that are not declared. Those of brokers stay."""
     for resource in plan.state.declared.settings:
         if resource in plan.declared.settings:
             continue
         differences = _undeclared(plan, resource, {})
-        if resource.kind == GROUP and plan.options.prunes:
+        if resource.kind != BROKER and plan.options.prunes:
             change = _change(plan, resource, ORIGIN, dict.fromkeys(differences), list(differences.values()), [])
             plan.add(change._replace(is_removal=True))
         else:
@@ -93,9 +98,21 @@ def _change(
 ) -> Change:
     """Make the change that sets `values`, of which None removes a setting. `deleting` are those that delete records."""
 
+    secrets = [values[difference.property] or "" for difference in differences if difference.declared == HIDDEN]
+
+    def execute(dry: bool = False) -> None:
+        try:
+            change_configs(plan.client, *resource, values, dry=dry)
+        except ClientError as error:
+            if any(_is_quoted(secret, str(error)) for secret in secrets):
+                names = ", ".join(difference.property for difference in differences)
+                code = error.code.name if error.code else "an error"
+                raise Failed(f"{resource} refuses {names} with {code}, in a message that has a secret") from None
+            raise
+
     def validate() -> None:
         check_units({item.property: item.declared for item in differences})
-        change_configs(plan.client, *resource, values, dry=True)
+        execute(dry=True)
 
     sentences = [_deletion_text(plan, resource, values)] if deleting else []
     sentences += [
@@ -104,14 +121,18 @@ def _change(
         if difference.current == HIDDEN and difference.is_certain
     ]
     needs = Consent.SHORTER_RETENTION if deleting and not plan.options.allows_changed else None
-    execute = partial(change_configs, plan.client, *resource, values)
     return Change(origin, differences, execute, validate, needs, " ".join(sentences))
+
+
+def _is_quoted(secret: str, message: str) -> bool:
+    """Whether a broker's message has a secret or a part of it. A broker may quote its beginning, or one item."""
+    return any(part and part[:QUOTED_CHARS_MIN] in message for part in map(str.strip, re.split(r"[,\n]", secret)))
 
 
 def _difference(resource: str, name: str, entry: ConfigEntry | None, value: str, is_secret: bool) -> Difference | None:
     """An inherited value differs even if it is equal, because it would follow a later change of the default."""
     if entry is None:
-        return Difference(resource, name, None, HIDDEN if is_secret else value)
+        return Difference(resource, name, None, HIDDEN if is_secret or SECRET_SETTING.search(name) else value)
     if entry.own and entry.value is not None and normalized(entry.value) == normalized(value):
         return None
     if is_secret or entry.sensitive:
@@ -150,7 +171,7 @@ def _resets(plan: Plan, resource: ConfigResource, declared: Mapping[str, object]
 
 def _deletes(plan: Plan, resource: ConfigResource, name: str, value: str | None) -> bool:
     """Whether a new value, or with None the removal of the setting, lets brokers delete records."""
-    if resource.kind == GROUP:
+    if resource.kind not in (TOPIC, BROKER):
         return False
     affected = [plan.state.entries[resource]]
     if resource == (BROKER, ALL_BROKERS):
@@ -175,6 +196,8 @@ def _broker_defaults(plan: Plan) -> list[Mapping[str, str]]:
 
 
 def _deletion_text(plan: Plan, resource: ConfigResource, values: Mapping[str, str | None]) -> str:
+    if resource.kind == BROKER and any(name in TRASH_LIMITS and values[name] is None for name in values):
+        return f"With these settings of {resource}, the trash and topics that inherit them can lose records, for good."
     if resource.kind == BROKER:
         return f"Each topic that inherits these settings from {resource} can lose records, for good."
     estimate = shortening(plan.client, resource.name, values)

@@ -11,7 +11,7 @@ from odradek.io.base.errors import Failed
 from odradek.io.base.text import lasting, plural
 from odradek.io.client import TopicPartition
 from odradek.io.client.admin.acls import rights_on_topics
-from odradek.io.client.admin.configs import TOPIC
+from odradek.io.client.admin.configs import ALL_BROKERS, BROKER, TOPIC
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
 from odradek.io.client.admin.topics import create_topics, delete_topics, grow_topic
 from odradek.io.client.errors import ClientError
@@ -23,6 +23,8 @@ from odradek.io.tools.apply.settings import UNCHANGED, check_units, plan_setting
 from odradek.io.tools.balance.factor import with_factor
 from odradek.io.tools.balance.model import Impossible, Load, Site
 from odradek.io.tools.balance.survey import survey
+
+TRASH_MS = "log.trash.ms"
 
 SetReplicas = Callable[[str, int], None]
 """This function gives a topic a replication factor, and waits until the replicas are in sync."""
@@ -207,6 +209,12 @@ class TopicPlanner:
     def _delete(self, name: str) -> None:
         delete_topics(self._client, [name]).checked()
 
+    def _trash_ms(self) -> int:
+        """Return how long the trash keeps a topic after the plan has changed the brokers' settings."""
+        defaults = self._plan.declared.settings.get(ConfigResource(BROKER, ALL_BROKERS))
+        declared = defaults.configs.get(TRASH_MS) if defaults else None
+        return int(declared) if isinstance(declared, str) and declared.isdecimal() else self._broker_number(TRASH_MS)
+
     def _deletion_text(self, name: str) -> str:
         records = "all its records"
         partitions = [TopicPartition(name, partition.number) for partition in self._state.topics[name].partitions]
@@ -216,6 +224,6 @@ class TopicPlanner:
                 starts = offsets_at(self._client, dict.fromkeys(partitions, EARLIEST))
                 records = f"about {plural(sum(ends.values()) - sum(starts.values()), 'record')}"
         text = f"This deletes topic {name} with {records}, and the offsets that groups have committed for it"
-        if trash_ms := self._broker_number("log.trash.ms"):
+        if trash_ms := self._trash_ms():
             return f"{text}. The trash keeps its records for at most {lasting(trash_ms / 1000)}."
         return f"{text}, for good."

@@ -66,8 +66,8 @@ class RegistryClient:
     def subjects(self) -> list[str]:
         return [str(name) for name in self.ask(list, "GET", "/subjects")]
 
-    def versions(self, subject: str) -> list[int]:
-        return self.ask(list, "GET", f"/subjects/{_step(subject)}/versions")
+    def versions(self, subject: str, *, deleted: bool = False) -> list[int]:
+        return self.ask(list, "GET", f"/subjects/{_step(subject)}/versions" + "?deleted=true" * deleted)
 
     def version(self, subject: str, version: int | str = "latest", *, deleted: bool = False) -> Version:
         """Return one version of a subject. With `deleted`, a soft-deleted version is returned too."""
@@ -112,6 +112,15 @@ class RegistryClient:
         """The level of compatibility that holds for a subject, or for the registry."""
         config = self.ask(dict, "GET", f"{_config(subject)}?defaultToGlobal=true")
         return member(config, "compatibilityLevel", str) or "BACKWARD"
+
+    def own_level(self, subject: str) -> str | None:
+        """The level of compatibility that is set for a subject, or None if it inherits one."""
+        try:
+            return member(self.ask(dict, "GET", _config(subject)), "compatibilityLevel", str)
+        except RegistryError as error:
+            if error.code not in (Code.NO_SUBJECT, Code.NO_CONFIG):
+                raise
+            return None
 
     def set_level(self, subject: str | None, level: str) -> None:
         """Set the level of compatibility of a subject, or of the registry."""

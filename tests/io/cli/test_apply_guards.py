@@ -71,13 +71,54 @@ def test_system_topics_and_their_settings_stay(broker, apply, odradek):
     assert odradek.ok("topic", "list").lines == ["__consumer_offsets", "_schemas"]
 
 
-def test_an_empty_file_prunes_nothing(broker, apply, odradek):
+@pytest.mark.parametrize("scope", ["", EVERYTHING])
+def test_an_empty_file_prunes_nothing(broker, apply, odradek, scope):
     odradek.ok("topic", "create", "orders")
 
-    outcome = apply("# The template has left this empty.\ntopics:\n", *PRUNE_ALL)
+    outcome = apply(f"{scope}# The template has left this empty.\ntopics:\n", *PRUNE_ALL)
 
     assert (outcome.code, "declares nothing" in outcome.err) == (1, True)
     assert odradek.ok("topic", "list").lines == ["orders"]
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "",
+        '{"$schema": "a", "topics": [{"name": "b"}]}',
+        '{"x-a": 1, "topics": [{"name": "b"}]}',
+        '{"replicas": 1, "create": "b"}',
+    ],
+)
+def test_an_unusual_json_file_of_a_folder_is_not_skipped(at_broker, odradek, tmp_path, name, text):
+    odradek.ok("topic", "create", name)
+    (tmp_path / "a.yaml").write_text(f"scope: {{topics: [{name}]}}")
+    (tmp_path / "b.json").write_text(text.replace('"b"', f'"{name}"'))
+
+    odradek("apply", tmp_path, *PRUNE_ALL)
+
+    assert name in odradek.ok("topic", "list").lines
+
+
+def test_a_plan_that_changes_the_trash_states_what_is_lost(broker, apply, odradek):
+    odradek.ok("broker", "alter", "--defaults", "-c", "log.trash.ms=2592000000")
+    odradek.ok("topic", "create", "scratch")
+
+    reset = apply("brokers: [{id: defaults, config: {}}]", "--prune", "--execute")
+    deletion = apply("brokers: [{id: defaults, config: {log.trash.ms: 0}}]", "--prune", "--allow-topic-deletion")
+
+    assert (reset.code, "the trash" in reset.err, "--allow-shorter-retention" in reset.err) == (1, True, True)
+    assert "have committed for it, for good." in deletion.err
+
+
+@pytest.mark.parametrize("config", ["log.cleaner.threads: {env: TEA}", "listener.name.a.ssl.key.password: oolong"])
+def test_no_secret_is_in_the_preview_or_in_an_error(at_broker, apply, monkeypatch, config):
+    monkeypatch.setenv("TEA", "oolong")
+
+    outcome = apply(f"brokers: [{{id: defaults, config: {{{config}}}}}]")
+
+    assert "(secret)" in outcome.out
+    assert "oolong" not in outcome.out + outcome.err
 
 
 def test_a_topic_stays_if_its_replacement_cannot_be_created(broker, apply, odradek):
@@ -125,7 +166,13 @@ def test_the_throttles_of_a_running_reassignment_stay(apply, odradek, monkeypatc
         wait_until(lambda: setting(odradek, "orders", "leader.replication.throttled.replicas"), "the throttle")
         wait_until(lambda: len(odradek.ok("partition", "list", "--json").objects[0]["replicas"]) == 2, "the move")
 
-        assert apply(text, "--strict", *PRUNE_ALL).lines == ["The cluster matches the file."]
+        wait_until(lambda: "broker 3, which is not running" in apply(text).out, "the loss of node 3")
+
+        outcome = apply(text, "--strict", *PRUNE_ALL)
+        verdict = (
+            "The cluster has what the file declares. Not compared: the settings of broker 3, which is not running."
+        )
+        assert (outcome.code, outcome.lines) == (0, [verdict])
         assert "throttled" not in odradek.ok("apply", "--export").out
 
         with Client(cluster.nodes[0].bootstrap_servers) as client:

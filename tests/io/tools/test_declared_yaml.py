@@ -200,11 +200,23 @@ def test_an_export_reads_back_as_the_same_declarations(read):
     jsonschema.validate(document, SCHEMA)
 
 
+@pytest.mark.parametrize("name", ["1e3", "08", "0o7", "y", "N"])
+def test_an_export_quotes_text_that_helm_would_take_for_a_number_or_a_boolean(read, name):
+    assert f'name: "{name}"' in yaml_text(document_of(read(f"topics: [{{name: {name}}}]"))[0])
+
+
+@pytest.mark.parametrize("text", ["a\n  b\n", " a\n\t\nb", "/*\n\u3000a */\r\n", "a\n---\n# b\n\n", "null", '"int"'])
+def test_the_text_of_a_schema_survives_an_export(read, text):
+    declared = read(json.dumps({"subject": "s", "schema": text}))
+
+    assert [schema.text for schema in read(yaml_text(document_of(declared)[0])).schemas] == [text]
+
+
 def test_the_json_schema_accepts_the_fields_that_the_parser_does(read):
     """The parser names all fields of an entry when it meets an unknown one."""
     jsonschema.validate(yaml.safe_load(COMPLETE), SCHEMA)
     assert list(SCHEMA["properties"]) == list(SECTIONS)
-    for section in ("brokers", "topics", "groups", "users", "acls", "quotas", "schemas"):
+    for section in ("brokers", "topics", "groups", "client_metrics", "users", "acls", "quotas", "schemas"):
         with pytest.raises(Failed) as refusal:
             read(f"{section}: [{{zzz: 1}}]")
         fields = set(re.findall(r'"(\w+)"', str(refusal.value))) - {"zzz"}

@@ -42,6 +42,9 @@ It has JSON lines, because during an update, or with an earlier image.tag, a rel
 {{- range .Values.groups }}
 {{ dict "group" .name "configs" (include "odradek.configs" .config | fromJson) | toJson }}
 {{- end }}
+{{- range .Values.client_metrics }}
+{{ dict "client_metrics" .name "configs" (include "odradek.configs" .config | fromJson) | toJson }}
+{{- end }}
 
 {{- $logins := dict }}
 {{- range .Values.sasl.users }}{{ $_ := set $logins .name dict }}{{ end }}
