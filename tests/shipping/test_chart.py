@@ -152,7 +152,7 @@ def test_a_file_for_apply_declares_the_same_as_values(tmp_path):
         values = [{key: entry[1:] for key, entry in table.items()} for table in tables]
         return values, users, declared.acls.keys(), declared.scope
 
-    text = SHOP_SCOPE + PRODUCTION
+    text = SHOP_SCOPE + PRODUCTION + "client_metrics: [{name: shop, config: {interval.ms: 10s}}]\n"
     objects = render(yaml.safe_load(text) | {"sasl": {"existingSecret": "users", "acls": True}})
     lines = objects["ConfigMap/odradek-declared"]["data"]["cluster.jsonl"]
 
