@@ -1,7 +1,8 @@
 """This module finds out where the commit journal's copy of a part of a segment is older than the segment.
 
-If a frame of the journal is lost, it may have recorded a truncation. The journal then still has copies of the removed
-batches, while the file has their successors. An intact batch in the file that differs from the copy shows that.
+A damaged frame (one record of the journal) may have recorded a truncation. The journal then still has copies of the
+removed batches, while the segment has the batches that were later written at the same positions. An intact batch in the
+segment that differs from the copy shows that.
 """
 
 import re
@@ -16,11 +17,12 @@ MAY_BEGIN_BATCH: Final = re.compile(rb"(?=\x00.{7}[\x00-\x0f].{3}[\x00-\x7f].{3}
 
 
 def current_part(copy: FileRange, stored: FileRange, only_later_epochs: bool) -> FileRange:
-    """Return the batches of `copy` that end before the first intact batch of the file that contradicts it.
+    """Return `copy` whole if no intact batch of the file contradicts it, and otherwise its whole batches before the
+    first contradiction.
 
     `stored` has the bytes of the file around the copy. With `only_later_epochs`, a batch of the file counts only if its
-    leader epoch is later than any in the copy. That proves it to be the newer one, whereas a batch of another epoch may
-    be one that a truncation has removed, and that a power cut has brought back.
+    leader epoch is later than any in the copy. That is for a journal whose last frame may only be torn. A batch of the
+    same or an earlier epoch then proves nothing: a power cut may have undone the truncation that removed it.
     """
     own = list(_intact_batches(copy, copy.end))
     epoch_min = max((header.leader_epoch + 1 for _, header in own), default=0) if only_later_epochs else 0

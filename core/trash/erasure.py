@@ -5,14 +5,15 @@ topic in these places:
 
 | place | who erases it |
 |---|---|
-| its logs, and the entries that came from them, whatever their reason | `Erasure` |
-| its files among those that a repair has replaced | `Erasure` |
+| the topic's logs, and all entries of the trash that were made from them | `Erasure` |
+| the topic's files in an entry that a repair has made | `Erasure` |
 | commit journals in the trash | `OldJournals` |
-| the commit journal in use | the committer, whenever a log is removed |
-| the cache of tiered storage | that feature, at the deletion |
+| the commit journal in use | `Committer`, which replaces the journal whenever a log is removed |
+| the cache of tiered storage | tiered storage, when the topic is deleted |
 
-Invariant: a topic is erased only if the metadata lacks it, and this node has seen its deletion in the present era. It
-stays in the table of absent topics until its erasure is durable.
+Invariant: a topic is erased only if the metadata lacks it, and either this node has seen its deletion in the present
+era, or a client has requested the erasure. `Trash.absent` lists the topics of which this node may have records although
+they are not live in the metadata. A topic stays there until its erasure is durable.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ from odradek.core.types import Now, TopicId
 if TYPE_CHECKING:
     from odradek.core.trash.trash import Trash
 
-TOPICS_AT_ONCE: Final = 100
+TOPICS_PER_CHECK_MAX: Final = 100
 """The most topics that one check erases."""
 
 TOPIC_ERASED: Final = "its topic is erased"
@@ -42,7 +43,8 @@ class Erasure:
         self._trash = trash
 
     def is_deleted(self, topic_id: TopicId) -> bool:
-        """Return whether the metadata lacks a topic, even in its trash, because the topic was deleted."""
+        """Return whether a topic was deleted in the present era, and the metadata lists it neither as live nor as
+        restorable (`image.trash`)."""
         image = self._broker.metadata.image
         is_in_metadata = topic_id in image.topics_by_id or topic_id in image.trash
         return not is_in_metadata and self._trash.absent.get(topic_id).deletion.era == image.era.number
@@ -90,7 +92,7 @@ class Erasure:
         restorable = self._broker.metadata.image.trash
         due = [topic_id for topic_id in trash.absent.by_id if topic_id not in restorable and self.is_due(topic_id, now)]
         with_entries = [topic_id for topic_id in due if topic_id in trash.paths_by_topic]
-        for topic_id in with_entries[:TOPICS_AT_ONCE]:
+        for topic_id in with_entries[:TOPICS_PER_CHECK_MAX]:
             self.erase_if_due(topic_id, now, out)
         trash.old_journals.erase(frozenset(due), now, out)
         self._forget_topics(now)

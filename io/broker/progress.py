@@ -29,8 +29,8 @@ PATIENCE_CHECKS: Final = 30
 Kafka's default `request.timeout.ms` gives such a request up anyway."""
 
 DEADLOCK_CHECKS: Final = 5
-"""If requests have waited for memory during this many checks, and those that hold it were slow as a whole, then the
-memory is held by requests that the node does not read. These are closed too."""
+"""Half-read requests can deadlock, each holding memory while it waits for more. If a shortage lasts this many checks,
+and few bytes arrive in total, the node also closes connections that it has stopped reading."""
 
 
 class Progress:
@@ -78,7 +78,8 @@ class ProgressWatch:
         """The connections that have moved bytes since the last check, and had more to move. The network adds them."""
         self.watched: dict[Connection, Progress] = {}
         self._shortages: dict[Receiver, deque[int]] = {}
-        """For each receiver whose memory is short, its `filled_bytes` at the latest checks of that shortage."""
+        """A `Receiver` has a budget of memory for unfinished requests. For each whose budget is used up, this has its
+        total of received bytes at the latest checks."""
 
     def reading_resumed(self, conn: "Connection") -> None:
         """Record that the node reads a connection again, so that the pause does not count as a slow pace."""
@@ -121,7 +122,8 @@ class ProgressWatch:
         """Yield the connections to close because those in `waiting` get no memory for their frames, the slowest first.
         Call this once after each check, and close each connection before taking the next.
 
-        It frees up to half of the budget, so that the next requests need not wait for another check.
+        It stops when no slow connection is left, or when at most half of the budget is in use. That leaves memory for
+        the next requests, which need not wait for another check.
         """
         receivers = dict.fromkeys(conn.receiver for conn in waiting)
         self._shortages = {

@@ -1,4 +1,5 @@
-"""This module divides the TLA+ configurations between this folder and `long/models/`, by the size of their search."""
+"""This module decides which TLA+ configurations are checked with every change, in this folder, and which every
+night, in `long/models/`.  The number of states that the model checker visits decides."""
 
 from collections.abc import Iterable, Mapping
 
@@ -7,7 +8,8 @@ SHORT_STATES_MAX = 2000
 
 
 def short_searches(configs: Iterable[str], distinct_states: Mapping[str, int]) -> list[str]:
-    """Return the configurations for this folder.  One that `distinct_states` lacks counts as short."""
+    """Return the configurations for this folder.  `distinct_states` has the recorded number of states of each
+    configuration; one without a number counts as short."""
     return sorted(name for name in configs if distinct_states.get(name, 0) <= SHORT_STATES_MAX)
 
 

@@ -52,7 +52,8 @@ class Options(NamedTuple):
     protected: Sequence[str] = ()
     """Principals of the nodes and of this command, for when they cannot be found out."""
     last_applied: LastApplied | None = None
-    """If given, a declared value that has not changed since that run removes no data: the cluster keeps its own."""
+    """The values that the previous run declared, if they are known. If a value in the file is the same as then, and
+    applying it would remove data, the cluster's value stays."""
     allows_changed: bool = False
     """Whether a declared value that has changed since `last_applied` needs no consent."""
 
@@ -71,9 +72,10 @@ class Difference(NamedTuple):
 
 
 class Change(NamedTuple):
-    """Differences that are removed together, and the function that removes them."""
+    """Differences that one operation resolves, and the function that performs it."""
 
     origin: str
+    """Where the declaration stands, for messages."""
     differences: Sequence[Difference]
     execute: Callable[[], object]
     validate: Callable[[], object]
@@ -118,7 +120,7 @@ class Leftover(NamedTuple):
 
     difference: Difference
     reason: str
-    """Why it stays although the user asked for its removal, or ""."""
+    """Why it stays. It is empty if the only reason is that `--prune` was not given."""
     is_drift: bool = True
     """False for what must stay, such as the login of this command."""
 
@@ -160,7 +162,8 @@ class Plan:
 
     @cached_property
     def _obstacles_to_removals(self) -> list[Step]:
-        """The steps that will not run and are no removals. They are all planned before the first removal."""
+        """The steps that will not run and are no removals. This list is computed once, so callers add all other
+        changes before the first removal."""
         return [step for step in self.steps if not step.will_run and not step.is_removal]
 
     @contextmanager
@@ -206,5 +209,5 @@ class Plan:
 
     def _explained(self, error: ClientError | Failed) -> str:
         if isinstance(error, Unreachable):
-            self.client.cluster(())  # This raises if no broker is left, so that each further step would wait too.
+            self.client.cluster(())  # If no broker is left, this ends the run, or each step would time out.
         return str(error)

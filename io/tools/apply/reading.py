@@ -66,7 +66,8 @@ class ClusterState:
         self.client = client
         self.metadata = client.metadata()
         self.declared = Declared()
-        """The declarations that would give the cluster its present state. A secret is a reference to a variable."""
+        """The declarations that would give the cluster its present state. Each secret is replaced by the name of an
+        environment variable."""
         self.topics: dict[str, Topic] = {}
         """The metadata of each topic of `declared`."""
         self.factors: dict[str, list[int]] = {}
@@ -78,7 +79,7 @@ class ClusterState:
         self.errors: dict[str, ClientError] = {}
         """Why something could not be read. The key is a resource, as the output names it, or a kind such as `ACLS`."""
         self.skipped: list[str] = []
-        """What the cluster may have, but was not read although no request has failed."""
+        """Descriptions of what was not requested, such as the settings of a stopped broker."""
 
     @property
     def gaps(self) -> dict[str, ClientError]:
@@ -159,7 +160,7 @@ def _recording(state: ClusterState, subject: str) -> Iterator[None]:
         yield
     except ClientError as error:
         if isinstance(error, Unreachable):
-            state.client.cluster(())  # This raises if no broker is left, so that each further request would wait too.
+            state.client.cluster(())  # If no broker is left, this ends the run, or each request would time out.
         state.errors[subject] = error
 
 
@@ -169,11 +170,14 @@ def _read_topics(state: ClusterState, wanted: Declared) -> None:
         for name, topic in sorted(state.metadata.topics.items())
         if not is_system_topic(topic) and wanted.is_compared("topics", name)
     ]
-    # The list of all topics silently lacks those that this client may not describe. A request that names one is denied.
-    prefixes = ("",) if wanted.scope is None else wanted.scope.of("topics")[:PROBES_MAX]
-    probes = [f"{prefix[:200]}{uuid4().hex}" for prefix in prefixes]
+    # Metadata silently omits the topics that this client may not describe. So request one random name under each prefix
+    # of the scope (a probe). If that is denied, topics with the prefix may be hidden.
+    prefixes = ("",) if wanted.scope is None else wanted.scope.of("topics")
+    probes = [f"{prefix[:200]}{uuid4().hex}" for prefix in prefixes[:PROBES_MAX]]
     if probes and state.client.any().version(MetadataRequest) < METADATA_WITHOUT_CREATION:
         probes = []
+    if len(probes) < len(prefixes):
+        state.skipped.append(f"any {HIDDEN_TOPICS}")
     found = state.client.find_topics([*wanted.topics, *listed, *probes])
     for name, error in found.errors.items():
         if name in probes and is_denied(error):

@@ -5,8 +5,8 @@ is secret if the connector's plug-in declares it as a password, or if its name l
 any other text is secret if it stands where URLs and connection strings have their credentials. Hiding too much is the
 lesser evil.
 
-The console cannot know a password that a config provider resolves in the worker, nor one that was replaced since an
-error. Such a password is hidden only if it stands where credentials do.
+The console cannot know a password that a config provider resolves in the worker, nor an old password that an earlier
+error still quotes. Such a password is hidden only if it stands where credentials do.
 """
 
 import json
@@ -20,11 +20,12 @@ from odradek.io.web.console.jsontext import MASK
 TEXT_MAX = 20_000
 """Longer texts are cut."""
 PARTS_MAX = 5000
-"""If a connector has more secrets than this, counting their parts and spellings, its texts are withheld."""
+"""Each secret gives several search strings: its words, their escaped forms, and pieces of long ones. If a connector has
+more than this many, its settings and errors are masked whole."""
 PART_MAX = 200
 """A longer secret is looked for in parts of this length."""
 DISTINCTIVE_LENGTH = 6
-"""A shorter secret is hidden only where it is a whole word. Otherwise the gaps would spell it."""
+"""A shorter secret is hidden only where it is a whole word. Otherwise `conn***or` would reveal the secret `ect`."""
 
 LOWER_CASE = str.maketrans(string.ascii_uppercase, string.ascii_lowercase)
 """Unlike `str.lower`, this keeps the positions in a text."""
@@ -41,7 +42,8 @@ CREDENTIALS = tuple(
     re.compile(pattern, re.IGNORECASE)
     for pattern in (
         r"://[^\s/:@]{0,200}:(\S{1,500})@",  # The password of a URL.
-        r"://([^\s/:@]{1,500})@",  # A token in place of a user.
+        r"://[^\s/:@]{0,200}:([^\s/@]+)@",  # The same of any length, if it has no character that URLs escape.
+        r"://([^\s/:@]+)@",  # A token in place of a user.
         r"oracle:\w{1,10}:[^\s/@]{1,200}/(\S{1,500})@",
         r"\b(?:Basic|Bearer) ([\w.+/=~-]{8,})",
         r"(?:pass(?:word|wd|phrase)?|pwd|secret|token|credentials?|\bsig|signature"
@@ -51,12 +53,13 @@ CREDENTIALS = tuple(
 )
 """In each of these, the first group is a secret."""
 WORD = re.compile(r"""[^\s"'\\/,;=:&@{}\[\]]{4,}""")
+"""A piece of a secret that is also searched for on its own, such as the password in a JAAS line."""
 NO_SECRETS = re.compile(r"true|false|null|none|required|username|password|org\.apache\.kafka\.[\w.]+", re.IGNORECASE)
 """Words of secret settings that are too common to be hidden in other texts."""
 
 
 class Secrets:
-    """The secrets of one connector. `is_declared` selects further names of secret settings."""
+    """The secrets of one connector. `is_declared(name)` is true if the plug-in declares that setting as a password."""
 
     def __init__(self, settings: Mapping[str, str], is_declared: Callable[[str], bool] = lambda name: False) -> None:
         self._names = {

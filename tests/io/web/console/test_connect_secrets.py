@@ -72,3 +72,10 @@ def test_no_spelling_of_a_secret_is_left_even_where_the_text_is_cut(secret, spel
     hidden = Secrets({"password": secret}).hidden_in(f"{before}{spell(secret)}.")
 
     assert hidden.rstrip(". …").lstrip(".") == MASK
+
+
+@pytest.mark.parametrize("url", ["https://ann:{}@example.com/in", "https://{}@example.com/in"])
+def test_a_token_of_any_length_in_a_url_is_hidden(url):
+    value = url.format(SECRET * 1000)
+
+    assert Secrets({"http.url": value}).setting("http.url", value) == url.format(MASK)
