@@ -162,7 +162,7 @@ class Limits:
     """A group commit that covers at most this many files syncs each of them. With more files, it copies their new bytes
     into the commit journal, and syncs only that."""
 
-    indexed_segment_bytes_min: int = 0
+    indexed_segment_bytes_min: int = 1
     """A smaller segment gets no index file. Each such file costs two syncs, for which commits and a stop must wait."""
 
     large_append_bytes: int = 1 << 62
