@@ -90,10 +90,14 @@ def test_an_unknown_part_is_refused_before_anything_is_installed():
     assert "there is no part 'jmv': the parts are jvm " in done.stderr
 
 
-def test_plain_pytest_runs_every_test_once_in_workers(tmp_path):
+def test_plain_pytest_runs_every_test_once_in_workers(tmp_path, monkeypatch):
+    for number in range(2 * scheduling.FOREGROUND_WORKERS_MAX):
+        monkeypatch.setitem(FILES, f"core/test_{number}.py", "def test_computing(): pass")
+
     run = Run(tmp_path)
 
-    assert run.tests == ["test_client", "test_computing", "test_real"]
+    assert sorted(set(run.tests)) == ["test_client", "test_computing", "test_real"]
+    assert len(run.tests) == len(FILES) - 1
     assert None not in run.workers
     assert run.in_background <= {"test_computing"}
 
@@ -107,6 +111,12 @@ def test_one_background_worker_becomes_a_foreground_worker_when_nothing_is_left_
 
     assert run.workers & {"gw0", "gw1"} == {"gw1"}
     assert run.in_background == set()
+
+
+def test_a_folder_with_a_single_file_runs_in_a_foreground_worker(tmp_path):
+    run = Run(tmp_path, "tests/io")
+
+    assert (run.tests, run.in_background) == (["test_real"], set())
 
 
 def test_named_files_run_in_one_process(tmp_path):

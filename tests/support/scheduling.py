@@ -11,7 +11,7 @@ When no such file is left, that time would be lost.  So one background worker th
 goes on as a foreground worker.  It does so only where the system lets a process raise its priority, as it lets root.
 
 The tests of a file run in one worker and in order, so they can share a server.  A run stays in one process if it names
-a file, or has `-x`, `-s`, `--pdb` or `-n 0`.  With `-n N` there are N foreground workers and no others.
+a file, or has `-x`, `-s`, `--pdb` or `-n 0`.  A run of named folders, or with `-n N`, has only foreground workers.
 """
 
 import os
@@ -96,6 +96,12 @@ def wants_one_process(config: pytest.Config) -> bool:
     return not all(Path(config.invocation_params.dir, arg).is_dir() for arg in config.args)
 
 
+def runs_a_whole_tier(config: pytest.Config) -> bool:
+    """Whether this is a run of the first or the second tier.  A single folder may have too few files for background
+    workers, and pytest-xdist would then end the foreground workers as the surplus ones."""
+    return config.args_source is not pytest.Config.ArgsSource.ARGS or config.args == ["tests"]
+
+
 @pytest.hookimpl(tryfirst=True)
 def pytest_cmdline_main(config: pytest.Config) -> None:
     """Choose the number of workers, before pytest-xdist reads it."""
@@ -103,8 +109,8 @@ def pytest_cmdline_main(config: pytest.Config) -> None:
         return
     if config.option.numprocesses is None and not wants_one_process(config):
         cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
-        config.stash[_background_to_start] = BACKGROUND_WORKERS
-        config.option.numprocesses = min(cores, FOREGROUND_WORKERS_MAX) + BACKGROUND_WORKERS
+        config.stash[_background_to_start] = BACKGROUND_WORKERS if runs_a_whole_tier(config) else 0
+        config.option.numprocesses = min(cores, FOREGROUND_WORKERS_MAX) + config.stash[_background_to_start]
     if config.option.numprocesses and config.option.dist == "no":
         config.option.dist = "loadfile"
 

@@ -28,9 +28,9 @@ def test_what_is_too_old_goes_when_the_interval_is_over_and_not_before() -> None
 
 
 def test_a_fetch_that_waits_where_records_were_dropped_is_answered_at_once() -> None:
-    lab, _ = with_old_records()
+    lab, end = with_old_records()
     client = lab.connect()
-    client.send(fetching("t", (0, 0), wait_ms=100_000, min_bytes=1 << 20), 12)
+    client.send(fetching("t", (0, end - 1), wait_ms=100_000, min_bytes=1 << 20), 12)
     lab.sleep(59_999)
     assert client.responses_waiting() == 0
     lab.sleep(1)
