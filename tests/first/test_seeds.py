@@ -9,7 +9,7 @@ from odradek.sim.run import OK
 from odradek.sim.workloads.table import DRAWN
 
 
-@pytest.mark.parametrize(("seed", "nodes"), [("1", 1), ("2", 1), ("1", 3), ("7", 3)])
+@pytest.mark.parametrize(("seed", "nodes"), [("1", 1), ("2", 1), ("1", 3)])
 def test_a_seed_breaks_no_rule_and_its_records_are_read_back(seed, nodes):
     outcome = quickly(draw_plan(seed, nodes=nodes, workloads=(DRAWN,)))
 

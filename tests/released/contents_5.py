@@ -37,6 +37,11 @@ def fill(servers: str, replicas: int) -> None:
     admin.delete_topics([DELETED])[DELETED].result(ANSWER_S)
 
 
+def empty_trash(servers: str) -> None:
+    """Erase the deleted topic, so that its name is unique after another `fill`."""
+    command(servers, "trash", "empty", DELETED, "--execute")
+
+
 def found(servers: str) -> Found:
     """Return all that can be read.  The deleted topic is restored for that, and then deleted again."""
     result = contents_4.found(servers)

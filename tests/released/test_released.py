@@ -113,6 +113,8 @@ def test_the_earlier_release_opens_what_was_written_at_its_level(
     admin = AdminClient({"bootstrap.servers": kept.bootstrap_servers})
     if format_of(archive) >= 4:
         contents_4.end_protection(kept.bootstrap_servers)
+    if format_of(archive) >= 5:
+        contents_5.empty_trash(kept.bootstrap_servers)
     topics = [name for name in admin.list_topics(timeout=COMMAND_TIMEOUT_S).topics if not name.startswith("_")]
     for future in admin.delete_topics(topics).values():
         future.result(COMMAND_TIMEOUT_S)
