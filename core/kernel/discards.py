@@ -44,7 +44,7 @@ class Discards:
         self._known_topics: dict[TopicId, str] = {}
         """The topics that this node knew before its start, or before the image was replaced, with their names."""
         self._known_deleted: set[TopicId] = set()
-        """Those of them that were in the trash of the metadata."""
+        """The known topics that were in the trash of the metadata."""
         self._era = 0
         """The number of the era in which this node knew them."""
         self._topics_on_disk: set[str] = set()

@@ -44,9 +44,9 @@ def connect(broker, ca):
     return peer
 
 
-def logged(broker, text):
+def logged(broker, text, times=1):
     by = time.monotonic() + PATIENCE_S
-    while text not in broker.log():
+    while broker.log().count(text) < times:
         assert time.monotonic() < by, broker.log()
         time.sleep(0.02)
     return broker.log().count(text)
@@ -177,8 +177,9 @@ def test_a_certificate_is_renewed_without_a_restart_and_a_bad_one_is_not_taken(b
     logged(broker, "not renewed")
     assert connect(broker, ca).sock.getpeercert() == old.sock.getpeercert()
 
+    earlier_renewals = broker.log().count("certificates renewed")  # A slow start can load the first one twice.
     ca.issue("node")
-    logged(broker, "certificates renewed")
+    logged(broker, "certificates renewed", earlier_renewals + 1)
 
     assert connect(broker, ca).sock.getpeercert() != old.sock.getpeercert()
     assert old.is_served()

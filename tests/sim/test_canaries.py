@@ -23,7 +23,7 @@ BUGS = [canary for canary in CANARIES if canary.rules]
 IN_DRAWN_PLANS = [canary for canary in BUGS if canary.workloads != ("walkthroughs",)]
 """`walkthroughs/test_walkthroughs.py` plays the plans of the other bugs with the clean build."""
 FIRST_CONTROLS = 10
-"""So many seeds of planted bugs are run with the clean build here.  `long/seeds/test_controls.py` runs the others."""
+"""The number of recorded seeds that run here without their bug.  `long/seeds/test_controls.py` runs the others."""
 NULLS = [canary for canary in CANARIES if not canary.rules]
 
 

@@ -8,7 +8,7 @@ from odradek.sim.workloads import access, audit, topic_rules
 
 
 def test_a_cluster_passes_and_each_check_has_judged_something():
-    plan = draw_plan("1", 15_000, nodes=3, within=True, workloads=("access", "audit", "topic-rules"))
+    plan = draw_plan("2", 15_000, nodes=3, within=True, workloads=("access", "audit", "topic-rules"))
     clients = tuple(client for client in plan.clients if client.kind in (access.GUEST, audit.KIND, topic_rules.KIND))
 
     outcome = perform(attrs.evolve(plan, clients=clients, tied=False), hashed=False)

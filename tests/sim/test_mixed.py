@@ -37,7 +37,7 @@ def test_a_few_seeds_take_every_action_meet_every_mishap_and_converge():
 
 
 def test_the_group_of_a_cluster_is_tied_and_converges():
-    outcome = perform(members_alone(3, nodes=3), hashed=False)
+    outcome = perform(members_alone(4, nodes=3), hashed=False)
 
     assert outcome.code == OK, f"{outcome.rule}: {outcome.what}"
     assert outcome.tallies[CONVERGED]

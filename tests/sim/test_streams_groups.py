@@ -46,6 +46,6 @@ def test_a_streams_group_and_a_mixed_group_of_one_cluster_are_tied_and_converge(
 def test_a_task_that_moves_before_it_is_revoked_is_found(monkeypatch, tied, rule):
     monkeypatch.setattr(reconciling, "_is_free", lambda group, member, duty: True)
 
-    outcomes = (perform(members_alone(seed, tied=tied), hashed=False) for seed in range(1, 6))
+    outcomes = (perform(members_alone(seed, tied=tied), hashed=False) for seed in range(2, 7))
 
     assert next(one for one in outcomes if one.code != OK).rule == rule

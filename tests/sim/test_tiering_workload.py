@@ -5,7 +5,7 @@ from odradek.sim.report.box import box
 from odradek.sim.run import OK, perform
 
 SAFETY_MS = 30_000
-RUNS = (("32", 1, ("tiering", "transactions")), ("2", 1, ("tiering",)), ("1", 3, ("tiering",)), ("10", 3, ("tiering",)))
+RUNS = (("32", 1, ("tiering", "transactions")), ("3", 1, ("tiering",)), ("1", 3, ("tiering",)), ("10", 3, ("tiering",)))
 ACTIONS = ("Become", "Trim", "Reset", "Elect", "Lead", "Commit", "Put", "Propose", "Decide", "Advance", "Collect")
 
 

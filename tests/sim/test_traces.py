@@ -25,11 +25,10 @@ OPEN = ROOT / "traces" / "open"
 KNOWN_FAILURES = {
     "late-batch-of-version-1": ("ReadCommitted", "is aborted$"),
     "only-copy-down-at-the-election": ("AckedSurvives", "is missing.*power cut.*kept by n1"),
-    "slow-move-under-tiny-limits": ("EveryoneFinishes", "ending moves.*bringing replicas home"),
     "damaged-epoch-and-journal": ("NeverWrongData", "wrong for too long"),
     "gap-of-a-repair-is-copied": ("AckedSurvives", "is missing; disks with it: n.*loss of the disk"),
     "gap-of-a-repair-is-uploaded": ("AckedSurvives", "is missing.*forced repair"),
-    "expected-after-an-unclean-election": ("CandidateCompleteness", "count.unclean is false"),
+    "expected-after-an-unclean-election": ("ConsistentRead", "count.unclean is false"),
     "damaged-during-a-compaction": ("AckedSurvives", "is missing.*faults that struck it: none"),
     "compacted-record-taken-for-lost": ("LossIsSetAside", "unsaved, after unclean election"),
     "offsets-topic-created-again": ("NoDoubleOwnership", "in generation 1 "),

@@ -210,7 +210,7 @@ GUARDS = [
 """Module, action, guard; the configuration and the invariant that its deletion breaks."""
 
 FIRST_GUARDS = 8
-"""So many of the `GUARDS` are deleted here.  `long/models/test_cluster_modules.py` deletes the others."""
+"""The number of `GUARDS` that are deleted here.  `long/models/test_cluster_modules.py` deletes the others."""
 
 
 def spec_of(config, module=None):
