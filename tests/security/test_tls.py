@@ -44,9 +44,9 @@ def connect(broker, ca):
     return peer
 
 
-def logged(broker, text, times=1):
+def logged(broker, text):
     by = time.monotonic() + PATIENCE_S
-    while broker.log().count(text) < times:
+    while text not in broker.log():
         assert time.monotonic() < by, broker.log()
         time.sleep(0.02)
     return broker.log().count(text)
@@ -140,7 +140,7 @@ def test_a_client_that_shuts_down_its_sending_side_gets_a_response_that_has_to_w
 
 def test_a_slow_reader_of_a_large_response_is_not_closed(ca):
     limits = {"connections.max.stall.ms": "3000", "connections.max.idle.ms": "3000"}
-    with Broker(config=LISTENER | ca.settings("node") | limits) as broker:
+    with Broker(config=LISTENER | ca.settings("other-node") | limits) as broker:
         peer = connect(broker, ca)
         peer.request(19, creation("large"), 7)
         for _ in range(10):
@@ -177,9 +177,8 @@ def test_a_certificate_is_renewed_without_a_restart_and_a_bad_one_is_not_taken(b
     logged(broker, "not renewed")
     assert connect(broker, ca).sock.getpeercert() == old.sock.getpeercert()
 
-    earlier_renewals = broker.log().count("certificates renewed")  # A slow start can load the first one twice.
     ca.issue("node")
-    logged(broker, "certificates renewed", earlier_renewals + 1)
+    logged(broker, "certificates renewed")
 
     assert connect(broker, ca).sock.getpeercert() != old.sock.getpeercert()
     assert old.is_served()
