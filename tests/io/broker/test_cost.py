@@ -10,22 +10,24 @@ import pytest
 from tests.io.broker.cost import Bench, measured, wide_produces
 
 KERNEL = ("records/fields.py", "records/strided.py")
+PORTABLE_POLLER = ("base/system_portable.py", "systems/sitecustomize.py")
 
 
-def outside_the_kernel(calls):
-    """The record kernel makes no calls of Python if it is compiled, and some for each record otherwise."""
-    return {(file, name): count for (file, name), count in calls.items() if not file.endswith(KERNEL)}
+def on_every_system(calls):
+    """The record kernel makes no calls of Python if it is compiled, and some for each record otherwise.  Nor does
+    the poller of Linux make any, unlike that of macOS and its imitation."""
+    return {(file, name): count for (file, name), count in calls.items() if not file.endswith(KERNEL + PORTABLE_POLLER)}
 
 
 @pytest.mark.parametrize(("clients", "in_flight", "most"), [(64, 1, 28), (4, 16, 21), (1, 1, 74)])
 def test_a_small_produce_costs_no_more_calls_than_it_did(clients, in_flight, most):
-    calls = outside_the_kernel(measured(clients, in_flight).calls)
+    calls = on_every_system(measured(clients, in_flight).calls)
 
     assert sum(calls.values()) <= most, sorted(calls.items(), key=lambda item: -item[1])
 
 
 def test_a_batch_of_the_java_client_costs_no_more_calls_than_it_did():
-    calls = outside_the_kernel(measured(1, 1, 6).calls)
+    calls = on_every_system(measured(1, 1, 6).calls)
 
     assert sum(calls.values()) <= 46, sorted(calls.items(), key=lambda item: -item[1])
 

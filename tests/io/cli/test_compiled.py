@@ -13,7 +13,8 @@ from odradek.io.broker.compiled import MANIFEST, MODULES, ROOT, fingerprint, sou
 
 def odradek(*words, **variables):
     command = [sys.executable, "-P", "-m", "odradek.io.main", *map(str, words)]
-    return subprocess.run(command, env=os.environ | variables, capture_output=True, text=True, timeout=60, check=False)
+    inherited = {name: value for name, value in os.environ.items() if name != "ODRADEK_INTERPRETED"}
+    return subprocess.run(command, env=inherited | variables, capture_output=True, text=True, timeout=60, check=False)
 
 
 def test_a_class_and_its_base_are_both_compiled_or_neither():

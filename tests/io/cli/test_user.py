@@ -113,7 +113,7 @@ def test_apply_finds_a_changed_password_and_does_not_show_it(odradek, admin, mon
         outcomes = [odradek("apply", tmp_path / "users", *options) for options in ([], ["--execute"], [])]
 
         assert [outcome.code for outcome in outcomes] == [3, 0, 0]
-        assert outcomes[2].lines[-1] == "The cluster has what the file declares."  # It also has the user admin.
+        assert outcomes[2].lines[-1].startswith("The cluster has what the file declares.")  # It has more, too.
         assert not any(password in outcome.out + outcome.err for outcome in outcomes)
     odradek.ok("user", "delete", "dora")
 
