@@ -225,6 +225,11 @@ def data_files(page):
     assert any("readers" in str(json.loads(line)) for line in printed.splitlines() if line.startswith("{"))
 
 
+def apply(page):
+    page.serve()
+    page.shell("odradek registry")  # The examples run with ODRADEK_REGISTRY, so the export reads the schemas.
+
+
 def console(page):
     page.serve()
     page.shell("""
