@@ -1,4 +1,4 @@
-"""This module notices when somebody removes, moves, replaces or shortens the files that a running node writes to.
+"""This module notices when the files that a running node writes to are removed, moved, replaced or shortened.
 
 The system reports no error in that case. An open file takes appends and syncs although it has no name any more, and an
 append to a closed one creates it anew. The node would acknowledge records that no later process can find.

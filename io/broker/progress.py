@@ -5,7 +5,7 @@ connections are checked together, once a second. Time is counted in these checks
 overloaded does not blame its peers. Nor does a check count while the node itself refuses to read a request.
 
 A connection is closed for one of two reasons: it has moved no byte in either direction for too long, or its memory is
-needed and it is the slowest. A slow connection that is in nobody's way stays open.
+needed and it is the slowest. A slow connection that delays no other one stays open.
 
 Invariant: a request that waits for memory is delayed only by requests that keep arriving at a useful pace.
 """

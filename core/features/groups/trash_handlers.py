@@ -44,7 +44,7 @@ class ReaderSearch:
             for topic in namesakes
             if restored is None or (topic is not restored and topic.deleted_at >= restored.deleted_at)
         ]
-        """Those of `_all_names` that belong to topics which had the name after the restored one."""
+        """The entries of `_all_names` for topics which had the name after the restored one."""
         self._running: list[str] = []
         self._standalone: list[str] = []
 
