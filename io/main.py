@@ -2,7 +2,8 @@
 
 import sys
 
-from odradek.io.cli.commands import COMMANDS, main, usage
+from odradek.io.cli.commands import main, usage
+from odradek.io.cli.shared.command_table import COMMANDS
 
 __all__ = ["COMMANDS", "main", "usage"]
 

@@ -20,22 +20,43 @@ MOVED_INTO = {
     "tools": "backup balance lag offline",
     "web": "console registry",
     "cli": "shims",
+    "cli.start": "cluster_dev dev dev_control fault machine run serve starting",
+    "cli.records": "consume consume_in_group consume_shared decoder_options export formats produce reading "
+    "record_schemas sql sql_csv sql_prompt",
+    "cli.manage": "apply apply_report apply_schemas apply_subjects group group_explain group_settings "
+    "group_waiting keep_local lag_status replay replicas reset schema schema_files storage topic txn",
+    "cli.operate": "broker check cluster format health kafka_releases losses members partition random_uuid "
+    "rebalance upgrade",
+    "cli.access": "acl quota tokens user",
+    "cli.recover": "backup log mirror mirror_options mirror_run restore restore_bucket restore_report trash",
+    "cli.services": "console lag registry web_options",
+    "cli.installation": "compile completion mypyc_build profile version",
+    "cli.shared": "configured lazily letter_options listening listings places profile_files progress "
+    "registry_options tables terminal",
+    "tools.apply": "declared populate",
+    "tools.formats": "formulas json_files jsonlines moments prometheus",
+    "tools.groups": "offset_files offset_reset rebalances",
+    "tools.replay": "dead_letters latest_values letter_headers",
+    "tools.topics": "retention topic_order",
 }
-"""Maps each package to the space-separated names of the modules and packages that moved into it without being
-renamed."""
+"""Maps each package to the space-separated names of the modules and packages that moved into it from its parent
+package, without being renamed."""
 
 RENAMED = {
-    "cli.desk": "cli.dev",
-    "cli.joined": "cli.consume_in_group",
-    "cli.jsonlines": "tools.jsonlines",
-    "cli.moments": "tools.moments",
+    "cli.desk": "cli.start.dev",
+    "cli.joined": "cli.records.consume_in_group",
+    "cli.jsonlines": "tools.formats.jsonlines",
+    "cli.moments": "tools.formats.moments",
     "client_admin": "client.admin.topics",
     "deploy.environment": "broker.environment",
     "http": "broker.metrics",
-    "lag.glance": "cli.lag_status",
-    "lag.service": "cli.lag",
+    "lag.glance": "cli.manage.lag_status",
+    "lag.service": "cli.services.lag",
     "machine": "broker.supervisor",
     "registry.machine": "web.registry.rules",
+    "tools.replay_conflicts": "tools.replay.conflicts",
+    "tools.replay_progress": "tools.replay.progress",
+    "tools.reporting": "base.reporting",
     "tools.sql.shapes": "tools.values.shapes",
 }
 
@@ -54,7 +75,10 @@ def present_name(old: str) -> str | None:
     package, _, module = old.removeprefix(PREFIX).rpartition(".")
     if package in ("offline", "tools.offline") and module in OFFLINE_IN_CORE:
         return f"odradek.core.offline.{module}"
-    names = {name: f"{home}.{name}" for home, moved in MOVED_INTO.items() for name in moved.split()} | RENAMED
+    names = dict(RENAMED)
+    for home, moved in MOVED_INTO.items():
+        parent, dot, _ = home.rpartition(".")
+        names |= {f"{parent}{dot}{name}": f"{home}.{name}" for name in moved.split()}
     head = old = old.removeprefix(PREFIX)
     while head:
         if head in names:

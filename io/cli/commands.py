@@ -13,63 +13,7 @@ from odradek.io.base.program import hide_python_warnings
 from odradek.io.base.signals import endings
 from odradek.io.base.system_support import UNIX, USE_WSL
 from odradek.io.base.words import command_first, suggestion
-
-COMMANDS_BY_TASK = {
-    "Start and test": {
-        "serve": ("odradek.io.cli.serve", "run a broker"),
-        "dev": ("odradek.io.cli.dev", "run a broker, the schema registry and the console on this machine"),
-        "run": ("odradek.io.cli.run", "run a command, such as a test suite, with a broker of its own"),
-        "fault": ("odradek.io.cli.fault", "let a broker fail on request, for tests"),
-    },
-    "Read and write records": {
-        "produce": ("odradek.io.cli.produce", "write records"),
-        "consume": ("odradek.io.cli.consume", "read records"),
-        "sql": ("odradek.io.cli.sql", "query topics with SQL"),
-        "export": ("odradek.io.cli.export", "write a topic into Parquet files"),
-    },
-    "Manage topics and applications": {
-        "topic": ("odradek.io.cli.topic", "create, list, describe, alter and delete topics"),
-        "group": ("odradek.io.cli.group", "list, describe, explain, alter, reset and delete consumer groups"),
-        "txn": ("odradek.io.cli.txn", "list, describe and abort transactions, and find those that hang"),
-        "schema": ("odradek.io.cli.schema", "list, show, register and check schemas"),
-        "apply": ("odradek.io.cli.apply", "make topics, settings, users, ACLs, quotas and schemas match a file"),
-    },
-    "Operate a cluster": {
-        "cluster": ("odradek.io.cli.cluster", "describe a cluster, or run one on this machine"),
-        "broker": ("odradek.io.cli.broker", "list brokers; show and change their settings"),
-        "partition": ("odradek.io.cli.partition", "show and change the replicas and leaders of partitions"),
-        "format": ("odradek.io.cli.format", "format the data directory of a node in a cluster"),
-        "random-uuid": ("odradek.io.cli.random_uuid", "print a new id for a cluster or a directory"),
-    },
-    "Control access": {
-        "user": ("odradek.io.cli.user", "create, alter, list and delete SCRAM users"),
-        "token": ("odradek.io.cli.tokens", "create, list, renew and expire delegation tokens"),
-        "acl": ("odradek.io.cli.acl", "grant, list and remove the rights of principals"),
-        "quota": ("odradek.io.cli.quota", "set, list and remove the quotas of users, clients and addresses"),
-    },
-    "Copy and recover data": {
-        "backup": ("odradek.io.cli.backup", "save topics and the offsets of groups to files"),
-        "restore": ("odradek.io.cli.restore", "write a backup into a cluster"),
-        "trash": ("odradek.io.cli.trash", "list what was deleted or discarded, and restore a deleted topic"),
-        "mirror": ("odradek.io.cli.mirror", "copy a running cluster with the same offsets, and take over from it"),
-        "log": ("odradek.io.cli.log", "dump, verify and repair the files of a node, without a broker"),
-    },
-    "Run a service beside a cluster": {
-        "console": ("odradek.io.cli.console", "serve web pages for a cluster"),
-        "registry": ("odradek.io.cli.registry", "run a schema registry"),
-        "lag": ("odradek.io.cli.lag", "monitor the lag of consumer groups, for Prometheus and Burrow's clients"),
-    },
-    "Set up this installation": {
-        "profile": ("odradek.io.cli.profile", "save clusters under names, and choose one"),
-        "completion": ("odradek.io.cli.completion", "print the script with which bash, zsh or fish completes commands"),
-        "shims": ("odradek.io.cli.shims.install", "write kafka-topics.sh and Kafka's other tools, without Java"),
-        "compile": ("odradek.io.cli.compile", "compile the request path, for a faster broker"),
-        "version": ("odradek.io.cli.version", "show the release of this command, or of each node of a cluster"),
-    },
-}
-"""The module and the summary of each command, under the headings of `odradek --help`."""
-
-COMMANDS = {name: command for commands in COMMANDS_BY_TASK.values() for name, command in commands.items()}
+from odradek.io.cli.shared.command_table import COMMANDS, COMMANDS_BY_TASK
 
 SIMULATOR = "To test your own service against simulated faults, use the separate command sim: see sim --help."
 
@@ -137,7 +81,7 @@ def _help_command(words: list[str]) -> list[str]:
     """The command line that `odradek help WORDS` stands for. Only a command and its verbs are kept, so nothing runs."""
     if words[0] not in COMMANDS:
         return words[:1]
-    from odradek.io.cli.completion import command_path  # noqa: PLC0415 - start-up time
+    from odradek.io.cli.installation.completion import command_path  # noqa: PLC0415 - start-up time
 
     found = command_path(words)
     unknown_verb = found.rest[:1] if found.verbs else []

@@ -19,7 +19,7 @@ from confluent_kafka import Producer
 
 from odradek.io.base.advice import CLUSTER_COMMAND, recommended_commands, with_connection_options
 from odradek.io.cli.commands import COMMANDS, main
-from odradek.io.cli.terminal import Parser, add_cluster_options, connection_options
+from odradek.io.cli.shared.terminal import Parser, add_cluster_options, connection_options
 from odradek.io.client import Client
 from odradek.io.testing import Broker
 from odradek.io.web.registry.service import SchemaRegistry

@@ -5,6 +5,7 @@ import subprocess
 import sys
 import tarfile
 from importlib import import_module
+from importlib.util import find_spec
 from pathlib import Path
 from typing import get_args
 
@@ -12,7 +13,7 @@ import pytest
 
 import odradek.io
 from odradek.core import effects, events
-from odradek.io.moved import present_name
+from odradek.io.moved import MOVED_INTO, present_name
 
 HERE = Path(__file__).parent
 LISTED = (HERE.parents[1] / "docs" / "reference" / "python.md").read_text("utf-8")
@@ -76,3 +77,11 @@ def test_the_scripts_that_a_release_wrote_still_run():
     done = subprocess.run(script, capture_output=True, text=True, check=False, timeout=60)
 
     assert (done.returncode, done.stderr, len(done.stdout.strip())) == (0, "", 22)
+
+
+@pytest.mark.parametrize("home", [home for home in MOVED_INTO if "." in home])
+def test_a_module_that_moved_into_a_folder_keeps_its_path(home):
+    for name in MOVED_INTO[home].split():
+        old = find_spec(f"odradek.io.{home.partition('.')[0]}.{name}")
+
+        assert old.origin == find_spec(f"odradek.io.{home}.{name}").origin

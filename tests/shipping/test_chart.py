@@ -8,7 +8,7 @@ import pytest
 import yaml
 
 from odradek.core.types import VERSION
-from odradek.io.tools.declared import read_declared
+from odradek.io.tools.apply.declared import read_declared
 from tests.docs.markdown import blocks
 from tests.shipping.kubelet import expand
 from tests.shipping.programs import CHART, ROOT, CommandFailed, output_of, program

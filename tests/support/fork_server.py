@@ -14,7 +14,7 @@ from importlib import import_module
 
 from odradek.io.broker.compiled import chosen_build
 
-PRELOADED = ("odradek.io.main", "odradek.io.cli.serve", "odradek.core.node", "odradek.core.features.groups.shard")
+PRELOADED = ("odradek.io.main", "odradek.io.cli.start.serve", "odradek.core.node", "odradek.core.features.groups.shard")
 """Most nodes import these modules.  A forked node still imports the others when it needs them."""
 USUAL_APIS = (
     *("ApiVersions", "Metadata", "CreateTopics", "Produce", "Fetch", "ListOffsets", "InitProducerId"),

@@ -15,7 +15,7 @@ from tests.support.lab_cluster import BROKERS, CONTROLLERS, LabCluster
 from tests.support.patches import patch_for_own_threads
 
 TIMED_MODULES = (
-    "cli.lag_status",
+    "cli.manage.lag_status",
     "client.fetcher",
     "client.link",
     "client.member",
@@ -23,7 +23,7 @@ TIMED_MODULES = (
     "client.share_consumer",
     "client.share_member",
     "tools.lag.reading",
-    "tools.retention",
+    "tools.topics.retention",
 )
 """The modules below `odradek.io` that get the cluster's clock."""
 

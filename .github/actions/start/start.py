@@ -8,7 +8,7 @@ import sys
 import time
 from pathlib import Path
 
-from odradek.io.cli.run import BROKER_VARIABLES, REGISTRY_VARIABLES
+from odradek.io.cli.start.run import BROKER_VARIABLES, REGISTRY_VARIABLES
 
 START_S = 180
 

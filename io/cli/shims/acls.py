@@ -21,7 +21,7 @@ from odradek.core.security.acl import (
 )
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.text import shown
-from odradek.io.cli.acl import NAMED, enum_type
+from odradek.io.cli.access.acl import NAMED, enum_type
 from odradek.io.cli.shims.options import Options, connect
 from odradek.io.client import Client
 from odradek.io.client.admin.acls import ROLES, create_acls, delete_acls, list_acls

@@ -1,10 +1,10 @@
 """This shim implements `kafka-groups.sh`, which lists the groups of all types (KIP-1043)."""
 
 from odradek.io.base.errors import Usage
+from odradek.io.cli.shared.tables import table
+from odradek.io.cli.shared.terminal import put
 from odradek.io.cli.shims.groups import is_consumer_group
 from odradek.io.cli.shims.options import Options, connect
-from odradek.io.cli.tables import table
-from odradek.io.cli.terminal import put
 from odradek.io.client.admin.group_kinds import CLASSIC, CONSUMER, SHARE, STREAMS
 from odradek.io.client.admin.groups import list_groups
 

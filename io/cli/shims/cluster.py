@@ -8,11 +8,11 @@ from time import time
 
 from odradek.core.wire.registry import APIS
 from odradek.io.base.errors import Failed, Usage
-from odradek.io.cli import members
-from odradek.io.cli.cluster import REPLICATION, replication_rows, status_text
+from odradek.io.cli.operate import members
+from odradek.io.cli.operate.cluster import REPLICATION, replication_rows, status_text
+from odradek.io.cli.shared.tables import table
+from odradek.io.cli.shared.terminal import put
 from odradek.io.cli.shims.options import INT, Options, connect, required
-from odradek.io.cli.tables import table
-from odradek.io.cli.terminal import put
 from odradek.io.client import Client
 from odradek.io.client.admin.cluster import brokers, describe_cluster, unregister_broker, unregister_controller
 from odradek.io.client.errors import Unreachable

@@ -7,8 +7,10 @@ from contextlib import contextmanager
 from time import monotonic, sleep
 
 from odradek.io.base.errors import Usage
-from odradek.io.cli.consume import EVERYTHING, ISOLATION, Order, Output, read_alone
-from odradek.io.cli.consume_in_group import read_as_member
+from odradek.io.cli.records.consume import EVERYTHING, ISOLATION
+from odradek.io.cli.records.consume_in_group import read_as_member
+from odradek.io.cli.records.consuming import Order, Output, read_alone
+from odradek.io.cli.shared.terminal import int_range, pair
 from odradek.io.cli.shims.formatter import Formatter
 from odradek.io.cli.shims.options import (
     INT,
@@ -20,11 +22,10 @@ from odradek.io.cli.shims.options import (
     matching,
     properties_in,
 )
-from odradek.io.cli.terminal import int_range, pair
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.errors import ClientError
 from odradek.io.client.fetcher import Chunk
-from odradek.io.tools.moments import AT, END, START, Moment
+from odradek.io.tools.formats.moments import AT, END, START, Moment
 
 FORMATTERS = ("DefaultMessageFormatter", "LoggingMessageFormatter", "NoOpMessageFormatter", "OffsetsMessageFormatter")
 TOPIC_POLL_S = 0.25

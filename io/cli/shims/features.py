@@ -3,9 +3,9 @@
 import argparse
 
 from odradek.io.base.errors import Failed, Usage
-from odradek.io.cli.kafka_releases import METADATA, VERSIONS, default_levels, metadata_level
+from odradek.io.cli.operate.kafka_releases import METADATA, VERSIONS, default_levels, metadata_level
+from odradek.io.cli.shared.terminal import int_range
 from odradek.io.cli.shims.options import INT, Options, connect, required
-from odradek.io.cli.terminal import int_range
 from odradek.io.client import Client
 from odradek.io.client.admin.cluster import SAFE_DOWNGRADE, UNSAFE_DOWNGRADE, UPGRADE, features_at, update_features
 from odradek.io.client.errors import ServerError

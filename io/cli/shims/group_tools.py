@@ -9,10 +9,10 @@ from time import time
 
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.text import shown
-from odradek.io.cli.places import partitions_named
+from odradek.io.cli.shared.places import partitions_named
+from odradek.io.cli.shared.tables import table
+from odradek.io.cli.shared.terminal import put, warn
 from odradek.io.cli.shims.options import LONG, Options, cause, joined, required
-from odradek.io.cli.tables import table
-from odradek.io.cli.terminal import put, warn
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.groups import (
     Listed,
@@ -20,9 +20,9 @@ from odradek.io.client.admin.groups import (
     delete_groups,
     delete_offsets,
 )
-from odradek.io.tools.moments import AT, END, START, TIME, Moment, duration_ms, time_ms
-from odradek.io.tools.offset_files import offsets_file
-from odradek.io.tools.offset_reset import CURRENT, SHIFT, new_offsets, require_empty
+from odradek.io.tools.formats.moments import AT, END, START, TIME, Moment, duration_ms, time_ms
+from odradek.io.tools.groups.offset_files import offsets_file
+from odradek.io.tools.groups.offset_reset import CURRENT, SHIFT, new_offsets, require_empty
 
 
 def parsed(options: Options, argv: list[str], undecided_is_dry: bool = True) -> argparse.Namespace:

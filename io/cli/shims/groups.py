@@ -12,7 +12,9 @@ from odradek.core.config.pattern import Pattern
 from odradek.core.errors import ErrorCode
 from odradek.io.base.errors import Failed
 from odradek.io.base.text import shown
-from odradek.io.cli.group import COLUMNS, member_rows, offsets_of
+from odradek.io.cli.manage.group import COLUMNS, member_rows, offsets_of
+from odradek.io.cli.shared.tables import table
+from odradek.io.cli.shared.terminal import put
 from odradek.io.cli.shims.group_tools import (
     assignment,
     coordinator,
@@ -24,8 +26,6 @@ from odradek.io.cli.shims.group_tools import (
     show_table,
 )
 from odradek.io.cli.shims.options import Options, cause, connect
-from odradek.io.cli.tables import table
-from odradek.io.cli.terminal import put
 from odradek.io.client import Client
 from odradek.io.client.admin.group_kinds import CLASSIC, CONSUMER, Group
 from odradek.io.client.admin.groups import (

@@ -9,8 +9,8 @@ import sys
 from pathlib import Path
 
 from odradek.io.base.errors import Failed
+from odradek.io.cli.shared.terminal import Parser, run
 from odradek.io.cli.shims.tools import TOOLS
-from odradek.io.cli.terminal import Parser, run
 
 HEAD = b"#!/bin/sh\n# Written by odradek.\n"
 

@@ -13,7 +13,7 @@ from odradek.io.client import TopicPartition
 from odradek.io.client.admin.logs import LogDir, delete_records, log_dirs
 from odradek.io.client.admin.offsets import offsets_at
 from odradek.io.client.errors import ServerError, code_of
-from odradek.io.tools.json_files import json_rows, whole_number
+from odradek.io.tools.formats.json_files import json_rows, whole_number
 
 TIMES = {
     "latest": -1,

@@ -19,8 +19,8 @@ from odradek.io.base.properties import BadProperties, read_properties
 from odradek.io.base.repeated_options import warn_of_repeats
 from odradek.io.base.text import shown
 from odradek.io.broker.environment import client_login
-from odradek.io.cli import terminal
-from odradek.io.cli.terminal import int_range
+from odradek.io.cli.shared import terminal
+from odradek.io.cli.shared.terminal import int_range
 from odradek.io.client import Client, Topic
 from odradek.io.client.errors import NoBroker, ServerError, Unreachable
 

@@ -9,10 +9,10 @@ from time import time
 from odradek.core.records.read import Record, RecordHeader
 from odradek.io.base.encodings import Utf8
 from odradek.io.base.errors import Failed, Usage
-from odradek.io.cli.produce import ACKS, CODECS, source_of
-from odradek.io.cli.reading import BadInput, Source, lines
+from odradek.io.cli.records.produce import ACKS, CODECS, source_of
+from odradek.io.cli.records.reading import BadInput, Source, lines
+from odradek.io.cli.shared.terminal import pair
 from odradek.io.cli.shims.options import LONG, Options, cause, client_properties, connect, properties_in, required
-from odradek.io.cli.terminal import pair
 from odradek.io.client.errors import ClientError
 from odradek.io.client.producer import Producer
 

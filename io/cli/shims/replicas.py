@@ -5,7 +5,7 @@ import json
 from collections.abc import Mapping, Sequence
 
 from odradek.io.base.errors import Failed, Usage
-from odradek.io.cli.partition import reassignment_file, report_election
+from odradek.io.cli.operate.partition import reassignment_file, report_election
 from odradek.io.cli.shims.options import INT, LONG, Options, connect, ids, joined, required
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.cluster import brokers
@@ -13,7 +13,7 @@ from odradek.io.client.admin.partitions import PREFERRED, UNCLEAN, elect, reassi
 from odradek.io.client.admin.throttles import throttle, unthrottle
 from odradek.io.tools.balance.model import Impossible, Load, Site, Wishes
 from odradek.io.tools.balance.planner import plan
-from odradek.io.tools.json_files import json_file, json_rows
+from odradek.io.tools.formats.json_files import json_file, json_rows
 
 Assignment = dict[TopicPartition, tuple[int, ...]]
 

@@ -3,7 +3,7 @@
 import argparse
 
 from odradek.io.base.errors import Usage
-from odradek.io.cli.consume_shared import read_shared
+from odradek.io.cli.records.consume_shared import read_shared
 from odradek.io.cli.shims.consumer import TimedOutput, formatter_of, order_of, printing_options, session
 from odradek.io.cli.shims.options import Options, connect, properties_in
 from odradek.io.client.share_consumer import ACCEPT, REJECT, RELEASE

@@ -1,6 +1,6 @@
 """This shim implements `kafka-storage.sh`, which formats a node's data directory and shows what it is formatted for.
 
-The formatting itself is in `cli.format`.
+The formatting itself is in `cli.operate.format`.
 """
 
 import argparse
@@ -9,10 +9,11 @@ import os
 from odradek.core.quorum.identity import id_text
 from odradek.io.base.errors import Usage
 from odradek.io.broker.datadir import Unusable, read_identity
-from odradek.io.cli import commands, kafka_releases
-from odradek.io.cli import format as formatting
-from odradek.io.cli.configured import configuration
-from odradek.io.cli.kafka_releases import METADATA, NEEDS, VERSIONS
+from odradek.io.cli import commands
+from odradek.io.cli.operate import format as formatting
+from odradek.io.cli.operate import kafka_releases
+from odradek.io.cli.operate.kafka_releases import METADATA, NEEDS, VERSIONS
+from odradek.io.cli.shared.configured import configuration
 from odradek.io.cli.shims.options import Options
 
 VERBS = ("info", "format", "version-mapping", "feature-dependencies", "random-uuid")

@@ -7,6 +7,8 @@ from odradek.core.errors import ErrorCode
 from odradek.core.wire.streams import Assignment, DescribedGroup
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.text import shown
+from odradek.io.cli.shared.tables import table
+from odradek.io.cli.shared.terminal import put
 from odradek.io.cli.shims.group_tools import (
     coordinator,
     delete_group,
@@ -16,8 +18,6 @@ from odradek.io.cli.shims.group_tools import (
     reset,
 )
 from odradek.io.cli.shims.options import Options, cause, connect, joined
-from odradek.io.cli.tables import table
-from odradek.io.cli.terminal import put
 from odradek.io.client import Client
 from odradek.io.client.admin.group_kinds import STREAMS
 from odradek.io.client.admin.groups import committed_epochs, committed_offsets, describe_group, list_groups

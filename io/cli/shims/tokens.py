@@ -8,10 +8,10 @@ from base64 import b64decode, b64encode
 from collections.abc import Iterable
 from time import localtime, strftime
 
+from odradek.io.cli.access.tokens import YEAR_3000_S
+from odradek.io.cli.shared.tables import table
+from odradek.io.cli.shared.terminal import put
 from odradek.io.cli.shims.options import LONG, Options, connect, required
-from odradek.io.cli.tables import table
-from odradek.io.cli.terminal import put
-from odradek.io.cli.tokens import YEAR_3000_S
 from odradek.io.client.admin.tokens import Token, create_token, expire_token, renew_token, tokens
 
 HEAD = ("TOKENID", "HMAC", "OWNER", "REQUESTER", "RENEWERS", "ISSUEDATE", "EXPIRYDATE", "MAXDATE")

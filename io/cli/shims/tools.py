@@ -11,8 +11,8 @@ from typing import NamedTuple
 
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.program import hide_python_warnings
+from odradek.io.cli.shared.terminal import run
 from odradek.io.cli.shims.options import cause
-from odradek.io.cli.terminal import run
 from odradek.io.client.errors import ClientError
 
 

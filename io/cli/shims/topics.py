@@ -5,9 +5,9 @@ import sys
 
 from odradek.core.errors import ErrorCode
 from odradek.io.base.errors import Failed, Usage
+from odradek.io.cli.manage.topic import description, id_of
+from odradek.io.cli.shared.terminal import int_range, pair
 from odradek.io.cli.shims.options import INT, Options, all_topics, cause, connect, matching, required
-from odradek.io.cli.terminal import int_range, pair
-from odradek.io.cli.topic import description, id_of
 from odradek.io.client import Client, Partition, Topic, TopicPartition
 from odradek.io.client.admin.partitions import reassignments
 from odradek.io.client.admin.topics import (

@@ -8,7 +8,7 @@ from time import time
 from odradek.core.errors import ErrorCode
 from odradek.io.base.errors import Failed
 from odradek.io.base.text import shown
-from odradek.io.cli.places import partitions_named
+from odradek.io.cli.shared.places import partitions_named
 from odradek.io.cli.shims.options import INT, LONG, VERSION_TEXT, Options, all_topics, connect, joined, required
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.txns import (

@@ -14,7 +14,7 @@ from odradek.io.tools.apply.declarations import Declared, Secret
 from odradek.io.tools.apply.deleting_settings import values_in_force
 from odradek.io.tools.apply.principals import listener_protocols
 from odradek.io.tools.apply.reading import ACLS, ClusterState
-from odradek.io.tools.retention import TIERED
+from odradek.io.tools.topics.retention import TIERED
 
 NEEDING_BROKERS = (MIN_FACTOR_RULE, MIN_ISR_RULE, "default.replication.factor")
 """No topic can be created while one of these settings of the brokers is above their number."""

@@ -16,7 +16,7 @@ from odradek.core.security.quota import Entity
 from odradek.io.base.errors import Failed
 from odradek.io.base.secret_files import read_secret
 from odradek.io.client.admin.configs import BROKER, CLIENT_METRICS, GROUP, TOPIC
-from odradek.io.tools.jsonlines import Wanted
+from odradek.io.tools.formats.jsonlines import Wanted
 
 DEFAULT = -1
 """As a number of partitions or replicas: the broker's default for a new topic, and any number for an existing one."""

@@ -6,7 +6,7 @@ from decimal import Decimal
 from math import inf
 
 from odradek.io.client.admin.configs import ConfigEntry
-from odradek.io.tools.retention import BROKER_DEFAULTS, TIERED
+from odradek.io.tools.topics.retention import BROKER_DEFAULTS, TIERED
 
 NUMBER = re.compile(r"[+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+)([eE][+-]?[0-9]{1,3})?")
 RETENTION_LIMIT = re.compile(r"(log\.|delete\.|log\.cleaner\.delete\.)?retention\.(ms|bytes)")

@@ -43,8 +43,8 @@ from odradek.io.tools.apply.declarations import (
     quota_name,
 )
 from odradek.io.tools.apply.fields import JSON_LITERAL, Fields, Unquoted, is_printable, json_text, quoted
-from odradek.io.tools.jsonlines import BadLine, Wanted, record_of
-from odradek.io.tools.moments import setting_value, size_bytes
+from odradek.io.tools.formats.jsonlines import BadLine, Wanted, record_of
+from odradek.io.tools.formats.moments import setting_value, size_bytes
 
 SECTIONS = ("scope", "brokers", "topics", "groups", "client_metrics", "users", "acls", "quotas", "schemas", "records")
 """The fields of a YAML document."""

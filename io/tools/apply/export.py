@@ -14,8 +14,8 @@ from odradek.io.client.admin.configs import ALL_BROKERS, BROKER, GROUP
 from odradek.io.tools.apply.declarations import Declared, DeclaredSchema, Secret
 from odradek.io.tools.apply.entries import ACL_RESOURCES, QUOTA_ENTITIES, SECTIONS, EntryParser
 from odradek.io.tools.apply.fields import TYPOGRAPHIC_QUOTES, Fields, json_text
-from odradek.io.tools.jsonlines import BadLine
-from odradek.io.tools.moments import UNITS_BYTES, UNITS_MS, is_size_setting
+from odradek.io.tools.formats.jsonlines import BadLine
+from odradek.io.tools.formats.moments import UNITS_BYTES, UNITS_MS, is_size_setting
 
 Entry = dict[str, object]
 Document = dict[str, list[Entry]]

@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterable
 
 from odradek.io.base.words import suggestion
-from odradek.io.tools.jsonlines import BadLine
+from odradek.io.tools.formats.jsonlines import BadLine
 
 TEXT_CHARS_MAX = 8191
 """A string of Kafka's protocol has at most 32,767 bytes, and a character takes up to four."""

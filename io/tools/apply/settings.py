@@ -16,8 +16,8 @@ from odradek.io.tools.apply.deleting_settings import (
 )
 from odradek.io.tools.apply.plan import HIDDEN, Change, Consent, Difference, Plan
 from odradek.io.tools.apply.reading import ORIGIN, is_system_topic
-from odradek.io.tools.moments import is_size_setting
-from odradek.io.tools.retention import shortening
+from odradek.io.tools.formats.moments import is_size_setting
+from odradek.io.tools.topics.retention import shortening
 
 AGREED_SETTINGS = ("min.insync.replicas", "durability")
 """A cluster stores these among the defaults of its brokers by itself, and refuses to remove them."""

@@ -14,7 +14,7 @@ from typing import NamedTuple
 import yaml
 
 from odradek.io.tools.apply.fields import Fields, Unquoted, quoted
-from odradek.io.tools.jsonlines import BadLine
+from odradek.io.tools.formats.jsonlines import BadLine
 
 DEPTH_MAX = 50
 CHARS_MAX = 32 << 20

@@ -18,7 +18,7 @@ from odradek.io.base.system_support import UNIX
 from odradek.io.client import TopicPartition
 from odradek.io.client.admin.groups import Committed
 from odradek.io.tools.backup.rules import SavedRules, as_rows, of_rows
-from odradek.io.tools.json_files import json_file
+from odradek.io.tools.formats.json_files import json_file
 
 MANIFEST = "manifest.json"
 FORMAT, WITH_PARTS = 1, 2

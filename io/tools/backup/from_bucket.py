@@ -16,6 +16,7 @@ from odradek.core.quorum.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RES
 from odradek.core.security.sasl.records import UserScramCredentialRecord
 from odradek.core.security.sasl.scram import BY_CODE
 from odradek.io.base.errors import Failed
+from odradek.io.base.reporting import Reporter, Tally
 from odradek.io.base.text import shown
 from odradek.io.client import Client
 from odradek.io.client.admin.configs import change_configs
@@ -31,7 +32,6 @@ from odradek.io.tools.backup.restore import Choice, check_cluster, dropped_dead_
 from odradek.io.tools.backup.resumed import report_earlier_losses
 from odradek.io.tools.backup.rules import SavedRules, check_rules, write_rules
 from odradek.io.tools.health.examination import state_at
-from odradek.io.tools.reporting import Reporter, Tally
 
 
 class Restoration(NamedTuple):

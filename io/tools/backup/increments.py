@@ -11,10 +11,10 @@ from pathlib import Path
 from typing import NamedTuple
 
 from odradek.core.records.batch import parse
+from odradek.io.base.reporting import Reporter
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.fetcher import Fetcher
 from odradek.io.tools.backup.archive import Manifest, SavedLog, SavedTopic, files_of, has_checksum, log_path, part_path
-from odradek.io.tools.reporting import Reporter
 
 
 class EarlierBackup(NamedTuple):

@@ -12,6 +12,7 @@ from odradek.core.records.batch import HEADER_BYTES, TRANSACTIONAL_BIT, pack, se
 from odradek.core.types import NO_EPOCH, NO_PRODUCER, NO_SEQUENCE, Buffer
 from odradek.core.wire.mirrors import MIRRORING, RESET, MirrorChange
 from odradek.io.base.errors import Failed
+from odradek.io.base.reporting import Reporter, Tally
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.mirrors import alter_mirrors, describe_mirrors, has_mirrors
 from odradek.io.client.admin.offsets import LATEST, offsets_at
@@ -20,7 +21,6 @@ from odradek.io.tools.backup.archive import Manifest, SavedLog
 from odradek.io.tools.backup.backup_log import BackupLog
 from odradek.io.tools.backup.placing import LogToPlace, NewTopic, id_of, place_topic
 from odradek.io.tools.backup.resumed import report_earlier_losses
-from odradek.io.tools.reporting import Reporter, Tally
 
 
 def keepable(

@@ -15,9 +15,9 @@ from odradek.core.records.batch import Header, scan
 from odradek.core.types import NO_EPOCH, Buffer
 from odradek.core.wire import mirrors as w
 from odradek.io.base.errors import Failed
+from odradek.io.base.reporting import Tally
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.mirrors import alter_mirrors, append_mirrors, describe_mirrors, promote_mirrors
-from odradek.io.tools.reporting import Tally
 
 REQUEST_BYTES = 4 << 20
 EPOCH = slice(12, 16)

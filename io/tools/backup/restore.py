@@ -18,6 +18,7 @@ from odradek.core.offline.restore.damage import DamageReport, PartitionDamage
 from odradek.core.records.read import Record
 from odradek.core.wire.schema import INT32_MAX
 from odradek.io.base.errors import Failed
+from odradek.io.base.reporting import Reporter, Tally
 from odradek.io.base.text import shown
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.configs import GROUP, TOPIC, change_configs
@@ -31,8 +32,7 @@ from odradek.io.tools.backup.archive import RECORD_BYTES_MAX, Manifest, SavedTop
 from odradek.io.tools.backup.backup_log import BackupLog, Contents
 from odradek.io.tools.backup.keeping import foreign, keep
 from odradek.io.tools.backup.save import selected
-from odradek.io.tools.offset_reset import require_empty
-from odradek.io.tools.reporting import Reporter, Tally
+from odradek.io.tools.groups.offset_reset import require_empty
 
 FOREVER = str(2**63 - 1)
 WHILE_LOADING = {

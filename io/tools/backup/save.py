@@ -22,6 +22,7 @@ from odradek.core.records.batch import parse
 from odradek.core.types import NO_TOPIC_ID
 from odradek.core.wire.groups import ListGroupsRequest
 from odradek.io.base.errors import Failed
+from odradek.io.base.reporting import Reporter, Tally
 from odradek.io.client import Client, Topic, TopicPartition
 from odradek.io.client.admin.configs import GROUP, TOPIC, ConfigEntry, read_configs
 from odradek.io.client.admin.group_kinds import SHARE
@@ -35,7 +36,6 @@ from odradek.io.client.retries import Results
 from odradek.io.tools.backup.archive import Manifest, SavedLog, SavedTopic, folder_for, log_path, write_manifest
 from odradek.io.tools.backup.increments import EarlierBackup, take_over
 from odradek.io.tools.backup.rules import read_rules
-from odradek.io.tools.reporting import Reporter, Tally
 
 CATCH_UPS_MAX = 20
 OFFSETS_TOPIC = "__consumer_offsets"

@@ -10,6 +10,7 @@ from time import monotonic, sleep
 
 from odradek.core.errors import ErrorCode
 from odradek.io.base.errors import Failed
+from odradek.io.base.reporting import Reporter
 from odradek.io.base.text import sized
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.logs import log_dirs, replica_sizes
@@ -17,7 +18,6 @@ from odradek.io.client.admin.partitions import Move, Outcomes, elect, reassign, 
 from odradek.io.client.admin.throttles import throttle, throttled, unthrottle
 from odradek.io.client.errors import ClientError
 from odradek.io.tools.balance.model import Change
-from odradek.io.tools.reporting import Reporter
 
 WAVE_MAX = 500
 LOOK_S_FIRST, LOOK_S_MAX = 0.05, 2.0

@@ -21,7 +21,7 @@ from odradek.io.tools.health.evidence import Evidence, Gap, NodeEvidence
 from odradek.io.tools.health.findings import KINDS, Finding, Health, Kind, TroubledPartition
 from odradek.io.tools.health.machines import machine_faults, stalled_leaders
 from odradek.io.tools.mirror.status import STOPPED
-from odradek.io.tools.topic_order import is_internal
+from odradek.io.tools.topics.topic_order import is_internal
 
 FETCH_GAP_MS = 5000
 """A member of the quorum that has not fetched for this long does not count as alive. An idle member fetches twice a

@@ -5,8 +5,8 @@ Invariant: every kind of finding has a series, so that an alert ends by a 0 and 
 
 from collections import Counter
 
+from odradek.io.tools.formats.prometheus import family, labels
 from odradek.io.tools.health.findings import KINDS, Health, Status
-from odradek.io.tools.prometheus import family, labels
 
 PATH = "/health/metrics"
 PREFIX = "odradek_health_"

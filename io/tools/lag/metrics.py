@@ -8,9 +8,9 @@ from collections.abc import Iterator
 
 from odradek.core.types import VERSION
 from odradek.io.client import TopicPartition
+from odradek.io.tools.formats.prometheus import Sample, family, labels
 from odradek.io.tools.lag.monitor import GroupLag, Report
 from odradek.io.tools.lag.reading import Reading
-from odradek.io.tools.prometheus import Sample, family, labels
 
 GAUGES = {
     "kafka_brokers": "Live brokers.",

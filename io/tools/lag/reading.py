@@ -20,7 +20,7 @@ from odradek.io.client.admin.lag import offsets_in
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_on
 from odradek.io.client.errors import ClientError, ServerError, Unsupported, is_denied
 from odradek.io.client.retries import Results
-from odradek.io.tools.topic_order import is_internal
+from odradek.io.tools.topics.topic_order import is_internal
 
 GROUP_PROBLEMS_MAX = 10
 

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from odradek.core.features.mirroring.client.clusters import NamedPartition
 from odradek.core.features.mirroring.client.machine import Mirror
-from odradek.io.tools.prometheus import family, labels
+from odradek.io.tools.formats.prometheus import family, labels
 
 PREFIX = "odradek_mirror_run_"
 

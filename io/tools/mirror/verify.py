@@ -18,6 +18,7 @@ from odradek.core.records.batch import CRC_AT, parse
 from odradek.core.records.read import Record
 from odradek.core.types import NO_TOPIC_ID
 from odradek.core.wire.mirrors import MIRRORING
+from odradek.io.base.reporting import Tally
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.configs import TOPIC, describe_configs
 from odradek.io.client.admin.mirrors import MirroredTopic
@@ -25,7 +26,6 @@ from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
 from odradek.io.client.errors import ClientError
 from odradek.io.client.fetcher import Fetcher
 from odradek.io.client.unpack import unpacked
-from odradek.io.tools.reporting import Tally
 
 KEYS_MAX = 1_000_000
 """The most keys that are compared in one pass. A compacted partition with more keys is read several times, each time

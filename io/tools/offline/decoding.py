@@ -29,7 +29,7 @@ from odradek.core.wire.embedded import ConsumerProtocolAssignment, ConsumerProto
 from odradek.core.wire.primitives import WireError
 from odradek.core.wire.schema import shape, uuid
 from odradek.core.wire.structs import decode_embedded
-from odradek.io.tools.jsonlines import record_content
+from odradek.io.tools.formats.jsonlines import record_content
 from odradek.io.tools.offline.batches import StoredBatch
 
 HIDDEN = "[hidden]"

@@ -24,7 +24,7 @@ from odradek.io.base.properties import parse
 from odradek.io.base.system import page_cache_id, system
 from odradek.io.broker.datadir import LOCK, MARKER, DataDir, Unusable, read_identity
 from odradek.io.broker.files import DRIVERS_OWN
-from odradek.io.tools.jsonlines import row_line
+from odradek.io.tools.formats.jsonlines import row_line
 
 DRAFT = ".repair.tmp"
 

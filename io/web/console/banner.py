@@ -8,7 +8,7 @@ import re
 from odradek.io.base.text import plural
 from odradek.io.tools.health import findings
 from odradek.io.tools.health.findings import Finding, Health
-from odradek.io.tools.topic_order import is_internal
+from odradek.io.tools.topics.topic_order import is_internal
 
 PARTITION_STATES = {
     findings.OFFLINE: ("has no leader", "have no leader"),

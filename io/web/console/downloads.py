@@ -12,8 +12,8 @@ from datetime import UTC
 
 from odradek.core.records.read import Record
 from odradek.io.client import TopicPartition
-from odradek.io.tools.formulas import is_formula
-from odradek.io.tools.jsonlines import record_line
+from odradek.io.tools.formats.formulas import is_formula
+from odradek.io.tools.formats.jsonlines import record_line
 from odradek.io.web.console.contents import Content, Message
 from odradek.io.web.console.wording import moment
 

@@ -4,7 +4,7 @@ from ipaddress import IPv4Network, IPv6Network, ip_network
 
 from attrs import frozen
 
-from odradek.io.tools.letter_headers import Convention
+from odradek.io.tools.replay.letter_headers import Convention
 
 COLOURS = ("blue", "green", "amber", "red")
 LOOPBACK = (ip_network("127.0.0.0/8"), ip_network("::1"))

@@ -11,7 +11,7 @@ from contextlib import suppress
 from itertools import islice
 from typing import Any, NamedTuple
 
-from odradek.io.tools.letter_headers import Convention, Source, source_of
+from odradek.io.tools.replay.letter_headers import Convention, Source, source_of
 from odradek.io.tools.values.model import json_text
 from odradek.io.web.console.contents import Content, Message
 from odradek.io.web.console.errors import Rejected

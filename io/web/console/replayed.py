@@ -12,7 +12,7 @@ from typing import NamedTuple
 from odradek.io.client import Client, Topic, TopicPartition
 from odradek.io.client.admin.groups import read_commits
 from odradek.io.client.errors import ClientError
-from odradek.io.tools.replay_progress import SentOffsets
+from odradek.io.tools.replay.progress import SentOffsets
 
 REMEMBERED_MAX = 100_000
 GROUPS_MAX = 10

@@ -21,7 +21,7 @@ from odradek.io.tools.health.judgement import partition_trouble
 from odradek.io.tools.lag.monitor import GroupLag, PartitionLag, Report
 from odradek.io.tools.lag.verdict import Status
 from odradek.io.tools.mirror.status import Standing
-from odradek.io.tools.topic_order import is_internal
+from odradek.io.tools.topics.topic_order import is_internal
 from odradek.io.web.console.history import History
 from odradek.io.web.console.series import Series
 from odradek.io.web.console.survey import Survey

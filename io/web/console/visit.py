@@ -21,9 +21,9 @@ from starlette.responses import HTMLResponse, RedirectResponse, Response
 from odradek.core.errors import ErrorCode
 from odradek.io.client import Client
 from odradek.io.client.errors import ClientError, ServerError
+from odradek.io.tools.formats.moments import BadMoment, time_ms
 from odradek.io.tools.health.findings import Health
 from odradek.io.tools.health.watch import HealthWatch
-from odradek.io.tools.moments import BadMoment, time_ms
 from odradek.io.web.console.agreement import corrected
 from odradek.io.web.console.connect_client import ConnectClient
 from odradek.io.web.console.errors import Rejected

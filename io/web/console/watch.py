@@ -17,9 +17,9 @@ from attrs import evolve
 from odradek.io.client import Client
 from odradek.io.client.admin.logs import replica_sizes
 from odradek.io.client.errors import ClientError
+from odradek.io.tools.groups.rebalances import RebalanceWatch
 from odradek.io.tools.lag.monitor import Monitor, Report, judged
 from odradek.io.tools.lag.reading import read
-from odradek.io.tools.rebalances import RebalanceWatch
 from odradek.io.web.console.history import History
 from odradek.io.web.console.snapshot import Sizes, Snapshot, snapshot_of
 from odradek.io.web.console.survey import Survey, survey

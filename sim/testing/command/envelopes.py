@@ -2,7 +2,7 @@
 
 from collections.abc import Collection
 
-from odradek.io.tools.jsonlines import parsed, record_of
+from odradek.io.tools.formats.jsonlines import parsed, record_of
 
 Headers = tuple[tuple[bytes, bytes | None], ...]
 

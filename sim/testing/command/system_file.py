@@ -24,7 +24,7 @@ from typing import Any, Final
 
 from odradek.io.tools.apply.fields import Fields, json_text, quoted
 from odradek.io.tools.apply.yaml_file import read_documents
-from odradek.io.tools.jsonlines import BadLine
+from odradek.io.tools.formats.jsonlines import BadLine
 from odradek.sim.service_options import INPUT, SERVICE, STORE_FIELDS, add_service_options
 from odradek.sim.testing.command.samples import read_text
 from odradek.sim.testing.command.system import Source, System, sources_of

@@ -7,7 +7,7 @@ import pytest
 from odradek.io.broker import serve
 from odradek.io.broker.environment import ignored_variables
 from odradek.io.broker.first_users import first_users
-from odradek.io.cli import terminal
+from odradek.io.cli.shared import terminal
 from odradek.io.cli.shims.options import _use_jaas_file
 
 PLAIN = "org.apache.kafka.common.security.plain.PlainLoginModule required"

@@ -5,7 +5,7 @@ import pytest
 from odradek.core.config.setting import ConfigError
 from odradek.io.broker.providers import DIRECTORY, ENVIRONMENT, FILE, resolved
 from odradek.io.broker.serve import options, properties_of
-from odradek.io.cli.configured import configuration
+from odradek.io.cli.shared.configured import configuration
 
 PROVIDERS = {
     "config.providers": "env, file,dir,vault",

@@ -12,7 +12,7 @@ import time
 
 import pytest
 
-from odradek.io.cli.cluster import _status
+from odradek.io.cli.operate.cluster import _status
 from odradek.io.client import Client
 from odradek.io.client.admin.cluster import Quorum, Replica
 

@@ -9,7 +9,7 @@ from itertools import count
 import pytest
 from confluent_kafka import Producer
 
-from odradek.io.cli import consume
+from odradek.io.cli.records import consume
 from odradek.io.cli.shims import tools
 from odradek.io.client import Client, TopicPartition, share_member
 from odradek.io.client.admin.configs import GROUP, change_configs

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from odradek.io.base.words import command_first
-from odradek.io.cli import profile_files
 from odradek.io.cli.commands import COMMANDS
-from odradek.io.cli.terminal import Parser, add_cluster_options, security
+from odradek.io.cli.shared import profile_files
+from odradek.io.cli.shared.terminal import Parser, add_cluster_options, security
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.groups import commit
 from tests.io.web.console.console_scene import topic
@@ -161,7 +161,7 @@ def test_only_a_terminal_gets_the_table_of_topics(odradek, at_broker, monkeypatc
     odradek.ok("produce", "sized", stdin=b"x" * 3000)
     assert "sized" in odradek.ok("topic", "list").lines
 
-    monkeypatch.setattr("odradek.io.cli.topic._on_terminal", lambda: True)
+    monkeypatch.setattr("odradek.io.cli.manage.topic._on_terminal", lambda: True)
     rows = [line.split() for line in odradek.ok("topic", "list").lines]
 
     assert rows[0] == ["TOPIC", "PARTITIONS", "REPLICAS", "SIZE"]

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from odradek.core.records.read import Record
 from odradek.io.client import Place
-from odradek.io.tools.jsonlines import record_line
+from odradek.io.tools.formats.jsonlines import record_line
 
 pytestmark = pytest.mark.usefixtures("at_broker")
 numbers = itertools.count()

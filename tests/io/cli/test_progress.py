@@ -3,8 +3,8 @@
 import pytest
 
 from odradek.io.base.text import sized
-from odradek.io.cli import progress
-from odradek.io.cli.progress import Progress
+from odradek.io.cli.shared import progress
+from odradek.io.cli.shared.progress import Progress
 
 
 @pytest.fixture

@@ -9,10 +9,10 @@ from hypothesis import strategies as st
 
 from odradek.core.records.read import Record
 from odradek.io.base.encodings import Utf8
-from odradek.io.cli.formats import BadFormat, printer
-from odradek.io.cli.reading import BadInput, LineFormat, Source, json_records, lines
+from odradek.io.cli.records.formats import BadFormat, printer
+from odradek.io.cli.records.reading import BadInput, LineFormat, Source, json_records, lines
 from odradek.io.client import Place
-from odradek.io.tools.jsonlines import Wanted
+from odradek.io.tools.formats.jsonlines import Wanted
 
 
 def source(data, size=3):

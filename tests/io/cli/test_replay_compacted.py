@@ -9,8 +9,9 @@ from odradek.io.client import Client, TopicPartition
 from odradek.io.client.fetcher import Fetcher
 from odradek.io.client.producer import Producer
 from odradek.io.testing import Broker
-from odradek.io.tools import dead_letters, replay_conflicts
-from odradek.io.tools.dead_letters import Replay
+from odradek.io.tools.replay import conflicts as replay_conflicts
+from odradek.io.tools.replay import dead_letters
+from odradek.io.tools.replay.dead_letters import Replay
 from tests.io.cli.test_replay import named
 from tests.io.web.console.console_scene import record, topic, write
 
@@ -58,7 +59,7 @@ def test_newer_values_and_tombstones_stay_unless_the_user_overwrites_them(odrade
 def test_exactly_the_letters_with_the_latest_value_of_their_key_are_sent(odradek, client, name, seed, monkeypatch):
     monkeypatch.setattr(dead_letters, "BATCH_BYTES", 5000)
     monkeypatch.setattr(dead_letters, "REFRESH_LETTERS", 3)
-    monkeypatch.setattr("odradek.io.cli.replay.STEP_LETTERS", 2)
+    monkeypatch.setattr("odradek.io.cli.manage.replay.STEP_LETTERS", 2)
     random = Random(seed)
     history = [(b"%d" % random.randrange(8), random.choice([b"a", b"b", None])) for _ in range(40)]
     failed = random.sample(range(40), 20)
@@ -117,7 +118,7 @@ def test_an_aborted_value_does_not_count_and_an_undecided_one_does(odradek, clie
 
 def test_another_compacted_target_keeps_its_values_and_gets_the_newest_letter(odradek, client, name, monkeypatch):
     monkeypatch.setattr(dead_letters, "REFRESH_LETTERS", 1)
-    monkeypatch.setattr("odradek.io.cli.replay.STEP_LETTERS", 1)
+    monkeypatch.setattr("odradek.io.cli.manage.replay.STEP_LETTERS", 1)
     topic(client, name, [record(b"kept", b"ann")], cleanup_policy="compact")
     letters = [(0, b"ann", b"other"), (1, b"bob", b"first"), (3, b"bob", b"third"), (2, b"bob", b"second")]
     topic(client, f"{name}-dlq", [letter("elsewhere", *fields) for fields in letters])

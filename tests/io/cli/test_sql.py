@@ -9,7 +9,7 @@ from prompt_toolkit.application import create_app_session
 from prompt_toolkit.input import create_pipe_input
 from prompt_toolkit.output import DummyOutput
 
-from odradek.io.cli.sql_prompt import converse
+from odradek.io.cli.records.sql_prompt import converse
 from odradek.io.client import Client
 from odradek.io.tools.sql.engine import Session
 from odradek.io.tools.sql.export import Export

@@ -1,7 +1,7 @@
 """Tables are aligned, and names cannot send control sequences to the terminal."""
 
 from odradek.io.base.text import shown
-from odradek.io.cli.tables import table, width
+from odradek.io.cli.shared.tables import table, width
 
 
 def test_columns_are_as_wide_as_their_content():

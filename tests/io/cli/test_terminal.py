@@ -4,8 +4,9 @@ import errno
 
 import pytest
 
-from odradek.io.cli import consume, group, produce, topic
-from odradek.io.cli.terminal import put, run
+from odradek.io.cli.manage import group, topic
+from odradek.io.cli.records import consume, produce
+from odradek.io.cli.shared.terminal import put, run
 from odradek.io.client.errors import ClientError
 
 MAINS = {"topic": topic.main, "group": group.main, "produce": produce.main, "consume": consume.main}

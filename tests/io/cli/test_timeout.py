@@ -120,7 +120,7 @@ def bounded(odradek, files, monkeypatch):
 
     monkeypatch.chdir(files)
     patch_for_own_threads(monkeypatch, socket.socket, "recv", recv)
-    monkeypatch.setattr("odradek.io.cli.terminal.WAIT_S_MIN", TIMEOUT_S)
+    monkeypatch.setattr("odradek.io.cli.shared.terminal.WAIT_S_MIN", TIMEOUT_S)
 
     def run(command, address, timeout_s=TIMEOUT_S):
         where = ("--registry", f"http://{address}") if command.startswith("schema") else ("-b", address)

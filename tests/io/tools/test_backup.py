@@ -11,7 +11,7 @@ import pytest
 
 from odradek.core.security.acl import Acl
 from odradek.io.base.errors import Failed
-from odradek.io.cli.progress import Progress
+from odradek.io.cli.shared.progress import Progress
 from odradek.io.client import Client, Place
 from odradek.io.client import producer as client_producer
 from odradek.io.client.admin.groups import commit, commits_at, committed_offsets

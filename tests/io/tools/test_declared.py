@@ -6,7 +6,7 @@ from random import Random
 import pytest
 
 from odradek.io.base.errors import Failed
-from odradek.io.tools.declared import VARIABLE, read_declared
+from odradek.io.tools.apply.declared import VARIABLE, read_declared
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le"])

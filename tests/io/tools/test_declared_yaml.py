@@ -10,10 +10,10 @@ import pytest
 import yaml
 
 from odradek.io.base.errors import Failed
+from odradek.io.tools.apply.declared import read_declared
 from odradek.io.tools.apply.entries import SECTIONS
 from odradek.io.tools.apply.export import document_of, yaml_text
-from odradek.io.tools.declared import read_declared
-from odradek.io.tools.moments import setting_value
+from odradek.io.tools.formats.moments import setting_value
 from tests.support.applying import PRODUCTION, SHOP_SCOPE
 
 ROOT = Path(__file__).parents[3]

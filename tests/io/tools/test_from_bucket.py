@@ -18,8 +18,8 @@ from odradek.core.wire.offsets import DeleteRecordsPartition, DeleteRecordsReque
 from odradek.core.wire.scram import AlterUserScramCredentialsRequest
 from odradek.io.base.errors import Failed
 from odradek.io.broker.objects.store import StoreFailure
-from odradek.io.cli.progress import Progress
-from odradek.io.cli.restore_report import damage_lines
+from odradek.io.cli.recover.restore_report import damage_lines
+from odradek.io.cli.shared.progress import Progress
 from odradek.io.client import Client
 from odradek.io.client.admin.acls import list_acls
 from odradek.io.client.admin.configs import describe_configs

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from odradek.core.records.read import Record
 from odradek.io.client import Place
-from odradek.io.tools.jsonlines import BadLine, Wanted, record_from, record_line, row_line
+from odradek.io.tools.formats.jsonlines import BadLine, Wanted, record_from, record_line, row_line
 
 blobs = st.one_of(st.binary(max_size=30), st.text(max_size=30).map(str.encode))
 headers = st.lists(st.tuples(blobs, st.none() | blobs), max_size=3).map(tuple)

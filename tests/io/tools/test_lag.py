@@ -9,7 +9,7 @@ import pytest
 from confluent_kafka import Producer
 
 from odradek.io.base.advice import recommended_commands
-from odradek.io.cli import lag_status as glance
+from odradek.io.cli.manage import lag_status as glance
 from odradek.io.client import Client, Place
 from odradek.io.client.admin.groups import Member, commit
 from odradek.io.client.member import GroupMember

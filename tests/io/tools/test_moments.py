@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.io.tools.moments import (
+from odradek.io.tools.formats.moments import (
     AFTER_START,
     AT,
     BEFORE_END,

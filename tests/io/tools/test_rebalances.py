@@ -4,7 +4,7 @@ import pytest
 
 from odradek.core.features.groups.events import JOINED, LEFT, REBALANCE, TIMED_OUT
 from odradek.io.client.admin.group_history import Explanation, HistoryEvent
-from odradek.io.tools.rebalances import RECENT_MS, summarize
+from odradek.io.tools.groups.rebalances import RECENT_MS, summarize
 
 REJOINED = "leader rejoined"
 

@@ -4,7 +4,7 @@ import pytest
 
 from odradek.io.client import TopicPartition
 from odradek.io.client.admin.offsets import EARLIEST, offsets_at
-from odradek.io.tools.retention import shortening
+from odradek.io.tools.topics.retention import shortening
 from tests.io.web.console.console_scene import record, topic, write
 from tests.support.lab_cluster import LabCluster
 from tests.support.lab_sockets import connect, wall_ms

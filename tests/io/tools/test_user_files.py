@@ -3,8 +3,8 @@
 import pytest
 
 from odradek.io.base.errors import Failed
-from odradek.io.tools.json_files import json_rows, whole_number
-from odradek.io.tools.offset_files import offsets_file
+from odradek.io.tools.formats.json_files import json_rows, whole_number
+from odradek.io.tools.groups.offset_files import offsets_file
 
 
 @pytest.mark.parametrize(

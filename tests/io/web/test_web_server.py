@@ -13,8 +13,8 @@ from starlette.responses import PlainTextResponse
 from starlette.routing import Route
 
 from odradek.io.base.errors import Failed, Usage
-from odradek.io.cli.terminal import Parser
-from odradek.io.cli.web_options import add_server_options, site
+from odradek.io.cli.services.web_options import add_server_options, site
+from odradek.io.cli.shared.terminal import Parser
 from odradek.io.client.security import ClientSecurity
 from odradek.io.web import extras, guard, server
 from odradek.io.web.users import credentials, read_users

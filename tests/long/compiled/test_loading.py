@@ -12,7 +12,7 @@ import sys
 from odradek.io.broker import compiled
 if sys.argv[1]:
     compiled.use(sys.argv[1])
-import odradek.io.cli.serve, odradek.core.node
+import odradek.io.cli.start.serve, odradek.core.node
 print(*[name for name in sys.modules if name.startswith("odradek.")])
 """
 

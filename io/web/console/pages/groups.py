@@ -15,10 +15,10 @@ from odradek.io.client.admin.groups import by_topic, commit, delete_groups, desc
 from odradek.io.client.admin.share_groups import set_share_offsets
 from odradek.io.client.admin.share_waits import waiting_records
 from odradek.io.client.errors import ClientError
+from odradek.io.tools.formats.moments import AT, END, START, TIME, Moment
+from odradek.io.tools.groups.offset_reset import SHIFT, new_offsets
+from odradek.io.tools.groups.rebalances import summarize
 from odradek.io.tools.lag.verdict import Status
-from odradek.io.tools.moments import AT, END, START, TIME, Moment
-from odradek.io.tools.offset_reset import SHIFT, new_offsets
-from odradek.io.tools.rebalances import summarize
 from odradek.io.web.console.errors import Rejected
 from odradek.io.web.console.listing import listing
 from odradek.io.web.console.rendering import url

@@ -16,7 +16,7 @@ from starlette.responses import Response
 from odradek.core.records.read import Record, RecordHeader
 from odradek.io.client import Topic
 from odradek.io.client.producer import Delivery, Producer
-from odradek.io.tools.jsonlines import SPELT_OUT
+from odradek.io.tools.formats.jsonlines import SPELT_OUT
 from odradek.io.tools.values.model import Decoded, Loss, Part, Undecodable
 from odradek.io.web.console.contents import Content, Lens
 from odradek.io.web.console.errors import Rejected

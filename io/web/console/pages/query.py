@@ -17,8 +17,8 @@ from starlette.responses import Response
 
 from odradek.core.records.read import Record
 from odradek.io.base.installer import install_command
-from odradek.io.tools.formulas import CsvRows
-from odradek.io.tools.topic_order import is_internal
+from odradek.io.tools.formats.formulas import CsvRows
+from odradek.io.tools.topics.topic_order import is_internal
 from odradek.io.tools.values.model import json_text
 from odradek.io.web.console.contents import Lens
 from odradek.io.web.console.errors import Rejected

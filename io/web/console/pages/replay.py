@@ -12,7 +12,7 @@ from starlette.responses import RedirectResponse, Response
 from odradek.io.client import Client, Topic
 from odradek.io.client.errors import ClientError
 from odradek.io.client.unpack import weight
-from odradek.io.tools.dead_letters import Letter, Replay
+from odradek.io.tools.replay.dead_letters import Letter, Replay
 from odradek.io.tools.values.decoders import Decoders
 from odradek.io.web.console.contents import Lens
 from odradek.io.web.console.decoding import page_decoder

@@ -12,8 +12,8 @@ from odradek.io.client.admin.configs import TOPIC, ConfigEntry, describe_configs
 from odradek.io.client.admin.logs import delete_records
 from odradek.io.client.admin.offsets import LATEST
 from odradek.io.client.admin.topics import alter_configs, create_topics, delete_topics, grow_topic
-from odradek.io.tools.moments import setting_value
-from odradek.io.tools.retention import shortening
+from odradek.io.tools.formats.moments import setting_value
+from odradek.io.tools.topics.retention import shortening
 from odradek.io.web.console.errors import Rejected
 from odradek.io.web.console.pages.topics import topic_of
 from odradek.io.web.console.rendering import url

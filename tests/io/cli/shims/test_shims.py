@@ -15,7 +15,7 @@ from confluent_kafka import Consumer, KafkaException, Producer
 
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.io.base.errors import Usage
-from odradek.io.cli.reading import BadInput
+from odradek.io.cli.records.reading import BadInput
 from odradek.io.cli.shims.configs import added
 from odradek.io.cli.shims.options import Options
 from odradek.io.cli.shims.producer import LineReader

@@ -9,8 +9,8 @@ from contextlib import contextmanager
 
 import pytest
 
-from odradek.io.cli import profile_files
-from odradek.io.cli.console import options_of, parser
+from odradek.io.cli.services.console import options_of, parser
+from odradek.io.cli.shared import profile_files
 from odradek.io.main import main
 from odradek.io.testing import Broker
 from tests.io.web.console.console_scene import WAIT_S, ask, register, until

@@ -13,7 +13,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from odradek.core.records.read import Record
-from odradek.io.tools.jsonlines import BadLine, record_from
+from odradek.io.tools.formats.jsonlines import BadLine, record_from
 from odradek.io.web.console.contents import Decoded, Lens
 from odradek.io.web.console.downloads import csv_lines, json_lines
 from odradek.io.web.console.errors import Rejected

@@ -8,7 +8,7 @@ import pytest
 
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.groups import commit
-from odradek.io.tools.letter_headers import parse_convention
+from odradek.io.tools.replay.letter_headers import parse_convention
 from odradek.io.web.console.app import console
 from odradek.io.web.console.options import Options
 from odradek.io.web.site import Site, bound

@@ -1,0 +1,1 @@
+"""The commands that manage topics and applications: their groups, transactions and schemas."""

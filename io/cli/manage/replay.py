@@ -1,0 +1,208 @@
+"""The command `odradek topic replay` sends dead letters back to their source, or to another topic.
+
+Invariant: the offsets are fixed before the first letter is sent, so a record that fails again is not sent in a loop.
+"""
+
+import argparse
+import sys
+from collections import Counter
+from collections.abc import Iterator
+from functools import partial
+from itertools import groupby, islice
+from time import time
+
+from odradek.io.base.errors import Failed, Usage
+from odradek.io.base.text import plural, shown
+from odradek.io.cli.shared.letter_options import add_letter_option
+from odradek.io.cli.shared.listings import output_option, show_rows
+from odradek.io.cli.shared.places import FORM, partitions_named
+from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, warn
+from odradek.io.client import Client, TopicPartition
+from odradek.io.client.admin.groups import commit, committed_offsets, read_commits
+from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
+from odradek.io.client.errors import ClientError
+from odradek.io.tools.formats.moments import FORMS, TIME, BadMoment, moment, resolved
+from odradek.io.tools.replay.conflicts import Conflict
+from odradek.io.tools.replay.dead_letters import REPEATED, Letter, Replay
+from odradek.io.tools.replay.progress import SentOffsets
+
+EXAMPLES = """examples:
+  odradek topic replay dlq.jobs                              # shows what would be sent
+  odradek topic replay dlq.jobs --group replayed --execute   # all that this group has not sent yet
+  odradek topic replay dlq.jobs:0 --offset 17 --execute      # one letter
+  odradek topic replay orders-dlt --from @-2h --to orders-retry --execute
+  odradek topic replay orders-dlq --letter-headers topic=dead-letter-topic,drop=dead-letter-"""
+HEAD = "PARTITION OFFSET SOURCE TARGET KEY VALUE REASON ACTION"
+ROWS_AT_ONCE = 1000
+EXCERPT_CHARACTERS = 40
+STEP_LETTERS = 1000
+"""With `--group`, the progress is committed after this many letters."""
+
+
+class _Totals:
+    """The numbers of the listed letters."""
+
+    def __init__(self) -> None:
+        self.listed = 0
+        self.sendable = 0
+        self.unsendable = 0
+        """The letters that have an obstacle, apart from repeated ones."""
+        self.conflicts: Counter[Conflict] = Counter()
+
+    def add(self, letter: Letter) -> None:
+        self.listed += 1
+        self.sendable += not letter.obstacle
+        self.unsendable += letter.obstacle not in ("", REPEATED)
+        if letter.conflict is not None:
+            self.conflicts[letter.conflict] += 1
+
+    def consequences(self, overwrite: bool) -> Iterator[str]:
+        """A sentence for each kind of conflict with a compacted target."""
+        for conflict, count in self.conflicts.items():
+            condition = "with --overwrite, " if conflict.holds_back and not overwrite else ""
+            yield f"{condition}{plural(count, 'record')} would {conflict.consequence}: {conflict.finding}"
+
+
+def replay(argv: list[str]) -> int:
+    """Run `odradek topic replay`, which lists the letters, and sends them with `--execute`."""
+    args = _arguments(argv)
+    with client(args) as connected:
+        partitions = partitions_named(connected, [args.topic])
+        topic = partitions[0].topic
+        if args.to:
+            connected.topics([args.to])
+        ranges = _ranges(connected, partitions, args)
+        new_job = partial(Replay, connected, topic, args.to, conventions=args.letter_headers, overwrite=args.overwrite)
+        totals = _show(new_job().in_ranges(ranges), args.output)
+        if args.offset is not None and not totals.listed:
+            raise Failed(f"{partitions[0]} has no committed record at offset {args.offset}")
+        warn(totals.consequences(args.overwrite))
+        if not args.execute:
+            if totals.sendable:
+                print("A record cannot be taken back, and every group that reads its target gets it.", file=sys.stderr)
+            others = f", and {totals.unsendable:,} cannot be sent" if totals.unsendable else ""
+            print(f"With --execute, {plural(totals.sendable, 'record')} would be sent{others}.", file=sys.stderr)
+            return 0
+        if totals.unsendable and not args.skip_unsendable:
+            advice = "the list shows why; --to names a target, and --skip-unsendable sends the others"
+            raise Failed(f"nothing was sent, because {plural(totals.unsendable, 'record')} cannot be sent: {advice}")
+        sent = _send(connected, new_job(), topic, ranges, args.group)
+    print(f"Sent {plural(sent, 'record')}. The letters stay in {shown(topic)}.", file=sys.stderr)
+    if sent < totals.sendable:
+        reason = "they were deleted in the meantime, or their keys got newer values in a compacted target"
+        raise Failed(f"{totals.sendable - sent:,} of the listed records were not sent: {reason}")
+    return 0
+
+
+def _arguments(argv: list[str]) -> argparse.Namespace:
+    text = "Send dead letters of share groups, Connect, Streams or Spring back to their source, or to another topic."
+    parser = Parser("odradek topic replay", text, EXAMPLES)
+    parser.add_argument("topic", metavar=FORM, help="the dead-letter topic")
+    parser.add_argument("--to", metavar="TOPIC", help="the target (the source that each letter's headers name)")
+    parser.add_argument("--from", dest="start", metavar="POSITION", help=f"the first letter (start): {FORMS}")
+    parser.add_argument("--until", metavar="POSITION", help="stop before this letter (end)")
+    parser.add_argument("--offset", type=int_range(0, 2**62), metavar="N", help="only the letter at this offset")
+    parser.add_argument("--group", metavar="GROUP", help="begin at this group's offsets, and commit what was sent")
+    parser.add_argument("--skip-unsendable", action="store_true", help="leave out the letters that cannot be sent")
+    overwrite = "also send letters that replace a newer value or a tombstone in a compacted topic"
+    parser.add_argument("--overwrite", action="store_true", help=overwrite)
+    add_letter_option(parser)
+    parser.add_argument("--execute", action="store_true", help="send; without it, only show what would be sent")
+    output_option(parser)
+    add_cluster_options(parser, streams=True)
+    args = parser.parse_args(argv)
+    if args.offset is not None and (args.start or args.until or args.group):
+        raise Usage("--offset names one letter: leave out --from, --until and --group")
+    if "" in (args.to, args.group, args.start, args.until):
+        raise Usage("--to, --group, --from and --until cannot be empty")
+    return args
+
+
+def _ranges(connected: Client, partitions: list[TopicPartition], args: argparse.Namespace) -> dict[int, range]:
+    if args.offset is not None:
+        if len(partitions) > 1:
+            raise Usage(f"--offset needs one partition, as in {partitions[0].topic}:0")
+        return {partitions[0].partition: range(args.offset, args.offset + 1)}
+    first = offsets_at(connected, dict.fromkeys(partitions, EARLIEST))
+    last = offsets_at(connected, dict.fromkeys(partitions, LATEST), committed=True)
+
+    def offsets(option: str, text: str) -> dict[TopicPartition, int]:
+        try:
+            position = moment(text, int(time() * 1000))
+        except BadMoment as error:
+            raise Usage(f"{option}: {error}") from None
+        if position.kind != TIME:
+            return {at: min(last[at], resolved(position, first[at], last[at])) for at in partitions}
+        found = offsets_at(connected, dict.fromkeys(partitions, max(0, position.number)))
+        return {at: last[at] if found[at] < 0 else min(last[at], found[at]) for at in partitions}
+
+    starts = offsets("--from", args.start or "start")
+    stops = offsets("--until", args.until or "end")
+    done = committed_offsets(connected, args.group, partitions) if args.group else {}
+    return {at.partition: range(max(first[at], starts[at], done.get(at, 0)), stops[at]) for at in partitions}
+
+
+def _show(letters: Iterator[Letter], output: str) -> _Totals:
+    """Print a row for each letter, and count the letters."""
+    totals = _Totals()
+
+    def row(letter: Letter) -> tuple[object, ...]:
+        totals.add(letter)
+        source = letter.source
+        contents = _excerpt(letter.record.key), _excerpt(letter.record.value), (source and source.reason) or None
+        where = source and str(source), letter.target or None
+        return letter.partition, letter.offset, *where, *contents, _action(letter)
+
+    while rows := list(map(row, islice(letters, ROWS_AT_ONCE))):
+        show_rows(output, HEAD, rows)
+    sys.stdout.flush()
+    return totals
+
+
+def _action(letter: Letter) -> str:
+    if letter.obstacle:
+        return f"skip: {letter.obstacle}"
+    consequence = "" if letter.conflict is None else f", and {letter.conflict.consequence}"
+    return f"send {letter.note}".strip() + consequence
+
+
+def _excerpt(data: bytes | None) -> str | None:
+    if data is None:
+        return None
+    text = data[: 4 * EXCERPT_CHARACTERS + 1].decode(errors="backslashreplace")
+    return text[:EXCERPT_CHARACTERS] + "…" * (len(text) > EXCERPT_CHARACTERS)
+
+
+def _send(connected: Client, job: Replay, topic: str, ranges: dict[int, range], group: str | None) -> int:
+    """Send the letters in steps, and return their number. `group` commits before and after each step, so nothing is
+    sent if it cannot commit."""
+    earlier = read_commits(connected, group) if group else {}
+    sent = {at.partition: SentOffsets(found.metadata) for at, found in earlier.items() if at.topic == topic}
+    positions = {number: offsets.start for number, offsets in ranges.items() if offsets}
+
+    def commit_progress(number: int) -> None:
+        if group:
+            partition = TopicPartition(topic, number)
+            metadata = sent.setdefault(number, SentOffsets()).metadata()
+            commit(connected, group, {partition: positions[number]}, metadata={partition: metadata})
+
+    def noting(letters: Iterator[Letter]) -> Iterator[Letter]:
+        for letter in letters:
+            if group and not letter.obstacle:
+                sent[letter.partition].add(letter.offset)
+            yield letter
+
+    number = next(iter(positions), 0)
+    try:
+        for number, letters in groupby(job.in_ranges(ranges), key=lambda letter: letter.partition):
+            commit_progress(number)
+            while (last := job.send(noting(islice(letters, STEP_LETTERS)))) is not None:
+                positions[number] = last.offset + 1
+                commit_progress(number)
+        for number in positions:  # A partition may end with offsets that have no letter.
+            positions[number] = ranges[number].stop
+            commit_progress(number)
+    except ClientError as error:
+        where = f"it had reached offset {positions[number]} of partition {number}, and may have sent some later letters"
+        raise Failed(f"{error}. The replay has sent {plural(job.sent, 'record')}: {where}") from None
+    return job.sent

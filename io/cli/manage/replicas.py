@@ -1,0 +1,31 @@
+"""`odradek topic alter --replicas` changes a topic's replication factor, and waits until the replicas are in sync."""
+
+import sys
+
+from odradek.io.base.errors import Failed
+from odradek.io.base.text import shown
+from odradek.io.cli.shared.progress import StatusLine
+from odradek.io.client import Client, TopicPartition
+from odradek.io.client.admin.partitions import await_replicas
+from odradek.io.tools.balance.execution import Execution
+from odradek.io.tools.balance.factor import with_factor
+from odradek.io.tools.balance.model import Impossible
+from odradek.io.tools.balance.survey import survey
+
+COPIES_PER_BROKER = 50
+
+
+def set_replicas(connected: Client, topic: str, factor: int, throttle: int | None) -> None:
+    """Change the replication factor. If it is interrupted, the same command continues. Raises `Failed`."""
+    with StatusLine(results=sys.stderr) as status:
+        execution = Execution(connected, throttle, status)
+        execution.finish_running()
+        sites, loads = survey(connected, 0)
+        if all(load.topic != topic for load in loads):
+            raise Failed(f"topic {shown(topic)} does not exist")
+        try:
+            changes = with_factor(sites, loads, topic, factor)
+        except Impossible as error:
+            raise Failed(str(error)) from None
+        execution.run(changes, COPIES_PER_BROKER, elections=False)
+        await_replicas(connected, {TopicPartition(topic, change.load.partition): change.replicas for change in changes})

@@ -1,0 +1,115 @@
+"""The command `odradek broker` lists brokers, and describes and alters their settings.
+
+Invariant: a value that a broker does not report is shown as `-`.
+"""
+
+import argparse
+from collections import Counter
+
+from odradek.io.base.errors import Usage
+from odradek.io.cli.shared.listings import output_option, show_errors, show_gaps, show_result, show_rows
+from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, pair, run, verbs
+from odradek.io.client.admin.cluster import brokers
+from odradek.io.client.admin.configs import ALL_BROKERS, BROKER, change_configs, read_configs
+from odradek.io.client.admin.logs import read_log_dirs
+
+PROG = "odradek broker"
+
+
+def main(argv: list[str]) -> int:
+    """Run `odradek broker …`; returns the exit code."""
+    table = {
+        "list": (listing, "show replicas, leaders and disk of each broker"),
+        "describe": (describe, "show settings, and where each comes from"),
+        "alter": (alter, "change settings while the brokers run"),
+    }
+    return run(lambda rest: verbs(PROG, "Brokers and their settings.", table, rest), argv)
+
+
+def listing(argv: list[str]) -> int:
+    """Run `odradek broker list`, which shows the replicas, leaders and disk space of each live broker."""
+    parser = Parser(f"{PROG} list", "Show what each live broker holds.", "examples:\n  odradek broker list -o json")
+    output_option(parser)
+    add_cluster_options(parser)
+    args = parser.parse_args(argv)
+    with client(args) as connected:
+        nodes = brokers(connected)
+        topics = connected.metadata().topics
+        log_dirs = read_log_dirs(connected, [node.id for node in nodes])
+    dirs = log_dirs.succeeded
+    partitions = [partition for topic in topics.values() for partition in topic.partitions]
+    replicas = Counter(node for partition in partitions for node in partition.replicas)
+    leaders = Counter(partition.leader for partition in partitions)
+    rows = []
+    for node in nodes:
+        size = sum(log.size for log_dir in dirs[node.id] for log in log_dir.logs.values()) if node.id in dirs else None
+        free = [log_dir.usable for log_dir in dirs.get(node.id, ()) if log_dir.usable >= 0]
+        counts = replicas[node.id], leaders[node.id]
+        rows.append((node.id, str(node.address), node.rack, *counts, size, sum(free) if free else None))
+    show_rows(args.output, "BROKER ADDRESS RACK REPLICAS LEADERS BYTES FREE-BYTES", rows)
+    return show_gaps("sizes", log_dirs.errors.values())
+
+
+def describe(argv: list[str]) -> int:
+    """Run `odradek broker describe`, which shows the settings of brokers with their sources."""
+    parser = Parser(
+        f"{PROG} describe",
+        "Show the settings of brokers that differ from their defaults.",
+        "examples:\n  odradek broker describe\n  odradek broker describe 1 --all-configs | grep retention",
+    )
+    _add_broker_options(parser)
+    parser.add_argument("--all-configs", action="store_true", help="also show settings with their default value")
+    output_option(parser)
+    add_cluster_options(parser)
+    args = parser.parse_args(argv)
+    with client(args) as connected:
+        configs = read_configs(connected, BROKER, _names(args) or map(str, sorted(connected.nodes())))
+    rows = [
+        (int(name) if name else None, entry.name, entry.source, entry.read_only, entry.value)
+        for name, entries in configs.succeeded.items()
+        for entry in entries
+        if args.all_configs or not entry.default
+    ]
+    if configs.succeeded:
+        show_rows(args.output, "BROKER NAME SOURCE READ-ONLY VALUE", rows)
+    return show_errors(configs.errors.values())
+
+
+def alter(argv: list[str]) -> int:
+    """Run `odradek broker alter`, which changes dynamic settings of brokers."""
+    parser = Parser(
+        f"{PROG} alter",
+        "Change settings of running brokers.  They are stored in the cluster, and override the files of the nodes.",
+        "examples:\n"
+        "  odradek broker alter --defaults -c log.retention.ms=86400000\n"
+        "  odradek broker alter 1 --delete-config leader.replication.throttled.rate",
+    )
+    _add_broker_options(parser)
+    add = parser.add_argument
+    add("-c", "--config", type=pair, action="append", default=[], metavar="KEY=VALUE", help="set this")
+    add("--delete-config", action="append", default=[], metavar="KEY", help="remove this")
+    output_option(parser)
+    add_cluster_options(parser)
+    args = parser.parse_args(argv)
+    values = {**dict(args.config), **dict.fromkeys(args.delete_config)}
+    if not _names(args):
+        raise Usage("name the brokers: their ids, or --defaults for all")
+    if not values:
+        raise Usage("nothing to change: use -c KEY=VALUE or --delete-config KEY")
+    with client(args) as connected:
+        for name in _names(args):
+            change_configs(connected, BROKER, name, values)
+            what = f"config for broker {name}" if name else "default config for brokers in the cluster"
+            show_result(
+                args.output, f"Completed updating {what}.", broker=int(name) if name else None, result="altered"
+            )
+    return 0
+
+
+def _add_broker_options(parser: Parser) -> None:
+    parser.add_argument("nodes", nargs="*", type=int_range(0, 2**31 - 1), metavar="ID")
+    parser.add_argument("--defaults", action="store_true", help="the settings that the cluster has for all brokers")
+
+
+def _names(args: argparse.Namespace) -> list[str]:
+    return [*([ALL_BROKERS] if args.defaults else []), *map(str, args.nodes)]

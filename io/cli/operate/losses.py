@@ -1,0 +1,49 @@
+"""The command `odradek partition losses` shows the records that brokers report as lost in unclean elections."""
+
+from odradek.core.log.losses import UNKNOWN_END
+from odradek.core.wire.losses import DismissLossesRequest
+from odradek.io.cli.shared.listings import output_option, show_gaps, show_rows
+from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, warn
+from odradek.io.client.errors import ClientError, check
+from odradek.io.tools.health.examination import state_at
+
+COLUMNS = ("TOPIC", "PARTITION", "FIRST-OFFSET", "LAST-OFFSET", "NODE", "FILE", "LAST-KEPT")
+
+
+def losses(argv: list[str]) -> int:
+    """Run `odradek partition losses`, which lists the losses that each broker reports, and dismisses them with
+    `--dismiss`."""
+    parser = Parser(
+        "odradek partition losses",
+        "Show the records that were lost in unclean elections, and the files in which they were set aside.",
+        "examples:\n  odradek partition losses\n  odradek partition losses --topic events --dismiss",
+    )
+    parser.add_argument("-t", "--topic", help="only the losses of this topic")
+    parser.add_argument("--dismiss", action="store_true", help="stop reporting the losses shown; their files stay")
+    output_option(parser)
+    add_cluster_options(parser)
+    args = parser.parse_args(argv)
+    rows = []
+    gaps: list[ClientError] = []
+    with client(args) as connected:
+        for node, address in sorted(connected.nodes().items()):
+            try:
+                link = connected.at(address)
+                state = state_at(link, node)
+                if state is None:
+                    continue
+                shown = [loss for loss in state.losses if args.topic in (None, loss.topic)]
+                for loss in shown:
+                    last = None if loss.end == UNKNOWN_END else loss.end - 1
+                    kept = (f"{state.disk.path}/{loss.file}", loss.kept_end - 1) if loss.file else (None, None)
+                    rows.append((loss.topic, loss.partition, loss.first, last, node, *kept))
+                if state.unlisted_losses:
+                    warn([f"node {node} has {state.unlisted_losses} more losses, which only its log names"])
+                unlisted = args.topic is None and state.unlisted_losses > 0
+                if args.dismiss and (shown or unlisted):
+                    request = DismissLossesRequest(numbers=tuple(loss.number for loss in shown), unlisted=unlisted)
+                    check(link.ask(request).error_code, f"the losses of node {node}")
+            except ClientError as error:
+                gaps.append(error)
+    show_rows(args.output, COLUMNS, rows)
+    return show_gaps("losses", gaps)

@@ -1,0 +1,121 @@
+"""The commands `odradek cluster add-controller`, `remove-controller` and `unregister` change the members of a cluster.
+They print the same messages as Kafka's tools."""
+
+from odradek.core.config.node import CONTROLLER_ROLE
+from odradek.core.quorum.identity import id_bytes, id_text
+from odradek.core.raft.voters import ReplicaKey
+from odradek.core.types import NodeId
+from odradek.io.base.errors import Failed, Usage
+from odradek.io.broker.addresses import controller_endpoints
+from odradek.io.cli.shared.configured import configuration
+from odradek.io.cli.shared.listings import output_option, show_result
+from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range
+from odradek.io.client import Client
+from odradek.io.client.admin.cluster import (
+    add_voter,
+    describe_cluster,
+    remove_voter,
+    unregister_broker,
+    unregister_controller,
+)
+from odradek.io.client.link import Address
+
+PROG = "odradek cluster"
+NODES = int_range(0, 2**31 - 1)
+
+
+def add_controller(argv: list[str]) -> int:
+    """Run `odradek cluster add-controller`, which makes the controller of a settings file a voter."""
+    from odradek.io.broker.datadir import Unusable, read_identity  # noqa: PLC0415 - the other verbs also run on Windows
+
+    parser = Parser(
+        f"{PROG} add-controller",
+        "Make a controller a voter.  It must be running and have caught up.  Run this on its machine: the "
+        "ids come from its settings and its data directory.",
+        "examples:\n  odradek cluster add-controller --config node4.properties -b node1:9092",
+    )
+    parser.add_argument("-c", "--config", metavar="FILE", required=True, help="the controller's server.properties")
+    parser.add_argument("--dry-run", action="store_true", help="only show the request")
+    output_option(parser)
+    add_cluster_options(parser, controllers=True)
+    args = parser.parse_args(argv)
+    config = configuration(args.config)
+    if CONTROLLER_ROLE not in config.process_roles:
+        raise Failed(f"{args.config} is not the file of a controller: see process.roles")
+    try:
+        identity = read_identity(config.log_dirs[0], config.node_id)
+    except Unusable as error:
+        raise Failed(str(error)) from None
+    if identity is None:
+        raise Failed(f"{config.log_dirs[0]} is not formatted: use odradek format, and start the controller first")
+    endpoints = controller_endpoints(config)
+    if not args.dry_run:
+        with client(args) as connected:
+            add_voter(connected, ReplicaKey(NodeId(config.node_id), identity.directory_id), endpoints)
+    shown = ", ".join(f"{endpoint.name}://{Address(endpoint.host, endpoint.port)}" for endpoint in endpoints)
+    done = "DRY RUN of adding" if args.dry_run else "Added"
+    text = (
+        f"{done} controller {config.node_id} with directory id {id_text(identity.directory_id)} and endpoints: {shown}"
+    )
+    show_result(args.output, text, controller=config.node_id, result="dry-run" if args.dry_run else "added")
+    return 0
+
+
+def remove_controller(argv: list[str]) -> int:
+    """Run `odradek cluster remove-controller ID`, which removes a controller from the voters."""
+    parser = Parser(
+        f"{PROG} remove-controller",
+        "Remove a controller from the voters.  It may have stopped already.",
+        "examples:\n  odradek cluster remove-controller 4",
+    )
+    parser.add_argument("node", metavar="ID", type=NODES)
+    parser.add_argument(
+        "-d", "--controller-directory-id", metavar="DIRECTORY", help="the directory id of the voter (looked up)"
+    )
+    parser.add_argument("--dry-run", action="store_true", help="only show the request")
+    output_option(parser)
+    add_cluster_options(parser, controllers=True)
+    args = parser.parse_args(argv)
+    with client(args) as connected:
+        directory = _directory(connected, args.node, args.controller_directory_id)
+        if not args.dry_run:
+            remove_voter(connected, ReplicaKey(NodeId(args.node), directory))
+    done = "DRY RUN of removing" if args.dry_run else "Removed"
+    text = f"{done} KRaft controller {args.node} with directory id {id_text(directory)}"
+    show_result(args.output, text, controller=args.node, result="dry-run" if args.dry_run else "removed")
+    return 0
+
+
+def _directory(connected: Client, node: int, given: str | None) -> bytes:
+    if given is not None:
+        directory_id = id_bytes(given)
+        if directory_id is None:
+            raise Usage(f"{given[:80]!r} is not a directory id: odradek cluster describe shows them")
+        return directory_id
+    quorum = describe_cluster(connected).quorum
+    voters = [] if quorum is None else [voter for voter in quorum.voters if voter.id == node]
+    if not voters:
+        raise Failed(f"node {node} is not a voter: odradek cluster describe shows the voters")
+    return voters[0].directory
+
+
+def unregister(argv: list[str]) -> int:
+    """Run `odradek cluster unregister ID`, which removes the registration of a broker or a controller."""
+    parser = Parser(
+        f"{PROG} unregister",
+        "Remove the registration of a broker that will not return.  It must have been stopped.",
+        "examples:\n  odradek cluster unregister 4\n  odradek cluster unregister --controller 7",
+    )
+    parser.add_argument("node", metavar="ID", type=NODES)
+    parser.add_argument(
+        "--controller", action="store_true", help="the node is a controller only, and was removed from the voters"
+    )
+    output_option(parser)
+    add_cluster_options(parser, controllers=True)
+    args = parser.parse_args(argv)
+    with client(args) as connected:
+        (unregister_controller if args.controller else unregister_broker)(connected, args.node)
+    role = "controller" if args.controller else "broker"
+    text = f"{role.title()} {args.node} is no longer registered."
+    show_result(args.output, text, **{role: args.node}, result="unregistered")
+    return 0

@@ -1,0 +1,438 @@
+"""The command `odradek produce` reads lines, other formats or JSON, and writes records.
+
+Invariant: records that were read before an error are written before the error is reported.  Values have exactly the
+bytes that were read, unless a byte-order mark marks the input as text, or an option selects an encoder or removes
+carriage returns.
+"""
+
+import argparse
+import os
+import select
+import stat
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack
+from functools import partial
+from time import time
+from typing import Any, BinaryIO
+
+from odradek.core.errors import ErrorCode
+from odradek.core.records.batch import CODEC_NAMES
+from odradek.core.records.read import Record, RecordHeader
+from odradek.io.base.encodings import Utf8
+from odradek.io.base.errors import Failed, Usage
+from odradek.io.base.system_support import UNIX
+from odradek.io.base.text import shown
+from odradek.io.cli.records.decoder_options import FORMATS_HELP, format_name
+from odradek.io.cli.records.formats import HELP, BadFormat, literal, printer
+from odradek.io.cli.records.reading import BadInput, LineFormat, Source, json_records, lines
+from odradek.io.cli.shared.progress import Progress
+from odradek.io.cli.shared.registry_options import REGISTRY, add_registry_options
+from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, put, run, warn
+from odradek.io.client import Client
+from odradek.io.client.admin.topics import grow_topic
+from odradek.io.client.columns import columns_of
+from odradek.io.client.producer import Delivery, Producer
+from odradek.io.tools.formats.jsonlines import BadLine, Wanted, record_line, record_of
+from odradek.io.tools.values.names import ENCODERS
+
+ACKS = {"all": -1, "-1": -1, "0": 0, "1": 1}
+CODECS = {**{name: number for number, name in enumerate(CODEC_NAMES)}, "none": 0}
+DELIVERY_FORMAT = "Produced to partition %p at offset %o with timestamp %d.\\n"
+"""The default format of the line that reports a delivered record."""
+READ_BYTES = 256 * 1024
+LINGER_S = 0.005
+STRIP_CR = {None: None, "strip": True, "keep": False}
+"""The argument of `Utf8` for each value of `--crlf`."""
+KEPT_CR = (
+    "lines of the input end with CR LF, as on Windows, and their records have kept the carriage return: "
+    "--crlf strip removes it, and --crlf keep omits this warning"
+)
+
+EXAMPLES = (
+    "examples:\n"
+    "  echo hello | odradek produce events\n"
+    "  odradek produce events -K: -z lz4 users.txt       # lines such as alice:hello\n"
+    "  odradek consume events -e -o json | odradek produce copy --json\n"
+    "  odradek produce orders --encode orders.jsonl      # JSON, written with the schema of orders-value\n"
+    "\n"
+    "input: a value per line, from FILEs or standard input; only the newline is removed.  Text that begins with a\n"
+    "  byte-order mark may be UTF-16, with lines that end as on Windows; values are UTF-8.\n"
+    "  -f 'FORMAT' reads other forms: a field ends at the text that follows it; after %K or %V,\n"
+    "  %k and %v have that many bytes (-1: null): -f '%k\\t%v\\n', -f '%T %v\\n', -f '%K,%V,%k%v'.\n"
+    "  -f '%v' makes each FILE one value.  %o and %H cannot be read.\n"
+    "  --json reads what `odradek consume -o json` or `kcat -J` writes, or an array of it; TOPIC may then be left\n"
+    "  out.  A key or value may be an object.\n"
+    "schemas: with --encode, a value is JSON that is written with the latest version of the subject TOPIC-value, and\n"
+    "  a key with that of TOPIC-key if it exists.  --registry and the options for schemas imply --encode.\n"
+    "  Blank lines are skipped, unless the schema takes an empty string.\n"
+    f"encoders, which read what the decoder of that name prints:\n{FORMATS_HELP}\n"
+    "partition: -p, or the input's, or Kafka's hash of the key, or any.  A topic that the broker creates for\n"
+    "  this command gets the partitions of the input's topic.\n"
+    "\n"
+    f"fields of -f and -o:\n{HELP}"
+)
+
+
+def main(argv: list[str]) -> int:
+    """Run `odradek produce …`; returns the exit code."""
+    return run(produce, argv)
+
+
+def produce(argv: list[str]) -> int:
+    """Parse the options of `odradek produce`, read records from the input, and write them to the cluster. Returns the
+    exit code."""
+    chosen = _parser().parse_args(argv)
+    read, decoder = _reader(chosen)
+    if chosen.crlf is not None and not _reads_lines(chosen):
+        raise Usage("--crlf works only with lines, and with a format of text that ends with \\n")
+    report = _delivery_printer(chosen)
+    completion = _Completion(chosen)
+    read = completion.applied_to(read)
+    plain = completion.is_idle and not chosen.json and chosen.format is None and chosen.separator is None
+    progress = Progress("produced", quiet=report is not None and sys.stdout.isatty())
+
+    def delivered(delivery: Delivery) -> None:
+        progress.add(len(delivery.records), columns_of(delivery.records).content_bytes())
+        if report is not None:
+            report(delivery)
+
+    with ExitStack() as stack:
+        files = [_opened(stack, name) for name in chosen.files or ["-"]]
+        connected = stack.enter_context(client(chosen))
+        producer = Producer(
+            connected,
+            acks=ACKS[chosen.acks],
+            compression=CODECS[chosen.compression],
+            idempotent=not chosen.no_idempotence,
+            told=delivered,
+            columns=True,
+        )
+        if chosen.topic is not None and not chosen.files:
+            connected.any()  # A user who types the records sees a connection error before the first line.
+        targets = _Targets(connected, producer)
+        decoders = [decoder() for _ in files]
+        try:
+            for file, decode in zip(files, decoders, strict=True):
+                source = source_of(file, producer, decode)
+                if plain:
+                    _write_lines(source, producer, chosen)
+                else:
+                    _write(read(source), producer, targets, chosen)
+        except BadInput as error:
+            raise Failed(f"the input cannot be read: {error}") from None
+        finally:
+            producer.flush()
+            progress.end()
+            warn(map(shown, completion.warnings()))
+            warn(_line_end_warnings(chosen, decoders))
+    if producer.repeated:
+        warn([f"{producer.repeated} records were sent again without idempotence, and may be in the topic twice."])
+    return 0
+
+
+class _Targets:
+    """This class adds partitions to a newly created topic when input records name partitions that it lacks, so that
+    copied records keep their partition numbers.
+
+    A topic that existed before the command is never changed.
+    """
+
+    def __init__(self, connected: Client, producer: Producer) -> None:
+        self._client = connected
+        self._producer = producer
+        self._new: dict[str, bool] = {}
+
+    def prepare(self, topic: str, source: str | None, partition: int) -> None:
+        """Make sure that `topic` has the partition to be written to, adding partitions if the topic is new. Raises
+        `Failed` otherwise.
+
+        `source` is the topic that the input record names, which may belong to another cluster.
+        """
+        if topic not in self._new:
+            found = self._client.find_topics([topic, source or topic])
+            error, model = found.errors.get(topic), found.succeeded.get(source or topic)
+            self._new[topic] = error is not None and error.code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+            if self._new[topic] and model is not None:
+                self._grow(topic, len(model.partitions))
+        count = self._producer.partition_count(topic)
+        if partition >= count and not (self._new[topic] and source is not None and self._grow(topic, partition + 1)):
+            raise Failed(
+                f"topic {topic} has no partition {partition}: it has {count}; add partitions with "
+                "`odradek topic alter` (that cannot be undone, moves keys, and stops stateful Kafka Streams "
+                "applications), or let the keys choose with -p -1"
+            )
+
+    def _grow(self, topic: str, count: int) -> bool:
+        if self._producer.partition_count(topic) < count and grow_topic(self._client, topic, count) is not None:
+            return False
+        return self._producer.partition_count(topic, count) >= count
+
+
+Read = Callable[[Source], Iterator[Wanted]]
+
+
+class _Completion:
+    """This class applies the options to each input record: the key, tombstones, and the encoding by a schema."""
+
+    def __init__(self, chosen: argparse.Namespace) -> None:
+        self._topic: str | None = chosen.topic
+        self._key = None if chosen.key is None else os.fsencode(chosen.key)
+        self._tombstone: bool = chosen.tombstone
+        self._unit = "line" if chosen.format is None else "record"
+        self._json_records = 0
+        """The number of JSON objects that were read so far."""
+        self._encoder = None
+        named = (chosen.key_schema, chosen.value_schema, chosen.key_message, chosen.value_message)
+        encoders = (chosen.key_encoder, chosen.value_encoder)
+        if chosen.encode or chosen.registry_named or any(option is not None for option in (*named, *encoders)):
+            from odradek.io.cli.records.record_schemas import RecordEncoder  # noqa: PLC0415 - start-up time
+
+            self._encoder = RecordEncoder(chosen)
+            if self._topic is not None:
+                self._encoder.parts(self._topic)
+
+    @property
+    def is_idle(self) -> bool:
+        return self._key is None and not self._tombstone and self._encoder is None
+
+    def warnings(self) -> list[str]:
+        """Return warnings that say how many values the encoders had to round to fit their schema or format."""
+        return [] if self._encoder is None else self._encoder.losses.sentences()
+
+    def applied_to(self, read: Read) -> Read:
+        if self.is_idle:
+            return read
+        if read is json_records:
+            return partial(json_records, convert=self._from_json)
+        return partial(self._numbered, read)
+
+    def _numbered(self, read: Read, source: Source) -> Iterator[Wanted]:
+        for number, wanted in enumerate(read(source), 1):
+            try:
+                yield self._completed(wanted, f"{self._unit} {number}")
+            except BadLine as error:
+                if self._unit == "line" and wanted.key is None and not (wanted.value or b"").strip():
+                    continue  # Editors leave blank lines, and this one is no value of the schema.
+                raise BadInput(f"{self._unit} {number}: {error}") from None
+
+    def _from_json(self, fields: Any) -> Wanted:
+        """Convert one JSON object of the input to a record, and apply the options to it. If its key or value is to be
+        encoded, the decoded JSON is used, and the field `key_original` or `value_original` with the original bytes is
+        ignored."""
+        wanted = record_of(fields)
+        if self._encoder is not None and (topic := self._topic or wanted.topic):
+            originals = fields.keys() & {f"{part}_original" for part in self._encoder.parts(topic)}
+            if originals:
+                wanted = record_of({name: value for name, value in fields.items() if name not in originals})
+        self._json_records += 1
+        return self._completed(wanted, f"record {self._json_records}")
+
+    def _completed(self, wanted: Wanted, where: str) -> Wanted:
+        wanted = wanted._replace(
+            key=wanted.key if self._key is None else self._key,
+            value=None if self._tombstone and not wanted.value else wanted.value,
+        )
+        topic = self._topic or wanted.topic
+        return wanted if self._encoder is None or not topic else self._encoder.encoded(topic, wanted, where)
+
+
+def _write_lines(source: Source, producer: Producer, chosen: argparse.Namespace) -> None:
+    partition = None if chosen.partition == -1 else chosen.partition
+    for values in source.line_runs():
+        producer.put_values(chosen.topic, partition, values, int(time() * 1000), tuple(chosen.header))
+
+
+def _write(wanted: Iterator[Wanted], producer: Producer, targets: _Targets, chosen: argparse.Namespace) -> None:
+    for entry in wanted:
+        topic = chosen.topic if chosen.topic is not None else entry.topic
+        if topic is None:
+            raise Failed("the input names no topic: add TOPIC to the command")
+        partition = chosen.partition if chosen.partition is not None else entry.partition
+        if chosen.partition is None and partition is not None and partition >= 0:
+            targets.prepare(topic, entry.topic, partition)
+        timestamp = int(time() * 1000) if entry.timestamp is None else entry.timestamp
+        record = Record(0, timestamp, entry.key, entry.value, (*entry.headers, *chosen.header))
+        producer.put(topic, None if partition == -1 else partition, record)
+
+
+Decode = Callable[[bytes], bytes]
+
+
+def _reader(chosen: argparse.Namespace) -> tuple[Read, Callable[[], Decode]]:
+    """Return the function that parses records from the input, and a factory for the decoder of each input file's
+    bytes."""
+    text = partial(Utf8, strip_cr=STRIP_CR[chosen.crlf])
+    if chosen.json or chosen.format == "json":
+        if chosen.separator is not None:
+            raise Usage("-K works only with lines, not with JSON")
+        return json_records, partial(Utf8, guess=True)
+    if chosen.format is not None:
+        if chosen.separator is not None:
+            raise Usage("-K and -f exclude each other: put the separator into the format")
+        try:
+            form = LineFormat(chosen.format)
+        except BadFormat as error:
+            raise Usage(f"-f: {error}") from None
+        if chosen.topic is None:
+            raise Usage("TOPIC is missing (see odradek produce --help)")
+        return form.records, text if form.is_text else lambda: bytes
+    if chosen.topic is None:
+        raise Usage("TOPIC is missing (see odradek produce --help)")
+    return lambda source: lines(source, chosen.separator), text
+
+
+def _line_end_warnings(chosen: argparse.Namespace, decoders: list[Decode]) -> list[str]:
+    """Warn about carriage returns that the user may not want. In the JSON for a schema they are only white space."""
+    if chosen.crlf is not None or chosen.encode or chosen.registry_named or not _reads_lines(chosen):
+        return []
+    return [KEPT_CR] if any(isinstance(decode, Utf8) and decode.has_kept_cr for decode in decoders) else []
+
+
+def _reads_lines(chosen: argparse.Namespace) -> bool:
+    """Whether the input is lines, in which a carriage return before the newline would become part of a record."""
+    if chosen.json or chosen.format == "json":
+        return False
+    if chosen.format is None:
+        return True
+    form = LineFormat(chosen.format)
+    return form.is_text and not any(isinstance(part, bytes) and b"\r" in part for part in form.parts)
+
+
+def _delivery_printer(chosen: argparse.Namespace) -> Callable[[Delivery], None] | None:
+    """Return the function that prints the result of each produced record, or None if nothing is to be printed.
+
+    Results are printed if an option requests them, or if a user types the input at a terminal.
+    """
+    text = chosen.output
+    if text is None:
+        if not chosen.verbose and (chosen.files or sys.stdin is None or not sys.stdin.isatty()):
+            return None
+        text = DELIVERY_FORMAT
+    try:
+        show = record_line if text == "json" else printer(text)
+    except BadFormat as error:
+        raise Usage(f"-o: {error}") from None
+
+    def on_delivery(delivery: Delivery) -> None:
+        out = []
+        for index, record in enumerate(delivery.records):
+            offset = -1 if delivery.base_offset < 0 else delivery.base_offset + index
+            timestamp = record.timestamp if delivery.append_time < 0 else delivery.append_time
+            out.append(show(delivery.place, record._replace(offset=offset, timestamp=timestamp)))
+        put(b"".join(out))
+
+    return on_delivery
+
+
+def _opened(stack: ExitStack, name: str) -> BinaryIO:
+    if name == "-":
+        if sys.stdin is None:
+            raise Failed("standard input is closed: name input FILEs")
+        return sys.stdin.buffer
+    return stack.enter_context(open(name, "rb", buffering=0))
+
+
+def source_of(file: BinaryIO, producer: Producer, decode: Decode) -> Source:
+    """Wrap an input file as a `Source`. Whenever no input is available for a moment, the producer is flushed, because a
+    pipe may be slow."""
+    number = file.fileno()
+
+    def idle() -> None:
+        if _may_block(number):
+            producer.flush()
+
+    if not UNIX and file.isatty():  # Only Python's file reads a console of Windows as UTF-8.  Enter is CR LF there.
+        return Source(lambda: file.readline(READ_BYTES).replace(b"\r\n", b"\n"), idle, decode)
+    return Source(lambda: os.read(number, READ_BYTES), idle, decode)
+
+
+def _may_block(fd: int) -> bool:
+    """Whether the next read may have to wait.  Windows can `select` only sockets, so every read of a pipe may."""
+    if UNIX:
+        return not select.select([fd], [], [], LINGER_S)[0]
+    return not stat.S_ISREG(os.fstat(fd).st_mode)
+
+
+def header(text: str) -> RecordHeader:
+    """A type for argparse: `name:value` (as in rpk) or `name=value` (as in kcat)."""
+    at = min([index for index in (text.find(":"), text.find("=")) if index > 0], default=-1)
+    if at < 0:
+        raise argparse.ArgumentTypeError(f"{text!r} is not of the form name:value")
+    return os.fsencode(text[:at]), os.fsencode(text[at + 1 :])
+
+
+def separator(text: str) -> bytes:
+    """A type for argparse: the bytes between a key and its value."""
+    try:
+        found = literal(text)
+    except BadFormat as error:
+        raise argparse.ArgumentTypeError(str(error)) from None
+    if not found or b"\n" in found:
+        raise argparse.ArgumentTypeError("a separator has at least one byte and no newline")
+    return found
+
+
+def _parser() -> Parser:
+    parser = Parser("odradek produce", "Write records to a topic.", EXAMPLES)
+    add = parser.add_argument
+    add("topic", nargs="?", metavar="TOPIC")
+    add("files", nargs="*", metavar="FILE", help="read these files instead of standard input (-)")
+    add("-k", "--key", help="the key of all records")
+    add("-K", "--separator", type=separator, metavar="SEP", help="a line is key, SEP, value; without SEP it has no key")
+    add(
+        "-H",
+        "--header",
+        type=header,
+        action="append",
+        default=[],
+        metavar="NAME:VALUE",
+        help="a header for all records; may be repeated",
+    )
+    add(
+        "-z",
+        "--compression",
+        choices=("none", "gzip", "snappy", "lz4", "zstd"),
+        default="none",
+        help="of batches (none)",
+    )
+    add(
+        "-p",
+        "--partition",
+        type=int_range(-1, 2**31 - 1),
+        metavar="N",
+        help="write to this partition; -1: by the key, even if the input names one",
+    )
+    add("-f", "--format", metavar="FORMAT", help="how records are read, see below; json is the same as --json")
+    add("--json", action="store_true", help="read JSON objects")
+    add("--crlf", choices=("keep", "strip"), help="the carriage return at the end of a Windows line (keep, and warn)")
+    add("-Z", "--tombstone", action="store_true", help="an empty value is null")
+    add("-o", "--output", metavar="FORMAT", help="print this, or json, for each record that was written")
+    add(
+        "-v",
+        "--verbose",
+        action="store_true",
+        help="print the partition and offset of each record (the default when input is typed)",
+    )
+    add(
+        "--acks",
+        choices=tuple(ACKS),
+        default="all",
+        help="which replicas must have a record before it counts as written (all)",
+    )
+    add("--no-idempotence", action="store_true", help="write without a producer id: retries may duplicate records")
+    _encoding_options(parser)
+    add_cluster_options(parser, streams=True)
+    return parser
+
+
+def _encoding_options(parser: Parser) -> None:
+    add = parser.add_argument
+    add("--encode", action="store_true", help="write JSON with the schemas of the registry, see below")
+    for part in ("value", "key"):
+        add(f"--{part}-schema", metavar="SUBJECT|ID|none", help=f"the schema of {part}s (TOPIC-{part})")
+        add(f"--{part}-message", metavar="NAME", help=f"the Protobuf type of {part}s (the first that has its fields)")
+        text = f"how {part}s are written, see below (raw; with --encode, schema)"
+        add(f"--{part}-encoder", type=format_name(ENCODERS), metavar="NAME", help=text)
+    add("--strict", action="store_true", help="fail instead of rounding a number to a float or a double")
+    add_registry_options(parser, REGISTRY)

@@ -1,0 +1,1 @@
+"""The commands that copy and recover data."""

@@ -1,0 +1,57 @@
+"""The command `odradek backup` saves topics, group offsets, ACLs and quotas of a running cluster to files."""
+
+import sys
+from pathlib import Path
+
+from odradek.io.base.errors import Failed
+from odradek.io.base.text import shown, sized
+from odradek.io.cli.shared.listings import output_option, show_errors, show_result
+from odradek.io.cli.shared.progress import Progress, StatusLine
+from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, run, warn
+from odradek.io.tools.backup.archive import read_manifest
+from odradek.io.tools.backup.increments import EarlierBackup
+from odradek.io.tools.backup.save import save
+
+
+def main(argv: list[str]) -> int:
+    """Run `odradek backup`; returns the exit code."""
+    return run(backup, argv)
+
+
+def backup(argv: list[str]) -> int:
+    """Parse the options of `odradek backup DIR`, write the backup, and print its totals."""
+    parser = Parser(
+        "odradek backup",
+        "Save topics with their records and settings, the offsets of groups, ACLs and quotas, while the cluster runs.",
+        "examples:\n  odradek backup monday\n  odradek backup tuesday --since monday\n"
+        "  odradek backup monday --topic 'orders.*' --topic _schemas",
+    )
+    parser.add_argument("home", type=Path, metavar="DIR", help="a new or empty directory")
+    topic_option(parser)
+    parser.add_argument("--since", type=Path, metavar="DIR", help="read only what this backup lacks, and link the rest")
+    output_option(parser, "one object")
+    add_cluster_options(parser, streams=True)
+    args = parser.parse_args(argv)
+    if args.home.exists() and any(entry.name != "lost+found" for entry in args.home.iterdir()):
+        raise Failed(f"{args.home} is not empty: name a new directory")
+    earlier = None if args.since is None else EarlierBackup(args.since, read_manifest(args.since))
+    progress = Progress("saved", quiet=not sys.stderr.isatty())
+    with client(args) as connected:
+        try:
+            manifest, errors = save(connected, args.home, args.topic, progress, StatusLine(), earlier)
+        finally:
+            progress.end()
+    counts = {"topics": len(manifest.topics), "groups": len(manifest.groups), "bytes": progress.bytes}
+    text = f"Saved {len(manifest.topics)} topics with {sized(progress.bytes)}, and {len(manifest.groups)} groups."
+    if earlier is not None:
+        logs = [log for topic in manifest.topics.values() for log in topic.logs]
+        counts["linked_bytes"] = sum(part.bytes for log in logs for part in log.parts)
+        text += f" Another {sized(counts['linked_bytes'])} came from {args.since}."
+    show_result(args.output, text, **counts, omitted=manifest.omitted, result="saved")
+    warn(shown(omission) for omission in manifest.omitted if omission not in errors)
+    return show_errors(errors)
+
+
+def topic_option(parser: Parser) -> None:
+    text = "only these topics; * stands for any text; may be repeated (all)"
+    parser.add_argument("--topic", action="append", default=[], metavar="PATTERN", help=text)

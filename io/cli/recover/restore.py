@@ -1,0 +1,126 @@
+"""The command `odradek restore` writes the topics and groups of a backup into a cluster, or verifies the backup."""
+
+import argparse
+import sys
+from pathlib import Path
+
+from odradek.core.offline.restore.damage import DamageReport
+from odradek.io.base.text import shown
+from odradek.io.cli.recover.backup import topic_option
+from odradek.io.cli.recover.restore_report import WITH_DAMAGE, damage_lines, damage_summary, resumable
+from odradek.io.cli.shared.listings import output_option, show_result
+from odradek.io.cli.shared.progress import Progress, StatusLine
+from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, pair, run, warn
+from odradek.io.tools.backup.archive import read_manifest
+from odradek.io.tools.backup.keeping import keepable
+from odradek.io.tools.backup.restore import (
+    Choice,
+    check_cluster,
+    check_files,
+    dropped_dead_letters,
+    load,
+    wanted,
+    without_own_settings,
+)
+from odradek.io.tools.backup.rules import SavedRules, check_rules, write_rules
+
+
+def main(argv: list[str]) -> int:
+    """Run `odradek restore`; returns the exit code."""
+    return run(restore, argv)
+
+
+def restore(argv: list[str]) -> int:
+    """Parse the options of `odradek restore`, and restore or verify a backup directory or a bucket."""
+    args = _options(argv)
+    choice = Choice(args.topic, args.prefix, args.replicas, dict(args.config), not args.no_groups)
+    if args.from_bucket is not None:
+        from odradek.io.cli.recover import restore_bucket  # noqa: PLC0415 - start-up time
+
+        return restore_bucket.restore(args, choice)
+    saved = read_manifest(args.home)
+    manifest = wanted(saved, choice)
+    warn(dropped_dead_letters(saved, manifest, choice))
+    damage = DamageReport()
+    with StatusLine(results=sys.stderr if args.output == "json" else None) as status:
+        checked = check_files(args.home, manifest, damage, status)
+    warn(f"the backup is not complete: {shown(omission)}" for omission in manifest.omitted)
+    counts = {"topics": len(manifest.topics), "groups": len(manifest.groups)}
+    content = f"{len(manifest.topics)} topics and {len(manifest.groups)} groups"
+    if args.verify:
+        warn(damage_lines(damage))
+        text = f"The backup is {'damaged' if damage else 'intact'}: {content}."
+        return _conclude(args.output, text, counts, "intact", damage)
+    rules = SavedRules(manifest.rules.acls if args.acls else (), manifest.rules.quotas if args.quotas else {})
+    with client(args) as connected:
+        manifest = without_own_settings(connected, manifest, status)
+        missing = check_cluster(connected, manifest, args.resume)
+        check_rules(connected, rules)
+        kept = keepable(connected, manifest, missing, not args.new_offsets, status)
+        progress = Progress("restored", quiet=not sys.stderr.isatty())
+        try:
+            with resumable(progress):
+                load(connected, manifest, checked, missing, progress, status, kept)
+                write_rules(connected, rules)
+        finally:
+            warn(damage_lines(damage))
+    text = f"Restored {content}; {progress.records} records were written."
+    for flag, what, rules_of_kind in (
+        ("acls", "ACLs", manifest.rules.acls),
+        ("quotas", "quotas", manifest.rules.quotas),
+    ):
+        if getattr(args, flag):
+            counts[flag] = len(rules_of_kind)
+            text += f" Restored {len(rules_of_kind)} {what}."
+        elif rules_of_kind:
+            status.warn(f"The backup also has {len(rules_of_kind)} {what}: --{flag} restores them.")
+    return _conclude(args.output, text, counts | {"records": progress.records}, "restored", damage)
+
+
+def _conclude(output: str, text: str, counts: dict[str, int], result: str, damage: DamageReport) -> int:
+    """Print the result, and return the exit code."""
+    if damage:
+        text += f" {damage_summary(damage)}"
+        result = WITH_DAMAGE[result]
+    show_result(output, text, **counts, **damage.fields(), result=result)
+    return 1 if damage else 0
+
+
+def _options(argv: list[str]) -> argparse.Namespace:
+    parser = Parser(
+        "odradek restore",
+        "Create the topics and groups of a backup, with their offsets.  Existing topics are never overwritten.",
+        "examples:\n"
+        "  odradek restore monday -b new:9092\n"
+        "  odradek restore monday --topic orders --prefix old. -c retention.ms=-1    # beside the original\n"
+        "  odradek restore monday --verify\n"
+        "  odradek restore --from-bucket s3://streams/production --store-config server.properties -b new:9092",
+    )
+    add = parser.add_argument
+    add("home", type=Path, nargs="?", metavar="DIR", help="what odradek backup wrote")
+    topic_option(parser)
+    add("--prefix", default="", metavar="TEXT", help="put this before the names of topics and groups")
+    add("-r", "--replicas", type=int_range(1, 32767), metavar="N", help="replicas of each partition (as they were)")
+    add("-c", "--config", type=pair, action="append", default=[], metavar="KEY=VALUE", help="a setting for all topics")
+    add("--no-groups", action="store_true", help="leave out the offsets of groups")
+    add("--acls", action="store_true", help="also create the saved ACLs, with the names that they had")
+    add("--quotas", action="store_true", help="also set the saved quotas")
+    add("--new-offsets", action="store_true", help="number the records from 0, as in a broker that cannot keep offsets")
+    add("--resume", action="store_true", help="continue an interrupted restore")
+    add("--verify", action="store_true", help="only check the files, or the objects; needs no cluster")
+    add("--from-bucket", metavar="URL", help="in place of DIR: make the cluster again that had this remote.storage.url")
+    add("--store-config", metavar="FILE", help="for a bucket: a node's file, with the endpoint and the keys")
+    add("--incarnation", default="", metavar="ID", help="for a bucket that several clusters used: which one")
+    add("--list", action="store_true", help="for a bucket: only show what it has, and how old; needs no cluster")
+    add("--all-uploads", action="store_true", help="for a bucket: also the uploads that its description lacks")
+    add("--no-acls", action="store_true", help="for a bucket: leave out the ACLs, which are restored by default")
+    output_option(parser, "one object")
+    add_cluster_options(parser, streams=True)
+    args = parser.parse_args(argv)
+    if (args.home is None) == (args.from_bucket is None):
+        parser.error("name either DIR or --from-bucket URL")
+    for_bucket = ("store-config", "incarnation", "list", "all-uploads", "no-acls")
+    for flag in for_bucket if args.home else ("acls", "quotas", "new-offsets"):
+        if getattr(args, flag.replace("-", "_")):
+            parser.error(f"--{flag} needs {'--from-bucket' if args.home else 'DIR'}")
+    return args

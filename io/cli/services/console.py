@@ -1,0 +1,176 @@
+"""The command `odradek console` serves the web console for one or more clusters.
+
+Invariant: a console that other machines can reach is read-only unless an option says otherwise.
+"""
+
+import argparse
+import os
+import re
+import signal
+import sys
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from ipaddress import ip_network
+
+from odradek.io.base.errors import Usage
+from odradek.io.cli.services.web_options import add_server_options, site
+from odradek.io.cli.shared import profile_files
+from odradek.io.cli.shared.letter_options import add_letter_option
+from odradek.io.cli.shared.registry_options import add_registry_options, registry_client
+from odradek.io.cli.shared.terminal import SECURITY, Parser, add_cluster_options, client, int_range, run
+from odradek.io.client import Client
+from odradek.io.client.link import REQUEST_TIMEOUT_S
+from odradek.io.web.console.connect_client import ConnectClient
+from odradek.io.web.console.options import COLOURS, LOOPBACK, Options
+from odradek.io.web.extras import require
+from odradek.io.web.registry.client import RegistryClient
+
+PATIENCE_S = 3.0
+CONNECT_VARIABLE = "ODRADEK_CONNECT"
+
+EXAMPLES = """examples:
+  odradek console -b localhost:9092 --registry http://localhost:8081 --connect http://localhost:8083
+  odradek console -b kafka-1:9092 --listen :8080 --users users.txt --writer admin --name production --colour red
+  odradek console --user-header X-Forwarded-User --allow-host kafka.example.com --mask email --mask '*token*'"""
+
+
+def main(argv: list[str]) -> int:
+    """Run `odradek console`; returns the exit code."""
+    return run(_serve, argv)
+
+
+def _serve(argv: list[str]) -> int:
+    args = parser().parse_args(argv)
+    require("console", "odradek console")
+    from odradek.io.web.console.app import OtherCluster, console  # noqa: PLC0415 - needs the extra
+
+    where = site(args)
+    signal.signal(signal.SIGINT, signal.default_int_handler)  # Shells let a background command (`&`) ignore SIGINT.
+    with where.sock, suppress(KeyboardInterrupt, SystemExit):
+        options = options_of(args, where.loopback)
+        registry = registry_client(args) if args.registry else None
+        others = [OtherCluster(*_other_cluster(args, text)) for text in args.cluster]
+        if len({options.name, *(other.name for other in others)}) <= len(others):
+            raise Usage("two clusters have the same name: see --name and --cluster")
+        kafka_connect = _connect_clients(args, [other.name for other in others])
+        with client(args) as first:
+            first.nodes()
+        if not (where.loopback or args.users or args.user_header):
+            print("odradek: other machines can use this console without a login: see --users", file=sys.stderr)
+        with console(partial(_client_of_pages, args), where, options, registry, others, kafka_connect) as server:
+            mode = "" if options.writable or options.writers else " (read-only)"
+            print(f"console ready on {server.url}{options.base_path}{mode}", flush=True)
+            server.wait()
+    return 0
+
+
+def _client_of_pages(args: argparse.Namespace) -> Client:
+    """Create a client for the console's pages. It waits at least `REQUEST_TIMEOUT_S` for a response: the short default
+    of `--timeout` is meant for retries, and a large cluster may need longer."""
+    page_client = client(args)
+    page_client.deadline.wait_s_max = max(args.timeout, REQUEST_TIMEOUT_S)
+    return page_client
+
+
+def _other_cluster(args: argparse.Namespace, text: str) -> tuple[str, Callable[[], Client], RegistryClient | None]:
+    """Turn `--cluster PROFILE[=URL]` into a name, a client factory and a registry client. Security settings come only
+    from that profile, so the credentials of the first cluster are not sent to another cluster."""
+    name, _, url = text.partition("=")
+    profile = profile_files.load(name)
+    security = {key: value for key, value in profile.items() if key.startswith(SECURITY)}
+
+    def connect() -> Client:
+        found = Client(
+            profile[profile_files.SERVERS], client_id="odradek-cli", patience_s=args.timeout, security=security
+        )
+        found.deadline.wait_s_max = max(args.timeout, REQUEST_TIMEOUT_S)
+        return found
+
+    try:
+        connect().close()
+        return name, connect, RegistryClient(url, ca=args.registry_ca, timeout_s=args.timeout) if url else None
+    except ValueError as error:
+        raise Usage(f"--cluster {name}: {error}") from None
+
+
+def _connect_clients(args: argparse.Namespace, other_names: list[str]) -> dict[str, ConnectClient]:
+    """Turn each `--connect [PROFILE=]URL` into a client, by the name of its Kafka cluster. No error repeats the URL,
+    which may have a password."""
+    clients = {}
+    for text in args.connect or os.environ.get(CONNECT_VARIABLE, "").split():
+        named = re.fullmatch(r"([\w.-]+)=(.*)", text)
+        name, url = named.groups() if named else (args.name, text)
+        if name not in (args.name, *other_names):
+            raise Usage(f"--connect: the console has no cluster {name}: add it with --cluster {name}")
+        if name in clients:
+            raise Usage(f"--connect is given twice for the cluster {name}: one worker responds for all")
+        try:
+            clients[name] = ConnectClient(url, ca=args.connect_ca)
+        except ValueError as error:
+            raise Usage(f"--connect: {error}") from None
+    return clients
+
+
+def options_of(args: argparse.Namespace, loopback: bool) -> Options:
+    """Validate the command line and build the console's options; raises `Usage`. A console behind a proxy is reached by
+    other machines, even if it listens on loopback."""
+    if args.users and args.user_header:
+        raise Usage("use --users or --user-header, not both")
+    if args.writer and not (args.users or args.user_header):
+        raise Usage("--writer needs a login: add --users or --user-header")
+    if args.trusted_proxy and not args.user_header:
+        raise Usage("--trusted-proxy needs --user-header")
+    if args.user_header is not None and not re.fullmatch(r"[\w-]+", args.user_header, re.ASCII):
+        raise Usage(f"--user-header: {args.user_header!r} is not the name of a header")
+    if not re.fullmatch(r"(/[\w.~-]+)*/?", args.base_path, re.ASCII):
+        raise Usage(f"--base-path: {args.base_path!r} is not a path such as /kafka")
+    masks = tuple(name.strip() for names in args.mask for name in names.split(","))
+    if any(not name or name.startswith("$.") for name in masks):
+        raise Usage("--mask takes the name of a field, such as email, without its path")
+    private = loopback and not (args.user_header or args.allow_host or args.base_path)
+    return Options(
+        name=args.name,
+        colour=args.colour,
+        writable=args.writable or (private and not args.read_only and not args.writer),
+        writers=tuple(args.writer),
+        user_header=args.user_header,
+        proxies=tuple(args.trusted_proxy) or LOOPBACK,
+        masks=masks,
+        hide_contents=args.hide_contents,
+        interval_s=args.interval,
+        base_path=args.base_path.rstrip("/"),
+        letter_headers=tuple(args.letter_headers),
+    )
+
+
+def parser() -> Parser:
+    result = Parser(
+        "odradek console", "Serve web pages for a cluster that speaks Kafka's protocol, until ^C.", EXAMPLES
+    )
+    add_cluster_options(result, timeout_s=PATIENCE_S, streams=True)
+    add_registry_options(result, default=None)
+    add = result.add_argument
+    add("--name", default="local", help="the name of the cluster on every page, and in Burrow's API (local)")
+    add("--colour", "--color", choices=COLOURS, default=COLOURS[0], help="the colour of that name (blue)")
+    further = "also serve the cluster of this profile, with the schema registry at URL; may be repeated"
+    add("--cluster", action="append", default=[], metavar="PROFILE[=URL]", help=further)
+    worker = f"a worker of Kafka Connect, also for a --cluster; may have USER:PASSWORD@ [{CONNECT_VARIABLE}]"
+    add("--connect", action="append", default=[], metavar="[PROFILE=]URL", help=worker)
+    add("--connect-ca", metavar="FILE", help="the certificates to trust for it (those of the system)")
+    add("--interval", type=int_range(1, 3600), default=10, metavar="S", help="seconds between two snapshots (10)")
+    add("--base-path", default="", metavar="PATH", help="the path of a proxy that does not remove it, such as /kafka")
+    add_letter_option(result)
+    add_server_options(result, "127.0.0.1:8080")
+    rights = result.add_argument_group("what visitors may do")
+    add = rights.add_mutually_exclusive_group().add_argument
+    add("--read-only", action="store_true", help="allow no changes (the default beyond loopback and behind a proxy)")
+    add("--writable", action="store_true", help="allow changes to every visitor")
+    add("--writer", action="append", default=[], metavar="USER", help="allow changes to this user; may be repeated")
+    add = rights.add_argument
+    add("--user-header", metavar="NAME", help="require this header, in which a proxy names the user")
+    several = partial(add, action="append", default=[])
+    several("--trusted-proxy", type=ip_network, metavar="CIDR", help="where that proxy connects from (loopback)")
+    several("--mask", metavar="NAME,…", help="hide the values of these fields and headers; * matches any text")
+    add("--hide-contents", action="store_true", help="show no messages at all")
+    return result

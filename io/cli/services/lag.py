@@ -1,0 +1,149 @@
+"""The command `odradek lag` reads the lag of consumer groups at intervals, and serves the reports over HTTP.
+
+Invariant: a cluster that hangs delays no page; while no broker responds, pages report that instead of showing old
+values.
+"""
+
+import argparse
+import json
+import sys
+from collections.abc import Awaitable, Callable
+from functools import partial
+from threading import Thread
+from time import monotonic, sleep
+
+import trio
+
+from odradek.core.config.operating import FORMATS
+from odradek.io.broker.addresses import shown
+from odradek.io.broker.metrics.exposition import CONTENT_TYPE
+from odradek.io.broker.metrics.server import Page, Server, line
+from odradek.io.broker.notes import Notes
+from odradek.io.cli.shared.listening import listening
+from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, positive, run
+from odradek.io.client import Client
+from odradek.io.client.errors import ClientError
+from odradek.io.tools.health import metrics as health_metrics
+from odradek.io.tools.health.watch import HealthWatch
+from odradek.io.tools.lag import burrow
+from odradek.io.tools.lag.metrics import exposition
+from odradek.io.tools.lag.monitor import Monitor, Report
+from odradek.io.tools.lag.verdict import Status
+
+
+def main(argv: list[str]) -> int:
+    """Run `odradek lag`; returns the exit code."""
+    return run(lag, argv)
+
+
+def lag(argv: list[str]) -> int:
+    """Parse the options of `odradek lag`, then poll the cluster and serve the reports until a signal arrives."""
+    args = _options(argv)
+    sock = listening(args.listen)
+    monitor = Monitor(only=args.group, seconds=not args.no_seconds, stable=args.read_committed)
+    with client(args) as connected:
+        pages = LagPages(monitor.poll(connected), args.name, args.interval, HealthWatch(connected))
+        notes = Notes(sys.stderr, "info", args.log_format)
+        address = shown(sock)
+        Thread(target=trio.run, args=(pages.server(notes).run, sock), daemon=True).start()
+        try:
+            print(f"lag monitor ready on http://{address}, pages /metrics and {burrow.PREFIX}", flush=True)
+            _log_changes(None, pages.report, notes)
+            spent = 0.0
+            while True:
+                sleep(max(args.interval - spent, args.interval / 2))
+                began = monotonic()
+                _poll(monitor, connected, pages, notes)
+                spent = monotonic() - began
+        except (KeyboardInterrupt, SystemExit):
+            return 0
+
+
+class LagPages:
+    """These are the HTTP pages that serve the newest report."""
+
+    def __init__(self, report: Report, name: str, interval_s: float, health: HealthWatch) -> None:
+        self.health = health
+        self.report = report
+        self.name = name
+        self.interval_s = interval_s
+        self.failure = ""
+        """Why the cluster cannot be read now; empty if it can be read."""
+
+    def server(self, notes: Notes) -> Server:
+        pages: dict[str, Callable[[], Awaitable[Page]]] = {
+            "/metrics": self._metrics,
+            health_metrics.PATH: self._health,
+            "/healthz": partial(self._alive, "ok"),
+            "/readyz": partial(self._ready, "ready"),
+            "/burrow/admin": partial(self._alive, "GOOD"),
+            "/burrow/admin/ready": partial(self._ready, "READY"),
+        }
+        return Server(pages, notes.tell, trees={burrow.PREFIX: self._burrow})
+
+    def _failed(self) -> Page | None:
+        return line(503, f"the cluster cannot be read: {self.failure}") if self.failure else None
+
+    async def _alive(self, word: str) -> Page:
+        return Page(200, (word.encode(),))
+
+    async def _ready(self, word: str) -> Page:
+        return self._failed() or await self._alive(word)
+
+    async def _metrics(self) -> Page:
+        return self._failed() or Page(200, (exposition(self.report, self.name).encode(errors="replace"),), CONTENT_TYPE)
+
+    async def _health(self) -> Page:
+        health = await trio.to_thread.run_sync(self.health.current)
+        return Page(200, (health_metrics.exposition(health).encode(),), CONTENT_TYPE)
+
+    async def _burrow(self, path: str) -> Page:
+        code, body = burrow.answer(self.report, path, self.name, self.interval_s)
+        return self._failed() or Page(code, (json.dumps(body).encode(),), "application/json")
+
+
+def _poll(monitor: Monitor, connected: Client, pages: LagPages, notes: Notes) -> None:
+    try:
+        report = monitor.poll(connected)
+    except ClientError as error:
+        if not pages.failure:
+            notes.tell("the cluster cannot be read", level="warning", why=str(error))
+        pages.failure = str(error)
+        return
+    if pages.failure:
+        notes.tell("the cluster can be read again")
+    _log_changes(pages.report, report, notes)
+    pages.report, pages.failure = report, ""
+
+
+def _log_changes(before: Report | None, report: Report, notes: Notes) -> None:
+    for problem in report.reading.problems:
+        if before is None or problem not in before.reading.problems:
+            notes.tell("a part of the cluster cannot be read", level="warning", why=problem)
+    for name, group in report.groups.items():
+        old = before.groups[name].status if before is not None and name in before.groups else Status.OK
+        if group.status is not old and (worst := group.worst) is not None:
+            level = "info" if group.status is Status.OK else "warning"
+            why = f"{worst.place}: {worst.meaning}"
+            notes.tell("verdict changed", level=level, group=name, status=group.status.name, lag=group.lag, why=why)
+
+
+def _options(argv: list[str]) -> argparse.Namespace:
+    parser = Parser(
+        "odradek lag",
+        "Monitor the consumer groups of a cluster until ^C, with Burrow's HTTP API and kafka_exporter's metrics.",
+        "examples:\n"
+        "  odradek lag -b kafka:9092 --listen 0.0.0.0:9308\n"
+        "  curl localhost:9308/v3/kafka/local/consumer/readers/lag\n"
+        "  odradek group list --status       # one look, without a server",
+    )
+    add = parser.add_argument
+    add("--listen", default="9308", metavar="[HOST:]PORT", help="where the pages are served (127.0.0.1:9308)")
+    add("--interval", type=positive, default=10.0, metavar="S", help="seconds between two readings (10)")
+    add("--name", default="local", help="the name of the cluster in Burrow's paths and labels (local)")
+    add("-g", "--group", action="append", metavar="NAME", help="only this group and its topics; may be repeated")
+    add("--no-seconds", action="store_true", help="fetch no records: the lag in seconds stays unknown")
+    add("--read-committed", action="store_true", help="a log ends at its first open transaction")
+    add("--log-format", choices=FORMATS, default="text", help="the format of log lines (text)")
+    add_cluster_options(parser, streams=True)
+    return parser.parse_args(argv)

@@ -1,0 +1,69 @@
+"""This module defines the options that all web servers share, and reads the files that they name.
+
+It imports no package of an optional extra.
+"""
+
+import argparse
+import os
+import ssl
+
+from odradek.io.base.errors import Failed, Usage
+from odradek.io.base.reloading import Reloading
+from odradek.io.cli.shared.terminal import Parser
+from odradek.io.web.site import Site, bound
+from odradek.io.web.users import read_users
+
+
+def add_server_options(parser: Parser, listen: str) -> None:
+    """Add the options of a web server.  `listen` is its default address."""
+    add = parser.add_argument_group("web server").add_argument
+    add("--listen", metavar="HOST:PORT", default=listen, help=f"where to listen; port 0: any free port ({listen})")
+    add("--https-cert", metavar="FILE", help="serve HTTPS with this certificate chain (PEM)")
+    add("--https-key", metavar="FILE", help="its private key (PEM, not encrypted), unless it is in the same file")
+    add("--users", metavar="FILE", help="require basic authentication: lines name:password, or from `htpasswd -B`")
+    add(
+        "--allow-host",
+        metavar="NAME",
+        action="append",
+        default=[],
+        help="a name under which this server is reached, such as that of a proxy; may be repeated",
+    )
+
+
+def site(args: argparse.Namespace) -> Site:
+    """Bind the server's socket, and read its certificate and users, as the options of `add_server_options` say. Raises
+    `Usage`, `Failed` and OSError."""
+    if args.https_key and not args.https_cert:
+        raise Usage("--https-key needs --https-cert")
+    for name in args.allow_host:
+        if ":" in name or "/" in name:
+            raise Usage(f"--allow-host: {name!r} is not a host name: leave out the scheme and the port")
+    tls = None if args.https_cert is None else _renewing_tls(args.https_cert, args.https_key)
+    users = None if args.users is None else Reloading([args.users], lambda: read_users(args.users), Failed)
+    return Site(bound(args.listen), tls, users, tuple(name.lower() for name in args.allow_host))
+
+
+def _renewing_tls(cert: str, key: str | None) -> ssl.SSLContext:
+    """Return a context with which each handshake uses the newest certificate in these files."""
+    contexts = Reloading([cert, key], lambda: _tls(cert, key), Failed)
+
+    def choose(connection: ssl.SSLObject | ssl.SSLSocket, server_name: str | None, first: object) -> None:
+        connection.context = contexts.current()
+
+    context = contexts.current()
+    context.sni_callback = choose  # OpenSSL also calls it for a client that sends no server name.
+    return context
+
+
+def _tls(cert: str, key: str | None) -> ssl.SSLContext:
+    def encrypted() -> str:
+        raise Failed(f"the key in {key or cert} is encrypted: decrypt it with `openssl pkey`")
+
+    for path in (cert, key or cert):
+        os.close(os.open(path, os.O_RDONLY))  # The errors of `ssl` do not name the file.
+    context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+    try:
+        context.load_cert_chain(cert, key, encrypted)
+    except ssl.SSLError:
+        raise Failed(f"{cert} must have a certificate and {key or cert} its private key, both as PEM") from None
+    return context

@@ -1,0 +1,65 @@
+"""This module prints tables, results and errors for all commands, as text or as JSON according to `-o`.
+
+Invariant: with `-o json`, standard output has only JSON, one object on a line.  Errors and warnings are text on
+standard error.
+"""
+
+import argparse
+import sys
+from collections.abc import Iterable, Sequence
+
+from odradek.io.cli.shared.tables import table
+from odradek.io.cli.shared.terminal import put, warn, with_connection
+from odradek.io.client.errors import ClientError, Unsupported, is_denied
+from odradek.io.tools.formats.jsonlines import row_line
+
+
+def output_option(parser: argparse.ArgumentParser, what: str = "one object per line") -> None:
+    """Add `-o json`, and `--json` as another spelling."""
+    parser.add_argument("-o", "--output", choices=("text", "json"), default="text", help=f"json: {what} (text)")
+    parser.add_argument("--json", dest="output", action="store_const", const="json", help="the same as -o json")
+
+
+def show_rows(
+    output: str, head: str | Sequence[str], rows: Iterable[Sequence[object]], fields: Sequence[str] | None = None
+) -> None:
+    """Print rows as a table, or as JSON lines if `output` is "json". `head` has the column names, as a sequence or
+    separated by blanks. The JSON fields are named after them, unless `fields` are given. A table shows a list with
+    commas between its items."""
+    columns = head.split() if isinstance(head, str) else head
+    if output == "json":
+        fields = fields or [column.lower().replace("-", "_") for column in columns]
+        put("".join([row_line(dict(zip(fields, row, strict=True))) for row in rows]))
+    else:
+        put(table(columns, [[_cell(value) for value in row] for row in rows]))
+
+
+def _cell(value: object) -> object:
+    return ",".join(map(str, value)) if isinstance(value, list) else value
+
+
+def show_result(output: str, text: str, /, **fields: object) -> None:
+    """Print one result: `text` as a line or, if `output` is "json", an object with these fields."""
+    put(row_line(fields) if output == "json" else f"{text}\n")
+
+
+def show_errors(errors: Iterable[object]) -> int:
+    """Print errors to standard error, each text once. Returns the exit code: 1 if there are any."""
+    texts = dict.fromkeys(map(str, errors))
+    sys.stdout.flush()
+    for text in texts:
+        print(f"odradek: {with_connection(text)}", file=sys.stderr)
+    return 1 if texts else 0
+
+
+def show_gaps(what: str, errors: Iterable[ClientError]) -> int:
+    """Print the errors that occurred while reading optional columns of a table, which `what` names. Returns the exit
+    code, which is 1 if there was an error.
+
+    If the user lacks a permission, or the broker lacks an API, that is only a warning.
+    """
+    errors = list(errors)
+    excused = [error for error in errors if is_denied(error) or isinstance(error, Unsupported)]
+    more = f" (and {len(excused) - 1} more)" if len(excused) > 1 else ""
+    warn(f"{what} are not shown: {error}{more}" for error in excused[:1])
+    return show_errors(error for error in errors if error not in excused)

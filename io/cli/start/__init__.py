@@ -1,0 +1,1 @@
+"""The commands that start nodes on this machine, and make them fail in tests."""

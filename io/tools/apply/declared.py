@@ -1,0 +1,213 @@
+"""This module reads the files of `odradek apply` and `--init`, and the variable `KAFKA_CREATE_TOPICS`. It contacts no
+cluster; `populate.py` and `apply/` do that.
+
+The content of a file, not its name, shows whether it is YAML or JSON lines.
+
+Invariant: each declaration, and each error, has its origin: the file and the line, or the variable.
+"""
+
+import json
+import os
+import re
+import sys
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import nullcontext
+from functools import partial
+
+from odradek.io.base.encodings import Utf8
+from odradek.io.base.errors import Failed
+from odradek.io.tools.apply.declarations import DEFAULT, Declared, DeclaredTopic
+from odradek.io.tools.apply.entries import LINE_KINDS, SECTIONS, EntryParser, RecordEntry, parse_record
+from odradek.io.tools.apply.fields import Fields
+from odradek.io.tools.formats.jsonlines import BadLine, Unfinished, parsed
+
+VARIABLE = "KAFKA_CREATE_TOPICS"
+STANDARD_INPUT = "-"
+BYTES_MAX = 16 << 20
+FOLDER_ENTRIES_MAX = 100_000
+ENDINGS = (".yaml", ".yml", ".jsonl", ".ndjson")
+"""The files of a folder that are read. One that ends in `.json` may be a schema, so its keys decide."""
+NAME = r"[A-Za-z0-9._-]{1,249}"
+ENTRY = re.compile(rf"({NAME})(?::([1-9][0-9]{{0,8}})?(?::([1-9][0-9]{{0,3}})?(?::([a-z,]*))?)?)?")
+FIRST_KEY = re.compile(r'(?:\s|#[^\n]*+)*+\{\s*+"?([\w-]*)')
+"""This matches a text that begins with a brace, apart from comments, and captures its first key."""
+
+
+def read_declared(paths: Sequence[str], environment: Mapping[str, str], registry: bool = False) -> Declared:
+    """Parse the declarations in these files and folders, and in `KAFKA_CREATE_TOPICS`. The path `-` is standard input.
+    A file takes precedence over the variable. Schemas are allowed only if `registry` is true. Raises `Failed`."""
+    listed = _listed(environment)
+    declared = Declared()
+    records = []
+    for path in _files(paths):
+        records += _add_file(declared, path)
+    declared.topics = listed | declared.topics
+    for origin, fields in records:
+        try:
+            declared.records.append((origin, parse_record(declared, fields)))
+        except BadLine as error:
+            raise Failed(f"{origin}: {error}") from None
+        except RecursionError:
+            raise Failed(f"{origin}: the record is nested too deeply") from None
+    if declared.schemas and not registry:
+        raise Failed(
+            f"{declared.schemas[0].origin}: a schema needs a registry: use odradek dev or odradek run --registry"
+        )
+    declared.warnings = list(dict.fromkeys(declared.warnings))
+    return declared
+
+
+def _listed(environment: Mapping[str, str]) -> dict[str, DeclaredTopic]:
+    """Parse `KAFKA_CREATE_TOPICS`, which has the syntax of the image wurstmeister/kafka."""
+    separator = (environment.get(f"{VARIABLE}_SEPARATOR") or ",").replace("$'\\n'", "\n")
+    topics = {}
+    for text in filter(None, map(str.strip, environment.get(VARIABLE, "").split(separator))):
+        entry = ENTRY.fullmatch(text)
+        if entry is None:
+            raise Failed(f"{VARIABLE}: {ascii(text)[:80]} is not NAME:PARTITIONS:REPLICAS[:CLEANUP_POLICY]")
+        configs = {"cleanup.policy": entry[4]} if entry[4] else {}
+        topics[entry[1]] = DeclaredTopic(VARIABLE, int(entry[2] or DEFAULT), int(entry[3] or DEFAULT), configs)
+    return topics
+
+
+def _files(paths: Sequence[str]) -> list[str]:
+    """Replace each folder by its files of declarations. A file that is reached twice is read once."""
+    files: dict[str, str] = {}
+    for path in paths:
+        if not path:
+            raise Failed("the name of the file is empty")
+        found = list(_files_in(path)) if path != STANDARD_INPUT and os.path.isdir(path) else [path]
+        if not found:
+            raise Failed(f"the folder {path} has no file that ends in {', '.join(ENDINGS)}")
+        for file in found:
+            files.setdefault(os.path.realpath(file), file)
+    return list(files.values())
+
+
+def _files_in(folder: str) -> Iterator[str]:
+    """Yield the files of declarations in a folder and below it, but no hidden ones.
+
+    A subfolder that cannot be read is an error, because `--prune` would remove what its files declare.
+    """
+
+    def fail(error: OSError) -> None:
+        raise Failed(f"cannot read {error.filename}: {error.strerror}")
+
+    visited = set()
+    entry_count = 0
+    for directory, subfolders, names in os.walk(folder, onerror=fail, followlinks=True):
+        visited.add(os.path.realpath(directory))
+        entry_count += len(subfolders) + len(names)
+        if entry_count > FOLDER_ENTRIES_MAX:
+            raise Failed(f"the folder {folder} has more than {FOLDER_ENTRIES_MAX} entries: name a smaller one")
+        subfolders[:] = [
+            name
+            for name in sorted(subfolders)
+            if not name.startswith(".") and os.path.realpath(os.path.join(directory, name)) not in visited
+        ]
+        for path in (os.path.join(directory, name) for name in sorted(names) if not name.startswith(".")):
+            is_json = path.lower().endswith(".json")
+            if path.lower().endswith(ENDINGS) or (is_json and _may_declare(_read(path))):
+                yield path
+
+
+def _may_declare(text: str) -> bool:
+    """Whether a JSON file of a folder is meant to have declarations. If such a file were skipped because it is empty or
+    begins with an unusual key, `--prune` would remove what it should declare."""
+    key = _first_key(text) or ""
+    if not text.strip() or key in (*SECTIONS, *LINE_KINDS) or key.startswith("x-"):
+        return True
+    try:
+        first, _ = json.JSONDecoder().raw_decode(text.lstrip())
+    except (ValueError, RecursionError):
+        return False
+    return isinstance(first, dict) and (
+        "create" in first or any(isinstance(first.get(name), list) for name in SECTIONS)
+    )
+
+
+def _name_of(path: str) -> str:
+    return "standard input" if path == STANDARD_INPUT else path
+
+
+def _read(path: str) -> str:
+    """Return the text of a file without a byte-order mark, and with plain line ends."""
+    name = _name_of(path)
+    try:
+        with nullcontext(sys.stdin.buffer) if path == STANDARD_INPUT else open(path, "rb") as file:
+            data = file.read(BYTES_MAX + 1)
+        if len(data) > BYTES_MAX:
+            raise Failed(f"{name} is larger than {BYTES_MAX} bytes: write the records with odradek produce --json")
+        convert = Utf8(guess=True)
+        data = re.sub(rb"\r\n?", b"\n", convert(data) + convert(b""))
+    except OSError as error:
+        raise Failed(f"cannot read {name}: {error.strerror}") from None
+    except UnicodeError:
+        raise Failed(f"{name} is not text in UTF-8 or UTF-16: save it as UTF-8") from None
+    lines = []
+    for number, line in enumerate(data.split(b"\n"), 1):
+        try:  # A comment that an editor has saved in another encoding does no harm.
+            lines.append(line.decode(errors="replace" if line.lstrip().startswith(b"#") else "strict"))
+        except UnicodeError:
+            raise Failed(f"{name}, line {number}: this is not UTF-8: save the file as UTF-8") from None
+    return "\n".join(lines)
+
+
+def _first_key(text: str) -> str | None:
+    match = FIRST_KEY.match(text)
+    return match[1] if match else None
+
+
+def _is_json_lines(text: str) -> bool:
+    """A document of the YAML format can be written as JSON too. It then begins with the name of a section."""
+    key = _first_key(text)
+    if key == "scope":
+        return re.search(r'^ *\{ *"scope" *: *\{[^{}\n]*\} *\} *$', text, re.MULTILINE) is not None
+    if key == "client_metrics":
+        return re.search(r'"client_metrics"\s*:\s*"', text) is not None
+    return key is not None and key not in SECTIONS and not key.startswith("x-")
+
+
+def _add_file(declared: Declared, path: str) -> list[RecordEntry]:
+    """Add the declarations of a file, and return its records."""
+    text = _read(path)
+    name = _name_of(path)
+    parser = EntryParser(declared, name, os.path.dirname(path))
+    try:
+        if _is_json_lines(text):
+            for entry in _json_lines(text):
+                parser.add_line(entry)
+        else:
+            for document in _documents(text):
+                parser.add_document(document)
+    except BadLine as error:
+        raise Failed(f"{name}, line {error.line}: {error}") from None
+    if not parser.entry_count:
+        declared.empty_files.append(name)
+        declared.warnings.append(f"{name} declares nothing.")
+    return parser.records
+
+
+def _json_lines(text: str) -> Iterator[Fields]:
+    for number, line in enumerate(text.split("\n"), 1):
+        if not line.strip() or line.lstrip().startswith("#"):
+            continue
+        try:
+            parsed(line.encode())  # Its errors have the column and an excerpt.
+            entry = json.loads(line, object_pairs_hook=partial(Fields, number))
+        except Unfinished:
+            advice = "each line must have one whole object. To spread an entry over several lines, use the YAML format"
+            raise BadLine(f"the JSON of this line is not complete: {advice}", number) from None
+        except (BadLine, RecursionError) as error:
+            raise BadLine(str(error), number) from None
+        yield entry if isinstance(entry, Fields) else Fields(number)
+
+
+def _documents(text: str) -> Iterator[Fields]:
+    from odradek.io.tools.apply.yaml_file import read_documents  # noqa: PLC0415 - start-up time
+
+    for line, document in read_documents(text):
+        if isinstance(document, Fields):
+            yield document
+        elif document is not None:
+            raise BadLine('expected YAML with sections such as "topics:", or one JSON object on each line', line)

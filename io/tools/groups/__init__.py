@@ -1,0 +1,1 @@
+"""The tools for consumer groups: resetting their offsets, and explaining their rebalances."""
