@@ -119,6 +119,8 @@ class Client(AdminMethods):
 
             self._security = ClientSecurity(security)
         self.client_id = client_id
+        self.origin = ""
+        """Where the address comes from if the user has not typed it, such as "profile live-eu"."""
         self.patience_s = patience_s
         self._bootstrap_servers = addresses(brokers)
         self._links: dict[Address, Link] = {}
@@ -152,7 +154,14 @@ class Client(AdminMethods):
         )
         twin.security, twin._security = self.security, self._security
         twin._bootstrap_servers = self._bootstrap_servers if address is None else (address,)
+        twin.origin = self.origin
         return twin
+
+    @property
+    def cluster_name(self) -> str:
+        """The cluster as messages name it: by its bootstrap servers, and by their `origin`."""
+        servers = ",".join(map(str, self._bootstrap_servers))
+        return f"{servers} ({self.origin})" if self.origin else servers
 
     @property
     def addresses(self) -> tuple[Address, ...]:

@@ -51,6 +51,9 @@ takes the connection options from it."""
 class _DefaultBrokers(str):
     """This subclass of `str` marks a value of `-b` that did not come from the command line."""
 
+    profile = ""
+    """The name of the profile that has provided the value, if one has."""
+
 
 class Parser(argparse.ArgumentParser):
     """The argument parser of all subcommands.
@@ -97,6 +100,7 @@ def _apply_profile(args: argparse.Namespace) -> None:
         args.profile_properties = profile_files.load(name)
         if unnamed:
             args.brokers = _DefaultBrokers(args.profile_properties[profile_files.SERVERS])
+            args.brokers.profile = name
 
 
 def add_cluster_options(
@@ -201,11 +205,20 @@ def client(args: argparse.Namespace) -> Client:
         )
     except ValueError as error:
         raise Usage(f"--brokers: {error}") from None
+    if profile := profile_of(args):
+        new_client.origin = f"profile {profile}"
+    elif isinstance(args.brokers, _DefaultBrokers) and os.environ.get(BROKERS_VARIABLE):
+        new_client.origin = BROKERS_VARIABLE
     if args.streams:
         new_client.deadline.wait_s_max = max(args.timeout, WAIT_S_MIN)
     _clients.append(new_client)
     _command_lines.append(args)
     return new_client
+
+
+def profile_of(args: argparse.Namespace) -> str:
+    """The name of the profile that has provided the address of the cluster, or '' if none has."""
+    return args.brokers.profile if isinstance(args.brokers, _DefaultBrokers) else ""
 
 
 def connection_options(args: argparse.Namespace) -> list[tuple[str, str]]:

@@ -1,0 +1,134 @@
+"""The descriptions of destructive steps: what goes, whether it can come back, and which protection ends."""
+
+from collections.abc import Collection, Iterable
+from contextlib import AbstractContextManager, suppress
+from itertools import islice
+from typing import NamedTuple
+
+from odradek.core.wire.trash import DescribeTrashRequest
+from odradek.io.base.text import lasting, shown
+from odradek.io.client import Client, TopicPartition
+from odradek.io.client.admin.configs import BROKER, describe_configs
+from odradek.io.client.errors import ClientError
+
+FOR_GOOD = "This cannot be undone."
+NAMED_MAX = 5
+LOOKUP_S = 3.0
+
+
+class DestructiveStep(NamedTuple):
+    """A step that removes, overwrites or resets something. Each field has whole sentences for the user."""
+
+    what_goes: str
+    way_back: str = FOR_GOOD
+    ended_protections: tuple[str, ...] = ()
+
+    @property
+    def text(self) -> str:
+        return " ".join((self.what_goes, self.way_back, *self.ended_protections))
+
+
+def named(noun: str, items: Collection[object]) -> str:
+    """Name the first few items after their noun, as in "topics a, b, c, d, e and 2 more"."""
+    names = ", ".join(shown(str(item)) for item in islice(items, NAMED_MAX))
+    more = f" and {len(items) - NAMED_MAX:,} more" if len(items) > NAMED_MAX else ""
+    return f"{noun}{'' if len(items) == 1 else 's'} {names}{more}"
+
+
+def briefly(client: Client) -> AbstractContextManager[object]:
+    """Bound the requests that only serve a description, so that they leave time for the step itself."""
+    return client.deadline.within(min(LOOKUP_S, client.deadline.left_s / 4))
+
+
+def deleting_topics(client: Client, names: Collection[str]) -> DestructiveStep:
+    return DestructiveStep(f"This deletes {named('topic', names)} with all records.", _way_back_from_trash(client))
+
+
+def _way_back_from_trash(client: Client) -> str:
+    limit = ""
+    with suppress(ClientError), briefly(client):
+        if not client.controller().has(DescribeTrashRequest):
+            return f"{FOR_GOOD} The cluster has no trash."
+        broker = str(min(client.nodes(), default=-1))
+        for entry in describe_configs(client, BROKER, [broker], keys=("log.trash.ms",))[broker]:
+            if entry.value == "0":
+                return f"{FOR_GOOD} The trash is off, because log.trash.ms is 0."
+            if entry.value is not None and entry.value.isdecimal():
+                limit = f", for at most {lasting(int(entry.value) / 1000)}"
+    return f"`odradek trash restore` brings a topic back while `odradek trash list` shows it{limit}."
+
+
+def deleting_records(partitions: Collection[TopicPartition], which: str = "the oldest records") -> DestructiveStep:
+    what_goes = f"This deletes {which} of {named('partition', partitions)}."
+    return DestructiveStep(what_goes, f"{FOR_GOOD} The records do not go to the trash.")
+
+
+def adding_partitions(topic: str) -> DestructiveStep:
+    return DestructiveStep(
+        f"This adds partitions to topic {shown(topic)}, so new records of a key may go to another partition than its "
+        "old ones. A Kafka Streams application with state that reads the topic fails until it is reset.",
+        "Partitions cannot be removed again.",
+    )
+
+
+def electing_uncleanly(partitions: Collection[TopicPartition]) -> DestructiveStep:
+    return DestructiveStep(
+        f"This gives up the records that the new leader lacks, in {named('partition', partitions)}.",
+        f"{FOR_GOOD} On Odradek, `odradek partition losses` shows what a returning replica has set aside.",
+    )
+
+
+def deleting_groups(names: Collection[str]) -> DestructiveStep:
+    return _losing_offsets(f"{named('group', names)} with all committed offsets")
+
+
+def deleting_offsets(group: str, topics: Iterable[str]) -> DestructiveStep:
+    return _losing_offsets(f"offsets of group {shown(group)} in {named('topic', sorted(set(topics)))}")
+
+
+def _losing_offsets(what: str) -> DestructiveStep:
+    return DestructiveStep(f"This deletes {what}. A consumer that joins later starts by its auto.offset.reset.")
+
+
+def resetting_offsets(group: str, partitions: Collection[TopicPartition]) -> DestructiveStep:
+    return DestructiveStep(
+        f"This replaces the offsets of group {shown(group)} in {named('partition', partitions)}.",
+        "The cluster does not keep the old offsets; another reset can set them again.",
+    )
+
+
+def aborting_transaction(producer: str) -> DestructiveStep:
+    return DestructiveStep(f"This aborts the open transaction of {shown(producer)}: its records are never committed.")
+
+
+def deleting_credentials(user: str, mechanisms: Collection[str] = ()) -> DestructiveStep:
+    return DestructiveStep(
+        f"This deletes {' and '.join(mechanisms) or 'all'} credentials of user {shown(user)}. The user's ACLs, tokens "
+        "and open connections stay.",
+        "The password cannot be restored.",
+    )
+
+
+def expiring_token(token_id: str) -> DestructiveStep:
+    return DestructiveStep(f"This ends all further logins with the token {shown(token_id)}.")
+
+
+def removing_quotas(names: Collection[str], entity: str) -> DestructiveStep:
+    return DestructiveStep(
+        f"This removes {named('quota', names)} of {shown(entity)}.",
+        "A quota can be set again.",
+        ("Until then, only a more general quota limits these clients.",),
+    )
+
+
+def unregistering(node: str) -> DestructiveStep:
+    return DestructiveStep(f"This removes the registration of {node}.", "The node registers again at its next start.")
+
+
+def deleting_schemas(subject: str, versions: Collection[int], *, permanent: bool = False) -> DestructiveStep:
+    what_goes = f"This deletes {named('version', versions)} of subject {shown(subject)}."
+    if permanent:
+        way_back = f"{FOR_GOOD} Records with an id that no other subject has can no longer be decoded."
+    else:
+        way_back = "The ids stay, so stored records can still be decoded, and a schema can be registered again."
+    return DestructiveStep(what_goes, way_back, ("New schemas are no longer checked against a deleted version.",))
