@@ -23,7 +23,7 @@ from odradek.sim.testing.traced.calls.paths import AT_FDCWD, Location, locate, p
 from odradek.sim.testing.traced.calls.table import Outcome, Word, handles
 from odradek.sim.testing.traced.channels import Socket
 from odradek.sim.testing.traced.interfaces import IFREQ, IOCTLS, SIOCGIFADDR, SIOCGIFCONF
-from odradek.sim.testing.traced.memory import NOW
+from odradek.sim.testing.traced.memory import MFD_CLOEXEC, NOW
 from odradek.sim.testing.traced.overlay import ALIAS, KERNEL_FILES, identity_of, is_within, status_of
 from odradek.sim.testing.traced.seccomp import Condition
 from odradek.sim.testing.traced.threads import ERESTARTSYS, Kind, Thread, Waiting
@@ -56,7 +56,7 @@ def openat(thread: Thread, directory: int, address: Word, flags: int, mode: int)
     path = path_at(thread, address)
     life.log(thread, os.fsdecode(path))
     if (text := machine_file(thread, path)) is not None:
-        descriptor = thread.call("memfd_create", b"machine", os.MFD_CLOEXEC)
+        descriptor = thread.call("memfd_create", b"machine", MFD_CLOEXEC)
         thread.call("pwrite64", descriptor, text.encode(), len(text.encode()), 0)
         return descriptor
     if HIDDEN_FILES.match(path):
