@@ -23,6 +23,7 @@ from enum import Enum
 from random import Random
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
+from odradek.core.base.backoff import ExponentialBackoff
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import NODE_LOGIN_FAILED
 from odradek.core.base.timers import Timers
@@ -564,7 +565,7 @@ class Links:
         """Return the reconnect backoff in nanoseconds. It doubles with each failure up to a limit, with 20% of
         jitter."""
         limits = self.limits
-        backoff = min(limits.link_retry_ms_first << min(failures - 1, 20), limits.link_retry_ms_max) * MS
+        backoff = ExponentialBackoff(limits.link_retry_ms_first, limits.link_retry_ms_max).pause_ms(failures - 1) * MS
         return backoff * 4 // 5 + self._rng.randrange(backoff * 2 // 5 + 1)
 
     def _end(self, request: LinkRequest, why: RequestFailure, now: Now, out: Out) -> None:

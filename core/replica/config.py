@@ -4,6 +4,7 @@ from typing import Final
 
 import attrs
 
+from odradek.core.base.backoff import ExponentialBackoff
 from odradek.core.limits import MIB, Limits
 from odradek.core.types import MS, Instant
 
@@ -42,4 +43,4 @@ class ReplicaConfig:
     def backoff_ns(self, errors: int) -> Instant:
         """How long to pause after this many errors in a row, in nanoseconds.  The first pauses are short, since a new
         leader may learn of its election a moment after its followers."""
-        return min(FIRST_BACKOFF_MS << min(errors, 16), self.backoff_ms) * MS
+        return ExponentialBackoff(FIRST_BACKOFF_MS, self.backoff_ms).pause_ms(errors) * MS

@@ -10,6 +10,7 @@ no active controller, its call waits at most `FORWARD_MS`.
 from functools import partial
 from typing import Any, Final
 
+from odradek.core.base.backoff import ExponentialBackoff
 from odradek.core.base.machine import Out
 from odradek.core.cluster.controllers import FORWARDING_LANE
 from odradek.core.cluster.links import RequestFailure
@@ -27,8 +28,7 @@ from odradek.core.wire.structs import decode_versioned, encode_versioned
 FORWARD_MS: Final = 60_000
 """The longest wait for an active controller, and for its response. It is longer than the timeouts of most clients."""
 
-RETRY_MS_FIRST: Final = 100
-RETRY_MS_MAX: Final = 400
+BACKOFF: Final = ExponentialBackoff(first_ms=100, max_ms=400)
 UNKNOWN_ADDRESS: Final = bytes(4)
 """The address 0.0.0.0."""
 
@@ -147,7 +147,7 @@ class ForwardedCall:
         the first failure is logged."""
         if not self.pause_ms:
             out.note("request to the controller lost", key=self.call.api_key, why=why)
-        self.pause_ms = min(2 * self.pause_ms or RETRY_MS_FIRST, RETRY_MS_MAX)
+        self.pause_ms = BACKOFF.after(self.pause_ms)
         self.broker.timers.set(self, at + self.pause_ms * MS)
 
     def expire(self, now: Now, out: Out) -> None:

@@ -10,10 +10,10 @@ from math import inf
 from time import monotonic, sleep
 from typing import TypeVar
 
+from odradek.core.base.backoff import ExponentialBackoff
 from odradek.io.client.errors import ClientError, TimedOut
 
-PAUSE_S_FIRST = 0.05
-PAUSE_S_MAX = 1.0
+PAUSES = ExponentialBackoff(first_ms=50, max_ms=1000)
 
 K = TypeVar("K")
 V = TypeVar("V")
@@ -63,18 +63,18 @@ class Backoff:
         self._seconds = seconds
         self._deadline = deadline or Deadline()
         self._by: float | None = None
-        self._pause = PAUSE_S_FIRST
+        self._pause_ms = PAUSES.first_ms
 
     def pause(self) -> bool:
         """Sleep before the next attempt, and return True. If the time for retries would run out, return False without
         sleeping."""
         if self._by is None:
             self._by = monotonic() + self._seconds
-        if monotonic() + self._pause > min(self._by, self._deadline.at):
+        if monotonic() + self._pause_ms / 1000 > min(self._by, self._deadline.at):
             self._deadline.ran_out = True
             return False
-        sleep(self._pause)
-        self._pause = min(2 * self._pause, PAUSE_S_MAX)
+        sleep(self._pause_ms / 1000)
+        self._pause_ms = PAUSES.after(self._pause_ms)
         return True
 
     def wait(self, why: ClientError) -> None:

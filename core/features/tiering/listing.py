@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
+from odradek.core.base.backoff import ExponentialBackoff
 from odradek.core.base.machine import Out
 from odradek.core.effects import ListObjects
 from odradek.core.events import ObjectFailed
@@ -13,8 +14,7 @@ from odradek.core.features.tiering.store_requests import Completion, StoreCalls
 from odradek.core.types import MS, Now
 
 LISTED_MAX: Final = 250
-RETRY_MS_FIRST: Final = 200
-RETRY_MS_MAX: Final = 2000
+BACKOFF: Final = ExponentialBackoff(first_ms=200, max_ms=2000)
 
 Page = Sequence[tuple[str, int]]
 """The names and sizes of listed objects."""
@@ -45,7 +45,7 @@ class Listing:
         self._remaining = names
         self._take = take
         self._then = then
-        self._retry_ms = RETRY_MS_FIRST
+        self._retry_ms = BACKOFF.first_ms
         self.is_cancelled = False
 
     def request_page(self, now: Now, out: Out) -> None:
@@ -65,9 +65,9 @@ class Listing:
             return
         if isinstance(event, ObjectFailed):
             self._broker.timers.set(self, now.mono + self._retry_ms * MS)
-            self._retry_ms = min(2 * self._retry_ms, RETRY_MS_MAX)
+            self._retry_ms = BACKOFF.after(self._retry_ms)
             return
-        self._retry_ms = RETRY_MS_FIRST
+        self._retry_ms = BACKOFF.first_ms
         page = [(name, size) for name, size in event.value if name < self._remaining.before]
         skip_to = self._take(page, now)
         if len(page) < LISTED_MAX:

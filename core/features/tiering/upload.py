@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from crc32c import crc32c
 
+from odradek.core.base.backoff import ExponentialBackoff
 from odradek.core.base.machine import Out
 from odradek.core.base.work import Sliced
 from odradek.core.effects import PutObject, Read
@@ -44,8 +45,7 @@ SEGMENTS_MAX: Final = 32
 BYTES_ENOUGH: Final = 256 << 20
 """An upload takes no further segment after this many bytes, or after `SEGMENTS_MAX` segments. Uploads are kept
 small, because local retention cannot delete their segments until the controller has committed the result."""
-RETRY_MS_FIRST: Final = 200
-RETRY_MS_MAX: Final = 10_000
+BACKOFF: Final = ExponentialBackoff(first_ms=200, max_ms=10_000)
 BATCH_WORK, PRODUCER_WORK, READ_BYTES_PER_WORK = 2, 5, 1000
 
 
@@ -62,7 +62,7 @@ class RepeatedPut:
         self.upload = upload
         self.effect = effect
         self.size = size
-        self.pause_ms = RETRY_MS_FIRST
+        self.pause_ms = BACKOFF.first_ms
 
     def expire(self, now: Now, out: Out) -> None:
         """Send the put, unless the upload has been abandoned. The timer of a retry calls this too."""
@@ -82,7 +82,7 @@ class RepeatedPut:
             return
         led.traffic.copy_errors += 1
         led.tiering.broker.timers.set(self, now.mono + self.pause_ms * MS)
-        self.pause_ms = min(2 * self.pause_ms, RETRY_MS_MAX)
+        self.pause_ms = BACKOFF.after(self.pause_ms)
 
 
 class SegmentDraft:

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from odradek.core.base.backoff import ExponentialBackoff
 from odradek.core.base.facts import Returned
 from odradek.core.base.machine import Out
 from odradek.core.coordinator.out import ShardOut
@@ -31,7 +32,7 @@ if TYPE_CHECKING:
     from odradek.core.features.transactions.ports import TransactionServices
 
 LANE: Final = "markers"
-RETRY_MS_FIRST, RETRY_MS_MAX = 10, 500
+BACKOFF = ExponentialBackoff(first_ms=10, max_ms=500)
 
 DONE: Final = (ErrorCode.NONE, ErrorCode.INVALID_PRODUCER_EPOCH)
 """The results after which a marker is not sent again.
@@ -73,7 +74,7 @@ class MarkerDelivery:
 
     def expire(self, now: Now, out: Out) -> None:
         """Retry the partitions that failed, now that the pause is over."""
-        self.sender.send(self.marking, self.failed, min(2 * self.pause_ms, RETRY_MS_MAX), now, out)
+        self.sender.send(self.marking, self.failed, BACKOFF.after(self.pause_ms), now, out)
         self.sender.batcher.flush(now, out)
 
 
@@ -95,7 +96,7 @@ class MarkerSender:
         Despite its name, this handles no response: it is the method that the internal message `facts.Returned` calls.
         """
         for marking in markings:
-            self.send(marking, list(marking.left), RETRY_MS_FIRST, now, out)
+            self.send(marking, list(marking.left), BACKOFF.first_ms, now, out)
         self.batcher.flush(now, out)
         over, self._ended_attempts = self._ended_attempts, []
         for delivery in over:

@@ -10,6 +10,7 @@ Invariant: a read does not wait for a transaction that is known to be open, and 
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final
 
+from odradek.core.base.backoff import ExponentialBackoff
 from odradek.core.base.machine import Out
 from odradek.core.cluster.links import RequestFailure
 from odradek.core.cluster.neighbours import Neighbour
@@ -28,7 +29,7 @@ if TYPE_CHECKING:
     from odradek.core.features.groups.shard import Shard
 
 LANE: Final = "transaction states"
-PAUSE_MS_MAX: Final = 100
+BACKOFF: Final = ExponentialBackoff(first_ms=1, max_ms=100)
 ENDING: Final = tuple([STATE_NAMES[state] for state in PREPARED])
 
 PendingProducer = tuple["Shard", int]
@@ -60,7 +61,7 @@ class MarkerWait:
         """The producers with pending offsets. Each is awaited until its marker is in the group's shard, or until its
         coordinator reports that no marker is on its way."""
         self._in_flight = 0
-        self._pause_ms = 1
+        self._pause_ms = BACKOFF.first_ms
         self._until = 0
 
     def begin(self, now: Now, out: Out) -> None:
@@ -79,7 +80,7 @@ class MarkerWait:
         if not self._in_flight:
             self._query_coordinators(now, out)
         self.broker.park(self.call, self, min(self._until, now.mono + self._pause_ms * MS))
-        self._pause_ms = min(2 * self._pause_ms, PAUSE_MS_MAX)
+        self._pause_ms = BACKOFF.after(self._pause_ms)
 
     def abandon(self, out: Out) -> None:
         """Do nothing when the connection closes: later responses of coordinators are ignored, because the call is no

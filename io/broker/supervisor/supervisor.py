@@ -14,14 +14,14 @@ from contextlib import suppress
 
 import trio
 
+from odradek.core.base.backoff import ExponentialBackoff
 from odradek.io.base.signals import endings
 from odradek.io.broker.notes import Notes
 from odradek.io.broker.process import ERROR_LOG_VARIABLE, STOP_TIMEOUT_S
 
-PAUSE_S_FIRST = 0.25
-PAUSE_S_MAX = 30.0
+BACKOFF = ExponentialBackoff(first_ms=250, max_ms=30_000)
 STEADY_S = 60.0
-"""After a process has run this long, the pause before its restart is `PAUSE_S_FIRST` again. Otherwise the pause
+"""After a process has run this long, the pause before its restart is the shortest again. Otherwise the pause
 doubles."""
 
 REPEAT_S = 0.5
@@ -140,8 +140,8 @@ class Supervisor:
 
 def next_pause(last_s: float, ran_s: float) -> float:
     """Return how long to wait before restarting a node that ran for `ran_s` seconds. The previous pause `last_s` is
-    doubled, up to PAUSE_S_MAX, unless the node ran for at least STEADY_S."""
-    return PAUSE_S_FIRST if ran_s >= STEADY_S else min(PAUSE_S_MAX, max(PAUSE_S_FIRST, 2 * last_s))
+    doubled, up to a maximum, unless the node ran for at least STEADY_S."""
+    return BACKOFF.after(0 if ran_s >= STEADY_S else round(last_s * 1000)) / 1000
 
 
 async def _lines(stream: trio.abc.ReceiveStream, take: Callable[[str], None]) -> None:

@@ -7,6 +7,7 @@ from collections.abc import Callable, Generator, Iterator
 from time import monotonic, sleep
 from typing import TypeVar
 
+from odradek.core.base.backoff import ExponentialBackoff
 from odradek.core.errors import ErrorCode
 from odradek.io.base.errors import Failed
 from odradek.io.client.errors import ClientError, Unreachable
@@ -15,8 +16,7 @@ from odradek.io.tools.sql.scan import Spans, open_transaction_warning
 
 T = TypeVar("T")
 
-RETRY_FIRST_S = 0.5
-RETRY_MAX_S = 30.0
+BACKOFF = ExponentialBackoff(first_ms=500, max_ms=30_000)
 
 
 def rounds(
@@ -34,7 +34,7 @@ def rounds(
             warn(open_transaction_warning(hidden))
         return
     hidden_before: Spans = {}
-    retry_s = RETRY_FIRST_S
+    pause_ms = BACKOFF.first_ms
     while True:
         began = monotonic()
         try:
@@ -42,11 +42,12 @@ def rounds(
         except (Outage, ClientError) as error:
             if isinstance(error, ClientError) and not _is_outage(error):
                 raise
-            warn(f"{error.reason if isinstance(error, Unreachable) else error}; trying again in {retry_s:g} s")
-            sleep(retry_s)
-            retry_s = min(2 * retry_s, RETRY_MAX_S)
+            why = error.reason if isinstance(error, Unreachable) else error
+            warn(f"{why}; trying again in {pause_ms / 1000:g} s")
+            sleep(pause_ms / 1000)
+            pause_ms = BACKOFF.after(pause_ms)
             continue
-        retry_s = RETRY_FIRST_S
+        pause_ms = BACKOFF.first_ms
         # With transactions, one is open most of the time. Only one that outlasts the interval is reported.
         if lasting := {at: span for at, span in hidden.items() if span.start in hidden_before.get(at, ())[:1]}:
             warn(open_transaction_warning(lasting))

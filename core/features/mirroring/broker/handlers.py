@@ -11,6 +11,7 @@ from collections import deque
 from functools import partial
 from typing import Any, Final
 
+from odradek.core.base.backoff import ExponentialBackoff
 from odradek.core.base.machine import Out
 from odradek.core.base.work import Sliced
 from odradek.core.connections.session import Call
@@ -27,8 +28,7 @@ from odradek.core.types import MS, Now
 from odradek.core.wire import mirrors as w
 from odradek.core.wire.refusal import refusal
 
-PAUSE_MS_FIRST: Final = 2
-PAUSE_MS_MAX: Final = 100
+BACKOFF: Final = ExponentialBackoff(first_ms=2, max_ms=100)
 
 
 def alter(broker: Broker, call: Call, now: Now, out: Out) -> None:
@@ -83,7 +83,7 @@ class MirrorAppendCall:
         self.awaited: dict[int, PartitionAppend] = {}
         """The appends that wait for their commit, by the number of their wait."""
         self.waits = 0
-        self.pause_ms = PAUSE_MS_FIRST
+        self.pause_ms = BACKOFF.first_ms
         self.partial: Sliced[Any] | None = None
         topics = []
         for topic in call.body.topics:
@@ -101,7 +101,7 @@ class MirrorAppendCall:
                 return False
             pending, at = self.ready[0], self.ready[0].at
             step = pending.step(now, out)
-            self.pause_ms = PAUSE_MS_FIRST if pending.at > at else self.pause_ms
+            self.pause_ms = BACKOFF.first_ms if pending.at > at else self.pause_ms
             if step is AppendStep.TURN_OVER:
                 return False
             if step is AppendStep.BLOCKED:
@@ -140,7 +140,7 @@ class MirrorAppendCall:
         stays, and may still be committed."""
         if now.mono < self.until:
             self.ready, self.blocked = deque(self.blocked), []
-            self.pause_ms = min(2 * self.pause_ms, PAUSE_MS_MAX)
+            self.pause_ms = BACKOFF.after(self.pause_ms)
             self.broker.scheduler.run(self.call.session.conn, self, now, out)
             return
         for pending in (*self.blocked, *self.awaited.values()):

@@ -12,6 +12,7 @@ from __future__ import annotations
 from itertools import islice
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from odradek.core.base.backoff import ExponentialBackoff
 from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode
 from odradek.core.features.mirroring.broker import source_epochs
@@ -40,8 +41,7 @@ REFUSALS: Final = {
 """The error that a producer gets, by the state of the topic."""
 
 SEALS_PER_STEP: Final = 100
-PAUSE_MS_FIRST: Final = 5
-PAUSE_MS_MAX: Final = 500
+BACKOFF: Final = ExponentialBackoff(first_ms=5, max_ms=500)
 
 CHECKPOINTS_PER_RETENTION: Final = 8
 CHECKPOINT_MS_MIN: Final = 100
@@ -72,7 +72,7 @@ class MirroredReplicas:
         """The logs of topics in promotion that are not yet sealed (made final, with no open transaction), in the order
         in which `expire` works on them. The first `_left` of them have yet to get their turn in the current round."""
         self._left = 0
-        self._pause_ms = PAUSE_MS_FIRST
+        self._pause_ms = BACKOFF.first_ms
 
     def stored(self, partition: TopicPartition) -> MirrorPartitionRecord:
         """The committed record of a partition of a mirrored topic."""
@@ -112,7 +112,7 @@ class MirroredReplicas:
         elif partition not in self.checkpoints.wanted:
             if seal is None or seal.leader is not replica:
                 self._seals[partition] = LogSeal(replica, stored.shares_ids)
-            self._pause_ms = PAUSE_MS_FIRST
+            self._pause_ms = BACKOFF.first_ms
             self._broker.timers.set(self, now.mono)
 
     def forget(self, partition: TopicPartition) -> None:
@@ -129,14 +129,14 @@ class MirroredReplicas:
             seal = self._seals.pop(partition)
             if seal.advance(self._broker.store.committer, now, out):
                 checkpoint = self.checkpoint(seal.leader)
-                checkpoint.sealed, self._pause_ms = True, PAUSE_MS_FIRST
+                checkpoint.sealed, self._pause_ms = True, BACKOFF.first_ms
                 self.checkpoints.want(checkpoint, now)
             else:
                 self._seals[partition] = seal
         self._left = max(0, self._left - SEALS_PER_STEP) if self._seals else 0
         if self._seals:
             self._broker.timers.set(self, now.mono + (1 if self._left else self._pause_ms) * MS)
-            self._pause_ms = self._pause_ms if self._left else min(2 * self._pause_ms, PAUSE_MS_MAX)
+            self._pause_ms = self._pause_ms if self._left else BACKOFF.after(self._pause_ms)
 
     # Reports -----------------------------------------------------------------------------------------------------
 

@@ -21,7 +21,7 @@ from odradek.core.features.mirroring.client.interface import (
 )
 from odradek.core.features.mirroring.client.last_batches import ComparedEnds, compare_ends
 from odradek.core.features.mirroring.client.positions import SourceLog, read_logs
-from odradek.core.features.mirroring.client.state import RETRY_MS_FIRST, MirrorNotice, MirrorState
+from odradek.core.features.mirroring.client.state import BACKOFF, MirrorNotice, MirrorState
 from odradek.core.features.mirroring.client.topics import TOPICS_AT_ONCE
 from odradek.core.types import NO_OFFSET, NO_TOPIC_ID, batched
 from odradek.core.wire.mirrors import PARTITIONS_MAX, RESET, AlterMirrorsRequest, MirrorChange, MirrorStart
@@ -46,7 +46,7 @@ def keep_joining(state: MirrorState) -> Script[None]:
         for (source, target), copies in pairs.items():
             if not state.runs((LANE, source, target)):
                 state.start((LANE, source, target), _join(state, source, target, copies[:PARTITIONS_MAX]))
-        yield 2 * RETRY_MS_FIRST if state.idle else IDLE_MS
+        yield 2 * BACKOFF.first_ms if state.idle else IDLE_MS
 
 
 def _unchanged(state: MirrorState, generations: Generations) -> list[PartitionCopy]:

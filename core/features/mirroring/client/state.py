@@ -11,6 +11,7 @@ from collections.abc import Hashable, Iterable, Iterator, Sequence
 from fnmatch import fnmatchcase
 from typing import NamedTuple
 
+from odradek.core.base.backoff import ExponentialBackoff
 from odradek.core.features.mirroring.client.clusters import SeenCluster
 from odradek.core.features.mirroring.client.copies import CopyPiece, PartitionCopy, TopicCopy
 from odradek.core.features.mirroring.client.feed import SourceFeed
@@ -26,7 +27,7 @@ SETTINGS_EVERY = 6
 
 SETTINGS_AGE_MS_MIN = 10_000
 NOTICES_MAX = 1000
-RETRY_MS_FIRST, RETRY_MS_MAX = 50, 2000
+BACKOFF = ExponentialBackoff(first_ms=50, max_ms=2000)
 TRANSIENT_MS = 5000
 """A problem that ends within this time, as an election does, is not reported."""
 
@@ -143,7 +144,7 @@ class MirrorState(ScriptMachine):
         if why and not copy.problem:
             copy.problem_since = self.now.mono
         copy.problem, copy.halted = why or copy.problem, halt
-        pause_ms = min(RETRY_MS_MAX, RETRY_MS_FIRST << min(copy.failures, 8))
+        pause_ms = BACKOFF.pause_ms(copy.failures)
         copy.failures += 1
         copy.retry_at = self.now.mono + pause_ms * MS
         self.shorten_pause(JOINS, pause_ms)

@@ -15,8 +15,8 @@ from odradek.core.features.mirroring.client.copies import PartitionCopy, TopicCo
 from odradek.core.features.mirroring.client.flow import DIFFERS
 from odradek.core.features.mirroring.client.interface import RetriableMirrorError, Script, error_text, send_request
 from odradek.core.features.mirroring.client.state import (
+    BACKOFF,
     JOINS,
-    RETRY_MS_FIRST,
     SETTINGS_EVERY,
     MirrorNotice,
     MirrorState,
@@ -113,7 +113,7 @@ class TopicFollower:
             self._warnings, pause_ms = [], state.plan.interval_ms
             try:
                 if (yield from self._round()):
-                    pause_ms = RETRY_MS_FIRST
+                    pause_ms = BACKOFF.first_ms
                 state.set_warnings(LANE, self._warnings)
                 state.set_warnings("setback", ())
             except RetriableMirrorError as retriable_error:

@@ -9,7 +9,7 @@ from odradek.core.configs import parse_broker
 from odradek.core.events import UNAVAILABLE
 from odradek.core.features.tiering import janitor, names, reconciler
 from odradek.core.features.tiering.feature import TIERING
-from odradek.core.features.tiering.listing import RETRY_MS_MAX
+from odradek.core.features.tiering.listing import BACKOFF
 from odradek.core.offline.quorum import QuorumRecovery
 from odradek.core.quorum.identity import Identity
 from odradek.core.quorum.image import TOPIC_RESOURCE
@@ -278,7 +278,7 @@ def test_after_a_recovery_no_replica_leads_until_it_has_searched_the_bucket(tmp_
     assert [note.text for note in lab.notes].count(reconciler.IS_SLOW) == 1
 
     lab.fail = fails(None)
-    assert cluster.run(RETRY_MS_MAX + 1000, lambda: cluster.leader)
+    assert cluster.run(BACKOFF.max_ms + 1000, lambda: cluster.leader)
     assert cluster.log().end == 60
 
 
@@ -290,7 +290,7 @@ def test_a_replica_that_cannot_search_the_bucket_leads_when_tiering_is_switched_
     switch_off = altering(TOPIC_RESOURCE, "t", remote_storage_enable="false", remote_log_delete_on_disable="true")
     assert cluster.request(1, switch_off).responses[0].error_code == 0
 
-    assert cluster.run(RETRY_MS_MAX + 1000, lambda: cluster.leader)
+    assert cluster.run(BACKOFF.max_ms + 1000, lambda: cluster.leader)
     assert cluster.read(1) == list(map(value, range(20)))
 
 

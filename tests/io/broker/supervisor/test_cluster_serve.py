@@ -14,7 +14,7 @@ import pytest
 from confluent_kafka.admin import AdminClient
 
 from odradek.io.broker.datadir import DataDir, Unusable
-from odradek.io.broker.supervisor.supervisor import PAUSE_S_FIRST, PAUSE_S_MAX, STEADY_S, labelled, next_pause
+from odradek.io.broker.supervisor.supervisor import STEADY_S, labelled, next_pause
 from odradek.io.testing import Broker, held_port
 
 ODRADEK = (sys.executable, "-P", "-m", "odradek.io.main")
@@ -145,8 +145,8 @@ def test_the_nodes_use_the_build_that_the_environment_names(tmp_path, monkeypatc
 
 
 def test_pauses_grow_to_a_bound_and_begin_anew_after_a_steady_run():
-    assert [next_pause(last, 1) for last in (0, 1, PAUSE_S_MAX)] == [PAUSE_S_FIRST, 2, PAUSE_S_MAX]
-    assert next_pause(PAUSE_S_MAX, STEADY_S) == PAUSE_S_FIRST
+    assert [next_pause(last, 1) for last in (0, 1, 30)] == [0.25, 2, 30]
+    assert next_pause(30, STEADY_S) == 0.25
 
 
 def test_a_json_line_stays_json():
