@@ -1,6 +1,6 @@
 """Writes data with the installed release, to be kept for all that follow.
 
-    python -m tests.released.make tests/released/format-6
+    python -m tests.released.make tests/released/format-7
 
 The folder gets the directories of one node that was stopped, of one that was killed, and of three that were stopped,
 each with its bucket, and a backup, all as archives; `expected.json` with what clients must find in them; and the
@@ -19,7 +19,8 @@ from odradek.io.testing import Broker, Cluster
 from tests.released.contents import Found
 from tests.released.contents_2 import back_up, restored
 from tests.released.contents_3 import BUCKET, restored_from_bucket
-from tests.released.contents_5 import config, fill, found
+from tests.released.contents_5 import config
+from tests.released.contents_6 import fill, found
 
 RELEASE, BACKUP, CHART = "release", "backup", "chart"
 
