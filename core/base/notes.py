@@ -64,6 +64,8 @@ RECORDS_REJECTED: Final = "records of a producer rejected"
 REQUEST_NOT_SERVED: Final = "request not served, connection closed"
 REQUEST_MALFORMED: Final = "malformed request, connection closed"
 ISR_SHRUNK: Final = "the ISR of a partition has shrunk"
+HAND_OVER_FORCED: Final = "a hand-over is forced: records with acks=1 that the next leader lacks will be cut"
+ACKNOWLEDGED_CUT: Final = "records with acks=1 are cut, because the new leader lacks them"
 EMPTIED_BY_RETENTION: Final = "retention has deleted all records of a partition"
 SHARE_LIMIT_REACHED: Final = "a share partition has reached a limit, and delivers no new records"
 
