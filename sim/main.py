@@ -44,7 +44,7 @@ SAFETY_MS_MIN: Final = 4_000
 """The shortest allowed length of the phase with faults. Clients start within the first three seconds, so a shorter run
 would have none."""
 
-CLUSTERS: Final = (1, 3, 5, 7)
+CLUSTERS: Final = (1, 3, 5, 6, 7)
 MODULES: Final = ("LogStorage", "IdempotentProducer", "GroupClassic")
 CLUSTER_MODULES: Final = ("PartitionReplication", "KRaft", "Controller", "Elr")
 TXN_MODULES: Final = ("TxnCoordinator", "TxnPartition", "TxnOffsets")
@@ -148,7 +148,7 @@ def add_seed_options(command: Parser, required: bool = True) -> None:
 def add_shape_options(command: Parser) -> None:
     help_text = f"length of the phase with faults ({SAFETY_MS})"
     command.add_argument("--safety-ms", type=duration, default=SAFETY_MS, metavar="MS", help=help_text)
-    command.add_argument("--nodes", type=int, default=1, choices=CLUSTERS, help="brokers of the cluster (1)")
+    command.add_argument("--nodes", type=int, default=1, choices=CLUSTERS, help="brokers (1); 6 share three machines")
     add_workload_option(command, f"these workloads instead of those that the seed draws ({DRAWN}), or {NONE}")
 
 

@@ -3,7 +3,10 @@
 Each fault is a program. It begins the fault, runs `Episode.endure` while the fault lasts, and then ends the fault as an
 operator would. Unlike the faults of `world/faults.py`, these last until the other two machines have taken over.
 
-Invariant: a fault strikes only `Episode.host`, and leaves no hidden damage for the next episode.
+A machine may have several nodes. Faults of one data directory (damage, a failed sync, a snapshot, a clone) strike only
+`Episode.host`, and the others all nodes of its machine.
+
+Invariant: a fault strikes only one machine, and leaves no hidden damage for the next episode.
 """
 
 from collections.abc import Callable
@@ -46,35 +49,46 @@ class Episode(NamedTuple):
     client: Client
     operator: Operator
     host: Host
-    """The machine that misbehaves."""
+    """A node of the machine that misbehaves."""
     endure: Endure
+
+    @property
+    def hosts(self) -> list[Host]:
+        """All nodes of that machine."""
+        return self.operator.faults.on_machine_of(self.host)
 
 
 def dies(episode: Episode) -> Program:
     """Kill the process, or cut the power."""
     if episode.client.rng.random() < 0.5:
         _cut_power(episode)
-    episode.operator.stop([episode.host])
+    episode.operator.stop(episode.hosts)
     yield from episode.endure()
 
 
 def hangs(episode: Episode) -> Program:
     """Suspend the process."""
-    episode.host.pause(UNTIL_ENDED_MS)
+    for host in episode.hosts:
+        host.pause(UNTIL_ENDED_MS)
     yield from episode.endure()
-    episode.host.end_pause()
+    for host in episode.hosts:
+        host.end_pause()
 
 
 def disk_hangs(episode: Episode) -> Program:
     """Let no operation of the disk complete, or only no sync."""
-    episode.host.timed_disk.suspend(only_syncs=episode.client.rng.random() < 0.5)
+    only_syncs = episode.client.rng.random() < 0.5
+    for host in episode.hosts:
+        host.timed_disk.suspend(only_syncs=only_syncs)
     yield from episode.endure()
-    episode.host.timed_disk.resume()
+    for host in episode.hosts:
+        host.timed_disk.resume()
 
 
 def loses_disk(episode: Episode) -> Program:
     """Restart the node with an empty disk."""
-    episode.operator.faults.replace_disk(episode.host)
+    for host in episode.hosts:
+        episode.operator.faults.replace_disk(host)
     yield from _restart(episode)
     yield from episode.endure()
 
@@ -148,13 +162,15 @@ def is_cloned(episode: Episode) -> Program:
 
 def has_wrong_clock(episode: Episode) -> Program:
     """Set the clock far ahead or behind, under the running node or before a restart."""
-    client, _, host, endure = episode
+    client, _, _, endure = episode
     error_ms = chosen(client.rng, (2 * WRONG_CLOCK_MS, YEAR_MS)) * chosen(client.rng, (1, -1))
-    host.move_clock(error_ms)
+    for host in episode.hosts:
+        host.move_clock(error_ms)
     if client.rng.random() < 0.3:
         yield from _restart(episode)
     yield from endure()
-    host.move_clock(-error_ms)
+    for host in episode.hosts:
+        host.move_clock(-error_ms)
 
 
 def shares_wrong_clock(episode: Episode) -> Program:
@@ -180,7 +196,7 @@ def shares_wrong_clock(episode: Episode) -> Program:
 def is_cut_off(episode: Episode, is_inbound: bool) -> Program:
     """Drop the packets of one direction, or only those of the connections that are opened in that direction."""
     client, _, host, endure = episode
-    path = ("*", host.name) if is_inbound else (host.name, "*")
+    path = ("*", host.plan.machine) if is_inbound else (host.plan.machine, "*")
     if client.rng.random() < 0.3:
         client.net.block(path, UNTIL_ENDED_MS)
     else:
@@ -189,10 +205,13 @@ def is_cut_off(episode: Episode, is_inbound: bool) -> Program:
     client.net.heal()
 
 
-def loses_large_messages(episode: Episode) -> Program:
-    """Lose the large messages that the machine sends. Heartbeats and probes are small, and arrive."""
+def loses_large_messages(episode: Episode, is_outbound: bool, is_inbound: bool) -> Program:
+    """Lose the large messages that the machine sends or receives. Heartbeats and probes are small, and arrive."""
     client, _, host, endure = episode
-    client.net.lose_large((host.name, "*"), MTU_BYTES, UNTIL_ENDED_MS)
+    if is_outbound:
+        client.net.lose_large((host.plan.machine, "*"), MTU_BYTES, UNTIL_ENDED_MS)
+    if is_inbound:
+        client.net.lose_large(("*", host.plan.machine), MTU_BYTES, UNTIL_ENDED_MS)
     yield from endure(padding_bytes=MTU_BYTES, must_move=True)
     client.net.heal()
 
@@ -200,11 +219,17 @@ def loses_large_messages(episode: Episode) -> Program:
 def accepts_no_connections(episode: Episode) -> Program:
     """Refuse or ignore new connections to the machine, while the open ones work. The checking client has none open."""
     client, _, host, endure = episode
-    chosen(client.rng, (client.net.refuse, client.net.accept_none))(host.name, UNTIL_ENDED_MS)
+    chosen(client.rng, (client.net.refuse, client.net.accept_none))(host.plan.machine, UNTIL_ENDED_MS)
     client.disconnect_all()
     yield from endure(must_move=True)
     client.net.heal()
 
+
+LINK_FAULTS: Final[dict[str, Callable[[Episode], Program]]] = {
+    "large messages lost both ways": partial(loses_large_messages, is_outbound=True, is_inbound=True),
+    "large messages lost inbound": partial(loses_large_messages, is_outbound=False, is_inbound=True),
+}
+"""The faults after which a leader only looks idle or busy. A plan draws them separately, as its first episode."""
 
 FAULTS: Final[dict[str, Callable[[Episode], Program]]] = {
     "death": dies,
@@ -219,19 +244,21 @@ FAULTS: Final[dict[str, Callable[[Episode], Program]]] = {
     "wrong shared clock": shares_wrong_clock,
     "cut off inbound": partial(is_cut_off, is_inbound=True),
     "cut off outbound": partial(is_cut_off, is_inbound=False),
-    "large messages lost": loses_large_messages,
+    "large messages lost": partial(loses_large_messages, is_outbound=True, is_inbound=False),
     "no new connections": accepts_no_connections,
+    **LINK_FAULTS,
 }
 
 
 def _cut_power(episode: Episode) -> None:
-    episode.operator.faults.cut_power(episode.host, between(episode.client.rng, 0, 9))
+    for host in episode.hosts:
+        episode.operator.faults.cut_power(host, between(episode.client.rng, 0, 9))
 
 
 def _restart(episode: Episode) -> Program:
-    episode.operator.stop([episode.host])
+    episode.operator.stop(episode.hosts)
     yield Sleep(between(episode.client.rng, 1, chosen(episode.client.rng, (20, 3000))))
-    episode.operator.start([episode.host])
+    episode.operator.start(episode.hosts)
 
 
 def _stop_in_order(operator: Operator, hosts: list[Host]) -> Program:

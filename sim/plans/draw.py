@@ -43,6 +43,9 @@ PROGRAMS = (
 NEVER_OFF = ("plain", "idempotent", "consumer")
 OFFSETS_PARTITIONS = 3
 IN_SYNC_MIN = 2
+MACHINES = 3
+NODES_SHARING_MACHINES = 6
+"""A cluster of this size runs on `MACHINES` machines. The first node of each is also a controller."""
 BEYOND_SHARE = 0.12
 CHANGING_SHARE = 0.35
 """The share of clusters whose voters change."""
@@ -72,7 +75,8 @@ def draw_plan(
     from odradek.sim.workloads.table import extended  # noqa: PLC0415 - `simulate` starts faster without the workloads
 
     plan = draw_fixed(seed, safety_ms, within, nodes)
-    voters_change = nodes > 1 and not plan.beyond and stream(seed, CHANGES).random() < CHANGING_SHARE
+    voters_may_change = nodes > 1 and all(node.is_controller for node in plan.nodes) and not plan.beyond
+    voters_change = voters_may_change and stream(seed, CHANGES).random() < CHANGING_SHARE
     return extended(with_changing_voters(plan) if voters_change else plan, workloads)
 
 
@@ -226,12 +230,13 @@ def _nodes(seed: str, names: tuple[str, ...], retention_ms: int) -> tuple[NodePl
     shared = _cluster(stream(seed, "cluster"), names) | {"offsets.retention.check.interval.ms": "2000"}
     if retention_ms:
         shared["offsets.retention.minutes"] = str(retention_ms // 60_000)
-    nodes = []
+    nodes: list[NodePlan] = []
     for number, name in enumerate(names, 1):
         rng = stream(seed, "nodes", name)
         lives = tuple(_life(rng, {**shared, **_node_settings(number, name, names)}) for _ in range(3))
         plan = NodePlan(name=name, lives=lives, skew_ms=between(rng, -5000, 5000), drift_ppm=between(rng, -300, 300))
-        nodes.append(plan)
+        first_on_machine = next((node for node in nodes if node.machine == plan.machine), plan)
+        nodes.append(attrs.evolve(plan, skew_ms=first_on_machine.skew_ms, drift_ppm=first_on_machine.drift_ppm))
     return tuple(nodes)
 
 
@@ -245,7 +250,8 @@ def _cluster_settings(names: tuple[str, ...]) -> dict[str, str]:
     }
     if len(names) == 1:
         return settings
-    voters = [f"{number}@{name}:{QUORUM_PORT}" for number, name in enumerate(names, 1)]
+    controllers = names[:MACHINES] if len(names) == NODES_SHARING_MACHINES else names
+    voters = [f"{number}@{name}:{QUORUM_PORT}" for number, name in enumerate(controllers, 1)]
     return settings | {
         "process.roles": "broker,controller",
         "controller.listener.names": "CONTROLLER",
@@ -256,7 +262,12 @@ def _cluster_settings(names: tuple[str, ...]) -> dict[str, str]:
 def _node_settings(number: int, name: str, names: tuple[str, ...]) -> dict[str, str]:
     """The settings of one node."""
     listeners = f"PLAINTEXT://{name}:{PORT}" + (f",CONTROLLER://{name}:{QUORUM_PORT}" if len(names) > 1 else "")
-    return {"node.id": str(number), "listeners": listeners}
+    settings = {"node.id": str(number), "listeners": listeners}
+    if len(names) == NODES_SHARING_MACHINES:
+        settings["broker.machine"] = str((number - 1) % MACHINES + 1)
+        if number > MACHINES:
+            settings |= {"process.roles": "broker", "listeners": f"PLAINTEXT://{name}:{PORT}"}
+    return settings
 
 
 def _cluster(rng: Random, names: tuple[str, ...]) -> dict[str, str]:

@@ -36,8 +36,7 @@ class TopicPlan:
 
 @attrs.frozen(kw_only=True)
 class NodePlan:
-    """A node plan describes one simulated computer, and the broker or controller processes that run on it one after the
-    other."""
+    """A node plan describes one node: its clock, and the broker or controller processes that it runs in turn."""
 
     name: str
     lives: tuple["Life", ...]
@@ -49,6 +48,12 @@ class NodePlan:
     def node_id(self) -> int:
         """The node's `node.id`."""
         return int(self.lives[0].config.get("node.id", 1))
+
+    @property
+    def machine(self) -> str:
+        """The name of the node's machine. A node without `broker.machine` has one to itself, with its own name."""
+        number = self.lives[0].config.get("broker.machine")
+        return self.name if number is None else f"machine{number}"
 
     @property
     def is_broker(self) -> bool:

@@ -1,5 +1,5 @@
 """The workload `bad-machine` tests the promise of `docs/reference/limits.md`: one machine of three misbehaves, while
-the other two run, are in sync and reach each other.
+the other two run, are in sync and reach each other. Each machine has one node, or two.
 
 It replaces the faults of a plan by *episodes*. Each begins when the whole cluster is in sync, and gives one machine one
 fault of `operating/machine_faults.py`. The plan stays within the fault budget.
@@ -25,7 +25,7 @@ from odradek.sim.clients import messages
 from odradek.sim.clients.admins import setup
 from odradek.sim.clients.client import Client, ClientOperation, Program, Sleep
 from odradek.sim.operating.acts import REQUEST_MS, Operator, wait_until
-from odradek.sim.operating.machine_faults import CLOCK_JUMP_WAIT_MS, FAULTS, Episode
+from odradek.sim.operating.machine_faults import CLOCK_JUMP_WAIT_MS, FAULTS, LINK_FAULTS, Episode
 from odradek.sim.plans.plan import ClientPlan, Plan, TopicPlan
 from odradek.sim.simulation import Simulation
 from odradek.sim.world import TOOK_EFFECT, Violation
@@ -35,12 +35,15 @@ from odradek.sim.world.settled import is_fully_replicated, quorum_survives_wipe,
 
 NAME: Final = "bad-machine"
 """The name of the workload, and of its client, its topic and its group."""
-TOPIC: Final = TopicPlan(name=NAME, partitions=3, config={})
 ROLES: Final = ("controller", "leader", "follower")
-"""An episode strikes the active controller, or that one of the other two nodes that leads more or fewer partitions."""
+"""An episode strikes the machine of the active controller, or that one of the other two that leads more or fewer
+partitions."""
 PROMISED_MS: Final = 45_000
+FIRST_WRITE_MS: Final = 200
 SETTLING_MS: Final = 120_000
 EPISODES_MAX: Final = 8
+LINK_FAULT_SHARE: Final = 0.4
+"""The share of plans that begin with one of `LINK_FAULTS`."""
 SLOW_NETWORK_US: Final = 200_000
 
 COMPATIBLE: Final = frozenset(
@@ -51,13 +54,16 @@ COMPATIBLE: Final = frozenset(
 
 
 def fits(plan: Plan) -> bool:
-    """Return whether the plan has three nodes."""
-    return len(plan.nodes) == 3
+    """Return whether the plan has three machines."""
+    return len({node.machine for node in plan.nodes}) == 3
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
     """Draw the episodes, and give the plan what the promise requires: three voters and replicas, and `sync`."""
-    episodes = [[fault, chosen(rng, ROLES)] for fault in rng.sample(list(FAULTS), EPISODES_MAX)]
+    faults = rng.sample([fault for fault in FAULTS if fault not in LINK_FAULTS], EPISODES_MAX)
+    episodes = [[fault, chosen(rng, ROLES)] for fault in faults]
+    if rng.random() < LINK_FAULT_SHARE:
+        episodes.insert(0, [chosen(rng, list(LINK_FAULTS)), chosen(rng, ROLES)])
     injector = ClientPlan(name=NAME, kind=NAME, start_ms=3000, ops=1, gap_ms=500, options={"episodes": episodes})
     clients = [client for client in plan.clients if client.kind not in ("mover", "registrar")]
     settings = {"clock.jump.wait.ms": str(CLOCK_JUMP_WAIT_MS)}
@@ -102,7 +108,7 @@ def _expect_damage(clients: list[Client]) -> None:
 
 def _play_episodes(client: Client, operator: Operator) -> Program:
     """Play the episodes of the plan. After the plan's time for faults, no further one begins."""
-    yield from setup(client, (TOPIC,))
+    yield from setup(client, (TopicPlan(name=NAME, partitions=len(operator.brokers), config={}),))
     yield from client.coordinator(NAME)
     yield from _wait_until_in_sync(operator, "the start")
     struck: list[Host] = []
@@ -110,7 +116,7 @@ def _play_episodes(client: Client, operator: Operator) -> Program:
         host = _host_with(role, operator)
         if not quorum_survives_wipe(host, operator.hosts):
             continue  # In a quorum whose voters can change, a node whose disk was replaced is no voter any more.
-        struck.append(host)
+        struck += operator.faults.on_machine_of(host)
         description = f"{fault} of {host.name} ({role})"
         client.world.step(host.name, f"fault {description}")
         client.world.count("faults")
@@ -138,7 +144,10 @@ def _host_with(role: str, operator: Operator) -> Host:
         assert host.node is not None
         return host.node.broker.metadata.controller is not None, leaders.count(host.plan.node_id)
 
-    return sorted(operator.hosts, key=rank, reverse=True)[ROLES.index(role)]
+    first_by_machine: dict[str, Host] = {}
+    for host in sorted(operator.hosts, key=rank, reverse=True):
+        first_by_machine.setdefault(host.plan.machine, host)
+    return list(first_by_machine.values())[ROLES.index(role)]
 
 
 def _endure(
@@ -150,17 +159,21 @@ def _endure(
     must_move: bool = False,
 ) -> Program:
     """Write to each partition and commit an offset, again and again for some seconds (see `Endure`). `struck` are the
-    machines of all episodes so far."""
-    faulty = struck[-1]
+    nodes of all episodes so far."""
+    faulty_ids = {host.plan.node_id for host in operator.faults.on_machine_of(struck[-1])}
     world = client.world
     began = world.now
     end = began + between(client.rng, 1000, 8000) * MS
     offsets_index = operator.evidence.risks.offsets_partition(NAME)
     assert offsets_index is not None
-    partitions = [(NAME, index) for index in range(TOPIC.partitions)] + [(OFFSETS_TOPIC, offsets_index)]
+    partitions = [(NAME, index) for index in range(len(operator.brokers))] + [(OFFSETS_TOPIC, offsets_index)]
+    if padding_bytes:  # Every leader gets a large record to replicate, even while another partition takes no write.
+        for partition in partitions:
+            yield from _write(client, operator, partition, padding_bytes, FIRST_WRITE_MS)
     while world.now < end:
         for topic, index in partitions:
             while not (yield from _write(client, operator, (topic, index), padding_bytes)):
+                _check_deposed(operator, struck, description)
                 waited_ms = (world.now - began) // MS
                 if waited_ms > PROMISED_MS:
                     raise Violation(
@@ -171,10 +184,11 @@ def _endure(
         _check_deposed(operator, struck, description)
 
     def has_moved() -> bool:
-        return all(state.leader != faulty.plan.node_id for state in operator.evidence.image.topics[NAME].partitions)
+        _check_deposed(operator, struck, description)
+        return all(state.leader not in faulty_ids for state in operator.evidence.image.topics[NAME].partitions)
 
     if must_move and not (yield from wait_until(has_moved, PROMISED_MS - (world.now - began) // MS)):
-        raise Violation("LeadershipMoves", f"{faulty.name} still leads {PROMISED_MS} ms after {description}")
+        raise Violation("LeadershipMoves", f"the machine still leads {PROMISED_MS} ms after {description}")
 
 
 def _check_deposed(operator: Operator, struck: list[Host], description: str) -> None:
@@ -187,7 +201,7 @@ def _check_deposed(operator: Operator, struck: list[Host], description: str) -> 
 
 
 def _write(
-    client: Client, operator: Operator, partition: NamedPartition, padding_bytes: int
+    client: Client, operator: Operator, partition: NamedPartition, padding_bytes: int, timeout_ms: int = REQUEST_MS
 ) -> Generator[ClientOperation, Any, bool]:
     """Send one write to the leader that the newest committed metadata names, and return whether it was acknowledged."""
     topic, index = partition
@@ -197,10 +211,10 @@ def _write(
         return False
     if topic == OFFSETS_TOPIC:
         commit = messages.commit(messages.Membership(NAME, "", -1), {(NAME, 0): 0})
-        response = yield from client.request(commit, REQUEST_MS, version=9, at=leader)
+        response = yield from client.request(commit, timeout_ms, version=9, at=leader)
         return response is not None and not response.topics[0].partitions[0].error_code
     now = client.world.now
     batch = messages.batch([Payload(f"{NAME}-{now}", padding_bytes)], [EPOCH_WALL_MS + now // MS], key=b"probe")
     produce = messages.produce(partition, batch, acks=-1)
-    response = yield from client.request(produce, REQUEST_MS, version=messages.BY_NAME, at=leader)
+    response = yield from client.request(produce, timeout_ms, version=messages.BY_NAME, at=leader)
     return response is not None and not messages.produced(response).error_code

@@ -34,6 +34,8 @@ def attach(run: Simulation) -> None:
 def _shorten_delays(run: Simulation) -> None:
     shortest_us, longest_us = run.net.delay_us
     run.net.delay_us = (min(shortest_us, DELAY_US_MAX), min(longest_us, DELAY_US_MAX))
+    run.net.machines.bytes_per_s = 0
+    run.net.machines.reset_bandwidths()
     for host in run.hosts.values():
         host.timed_disk.sync_us = min(host.timed_disk.sync_us, SYNC_US_MAX)
         if host.node is not None and host.ready:

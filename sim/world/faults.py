@@ -203,12 +203,14 @@ class Faults:
         """Apply a fault of the kind "kill", "power" or "remount": now, or when the next write is pending (at most two
         seconds later). The option `lingers_ms` delays the requests that a killed process has in flight."""
         fired: list[bool] = []
+        struck_hosts = self.on_machine_of(host) if kind == "power" else [host]
 
         def now() -> None:
             if fired or self.ended:
                 return
             fired.append(True)
-            self.world.after(int(options["lag_us"]) * 1000, "fault", lambda: self._down(host, options, kind))
+            for struck in struck_hosts:
+                self.world.after(int(options["lag_us"]) * 1000, "fault", partial(self._down, struck, options, kind))
 
         if options["pending"]:
             host.timed_disk.on_pending = now
@@ -366,6 +368,10 @@ class Faults:
             if direction in ("out", "both"):
                 self.net.block((host.name, other), ms, kind)
 
+    def on_machine_of(self, host: Host) -> list[Host]:
+        """Return a host and the others on its machine. They share their power, their wall clock and their link."""
+        return [other for other in self.hosts.values() if other.plan.machine == host.plan.machine]
+
     def others(self, host: Host) -> list[str]:
         return [name for name in self.hosts if name != host.name]
 
@@ -463,9 +469,9 @@ def _pause(faults: Faults, host: Host, options: Options) -> None:
 def _clog(faults: Faults, host: Host, options: Options) -> None:
     direction = str(options["way"])
     if direction in ("in", "both"):
-        faults.net.block(("*", host.name), int(options["ms"]))
+        faults.net.block(("*", host.plan.machine), int(options["ms"]))
     if direction in ("out", "both"):
-        faults.net.block((host.name, "*"), int(options["ms"]))
+        faults.net.block((host.plan.machine, "*"), int(options["ms"]))
 
 
 def _draw_large_loss(rng: Random) -> Options:
@@ -474,13 +480,13 @@ def _draw_large_loss(rng: Random) -> Options:
 
 def _lose_large(faults: Faults, host: Host, options: Options) -> None:
     if options["way"] in ("in", "both"):
-        faults.net.lose_large(("*", host.name), int(options["bytes"]), int(options["ms"]))
+        faults.net.lose_large(("*", host.plan.machine), int(options["bytes"]), int(options["ms"]))
     if options["way"] in ("out", "both"):
-        faults.net.lose_large((host.name, "*"), int(options["bytes"]), int(options["ms"]))
+        faults.net.lose_large((host.plan.machine, "*"), int(options["bytes"]), int(options["ms"]))
 
 
 def _accept_none(faults: Faults, host: Host, options: Options) -> None:
-    faults.net.accept_none(host.name, int(options["ms"]))
+    faults.net.accept_none(host.plan.machine, int(options["ms"]))
 
 
 def _draw_error_responses(rng: Random) -> Options:
@@ -493,7 +499,8 @@ def _error_responses(faults: Faults, host: Host, options: Options) -> None:
 
 
 def _skew(faults: Faults, host: Host, options: Options) -> None:
-    host.move_clock(int(options["by_ms"]))
+    for struck in faults.on_machine_of(host):
+        struck.move_clock(int(options["by_ms"]))
     faults.world.took_effect("skew")
 
 

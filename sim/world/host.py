@@ -1,4 +1,5 @@
-"""A host is one simulated machine: its clock, its disk, and the driver of its node's process.
+"""A host is what one simulated node runs on: a clock, a disk, and the driver of its process. Several hosts may be on
+one machine, and then share its link (`machines.py`).
 
 The host queues events in an inbox, passes them to the node one at a time, and performs the resulting effects on the
 simulated disk and network. `faults` decides when a process dies, and `checkers` examine the node's state.
@@ -34,6 +35,7 @@ from odradek.sim.world.disturbances import DAMAGE_SENT, PAUSED, STOPPING, UNTIL_
 from odradek.sim.world.error_responses import ErrorResponses
 from odradek.sim.world.known_limits import KnownLimit
 from odradek.sim.world.net import Conn, End, Net
+from odradek.sim.world.progress import ProgressWatch
 from odradek.sim.world.socket import Sent, Socket, frame_size
 from odradek.sim.world.worker import SimulatedWorker
 
@@ -104,6 +106,7 @@ class Host:
         "paused_until",
         "plan",
         "ports",
+        "progress",
         "recovered_damaged_journal",
         "rng",
         "sent",
@@ -121,6 +124,8 @@ class Host:
         self.net = net
         self.plan = plan
         self.name = plan.name
+        net.machines.add_node(plan.name, plan.machine)
+        self.progress = ProgressWatch(world, self.post)
         self.watcher = watcher
         self.rng = world.stream("host", plan.name)
         self.identity = Identity("simulated-cluster-id", world.stream("directory", plan.name).randbytes(16))
@@ -334,6 +339,7 @@ class Host:
         self.world.disturbances.process_ended(self.name)
         self.node = None
         self.sockets.clear()
+        self.progress.clear()
         self.inbox.clear()
         self.paused_until = 0
         self.net.died(self.name, power)
@@ -551,6 +557,7 @@ class Host:
             on_halt(why)
         self.node = None
         self.sockets.clear()
+        self.progress.clear()
         self.inbox.clear()
         self.net.died(self.name)
         self.timed_disk.kill()
@@ -602,6 +609,9 @@ class Host:
         socket.close()
         if socket.conn is None:
             self.socket_gone(socket)
+
+    def transfers(self, socket: Socket) -> None:
+        self.progress.watch(socket)
 
     def size_refused(self, socket: Socket) -> None:
         self.world.count("frame refused by its size")

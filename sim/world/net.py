@@ -3,6 +3,9 @@
 Invariant: what arrives in one direction is a prefix of what was sent. A live endpoint learns of a close at most once,
 and not before the network could deliver it.
 
+Where links have a limited bandwidth (`machines.py`), bytes are *unsent* until the links have carried them, and then in
+flight. Of the unsent bytes, only those that fit the kernel's buffer outlast their process, or a client's close.
+
 What happens to the bytes in flight when an endpoint goes away:
 
 * It closed, or its process died. All bytes arrive, then the close, as soon as the path is open. Newer bytes of the same
@@ -15,11 +18,13 @@ What happens to the bytes in flight when an endpoint goes away:
 
 from collections import deque
 from collections.abc import Callable
+from functools import partial
 from typing import Any, Final, Protocol
 
 from odradek.core.types import MS, Instant
 from odradek.sim.world import World
 from odradek.sim.world.disturbances import DELAYED, EVERY_MACHINE, UNTIL_ENDED, Part
+from odradek.sim.world.machines import Machines, Path
 from odradek.sim.world.randomness import between, skewed
 
 US = 1000
@@ -33,6 +38,9 @@ PACKETS: Final = 6
 """When a send is split in two, the second part travels in this many packets and arrives with the slowest."""
 UNREAD: Final = 0.3
 """The probability that a dying process has unread bytes, so that its machine resets the connection."""
+SEND_BUFFER_BYTES: Final = 1 << 17
+"""The most unsent bytes of a connection that the kernel holds."""
+SLOW_LINK: Final = "slow_link"
 LOSE_LARGE: Final = "lose_large"
 ACCEPT_NONE: Final = "accept_none"
 
@@ -61,19 +69,23 @@ class Pipe:
     """A pipe is one direction of a connection, with the pieces of data that are in flight."""
 
     __slots__ = (
+        "closes_when_sent",
         "conn",
         "ended",
         "held",
         "is_reset",
         "is_stuck",
+        "is_transmitting",
         "last",
         "not_before",
         "overdue_since",
         "path",
         "queue",
         "sent",
+        "sent_bytes",
         "to",
         "to_server",
+        "unsent",
     )
 
     def __init__(self, conn: "Conn", to_server: bool) -> None:
@@ -100,6 +112,35 @@ class Pipe:
         """For each frame that a node sent and no node has read yet, the step in which it was sent."""
         self.to: End | None = None
         """The reading endpoint; None when it is gone."""
+        self.unsent = bytearray()
+        """The bytes that the links have not carried yet."""
+        self.sent_bytes = 0
+        """How many bytes have left `unsent`."""
+        self.is_transmitting = False
+        """Whether the links are carrying the first slice of `unsent`."""
+        self.closes_when_sent = False
+        """Whether the close of this direction waits behind `unsent`."""
+
+    def transmit(self) -> None:
+        """Pass the next slice to the links, unless a fault holds back an earlier one."""
+        net = self.conn.net
+        now = net.world.now
+        if not self.unsent or self.is_transmitting or (self.queue and (self.held or self.not_before > now)):
+            return
+        self.is_transmitting = True
+        size, passed_at = net.machines.carry_slice(self.path, len(self.unsent), now)
+        net.world.at(passed_at, "net", partial(self._transmitted, size))
+
+    def _transmitted(self, size: int) -> None:
+        self.is_transmitting = False
+        piece = bytes(self.unsent[:size])
+        del self.unsent[:size]
+        self.sent_bytes += len(piece)
+        if piece:
+            self.conn.propagate(self.to_server, piece)
+        if self.closes_when_sent and not self.unsent:
+            self.conn.propagate(self.to_server, END)
+        self.transmit()
 
     @property
     def blocking_fault(self) -> str:
@@ -130,6 +171,8 @@ class Pipe:
             return
         self.overdue_since = 0
         piece = self.queue.popleft()
+        if self.unsent:
+            self.transmit()
         if not piece:
             conn.detach(self.to_server)
         elif self.to is not None:
@@ -160,6 +203,15 @@ class Conn:
         """Give bytes to the network."""
         if not data or self.pipes[not to_server].to is None:
             return
+        pipe = self.pipes[to_server]
+        if not self.net.machines.has_limits:
+            self.propagate(to_server, data)
+        elif not (pipe.ended or pipe.closes_when_sent):
+            pipe.unsent += data
+            pipe.transmit()
+
+    def propagate(self, to_server: bool, data: bytes) -> None:
+        """Put bytes in flight that the links have carried."""
         if self.net.may_block and self.net.loses(self.pipes[to_server].path, len(data)):
             self.pipes[to_server].is_stuck = True
         if self.net.cuts and len(data) > 1:
@@ -177,6 +229,9 @@ class Conn:
         world, (low, high) = net.world, net.delay_us
         due = world.now + skewed(self.rng, low, high, packets) * US
         if pipe.ended:
+            return
+        if not piece and pipe.unsent:
+            pipe.closes_when_sent = True
             return
         pipe.ended = not piece
         pipe.queue.append(piece)
@@ -210,6 +265,8 @@ class Conn:
     def close(self, by_server: bool) -> None:
         """Close one end gracefully: the bytes that it has sent still arrive, followed by the close."""
         if self.pipes[by_server].to is not None:
+            if not by_server:
+                del self.pipes[True].unsent[SEND_BUFFER_BYTES:]
             self._enqueue(not by_server, END)
             self.detach(by_server)
 
@@ -217,6 +274,7 @@ class Conn:
         """Detach an end whose process has died or, with `power`, whose machine has lost power. That end is not
         notified."""
         mine = self.pipes[server]
+        del self.pipes[not server].unsent[SEND_BUFFER_BYTES:]
         unread, kept = self.rng.random() < UNREAD, self.rng.random()
         if power or (unread and mine.to is not None):
             self._keep(not server, kept)
@@ -238,6 +296,8 @@ class Conn:
         """Stop retransmitting in one direction: held bytes are lost, and only this share of the bytes in flight
         arrives."""
         pipe = self.pipes[to_server]
+        pipe.unsent.clear()
+        pipe.closes_when_sent = False
         pipe.is_reset = pipe.is_reset or pipe.to is not None
         kept = 0 if pipe.overdue_since or pipe.blocking_fault else int(len(pipe.queue) * share)
         while len(pipe.queue) > kept:
@@ -247,6 +307,7 @@ class Conn:
     def refuse(self, to_server: bool) -> None:
         """Reset the connection from a machine that received bytes for which it has no reader. That machine retransmits
         nothing."""
+        self.pipes[to_server].unsent.clear()
         back = self.pipes[not to_server]
         if back.to is not None and (back.overdue_since or not back.ended):
             self._keep(not to_server, 1)
@@ -267,13 +328,16 @@ class Conn:
 class Net:
     """The network holds all connections and listeners, and the faults that block paths between endpoints.
 
-    Its options are `delay_us_min`, `delay_us_max` and `cuts` (whether each send is split at a random position).
+    Its options are `delay_us_min`, `delay_us_max`, `cuts` (whether each send is split at a random position) and
+    `bytes_per_s` (the bandwidth of each machine's link, by default without a limit). A fault that names a machine
+    strikes its link, and so all its nodes, but not the paths among them.
     """
 
     def __init__(self, world: World, options: dict[str, Any]) -> None:
         self.world = world
         self.delay_us = (int(options["delay_us_min"]), int(options["delay_us_max"]))
         self.cuts = bool(options["cuts"])
+        self.machines = Machines(int(options.get("bytes_per_s", 0)))
         self.conns: dict[int, Conn] = {}
         self.listeners: dict[tuple[str, int], Listener] = {}
         """The listeners, by host name and port."""
@@ -310,7 +374,8 @@ class Net:
         delay = skewed(rng, *self.delay_us) * US * 2
 
         def arrive() -> None:
-            if is_ignored := self._not_accepting.get(server, 0) > self.world.now:
+            targets = [target for _, target in self.machines.covering((client, server))]
+            if is_ignored := any(self._not_accepting.get(target, 0) > self.world.now for target in targets):
                 self.world.took_effect(ACCEPT_NONE)
             is_blocked = self.blocked((client, server)) or self.blocked((server, client))
             if is_ignored or is_blocked or self._is_firewalled(client, server):
@@ -319,7 +384,7 @@ class Net:
                 self.world.after(patience_ms * MS, client, lambda: then(None))
                 return
             listener = self.listeners.get((server, port))
-            refused = self._refusing.get(server, 0) > self.world.now
+            refused = any(self._refusing.get(target, 0) > self.world.now for target in targets)
             if listener is None or not listener.accepts(port) or refused:
                 if refused:
                     self.world.took_effect("refuse")
@@ -341,7 +406,7 @@ class Net:
         if path[1] in self.powered_off:
             return "power"
         if self._blocks:
-            for wider in (path, (path[0], "*"), ("*", path[1])):
+            for wider in self.machines.covering(path):
                 until, fault = self._blocks.get(wider, OPEN)
                 if until > self.world.now:
                     return fault
@@ -351,7 +416,7 @@ class Net:
         """Block one path for a while; "*" is any end."""
         until = self.world.now + ms * MS
         self._blocks[path] = max((until, fault), self._blocks.get(path, OPEN))
-        self.world.disturbances.record_link(path, fault, until)
+        self._record(path, fault, until)
         self.may_block = True
         self.world.at(until, "net", self.unclog)
 
@@ -359,16 +424,26 @@ class Net:
         """For a while, let a path lose each message of more than `bytes_max`, as a wrong MTU does; "*" is any end."""
         until = self.world.now + ms * MS
         self._size_limits[path] = max((until, bytes_max), self._size_limits.get(path, (0, 0)))
-        self.world.disturbances.record_link(path, LOSE_LARGE, until)
+        self._record(path, LOSE_LARGE, until)
         self.may_block = True
         self.world.at(until, "net", self.unclog)
 
     def loses(self, path: tuple[str, str], size: int) -> bool:
         """Return whether the path from one end to the other loses a message of `size` bytes."""
         return any(
-            source in ("*", path[0]) and target in ("*", path[1]) and size > bytes_max
-            for (source, target), (_, bytes_max) in self._size_limits.items()
+            size > bytes_max and wider in self.machines.covering(path)
+            for wider, (_, bytes_max) in self._size_limits.items()
         )
+
+    def slow_down(self, machine: str, bytes_per_s: int) -> None:
+        """Until `heal`, let the link of a machine carry only this many bytes a second."""
+        self.machines.set_bandwidth(machine, bytes_per_s)
+        self._record((machine, EVERY_MACHINE), SLOW_LINK, UNTIL_ENDED)
+
+    def _record(self, path: Path, fault: str, until: Instant) -> None:
+        for source in self.machines.nodes_of(path[0]):
+            for target in self.machines.nodes_of(path[1]):
+                self.world.disturbances.record_link((source, target), fault, until)
 
     def unclog(self) -> None:
         """Release the bytes that are no longer blocked."""
@@ -382,18 +457,18 @@ class Net:
     def refuse(self, server: str, ms: int) -> None:
         """Refuse new connections to `server` for `ms` milliseconds."""
         self._refusing[server] = self.world.now + ms * MS
-        self.world.disturbances.record(server, Part.NETWORK, "refuse", self._refusing[server])
+        self._record((server, EVERY_MACHINE), "refuse", self._refusing[server])
 
     def accept_none(self, server: str, ms: int) -> None:
         """For a while, let new connections to `server` time out, as a full backlog does. The open ones work."""
         self._not_accepting[server] = max(self.world.now + ms * MS, self._not_accepting.get(server, 0))
-        self.world.disturbances.record(server, Part.NETWORK, ACCEPT_NONE, self._not_accepting[server])
+        self._record((server, EVERY_MACHINE), ACCEPT_NONE, self._not_accepting[server])
 
     def add_firewall_rule(self, path: tuple[str, str], resets: bool) -> None:
         """Until `heal`, let no connection be opened along `path`. Those that were opened along it are reset, or without
         `resets` carry no more bytes. Connections that are opened in the other direction work."""
         self._firewall_rules.append(path)
-        self.world.disturbances.record_link(path, "firewall", UNTIL_ENDED)
+        self._record(path, "firewall", UNTIL_ENDED)
         for conn in [conn for conn in self.conns.values() if self._is_firewalled(conn.client, conn.server)]:
             if resets:
                 conn.reset(0)
@@ -403,7 +478,7 @@ class Net:
                 pipe.not_before = NEVER
 
     def _is_firewalled(self, client: str, server: str) -> bool:
-        return any(source in ("*", client) and target in ("*", server) for source, target in self._firewall_rules)
+        return any(rule in self.machines.covering((client, server)) for rule in self._firewall_rules)
 
     def reset_some(self, server: str, share: float, kept: float) -> None:
         """Reset each connection of the endpoint `server` with the probability `share`. The fraction `kept` of its bytes
@@ -440,6 +515,7 @@ class Net:
     def heal(self) -> None:
         """End all faults of the network."""
         self.world.disturbances.end(EVERY_MACHINE, Part.NETWORK)
+        self.machines.reset_bandwidths()
         self._blocks.clear()
         self._size_limits.clear()
         self._not_accepting.clear()

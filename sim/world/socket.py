@@ -32,6 +32,9 @@ class Owner(Protocol):
     def deliver(self, socket: "Socket", /) -> None:
         """Report a frame as `post` does, but the machine may read the frame before this call returns."""
 
+    def transfers(self, socket: "Socket") -> None:
+        """Report that the socket is in the middle of sending or receiving a frame."""
+
     def size_refused(self, socket: "Socket") -> None:
         """Report that the peer has announced a frame that is too long."""
 
@@ -53,6 +56,7 @@ class Socket:
         "id",
         "owner",
         "paused",
+        "received_bytes",
         "replacements",
         "server",
         "unanswered",
@@ -78,6 +82,17 @@ class Socket:
         """If this end opened the connection: the number of its requests whose responses the node has not read."""
         self.replacements: dict[bytes, bytearray] = {}
         """The injected responses that the node is to read in place of those that arrive, by their correlation id."""
+        self.received_bytes = 0
+
+    @property
+    def moved_bytes(self) -> int:
+        """The bytes that have arrived, and those that a link of limited bandwidth has taken."""
+        return self.received_bytes + (0 if self.conn is None else self.conn.pipes[not self.server].sent_bytes)
+
+    @property
+    def is_transferring(self) -> bool:
+        """Whether a frame has partly arrived, or waits for the link."""
+        return self.conn is not None and not self.gone and bool(self.buffer or self.conn.pipes[not self.server].unsent)
 
     def send(self, frame: bytes) -> None:
         """Give a frame to the network."""
@@ -85,6 +100,8 @@ class Socket:
             self.unanswered += 1
             self.conn.pipes[not self.server].sent.append(self.conn.net.world.steps)
             self.conn.send(not self.server, frame)
+            if self.conn.pipes[not self.server].unsent:
+                self.owner.transfers(self)
 
     def fail(self, request: bytes | None, response: bytes) -> None:
         """Let a request get an injected error response, which travels like a real one. The frame `request` is sent too,
@@ -122,6 +139,7 @@ class Socket:
     def arrived(self, conn: Conn, data: bytes) -> None:
         if self.closing:
             return
+        self.received_bytes += len(data)
         buffer = self.buffer
         if not buffer and len(data) >= 4 and frame_size(data)[0] == len(data) - 4 <= self.frame_bytes_max:
             self.backlog.append(bytearray(data[4:]))
@@ -135,6 +153,7 @@ class Socket:
                 self.close()
                 return
             if len(buffer) < 4 + size:
+                self.owner.transfers(self)
                 return
             self.backlog.append(buffer[4 : 4 + size])
             del buffer[: 4 + size]
