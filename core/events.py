@@ -86,6 +86,17 @@ class Transferring(NamedTuple):
     conns: list[ConnId]
 
 
+class TrafficMeasured(NamedTuple):
+    """The driver has measured what the node's connections move. It does so about once a second while a long response
+    arrives, or many bytes move. The event is optional, but without it a response that is slow looks like none."""
+
+    moved_bytes: int
+    """The bytes that all connections have sent and received since the last such event."""
+    arriving: dict[ConnId, int]
+    """For connections that the node has opened: by how many bytes an unfinished response has grown since the last
+    measurement. Its first bytes do not count, because a path that loses large packets may still carry a header."""
+
+
 class InputEnded(NamedTuple):
     """A client has shut down its sending side, or closed its socket: TCP does not show which. All its frames have been
     delivered. The node responds to them, and then emits `Close`.
@@ -229,6 +240,6 @@ class Stopping(NamedTuple):
 
 
 _OnConnections = Opened | Received | Offered | Transferring | InputEnded | Closed | Spent | HandshakeFailed
-_OfTheMachine = Provided | SpaceMeasured | CertificateLoaded
+_OfTheMachine = Provided | SpaceMeasured | TrafficMeasured | CertificateLoaded
 _OfEffects = Done | AllDone | Failed | ObjectDone | ObjectFailed | SchemaLookedUp | Unreadable
 Event = _OnConnections | _OfTheMachine | _OfEffects | Started | Woke | Stopping

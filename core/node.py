@@ -148,6 +148,7 @@ class Node:
             ev.AllDone: self._all_done,
             ev.Opened: self._opened,
             ev.Transferring: self._acceptor.transferring,
+            ev.TrafficMeasured: self.broker.links.traffic_measured,
             ev.InputEnded: self._acceptor.input_ended,
             ev.Closed: self._closed,
             ev.Woke: self._woke,

@@ -30,6 +30,7 @@ from odradek.core.base.timers import Timers
 from odradek.core.configs import BrokerConfig
 from odradek.core.effects import Close, Dial, Send
 from odradek.core.errors import ErrorCode
+from odradek.core.events import TrafficMeasured
 from odradek.core.limits import Limits
 from odradek.core.security.sasl.exchange import LoginFailed
 from odradek.core.types import MS, VERSION, ConnId, Instant, Now, made
@@ -73,6 +74,9 @@ class Requester(Protocol):
 
     Exactly one of its two methods is called, once.  After `on_no_response`, back off before sending another
     request: an immediate retry only wakes the node in vain.
+
+    A requester of long responses may have a third method, `on_progress(arrived_bytes, now)`. It is called when further
+    bytes of the response have arrived, and returns a new timeout in milliseconds.
     """
 
     def on_response(self, body: Any, now: Now, out: Out) -> None:
@@ -226,6 +230,8 @@ class Links:
         """The name of the first controller listener, which is the default listener for a request."""
         self._credentials: Mapping[str, OwnCredentials] = {}
         self.greeter: Greeter | None = None
+        self.moved_bytes = 0
+        """The bytes that all connections of the node have moved, including those of clients."""
 
     def secure(self, config: BrokerConfig, credentials: Mapping[str, "OwnCredentials"]) -> None:
         """Configure the security protocol of each listener, and the credentials for logging in to SASL listeners."""
@@ -421,6 +427,17 @@ class Links:
             self._on_versions_response(link, frame, now, out)
         else:
             self._on_response(link, frame, now, out)
+
+    def traffic_measured(self, event: TrafficMeasured, now: Now, out: Out) -> None:
+        """Report their progress to the requesters of long responses, and restart the timeouts on their connections. On
+        a busy network, a response that was given up would only be requested again, and never be complete."""
+        self.moved_bytes += event.moved_bytes
+        for conn, arrived_bytes in event.arriving.items():
+            link = self._by_conn.get(conn)
+            if link is not None and link.sent and (on_progress := getattr(link.sent[0].requester, "on_progress", None)):
+                timeout_ms = on_progress(arrived_bytes, now)
+                for request in link.sent:
+                    self._wake_at(request, now.mono + timeout_ms * MS)
 
     def _on_versions_response(self, link: Link, frame: memoryview, now: Now, out: Out) -> None:
         """Handle the ApiVersions response of the other node.

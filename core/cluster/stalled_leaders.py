@@ -1,13 +1,13 @@
 """This module finds the leaders from which this broker cannot replicate, so that its heartbeats can report them.
 
-A leader is *stalled* if it has not responded to this broker's fetches for `STALL_MS`, or has failed those of one
+A leader is *stalled* if it has sent no byte in response to a fetch for `STALL_MS`, or has failed the fetches of one
 partition for as long. The cause does not matter. If two brokers report a leader, the controller moves its partitions
 (`metadata.leader_reports`).
 
 A stall may also be the fault of this broker, or of a network that is slow everywhere. Then another leader would do no
 better. So a report rests on *transfer tests*, each of which requests a large response from one broker:
 
-* Another broker must pass a test while the stall lasts.
+* A broker in a third failure domain must pass a test while the stall lasts.
 * If the leader passes too, the fetches first get a new connection, because only the old one may be broken.
 * The report lasts for at least `REPORT_MS_MIN`, and until the leader passes a test. Otherwise it would end with the
   move, which ends the fetches, and the balancing of leaders would undo that move.
@@ -25,6 +25,7 @@ from odradek.core.cluster.links import RequestFailure
 from odradek.core.cluster.neighbours import REPLICATION_LANE, Neighbour
 from odradek.core.cluster.ports import ClusterServices
 from odradek.core.quorum import level
+from odradek.core.quorum.sites import broker_sites, failure_domains
 from odradek.core.replica.config import STALL_MS
 from odradek.core.types import MS, Instant, NodeId, Now
 from odradek.core.wire.keys import ApiKey
@@ -35,8 +36,7 @@ if TYPE_CHECKING:
 
 LANE: Final = "transfer"
 TEST_TIMEOUT_MS: Final = STALL_MS // 10
-"""The time for the 1 MiB of a test. At that rate, a full fetch response of 10 MiB arrives before it counts as a stall.
-So a network that is too slow for the fetches is also too slow for the tests."""
+"""The time for the 1 MiB of a test."""
 RETEST_MS: Final = 10_000
 """The pause after a failed test of a reported leader."""
 REPORT_MS_MIN: Final = 30_000
@@ -154,7 +154,9 @@ class StalledLeaders:
             if (address := Neighbour(broker, node, REPLICATION_LANE).address) is not None:
                 broker.links.abandon(REPLICATION_LANE, address.host, address.port, now, out)
 
-        others = [other for other in broker.metadata.image.live_brokers() if other not in (node, broker.config.node_id)]
+        domains = failure_domains(broker_sites(broker.metadata.image))
+        involved = (domains[node], domains.get(NodeId(broker.config.node_id)))
+        others = [other for other in broker.metadata.image.live_brokers() if domains[other] not in involved]
         if others:
             suspect.leader_test = TransferTest(broker, node, now, out)
             suspect.other_test = TransferTest(broker, others[suspect.rounds % len(others)], now, out)

@@ -19,6 +19,7 @@ from odradek.core.errors import Refused
 from odradek.core.quorum import level
 from odradek.core.quorum.image import Image
 from odradek.core.quorum.leaders import Reporters, depose_stalled
+from odradek.core.quorum.sites import broker_sites, failure_domains
 from odradek.core.types import NodeId, Now, Offset
 from odradek.core.wire.brokers import BrokerHeartbeatRequest
 
@@ -94,13 +95,18 @@ class LeaderReports:
         }
 
     def _reporters(self, image: Image) -> Reporters:
-        """Return the live brokers that enough others report, each with those others."""
+        """Return the live brokers that enough failure domains report, each with its reporters."""
         reporters: dict[NodeId, list[NodeId]] = {}
         for reporter in sorted(self._reports):
             for leader in self._reports[reporter].leaders:
                 reporters.setdefault(leader, []).append(reporter)
         live = frozenset(image.live_brokers())
-        return {leader: nodes for leader, nodes in reporters.items() if len(nodes) >= REPORTERS_MIN and leader in live}
+        domains = failure_domains(broker_sites(image))
+        return {
+            leader: nodes
+            for leader, nodes in reporters.items()
+            if leader in live and len({domains[node] for node in nodes}) >= REPORTERS_MIN
+        }
 
 
 def _is_live(image: Image, node: NodeId, broker_epoch: int) -> bool:

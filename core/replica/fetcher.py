@@ -65,6 +65,7 @@ class Fetcher:
     follower."""
 
     __slots__ = (
+        "_arrived_bytes",
         "_awaiting_write",
         "_backoff_until",
         "_changed",
@@ -75,6 +76,7 @@ class Fetcher:
         "_link",
         "_pause_ends",
         "_pauses",
+        "_progress_at",
         "_refused_followers",
         "_subscription",
         "_unprocessed",
@@ -116,6 +118,10 @@ class Fetcher:
         """The number of fetches that have ended, with or without a response. They end in the order of their sending."""
         self._waiting_since: Instant | None = None
         """Since when this fetcher has had something to fetch, and no response without an error of the whole fetch."""
+        self._progress_at: Instant = 0
+        """When further bytes of an unfinished response last arrived."""
+        self._arrived_bytes = 0
+        """How many such bytes have arrived between `_waiting_since` and `_progress_at`."""
         self._refused_followers: dict[TopicPartition, Follower] = {}
         """The followers that have a `Follower.refused_since`."""
 
@@ -153,10 +159,28 @@ class Fetcher:
         if self._waiting_since is None and self.followers:
             self._waiting_since = now
 
+    def on_progress(self, arrived_bytes: int, now: Now) -> int:
+        """Record that further bytes of a response have arrived, and return the new timeout (see `links.Requester`)."""
+        if self._waiting_since is None or self._progress_at <= self._waiting_since:
+            self._arrived_bytes = 0
+        self._arrived_bytes += arrived_bytes
+        self._progress_at = now.mono
+        return self._context.config.fetch_wait_ms + self._context.config.timeout_ms
+
+    def slow_response_rate(self, since: Instant, now: Instant) -> int | None:
+        """Return the bytes per second of a response that has been arriving ever since the time `since`, or None if
+        there is no such response."""
+        if self._waiting_since is None or not self._waiting_since <= since < self._progress_at:
+            return None
+        return self._arrived_bytes * 1000 * MS // (now - self._waiting_since)
+
     def is_stalled(self, since: Instant) -> bool:
-        """Return whether the leader has owed a response, or has refused one partition, ever since the time `since`."""
-        if self._waiting_since is not None and self._waiting_since + self._context.config.fetch_wait_ms * MS <= since:
-            return True
+        """Return whether, ever since the time `since`, the leader has sent no byte of a response that it owes, or has
+        refused one partition."""
+        if self._waiting_since is not None:
+            owed_since = self._waiting_since + self._context.config.fetch_wait_ms * MS
+            if max(owed_since, self._progress_at) <= since:
+                return True
         return any(
             follower.refused_since is not None and follower.refused_since <= since and follower.blames_leader
             for follower in self._refused_followers.values()

@@ -20,10 +20,12 @@ class Following:
     the old one.
     """
 
-    __slots__ = ("_context", "_fetch_due", "_fetchers", "_link_to", "by_partition")
+    __slots__ = ("_context", "_fetch_due", "_fetchers", "_link_to", "by_partition", "resumed_at")
 
     def __init__(self, context: ReplicaContext, link_to: Callable[[NodeId], FetchLink]) -> None:
         self.by_partition: dict[TopicPartition, tuple[NodeId, Follower]] = {}
+        self.resumed_at: Instant = 0
+        """When the last pause of this process ended. The time before it counts against no leader."""
         self._context = context
         self._link_to = link_to
         self._fetchers: dict[NodeId, Fetcher] = {}
@@ -65,7 +67,18 @@ class Following:
 
     def stalled_leaders(self, duration_ms: int, now: Instant) -> list[NodeId]:
         """Return the leaders from which this node has been unable to replicate for `duration_ms`."""
-        return [leader for leader, fetcher in self._fetchers.items() if fetcher.is_stalled(now - duration_ms * MS)]
+        since = now - duration_ms * MS
+        if since < self.resumed_at:
+            return []
+        return [leader for leader, fetcher in self._fetchers.items() if fetcher.is_stalled(since)]
+
+    def slow_leaders(self, duration_ms: int, now: Instant) -> dict[NodeId, int]:
+        """Return the leaders of which one response has been arriving for `duration_ms`, with its bytes per second."""
+        since = now - duration_ms * MS
+        if since < self.resumed_at:
+            return {}
+        rates = {leader: fetcher.slow_response_rate(since, now) for leader, fetcher in self._fetchers.items()}
+        return {leader: rate for leader, rate in rates.items() if rate is not None}
 
     def earliest(self, due: Instant | None) -> Instant | None:
         """The earlier of `due` and the time at which `wake` must be called next; None for never."""

@@ -26,6 +26,9 @@ from odradek.core.replica.leadership import Leadership
 from odradek.core.replica.throttle import Throttle
 from odradek.core.types import MS, Instant, NodeId, Now, TopicPartition
 
+REVIEWS_PER_LAG_MAX: Final = 30
+"""Lagging followers cause at most this many checks of all ISRs within `replica.lag.time.max.ms`."""
+
 REVIEWS_PER_STEP: Final = 1_000
 
 
@@ -281,7 +284,14 @@ class Replicas:
         self._continue_at = now.mono if unreviewed else None
 
     def _schedule_review(self, leader: Leader, now: Now) -> None:
-        """Schedule the next ISR check, unless one is scheduled. A timer is needed because a follower that has stopped
-        fetching causes no event."""
-        if self._review_at is None and leader.followers is not None:
-            self._review_at = now.mono + self.context.config.lag_ms * MS // 2
+        """Schedule the next ISR check: after half of `replica.lag.time.max.ms`, or sooner if a follower has lagged for
+        too long by then. A timer is needed because a follower that has stopped fetching causes no event."""
+        followers = leader.followers
+        if followers is None:
+            return
+        lag_ns = self.context.config.lag_ms * MS
+        due = now.mono + lag_ns // 2 if self._review_at is None else self._review_at
+        for follower in followers.awaited:
+            if follower.end < followers.end and follower.caught_up_at + lag_ns >= now.mono:
+                due = min(due, follower.caught_up_at + lag_ns + lag_ns // REVIEWS_PER_LAG_MAX)
+        self._review_at = due

@@ -38,6 +38,8 @@ if TYPE_CHECKING:
 
 CHECK_MS_MIN: Final = 2000
 """The time between two checks, unless `broker.heartbeat.interval.ms` is longer."""
+PAUSE_MS: Final = 2000
+"""If a check comes this late, the process was paused, and could not notice what its peers did."""
 FASTER_FACTOR: Final = 4
 """A peer's disk is clearly faster if this node's disk was found slow at least this many times as often."""
 IMPAIRED_MS_MIN: Final = 30_000
@@ -149,6 +151,8 @@ class Watchdog:
         broker, raft = self._broker, self._broker.metadata.raft
         assert raft is not None
         assert self._due is not None
+        if now.mono - self._due >= PAUSE_MS * MS:
+            broker.replicas.following.resumed_at = now.mono
         self.disk.check(self._due, any(peer.status.slow_checks for peer in self.peers.known.values()), now, out)
         self._full_checks = self._full_checks + 1 if broker.store.committer.fullness.full else 0
         epoch = raft.epoch if broker.metadata.has_quorum_leader else None

@@ -87,6 +87,8 @@ class Receiver:
         """The total size of the buffers of unfinished frames."""
         self.filled_bytes = 0
         """How many bytes were ever read into those buffers."""
+        self.shared_bytes = 0
+        """How many bytes were ever read into the shared buffer."""
         self.growing: dict[Inbox, None] = {}
         """The inboxes whose frames have their own buffers, the oldest first."""
         self.spare = bytearray()
@@ -118,6 +120,7 @@ class Receiver:
         if received == 0:
             inbox.gone = END_OF_INPUT
             return []
+        self.shared_bytes += received
         size = received - LENGTH_BYTES
         if not rest and read_length(view)[0] == size and self.frame_bytes_min <= size <= self.frame_bytes_max:
             return [memoryview(self.shared[LENGTH_BYTES:received])]  # One whole frame: the result of nearly every read.

@@ -422,6 +422,7 @@ class Network:
         except OSError as error:
             self.drop(conn, error.strerror or "reset")
             return
+        self.progress.sent_bytes += size - outbox.size
         if outbox.memory != conn.counted:
             self.memory += outbox.memory - conn.counted
             conn.counted = outbox.memory
@@ -484,13 +485,15 @@ class Network:
         self.dialler.expire(now)
         if self.handshakes is not None:
             self.handshakes.expire(now)
-        if now >= self.progress.next_check and (self.progress.moved or self.progress.watched):
+        if now >= self.progress.next_check:
             self._check_progress(now)
 
     def _check_progress(self, now: Instant) -> None:
         stalled, transferring = self.progress.check(now)
         if transferring:
             self.events.append(Transferring(transferring))
+        if traffic := self.progress.traffic(self.receiver, self.answers):
+            self.events.append(traffic)
         for conn, why in stalled:
             self.drop(conn, why, level="info")
         for conn in self.progress.slowest_senders(self.starving):

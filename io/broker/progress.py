@@ -14,6 +14,7 @@ from collections import deque
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from odradek.core.events import TrafficMeasured
 from odradek.core.limits import Limits
 from odradek.core.types import MS, ConnId, Instant
 from odradek.io.base.system import system
@@ -23,6 +24,9 @@ if TYPE_CHECKING:
     from odradek.io.broker.net import Connection
 
 CHECK_MS_MAX: Final = 1000
+
+TRAFFIC_BYTES_MIN: Final = 64 << 10
+"""Traffic is reported to the node once it adds up to this, so that an idle node takes no steps for it."""
 
 PATIENCE_CHECKS: Final = 30
 """A request is slow if, at its present pace, it takes more than this many checks to fill its buffer. A client with
@@ -77,6 +81,11 @@ class ProgressWatch:
         self.moved: dict[Connection, None] = {}
         """The connections that have moved bytes since the last check, and had more to move. The network adds them."""
         self.watched: dict[Connection, Progress] = {}
+        self.sent_bytes = 0
+        """The bytes that all sockets have ever taken, which the network adds. A full socket takes nothing for long
+        while its queue in the kernel drains, so the checks add that too, and those bytes count twice."""
+        self._reported_bytes = 0
+        """The total of sent and received bytes when the traffic was last reported."""
         self._shortages: dict[Receiver, deque[int]] = {}
         """A `Receiver` has a budget of memory for unfinished requests. For each whose budget is used up, this has its
         total of received bytes at the latest checks."""
@@ -103,12 +112,24 @@ class ProgressWatch:
         }
         result = CheckResult([], [])
         for conn, progress in self.watched.items():
+            kernel_unsent = progress.kernel_unsent
             _measure(conn, progress, has_moved=conn in moved)
+            self.sent_bytes += max(0, kernel_unsent - progress.kernel_unsent)
             if why := self._why_stalled(conn, progress):
                 result.stalled.append((conn, why))
             elif conn.id > 0 and progress.checks > 1 and not progress.silent_checks:
                 result.transferring.append(conn.id)
         return result
+
+    def traffic(self, *receivers: Receiver) -> TrafficMeasured | None:
+        """Return the event that reports the traffic, or None if there was little. Call this once after each check."""
+        total = self.sent_bytes + sum(receiver.shared_bytes + receiver.filled_bytes for receiver in receivers)
+        moved_bytes = total - self._reported_bytes
+        arriving = {conn.id: progress.pace for conn, progress in self.watched.items() if conn.id < 0 and progress.pace}
+        if not arriving and moved_bytes < TRAFFIC_BYTES_MIN:
+            return None
+        self._reported_bytes = total
+        return TrafficMeasured(moved_bytes, arriving)
 
     def _why_stalled(self, conn: "Connection", progress: Progress) -> str:
         silent_ms = progress.silent_checks * self._interval_ns // MS
