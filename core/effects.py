@@ -27,8 +27,9 @@ The contract of both drivers (`tests/test_disk_contract.py` runs against each):
 Objects are in the store that `remote.storage.url` names (`tests/test_object_contract.py` runs against each store):
 
 11. Each effect on objects has exactly one completion, `ObjectDone` or `ObjectFailed`, in a later step, at the latest
-    when it has made no progress for about `remote.storage.request.timeout.ms`.  There is no order among them.  The node
-    bounds how many are in flight, and the node retries: the driver does not.
+    when it has made no progress for about `remote.storage.request.timeout.ms`, or for a bounded multiple of that on a
+    slow line.  There is no order among them.  The node bounds how many are in flight, and the node retries:
+    the driver does not.
 12. Every failure is retriable, and says nothing about the data directory.
 13. An object appears whole or not at all, and is never changed: the node puts a name again only with the same bytes.
     After `ObjectDone(put.then)` it is durable, and the driver has read it back with the checksum of what it sent.

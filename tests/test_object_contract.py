@@ -23,6 +23,7 @@ from odradek.core import events as ev
 from odradek.core.configs import ConfigError
 from odradek.io.broker.objects import cloud, directory, opening, transfers
 from odradek.io.broker.objects.opening import open_store
+from odradek.io.broker.objects.put_timeouts import PutTimeouts
 from odradek.io.broker.objects.transfers import Transfers
 from odradek.sim.world import World, bucket
 from odradek.sim.world.disk import Disk
@@ -216,6 +217,8 @@ def test_a_store_that_hangs_times_out_and_delays_no_read(tmp_path):
     release = Event()
 
     class Hanging:
+        has_timeouts = False
+
         def put(self, name, pieces, size):
             release.wait(100)
 
@@ -236,7 +239,7 @@ def test_a_store_that_hangs_times_out_and_delays_no_read(tmp_path):
 
 def test_what_timed_out_in_the_queue_of_a_hanging_store_is_not_kept(tmp_path):
     release = Event()
-    driver = Real(tmp_path, Mock(put=lambda *put: release.wait(100)), timeout_ms=20)
+    driver = Real(tmp_path, Mock(has_timeouts=False, put=lambda *put: release.wait(100)), timeout_ms=20)
     parts = [memoryview(b"x") for _ in range(3 * transfers.PUTTERS)]
     kept = list(map(weakref.ref, parts))
     while parts:
@@ -366,6 +369,61 @@ def test_a_put_that_arrives_damaged_fails_although_the_server_accepts_it(tmp_pat
     mock.transform_put = bytes
     done(driver, ef.PutObject, "a/b", (b"one", b"two"))
     assert list(mock.objects.values()) == [b"onetwo"]
+
+
+@pytest.mark.parametrize("scheme", ["gs", "az"])
+def test_the_other_clouds_delete_and_list(tmp_path, mock, scheme):
+    driver = mocked(tmp_path, mock, scheme)
+
+    test_puts_and_deletes_may_be_repeated(driver)
+    test_a_listing_has_pages_and_only_its_folder(driver)
+
+
+@pytest.mark.parametrize(("has_object_lock", "puts"), [(True, 4), (False, 3)])
+def test_puts_have_checksums_only_where_the_server_demands_them(tmp_path, mock, has_object_lock, puts):
+    mock.checksums = has_object_lock
+    driver = mocked(tmp_path, mock)
+    for name in ("a/1", "a/2", "a/3"):
+        done(driver, ef.PutObject, name, (b"x",))
+
+    assert [method for method, _, _ in mock.requests].count("PUT") == puts
+
+
+def test_a_real_server_accepts_the_checksums(tmp_path, server):
+    driver = s3(tmp_path, server)
+    driver.transfers._store._sends_checksums = True
+
+    test_an_object_is_its_chunks_and_a_range_ends_with_it(driver)
+    assert driver.transfers._store._sends_checksums
+
+
+def test_an_object_that_takes_longer_than_the_timeout_is_stored_and_read_back(tmp_path, mock):
+    mock.pause_s = 0.05
+    driver = mocked(tmp_path, mock, timeout_ms=1000)
+    put = (ef.PutObject, "a/b", (bytes(500_000),))
+
+    assert ask(driver, *put).why == ev.TIMED_OUT
+    done(driver, *put)
+
+
+def test_a_silent_server_is_not_taken_for_a_slow_line(tmp_path):
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        driver = s3(tmp_path, silent.getsockname()[1], 100)
+
+        assert {ask(driver, ef.PutObject, "a/b", (bytes(500_000),)).why for _ in range(4)} == {ev.TIMED_OUT}
+        assert driver.transfers._store._timeouts.factor_for(500_000) == 1
+
+
+def test_the_timeout_of_puts_shrinks_only_when_the_line_is_fast_again():
+    timeouts = PutTimeouts(60)
+    for _ in range(8):
+        timeouts.timed_out(1)
+    timeouts.succeeded(300, 0.01)
+    timeouts.succeeded(cloud.PART_BYTES, 20)
+    assert (timeouts.factor_for(300), timeouts.factor_for(cloud.PART_BYTES)) == (1, 4)
+
+    timeouts.succeeded(cloud.PART_BYTES, 1)
+    assert timeouts.factor_for(cloud.PART_BYTES) == 1
 
 
 def test_a_directory_that_damages_the_last_range_of_an_object_fails_the_put(tmp_path, monkeypatch):

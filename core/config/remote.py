@@ -131,7 +131,8 @@ REMOTE: Final = (
         TIMEOUT,
         ConfigType.INT,
         "60000",
-        "A request to the bucket fails after this many milliseconds, and is tried again later." + _OURS,
+        "A request to the bucket fails after this many milliseconds without a response, and is tried again later. "
+        "Uploads get more time on a slow line." + _OURS,
         minimum=100,
     ),
     Setting(

@@ -20,6 +20,7 @@ from odradek.core.config.setting import INT_MAX, shown
 from odradek.core.connections.session import Call, Session
 from odradek.core.effects import Send
 from odradek.core.errors import ErrorCode
+from odradek.core.security.sasl.bearer import KeysNotLoaded
 from odradek.core.security.sasl.exchange import AuthenticatedIdentity, LoginFailed, Verifier
 from odradek.core.types import MS, Instant, Now
 from odradek.core.wire.frames import API_VERSIONS
@@ -141,6 +142,9 @@ class Login:
                 and (identity.principal, identity.by_token) != (session.principal, session.by_token)
             ):
                 raise LoginFailed("a connection cannot change its principal", user=identity.principal)
+        except KeysNotLoaded as failure:  # Clients give up after an error response, but reconnect after a closing.
+            self._refuse(None, None, failure, now, out)
+            return
         except LoginFailed as failure:
             code, text = ErrorCode.SASL_AUTHENTICATION_FAILED, f"Authentication failed: {failure}"
             self._refuse(call, SaslAuthenticateResponse(error_code=code, error_message=text), failure, now, out)

@@ -7,3 +7,10 @@ class Usage(Exception):
 
 class Failed(Exception):
     """The command failed; the text is one line."""
+
+
+def reason(error: OSError) -> str:
+    """The text of an operating system's error, without its number."""
+    if isinstance(error, TimeoutError):
+        return "no response in time"
+    return (error.strerror or str(error) or type(error).__name__).lower()

@@ -11,21 +11,23 @@ import json
 import re
 import ssl
 import urllib.request
-from base64 import b64encode
-from http.client import HTTPException
-from time import monotonic
-from urllib.parse import quote_plus, urlencode, urlsplit
+from base64 import b64encode, urlsafe_b64decode
+from time import monotonic, time
+from urllib.parse import SplitResult, quote_plus, urlencode, urlsplit
 
 from odradek.core.config.authentication import ASSERTION, RETRIEVER, TOKEN_URL, URLENCODE, ListenerSettings
 from odradek.core.config.jaas import options
 from odradek.core.config.setting import ConfigError
 from odradek.io.base.encodings import text_of
-from odradek.io.base.program import user_agent
+from odradek.io.base.exchange import RETRIABLE_STATUSES, NoResponse, Reply, send_request
+from odradek.io.base.outages import RETRY_S, Outage
 
 BYTES_MAX = 1 << 20
 TIMEOUT_S = 10.0
 LIFETIME_S = 60.0
-"""The assumed lifetime of a token whose provider does not send `expires_in`."""
+"""The assumed lifetime of a token whose provider sends no `expires_in`, and that has no claim `exp`."""
+USEFUL_S_MIN = 1.0
+"""A token that expires sooner than this might not last for a login."""
 
 JWT_GRANT = "urn:ietf:params:oauth:grant-type:jwt-bearer"
 JWT_CLIENT = "urn:ietf:params:oauth:client-assertion-type:jwt-bearer"
@@ -40,53 +42,69 @@ def is_file(url: str) -> bool:
     return url.lower().startswith("file:")
 
 
-class UnexpectedStatus(ValueError):
-    """A server has responded with another HTTP status than 200.  It is the cause of a `ConfigError`."""
+class ProviderUnavailable(ConfigError):
+    """The identity provider has not responded, or is busy. It has refused nothing, so a later attempt may succeed."""
 
-    def __init__(self, status: int) -> None:
-        super().__init__(f"HTTP status {status}")
-        self.status = status
+
+class ClientRejected(ConfigError):
+    """The identity provider has responded with one of the statuses in `BAD_CLIENT`."""
 
 
 def download(settings: ListenerSettings, name: str, form: bytes | None = None, login: str = "") -> str:
     """Return the text at the URL in the setting `name`; with `form`, the response to posting that form. `login` is the
-    Authorization header. Raises `ConfigError`."""
+    Authorization header. It makes one attempt, and raises `ConfigError` or one of its subclasses above."""
     url = settings[name]
+    kind = ConfigError
     try:
         parts = urlsplit(url)
         if parts.scheme not in ("file", "http", "https") or "@" in parts.netloc:
             raise settings.error(name, "it must begin with https:, http: or file:, and contain no password")
         if is_file(url):
-            with open(urllib.request.url2pathname(parts.path), "rb") as file:
-                data = file.read(BYTES_MAX + 1)
-        else:
-            headers = {"Accept": "application/json", "User-Agent": user_agent()}
-            headers |= {"Authorization": login} if login else {}
-            data = _read_response(settings, urllib.request.Request(url, form, headers))
-        if len(data) > BYTES_MAX:
-            raise ValueError(f"it has more than {BYTES_MAX} bytes")
-        return text_of(data)
-    except (OSError, ValueError, HTTPException) as error:
-        why = "the answer is not HTTP" if isinstance(error, HTTPException) else getattr(error, "strerror", None)
-        cause = error if isinstance(error, UnexpectedStatus) else None
-        raise settings.error(name, f"cannot read {url}: {why or error}") from cause
+            return text_of(_file_content(parts))
+        reply = _request(settings, parts, form, login)
+        if reply.status == 200:
+            return text_of(reply.body)
+        why = f"HTTP status {reply.status}"
+        if reply.status in RETRIABLE_STATUSES:
+            kind = ProviderUnavailable
+        elif reply.status in BAD_CLIENT:
+            kind = ClientRejected
+    except NoResponse as error:
+        why = str(error)
+        kind = ProviderUnavailable if error.retriable else ConfigError
+    except (OSError, ValueError) as error:
+        why = getattr(error, "strerror", None) or str(error)
+    raise kind(settings.source(name) or name, f"cannot read {url}: {why}")
 
 
-def _read_response(settings: ListenerSettings, request: urllib.request.Request) -> bytes:
-    opener = urllib.request.OpenerDirector()
-    opener.add_handler(urllib.request.ProxyHandler())
-    opener.add_handler(urllib.request.HTTPHandler())
-    if request.type == "https":
-        opener.add_handler(urllib.request.HTTPSHandler(context=_context(settings)))
-    data, deadline = b"", monotonic() + TIMEOUT_S
-    with opener.open(request, timeout=TIMEOUT_S) as response:
-        if response.status != 200:
-            raise UnexpectedStatus(response.status)
-        while len(data) <= BYTES_MAX and (more := response.read1(1 << 16)):
-            if monotonic() > deadline:
-                raise TimeoutError("timed out")
-            data += more
+def _file_content(url: SplitResult) -> bytes:
+    with open(urllib.request.url2pathname(url.path), "rb") as file:
+        data = file.read(BYTES_MAX + 1)
+    if len(data) > BYTES_MAX:
+        raise ValueError(f"it has more than {BYTES_MAX} bytes")
     return data
+
+
+def _request(settings: ListenerSettings, url: SplitResult, form: bytes | None, login: str) -> Reply:
+    headers = {"Accept": "application/json"}
+    if login:
+        headers["Authorization"] = login
+    if form:
+        headers["Content-Type"] = "application/x-www-form-urlencoded"
+    method = "POST" if form else "GET"
+    query = f"?{url.query}" if url.query else ""
+    trust = _context(settings) if url.scheme == "https" else None
+    return send_request(
+        url.geturl(), method, query, form or b"", headers, trust, TIMEOUT_S, bytes_max=BYTES_MAX, proxy=_proxy_for(url)
+    )
+
+
+def _proxy_for(url: SplitResult) -> SplitResult | None:
+    """Return the proxy that the variables `https_proxy`, `http_proxy` and `no_proxy` choose for a URL."""
+    proxy = urllib.request.getproxies().get(url.scheme)
+    if not proxy or urllib.request.proxy_bypass(url.netloc):
+        return None
+    return urlsplit(proxy if "://" in proxy else f"http://{proxy}")
 
 
 def _context(settings: ListenerSettings) -> ssl.SSLContext:
@@ -107,13 +125,29 @@ class TokenSource:
         self._settings = settings
         self._token = ""
         self._renew_at = 0.0
+        self._expires_at = 0.0
+        self._outage = Outage(has_responded=True)
         self._encodes: list[bool] = [settings[URLENCODE]] if settings.source(URLENCODE) else [False, True]
         """Whether to URL-encode the client id and secret, with one entry for each attempt to get a token. Unless a
         setting decides, both ways are tried: Kafka does not encode them by default, but RFC 6749 and earlier releases
         of Odradek do."""
 
     def token(self) -> str:
-        """A current token.  Raises `ConfigError`."""
+        """Return a valid token. While the provider is unavailable, that is the previous token until it expires; only
+        then does this wait for the provider. Raises `ConfigError`."""
+        attempts = self._outage.attempts()
+        while True:
+            try:
+                return self.renewed_token()
+            except ProviderUnavailable:
+                if (left_s := self._expires_at - monotonic()) > USEFUL_S_MIN:
+                    self._renew_at = monotonic() + min(RETRY_S, left_s / 4)
+                    return self._token
+                if not attempts.pause():
+                    raise
+
+    def renewed_token(self) -> str:
+        """Return the token, after one attempt to renew it if that is due. Raises `ConfigError`."""
         settings = self._settings
         if is_file(settings[TOKEN_URL]):
             return self._checked(download(settings, TOKEN_URL).strip())
@@ -125,10 +159,14 @@ class TokenSource:
         settings, text = self._settings, self._post_grant()
         try:
             response = json.loads(text)
-            self._token = self._checked(response["access_token"])
-            self._renew_at = monotonic() + min(86_400.0, float(response.get("expires_in", LIFETIME_S))) / 2
+            token = self._checked(dict(response).get("access_token") or response["id_token"])  # As in Kafka.
+            lifetime_s = min(86_400.0, float(response.get("expires_in", _lifetime_s(token))))
         except (ValueError, TypeError, KeyError, OverflowError, RecursionError):
-            raise settings.error(TOKEN_URL, "its answer is not JSON with an access_token") from None
+            raise settings.error(TOKEN_URL, "its answer is not JSON with an access_token or an id_token") from None
+        self._token = token
+        self._renew_at = monotonic() + lifetime_s / 2
+        self._expires_at = monotonic() + lifetime_s
+        self._outage.end()
 
     def _post_grant(self) -> str:
         settings, jaas_options = self._settings, options(self._settings)
@@ -161,9 +199,8 @@ class TokenSource:
         )
         try:
             return download(settings, TOKEN_URL, form, first)
-        except ConfigError as error:
-            cause = error.__cause__
-            if not other or not isinstance(cause, UnexpectedStatus) or cause.status not in BAD_CLIENT:
+        except ClientRejected:
+            if not other:
                 raise
         text = download(settings, TOKEN_URL, form, other[0])
         self._encodes.reverse()
@@ -173,6 +210,14 @@ class TokenSource:
         if not _TOKEN.fullmatch(text):
             raise self._settings.error(TOKEN_URL, "what it gives is not a JSON Web Token")
         return text
+
+
+def _lifetime_s(token: str) -> float:
+    """Return the time until the claim `exp` of a token."""
+    try:
+        return float(json.loads(urlsafe_b64decode(token.split(".")[1] + "=="))["exp"]) - time()
+    except (ValueError, TypeError, KeyError):
+        return LIFETIME_S
 
 
 def _basic_authorization(client_id: str, secret: str, encoded: bool) -> str:

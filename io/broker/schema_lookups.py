@@ -1,7 +1,8 @@
 """This module performs the effect `LookUpSchema`: it sends requests to the schema registry, in threads.
 
 Invariant: only the addresses in the node's own settings are used, and no redirection is followed. No message contains a
-password. Every lookup ends with one event, after at most TIMEOUT_S for each instance of the registry.
+password. Every lookup ends with one event, after at most LOOKUP_S_MAX for each instance of the registry. A failed
+lookup is not retried here: its producer gets a retriable error, and sends the batch again.
 """
 
 import math
@@ -9,8 +10,6 @@ import re
 import ssl
 from base64 import b64encode
 from collections.abc import Mapping
-from contextlib import closing
-from http.client import HTTPConnection, HTTPException, HTTPSConnection
 from typing import Final
 from urllib.parse import SplitResult, unquote, urlsplit
 
@@ -23,10 +22,12 @@ from odradek.core.effects import LookUpSchema
 from odradek.core.events import SchemaLookedUp
 from odradek.core.features.schema_validation.lookups import IN_FLIGHT_MAX
 from odradek.core.features.schema_validation.registry import RegistryFailure, SchemaQuery, look_up
-from odradek.io.base.program import user_agent
+from odradek.io.base.exchange import NoResponse, Untrusted, send_request
 from odradek.io.broker.driver import Hub
 
 TIMEOUT_S: Final = 4.0
+"""A request fails when it has made no progress for this long."""
+LOOKUP_S_MAX: Final = 120.0
 RESPONSE_BYTES_MAX: Final = 8 << 20
 
 AVOIDED_S: Final = 30.0
@@ -39,12 +40,13 @@ class RegistryInstance:
     def __init__(self, url: str, properties: Mapping[str, str]) -> None:
         parts = _split(url)
         self.address = parts.netloc.rpartition("@")[2]
-        self._path, _, context = parts.path.rstrip("/").partition("/contexts/")
+        path, _, context = parts.path.rstrip("/").partition("/contexts/")
+        self._url = f"{parts.scheme}://{self.address}{path}"
         self._context = context.strip(":").removeprefix(".")
         """The context that the URL selects, as in the URLs of clients. It replaces the default context."""
         self._tls = _tls_context(properties) if parts.scheme == "https" else None
         # X-Odradek-Current makes an instance of Odradek's registry first read what the others have registered.
-        self._headers = {"Accept": "application/json", "X-Odradek-Current": "true", "User-Agent": user_agent()}
+        self._headers = {"Accept": "application/json", "X-Odradek-Current": "true"}
         if authorization := _authorization(parts, properties):
             self._headers["Authorization"] = authorization
         self._threads = trio.CapacityLimiter(2 * IN_FLIGHT_MAX)
@@ -54,32 +56,21 @@ class RegistryInstance:
     async def look_up(self, query: SchemaQuery) -> str:
         """Return the result of `registry.look_up` at this instance. Raises `RegistryFailure`."""
         query = query._replace(rule=query.rule._replace(context=query.rule.context or self._context))
-        with trio.move_on_after(TIMEOUT_S):
+        with trio.move_on_after(LOOKUP_S_MAX):
             return await trio.to_thread.run_sync(
                 look_up, query, self._get, abandon_on_cancel=True, limiter=self._threads
             )
-        raise RegistryFailure(f"no response within {TIMEOUT_S:.0f} s")
+        raise RegistryFailure(f"no response within {LOOKUP_S_MAX:.0f} s")
 
     def _get(self, path: str) -> tuple[int, bytes]:
         try:
-            if self._tls is None:
-                connection = HTTPConnection(self.address, timeout=TIMEOUT_S)
-            else:
-                connection = HTTPSConnection(self.address, timeout=TIMEOUT_S, context=self._tls)
-            with closing(connection):
-                connection.request("GET", self._path + path, headers=self._headers)
-                with connection.getresponse() as response:
-                    body = response.read(RESPONSE_BYTES_MAX + 1)
-        except ssl.SSLCertVerificationError as error:
-            advice = f"check the URL and {PREFIX}ssl.truststore.location"
-            raise RegistryFailure(f"its certificate is not trusted ({error.verify_message}): {advice}") from None
-        except OSError as error:
-            raise RegistryFailure(error.strerror or str(error)) from None
-        except (HTTPException, ValueError):
-            raise RegistryFailure("the response is not valid HTTP") from None
-        if len(body) > RESPONSE_BYTES_MAX:
-            raise RegistryFailure(f"the response has more than {RESPONSE_BYTES_MAX} bytes")
-        return response.status, body
+            return send_request(
+                self._url, "GET", path, b"", self._headers, self._tls, TIMEOUT_S, bytes_max=RESPONSE_BYTES_MAX
+            )
+        except Untrusted as error:
+            raise RegistryFailure(f"{error}: check the URL and {PREFIX}ssl.truststore.location") from None
+        except NoResponse as error:
+            raise RegistryFailure(str(error)) from None
 
 
 class SchemaLookups:

@@ -1,7 +1,8 @@
 """This module reads the certificates, signing keys and tokens that a node needs for TLS and SASL, and keeps them
 current.
 
-Invariant: what cannot be read at the start stops the node; later, the last good version stays in force.
+Invariant: what cannot be read at the start stops the node, unless an identity provider is merely unavailable.
+Later, the last good version stays in force.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ from odradek.core.events import CertificateLoaded, Event, Provided
 from odradek.core.limits import Limits
 from odradek.core.security.sasl.bearer import KEY_WANTED
 from odradek.io.base.errors import Failed
-from odradek.io.base.oauth import TokenSource, download, is_file
+from odradek.io.base.oauth import ProviderUnavailable, TokenSource, download, is_file
 from odradek.io.base.secret_files import read_secret
 from odradek.io.broker.driver import Hub
 from odradek.io.broker.inbox import Receiver
@@ -45,6 +46,8 @@ LOOK_S = 1.0
 DOWNLOAD_S_MIN = 10.0
 """The minimum time between two downloads of an OAuth issuer's signing keys. It holds even if many tokens name keys that
 this node does not know."""
+
+PROVIDER_UNAVAILABLE = "the identity provider is unavailable, and is tried again"
 
 UNVERIFIED_NOTES = {
     "issuer": "INSECURE: the issuer of tokens is not checked, so every tenant of the identity provider can log in",
@@ -75,7 +78,7 @@ class IssuerKeys:
     def is_due(self) -> bool:
         pause = self._settings["sasl.oauthbearer.jwks.endpoint.refresh.ms"] / 1000
         pause = min(pause, DOWNLOAD_S_MIN) if self.wanted else pause
-        return is_file(self._settings[KEYS_URL]) or monotonic() >= self._requested_at + pause
+        return not self._text or is_file(self._settings[KEYS_URL]) or monotonic() >= self._requested_at + pause
 
     def load(self) -> Provided | None:
         from odradek.core.security.sasl.web_tokens import signing_keys  # noqa: PLC0415 - costs time and memory
@@ -102,7 +105,7 @@ class OwnToken:
         return True
 
     def load(self) -> Provided | None:
-        before, self._token = self._token, self._source.token()
+        before, self._token = self._token, self._source.renewed_token()
         return None if self._token == before else Provided(self._listener, token=self._token)
 
 
@@ -146,7 +149,7 @@ class Secured:
         ]
         if password_file := ListenerSettings(config.properties)[PASSWORD_FILE]:
             self._sources.append(("", OwnPassword(password_file)))
-        self._first = [source.load() for _, source in self._sources]
+        self._first = [self._load_first(listener, source) for listener, source in self._sources]
         for name in config.without_effect:
             if name.startswith(PREFIX) and definition_of(name):
                 log("no listener of this node uses a setting: check its name", level="warning", name=name)
@@ -165,6 +168,14 @@ class Secured:
                 )
             for claim in unverified(bearer):
                 log(UNVERIFIED_NOTES[claim], level="warning", listener=bearer.listener, set=EXPECTED + claim)
+
+    def _load_first(self, listener: str, source: Source) -> Provided | None:
+        """An identity provider that is down must not keep the other listeners down.  `run` keeps trying it."""
+        try:
+            return source.load()
+        except ProviderUnavailable as error:
+            self._log(PROVIDER_UNAVAILABLE, level="warning", listener=listener, setting=error.name, why=error.message)
+            return None
 
     def attach(self, hub: Hub) -> None:
         """Install the listeners' TLS and SASL handling, and the first keys and tokens, in a hub that does not run
@@ -217,7 +228,9 @@ class Secured:
             try:
                 provided = await trio.to_thread.run_sync(source.load, abandon_on_cancel=True)
             except ConfigError as error:
-                if error.message != failure:
+                if error.message != failure and isinstance(error, ProviderUnavailable):
+                    log(PROVIDER_UNAVAILABLE, level="warning", setting=error.name, why=error.message)
+                elif error.message != failure:
                     log("not renewed, the last version stays", level="error", setting=error.name, why=error.message)
                 failure = error.message
                 continue

@@ -27,6 +27,7 @@ from odradek.core.wire.refusal import entries
 from odradek.core.wire.registry import APIS, NAMES
 from odradek.core.wire.schema import shape
 from odradek.core.wire.versions import ApiVersionsRequest, ApiVersionsResponse
+from odradek.io.base.errors import reason as reason  # noqa: PLC0414 - it is exported
 from odradek.io.client.errors import ClientError, Garbled, NotAuthenticated, TimedOut, Unreachable, Unsupported, check
 from odradek.io.client.retries import Deadline
 
@@ -388,10 +389,3 @@ def answer_of(key: int, version: int, frame: memoryview) -> tuple[int, object]:
         raise WireError("the header is cut short") from None
     body, _ = decoder(APIS[key].response, version)(frame, pos, end, budget)
     return int.from_bytes(frame[:4], "big", signed=True), body
-
-
-def reason(error: OSError) -> str:
-    """The text of an operating system's error, without its number."""
-    if isinstance(error, TimeoutError):
-        return "no response in time"
-    return (error.strerror or str(error) or type(error).__name__).lower()

@@ -21,12 +21,12 @@ from odradek.core.security.sasl.entropy import Entropy
 from odradek.core.security.sasl.exchange import LoginFailed, MechanismDisabled
 from odradek.core.security.sasl.proving import OwnCredentials
 from odradek.io.base.installer import install_command
-from odradek.io.base.oauth import TokenSource
+from odradek.io.base.oauth import ProviderUnavailable, TokenSource
 from odradek.io.base.reloading import Reloading
 from odradek.io.base.tls.contexts import client_context, reason
 from odradek.io.base.tls.stores import FILES, key_pair
 from odradek.io.client import ANONYMOUS
-from odradek.io.client.errors import ClientError, MechanismNotOffered, NotAuthenticated
+from odradek.io.client.errors import ClientError, MechanismNotOffered, NotAuthenticated, Unreachable
 from odradek.io.client.link import Address
 from odradek.io.client.msk import MECHANISM, IamIdentity, as_oauthbearer, iam_identity
 
@@ -133,6 +133,8 @@ class ClientSecurity:
             attempt = self._credentials.attempt(int(time() * 1000))
             while attempt.request is not None:
                 attempt.on_response(ask(attempt.request))
+        except ProviderUnavailable as error:
+            raise Unreachable(f"{error.name}: {error.message}") from None
         except ConfigError as error:
             raise NotAuthenticated(f"{error.name}: {error.message}") from None
         except LoginFailed as error:

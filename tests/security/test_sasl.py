@@ -31,7 +31,10 @@ from odradek.io.base.oauth import JWT_CLIENT, JWT_GRANT, TokenSource
 from odradek.io.client import Client
 from odradek.io.client.admin.tokens import create_token
 from odradek.io.client.admin.users import upsertion
-from odradek.io.client.errors import NotAuthenticated
+from odradek.io.client.errors import NotAuthenticated, Unreachable
+from odradek.io.client.link import Address, Link
+from odradek.io.client.retries import Backoff
+from odradek.io.client.security import ClientSecurity
 from odradek.io.testing import SERVE, Broker, BrokerFailed, Cluster
 from tests.security.outside import PATIENCE_S, Peer, resident
 from tests.support.exchanges import batch, creation, produced, production
@@ -49,6 +52,9 @@ class Page(BaseHTTPRequestHandler):
     asked: ClassVar = []
 
     def do_GET(self):
+        if self.path == "/late-keys":
+            self.answer(self.server.late_status, self.server.issuer.key_set)
+            return
         self.answer(200 if self.path == "/keys" else 302, self.server.issuer.key_set)
 
     def do_POST(self):
@@ -180,6 +186,25 @@ def test_only_the_named_address_is_read_and_only_a_token_is_sent(broker, provide
         Broker(config=broker.config | {KEYS_URL: f"{provider.url}/moved"}).start()
 
 
+def test_a_node_starts_while_its_provider_is_down_and_refuses_no_token_for_good(broker, provider):
+    provider.late_status = 503
+    with Broker(config=broker.config | {KEYS_URL: f"{provider.url}/late-keys"}) as early:
+        connect(early, "PLAIN", of_alice(provider)).any().close()
+        security = ClientSecurity({"security.protocol": "sasl_plaintext"} | of_alice(provider))
+        with pytest.raises(Unreachable):
+            Link(Address(early.host, early.port), "test", security)
+        assert "the identity provider is unavailable" in early.log()
+
+        provider.late_status = 200
+        backoff = Backoff(PATIENCE_S)
+        while True:
+            try:
+                Link(Address(early.host, early.port), "test", security).close()
+                break
+            except Unreachable as error:
+                backoff.wait(error)
+
+
 def test_a_provider_with_https_must_be_trusted(broker, provider, tmp_path):
     ca, context = Authority(tmp_path), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(ca.issue("provider"))
@@ -188,7 +213,7 @@ def test_a_provider_with_https_must_be_trusted(broker, provider, tmp_path):
         server.socket = context.wrap_socket(server.socket, server_side=True)
         threading.Thread(target=lambda: [server.handle_request() for _ in range(2)], daemon=True).start()
         texts = of_alice(provider) | {TOKEN_URL: f"https://127.0.0.1:{server.server_port}/token"}
-        with pytest.raises(NotAuthenticated, match="certificate verify failed"):
+        with pytest.raises(NotAuthenticated, match="certificate is not trusted"):
             connect(broker, "", texts).any()
         texts["sasl.jaas.config"] = texts["sasl.jaas.config"].replace(";", f' ssl.truststore.location="{ca.file}";')
         connect(broker, "", texts).any().close()

@@ -1,13 +1,27 @@
-"""A small object server on the loopback address, which accepts the single puts and ranged gets of all three clouds.
+"""An object server on the loopback address, with the single puts, gets, deletes and listings of all three clouds.
 
 It checks no signature and no checksum header, as some real servers do not.
 """
 
 import re
 import ssl
+import time
 from collections.abc import Callable
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from threading import Thread
+from urllib.parse import parse_qsl, unquote, urlsplit
+
+PIECE_BYTES = 16 * 1024
+S3_LISTING = (
+    "<ListBucketResult>{}</ListBucketResult>",
+    "<Contents><Key>{}</Key><Size>{}</Size><LastModified>2026-01-01T00:00:00Z</LastModified></Contents>",
+)
+"""The formats of a page and of one entry. GCS has the same."""
+AZURE_LISTING = (
+    "<EnumerationResults><Blobs>{}</Blobs></EnumerationResults>",
+    "<Blob><Name>{}</Name><Properties><Content-Length>{}</Content-Length><Content-Type>text/plain</Content-Type>"
+    "<Last-Modified>Thu, 01 Jan 2026 00:00:00 GMT</Last-Modified></Properties></Blob>",
+)
 
 
 class MockBucket(ThreadingHTTPServer):
@@ -24,6 +38,10 @@ class MockBucket(ThreadingHTTPServer):
         """A function that turns the body of a put into what is stored. If it returns None, nothing is stored."""
         self.refusal: tuple[int, str] | None = None
         """The status and the error code with which every get is answered."""
+        self.checksums: bool | None = None
+        """Whether a put must have a checksum header, as under Object Lock, or must have none. None accepts both."""
+        self.pause_s = 0.0
+        """The time that each 16 KiB of a body take, in both directions."""
         Thread(target=self.serve_forever, args=(0.01,), daemon=True).start()
 
     def server_bind(self) -> None:
@@ -41,11 +59,37 @@ class _Handler(BaseHTTPRequestHandler):
 
     def do_PUT(self) -> None:
         body = self.rfile.read(int(self.headers["Content-Length"]))
-        self.server.objects[self.path] = self.server.transform_put(body)
+        time.sleep(len(body) // PIECE_BYTES * self.server.pause_s)
+        if self.server.checksums not in (None, "x-amz-checksum-sha256" in self.headers):
+            self._respond(400, b"<Error><Code>InvalidRequest</Code></Error>")
+            return
+        self.server.objects[unquote(self.path)] = self.server.transform_put(body)
         self._respond(200, b"")
 
+    def do_DELETE(self) -> None:
+        self._respond(self._delete(self.path), b"")
+
+    def _delete(self, path: str) -> int:
+        return 404 if self.server.objects.pop(unquote(path), None) is None else 202
+
+    def do_POST(self) -> None:
+        """Serve one of Azure's batches, with a single delete."""
+        (path,) = re.findall(r"DELETE (\S+)", self.rfile.read(int(self.headers["Content-Length"])).decode())
+        part = f"Content-Type: application/http\r\nContent-ID: 0\r\n\r\nHTTP/1.1 {self._delete(path)} Done\r\n\r\n"
+        self._respond(202, f"--batch\r\n{part}--batch--\r\n".encode())
+
+    def _list(self, query: dict[str, str]) -> None:
+        sizes = {path.split("/", 2)[2]: len(data or b"") for path, data in sorted(self.server.objects.items())}
+        page, entry = AZURE_LISTING if "comp" in query else S3_LISTING
+        names = [name for name in sizes if name.startswith(query["prefix"]) and name > query.get("start-after", "")]
+        entries = [entry.format(name, sizes[name]) for name in names if name >= query.get("startFrom", "")]
+        self._respond(200, page.format("".join(entries)).encode())
+
     def do_GET(self) -> None:
-        data = self.server.objects.get(self.path)
+        if query := dict(parse_qsl(urlsplit(self.path).query)):
+            self._list(query)
+            return
+        data = self.server.objects.get(unquote(self.path))
         if data is None or self.server.refusal:
             status, code = self.server.refusal or (404, "NoSuchKey")
             self._respond(status, f"<Error><Code>{code}</Code></Error>".encode())
@@ -60,10 +104,14 @@ class _Handler(BaseHTTPRequestHandler):
         self.send_header("ETag", '"no checksum"')
         self.send_header("Last-Modified", self.date_time_string())
         self.send_header("Content-Length", str(len(body)))
+        if self.command == "POST":
+            self.send_header("Content-Type", "multipart/mixed; boundary=batch")
         if content_range:
             self.send_header("Content-Range", content_range)
         self.end_headers()
-        self.wfile.write(body)
+        for position in range(0, len(body), PIECE_BYTES):
+            self.wfile.write(body[position : position + PIECE_BYTES])
+            time.sleep(self.server.pause_s)
 
     def log_message(self, format: str, *args: object) -> None:
         """Log nothing."""

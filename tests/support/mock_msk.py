@@ -99,6 +99,11 @@ class _AssumeRole(BaseHTTPRequestHandler):
         is_denied = form["RoleArn"].endswith("/denied")
         if is_denied:
             body = "<ErrorResponse><Error><Code>AccessDenied</Code><Message>no</Message></Error></ErrorResponse>"
+        if self.server.failures:
+            self.server.failures -= 1
+            self.send_response(503)
+            self.end_headers()
+            return
         self.send_response(403 if is_denied else 200)
         self.end_headers()
         self.wfile.write(body.encode())
@@ -112,6 +117,7 @@ def token_service():
     """Run a mock of STS at `.address`, which grants every role but `denied`.  `.calls` has its requests."""
     with _serving(ThreadingHTTPServer(("127.0.0.1", 0), _AssumeRole)) as server:
         server.calls = []
+        server.failures = 0  # So many of the next requests get the status 503.
         server.lifetime = timedelta(hours=1)
         yield server
 

@@ -28,6 +28,10 @@ class UnknownKey(LoginFailed):
     """The token names a key that is not known: the issuer may have a new one."""
 
 
+class KeysNotLoaded(LoginFailed):
+    """The node has not got the issuer's keys yet, so it cannot judge any token."""
+
+
 class BearerVerifier:
     """This is the server's side of OAUTHBEARER (see `Verifier`). `check(token, wall)` returns the identity in a token,
     or raises `LoginFailed`."""

@@ -15,7 +15,7 @@ from typing import Any, Final
 import jwt
 
 from odradek.core.config.authentication import UNSIGNED, UNVERIFIED, ListenerSettings
-from odradek.core.security.sasl.bearer import UnknownKey
+from odradek.core.security.sasl.bearer import KeysNotLoaded, UnknownKey
 from odradek.core.security.sasl.exchange import AuthenticatedIdentity, LoginFailed
 
 KEYS_MAX: Final = 100
@@ -101,6 +101,8 @@ class WebTokens:
     def _key(self, header: dict[str, Any]) -> tuple[Any, list[str]]:
         if str(header.get("alg")).lower() == "none":
             raise _refused("it is not signed")
+        if not self.keys:
+            raise KeysNotLoaded("the issuer's keys could not be loaded yet")
         if "kid" not in header and len(self.keys) == 1:
             return next(iter(self.keys.values()))
         if header.get("kid") not in self.keys:

@@ -1,5 +1,7 @@
 """This module uses S3, GCS and Azure as object stores, through the library obstore. It does not retry requests.
 
+A download times out only when no bytes arrive. For uploads, see `put_timeouts.py`.
+
 Invariant: with configured keys, no other source of credentials is used, not even the environment.  An error is reported
 in our own words, because the library's messages quote requests and responses.
 """
@@ -10,6 +12,7 @@ import ssl
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, nullcontext
 from datetime import timedelta
+from time import monotonic
 from typing import Any
 
 import obstore
@@ -21,6 +24,7 @@ from odradek.core.config.remote import CREDENTIALS, ENDPOINT, KEY_ID, KEY_SECRET
 from odradek.core.config.setting import ConfigError
 from odradek.core.events import ARCHIVED, DENIED, MISSING, TIMED_OUT, UNAVAILABLE
 from odradek.core.types import Buffer
+from odradek.io.broker.objects.put_timeouts import FACTORS, PutTimeouts
 from odradek.io.broker.objects.store import StoreFailure
 
 PART_BYTES = 8 << 20
@@ -41,6 +45,7 @@ TIERED_RECORDS = re.compile(r".*\.[0-9]+\.log")
 are small or soon replaced, and the cheaper classes charge for a minimum size and time."""
 
 IN_ARCHIVE = ("InvalidObjectState", "BlobArchived", "BlobBeingRehydrated")
+BAD_REQUEST = "HTTP 400"
 BEYOND_THE_END = "HTTP 416"
 NO_BUCKET = ("NoSuchBucket", "ContainerNotFound")
 REFUSALS = ("InvalidAccessKeyId", "SignatureDoesNotMatch", "ExpiredToken", "InvalidToken", "AuthenticationFailed")
@@ -58,10 +63,14 @@ message that matches it."""
 
 SECRET_FORMS = {"s3": "a secret access key", "gs": "the JSON key of a service account", "az": "an account key"}
 
+LibraryStore = S3Store | GCSStore | AzureStore
+
 
 class CloudStore:
     """A `CloudStore` is the `ObjectStore` for a bucket. Its settings must have passed `check_store`. The constructor
     raises `ConfigError`."""
+
+    has_timeouts = True
 
     def __init__(self, address: BucketAddress, properties: Mapping[str, str], timeout_ms: int) -> None:
         settings = {name: text.strip() for name, text in properties.items() if text.strip()}
@@ -73,18 +82,63 @@ class CloudStore:
             settings |= _encryption_from_variables(settings)
         if address.scheme != "gs" and not all(key.isascii() and key.isprintable() for key in self._keys):
             raise ConfigError(KEY_SECRET, f"{KEY_ID} and {KEY_SECRET} must be printable ASCII")
+        self._timeouts = PutTimeouts(timeout_ms / 1000)
+        self._sends_checksums = False
+        """S3 demands a checksum of each put under Object Lock, and some other servers refuse that header."""
+        self._may_send_checksums = address.scheme == "s3"
         try:
             with nullcontext() if by_role else _without_variables():
-                self._store = _library_store(address, settings, timeout_ms)
+                # The library takes its options only when a store is made, which is safe only now.
+                self._stores = {
+                    (factor, checksums): _library_store(address, settings, timeout_ms, factor, checksums)
+                    for factor in FACTORS
+                    for checksums in {False, self._may_send_checksums}
+                }
         except (BaseError, ValueError):
             suspect = CREDENTIALS if by_role else KEY_SECRET
             why = "the variables for the role are not valid" if by_role else f"it is not {SECRET_FORMS[address.scheme]}"
             raise ConfigError(suspect, why) from None
+        self._store = self._stores[1, False]
 
     def put(self, name: str, pieces: Iterator[Buffer], size: int) -> None:
+        factor = self._timeouts.factor_for(size)
+        if factor > 1:
+            self._check_that_bucket_responds(name)
+        began = monotonic()
+        try:
+            self._put_in_accepted_form(name, b"".join(pieces) if size <= PART_BYTES else pieces, factor)
+        except StoreFailure as failure:
+            if failure.why == TIMED_OUT:
+                self._timeouts.timed_out(factor)
+            raise
+        self._timeouts.succeeded(size, monotonic() - began)
+
+    def _check_that_bucket_responds(self, name: str) -> None:
+        """Request an object that does not exist, and raise `StoreFailure` if that times out."""
+        try:
+            self.get(f"{name}.probe", 0, 1)
+        except StoreFailure as failure:
+            if failure.why == TIMED_OUT:
+                self._timeouts.reset()
+                raise
+
+    def _put_in_accepted_form(self, name: str, content: bytes | Iterator[Buffer], factor: int) -> None:
+        """Put an object with or without a checksum. If S3 calls that a bad request, change to the other form."""
+        checksums = self._sends_checksums
+        try:
+            self._put(self._stores[factor, checksums], name, content)
+        except StoreFailure as failure:
+            if not self._may_send_checksums or not failure.detail.startswith(BAD_REQUEST):
+                raise
+            self._sends_checksums = not checksums
+            if not isinstance(content, bytes):
+                raise  # The pieces are used up. The caller retries the put.
+            self._put(self._stores[factor, not checksums], name, content)
+
+    def _put(self, store: LibraryStore, name: str, content: bytes | Iterator[Buffer]) -> None:
         unread: list[StoreFailure] = []
 
-        def watched() -> Iterator[Buffer]:
+        def watched(pieces: Iterator[Buffer]) -> Iterator[Buffer]:
             try:
                 yield from pieces
             except StoreFailure as failure:
@@ -96,11 +150,11 @@ class CloudStore:
             options["attributes"] = {"Storage-Class": self._storage_class}
         try:
             with self._failures():
-                if size <= PART_BYTES:
-                    obstore.put(self._store, name, b"".join(pieces), use_multipart=False, **options)
+                if isinstance(content, bytes):
+                    obstore.put(store, name, content, use_multipart=False, **options)
                 else:
                     options |= {"chunk_size": PART_BYTES, "max_concurrency": PARTS_AT_ONCE}
-                    obstore.put(self._store, name, watched(), **options)
+                    obstore.put(store, name, watched(content), **options)
         except StoreFailure:
             if unread:
                 raise unread[0] from None
@@ -148,25 +202,28 @@ class CloudStore:
 
 
 def _library_store(
-    address: BucketAddress, settings: Mapping[str, str], timeout_ms: int
-) -> S3Store | GCSStore | AzureStore:
+    address: BucketAddress, settings: Mapping[str, str], timeout_ms: int, factor: int, checksums: bool
+) -> LibraryStore:
+    """Make a store that waits `factor` times `timeout_ms` for the next bytes of a response, also for its first."""
     endpoint, key_id, secret = settings.get(ENDPOINT, "").rstrip("/"), settings.get(KEY_ID), settings.get(KEY_SECRET)
     kind: Any
     config: dict[str, str | None]
     if address.scheme == "s3":
         kind, config = S3Store, _s3_config(address.bucket, endpoint, settings)
+        config["checksum_algorithm"] = "sha256" if checksums else None
     elif address.scheme == "gs":
         kind, config = GCSStore, {"base_url": endpoint, "service_account_key": secret}
     else:
         kind, config = AzureStore, {"endpoint": endpoint, "account_name": key_id, "account_key": secret}
     trusted = {"root_certificate": _certificates(settings[remote.CA_FILE])} if remote.CA_FILE in settings else {}
-    store: S3Store | GCSStore | AzureStore = kind(
+    store: LibraryStore = kind(
         address.bucket,
         prefix=address.prefix or None,
         config={name: value for name, value in config.items() if value},
         client_options={
             "allow_http": endpoint.startswith("http://"),
-            "timeout": timedelta(milliseconds=timeout_ms),
+            "read_timeout": timedelta(milliseconds=factor * timeout_ms),
+            "timeout": timedelta(milliseconds=FACTORS[-1] * timeout_ms),
             "pool_max_idle_per_host": str(IDLE_CONNECTIONS),
             **trusted,
         },

@@ -31,6 +31,8 @@ RENAMES_MAX = 5
 class DirectoryStore:
     """A `DirectoryStore` is the `ObjectStore` for the directory `root`."""
 
+    has_timeouts = False
+
     def __init__(self, root: str) -> None:
         self.root = root
 

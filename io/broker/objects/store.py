@@ -21,6 +21,9 @@ class StoreFailure(Exception):
 class ObjectStore(Protocol):
     """An `ObjectStore` performs the effects on objects (`core/effects.py`). Several threads may call it at once."""
 
+    has_timeouts: bool
+    """Whether a call ends by itself when it makes no progress. If not, the caller must watch it."""
+
     def put(self, name: str, pieces: Iterator[Buffer], size: int) -> None:
         """Store an object of `size` bytes, whose content the iterator `pieces` yields. If the iterator raises
         `StoreFailure`, this call raises it too."""

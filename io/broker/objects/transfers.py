@@ -33,10 +33,6 @@ READ_BACK_BYTES = 16 << 20
 LINGER_S = 30.0
 """An idle thread ends after this time."""
 
-GRACE = 1.25
-"""`Transfers` fails a transfer that has made no progress for the configured timeout times this factor. It is above 1 so
-that the object store's own timeout normally fires first."""
-
 
 class Transfer:
     """A `Transfer` is one operation on the object store, such as a put or a get, that is queued or running."""
@@ -72,7 +68,7 @@ class Transfers:
     def __init__(self, store: ObjectStore, root: str, timeout_ms: int, wake: Callable[[], None]) -> None:
         self._store = store
         self._root = os.path.abspath(root)
-        self._timeout_s = timeout_ms / 1000 * GRACE
+        self._timeout_s = timeout_ms / 1000
         self._wake = wake
         lock = RLock()
         self._lock = Condition(lock)
@@ -118,7 +114,7 @@ class Transfers:
             pool.queue[transfer] = None
             pool.queued.notify()
             try:
-                if not self._watching:
+                if not self._watching and not self._store.has_timeouts:
                     Thread(target=self._watch, name="objects-timeouts", daemon=True).start()
                     self._watching = True
                 if pool.threads < min(pool.most, pool.busy + len(pool.queue)):
@@ -152,8 +148,7 @@ class Transfers:
                 self._wake()
 
     def _watch(self) -> None:
-        """Fail the transfers that make no progress: in the queue, or in a store without timeouts, such as a network
-        file system."""
+        """Fail the transfers that make no progress in a store without timeouts, such as a network file system."""
         with self._lock:
             while self._in_flight:
                 oldest = min(self._in_flight, key=lambda transfer: transfer.moved_at)

@@ -4,7 +4,6 @@ A restore goes past an object only if it is proven to be absent or damaged (`Gon
 which stops the restore, because a later attempt may succeed.  The bucket is never changed.
 """
 
-import time
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -16,13 +15,12 @@ from odradek.core.features.tiering.formats import DamagedObject
 from odradek.core.offline.restore.remains import Gone, Missing
 from odradek.core.records.batch import Damage
 from odradek.io.base.errors import Failed
+from odradek.io.base.outages import Outage
 from odradek.io.broker.objects.store import ObjectStore, StoreFailure
 
 PAGE_NAMES = 1000
 AT_ONCE = 4
 """The number of objects that are read from the bucket concurrently."""
-
-PAUSE_S_MAX = 2.0
 
 READS_MAX = 5
 """The maximum number of reads of an object that fails to decode. It counts as damaged only when two reads in a row
@@ -84,17 +82,15 @@ class Bucket:
         raise Missing("is missing")
 
     def _patiently(self, what: str, request: Callable[[], T]) -> T:
-        pause_s, until = 0.05, time.monotonic() + self._patience_s
+        attempts = Outage(self._patience_s, has_responded=True).attempts()
         while True:
             try:
                 return request()
             except StoreFailure as failure:
                 if failure.why == DENIED:
                     raise Failed(f"cannot {what}: {failure}; check the keys, and their rights") from None
-                if time.monotonic() + pause_s > until:
+                if not attempts.pause():
                     raise Failed(f"cannot {what}: {failure}") from None
-            time.sleep(pause_s)
-            pause_s = min(2 * pause_s, PAUSE_S_MAX)
 
     def in_order(self, tasks: Iterable[Callable[[], T]]) -> Iterator[T]:
         """Run the tasks in threads, up to AT_ONCE at a time, and yield their results in the order of the tasks."""

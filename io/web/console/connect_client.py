@@ -3,25 +3,27 @@
 One request returns the state and the settings of all connectors, and a worker responds to it even during a rebalance.
 Visitors share its result for `FRESH_S`, so many open pages cost Connect no more than one.
 
-Invariant: no request takes longer than `TIMEOUT_S` to connect, and as long again to respond. The client never writes
-settings, so a mask cannot replace a password.
+Invariant: a request ends when it has made no progress for `TIMEOUT_S`. The client never writes settings, so a mask
+cannot replace a password.
 """
 
 import json
 import threading
 from contextlib import suppress
-from functools import lru_cache
+from functools import lru_cache, partial
 from math import inf
 from time import monotonic
 from typing import NamedTuple
 from urllib.parse import quote
 
+from odradek.io.base.exchange import NoResponse, Reply, login_headers, send_request, send_with_retries, without_login
+from odradek.io.base.outages import Outage
 from odradek.io.web.console.connect_secrets import Secrets
 from odradek.io.web.console.errors import Rejected
-from odradek.io.web.exchange import NoResponse, Reply, login_headers, send_request, without_login
 from odradek.io.web.registry.client import split_url, trusting
 
 TIMEOUT_S = 5.0
+RETRY_S = 5.0
 FRESH_S = 1.0
 CACHED_PLUGINS_MAX = 200
 FAILED = "FAILED"
@@ -83,6 +85,7 @@ class ConnectClient:
         self.url = without_login(parts)
         self._headers = JSON_HEADERS | login_headers(parts)
         self._trust = trusting(ca)
+        self._outage = Outage(RETRY_S)
         self._lock = threading.Lock()
         self._latest: dict[str, Connector] | Rejected = {}
         self._latest_at = -inf
@@ -142,10 +145,9 @@ class ConnectClient:
         return frozenset(_text(entry, "name") for entry in definitions if _text(entry, "type") == "PASSWORD")
 
     def _send(self, method: str, target: str) -> Reply:
+        send = partial(send_request, self.url, method, target, b"", self._headers, self._trust, TIMEOUT_S)
         try:
-            return send_request(
-                self.url, method, target, b"", self._headers, self._trust, TIMEOUT_S, response_s=TIMEOUT_S
-            )
+            return send_with_retries(self._outage, send, is_repeatable=method != "POST")  # A POST restarts something.
         except NoResponse as error:
             doubt = " It may still carry out the request." if error.sent and method != "GET" else ""
             why = Secrets({}).hidden_in(str(error))

@@ -8,12 +8,14 @@ Invariant: the client needs no package of an extra, follows no redirect, and sho
 import json
 import ssl
 from collections.abc import Mapping
+from functools import partial
 from typing import Any, NamedTuple, TypeVar
 from urllib.parse import SplitResult, quote, urlsplit
 
 from odradek.io.base.errors import Failed
+from odradek.io.base.exchange import NoResponse, Reply, login_headers, send_request, send_with_retries, without_login
+from odradek.io.base.outages import RETRY_S, Outage
 from odradek.io.client.link import reason
-from odradek.io.web.exchange import NoResponse, Reply, login_headers, send_request, without_login
 from odradek.io.web.registry.errors import Code, RegistryError, brief
 from odradek.io.web.registry.jsontext import member
 from odradek.io.web.registry.source import Source, source_of
@@ -61,6 +63,7 @@ class RegistryClient:
         self.url = without_login(parts)
         self._trust = trusting(ca)
         self._timeout_s = timeout_s
+        self._outage = Outage(min(RETRY_S, timeout_s))
         self._headers = login_headers(parts)
 
     def subjects(self) -> list[str]:
@@ -184,7 +187,7 @@ class RegistryClient:
         )
 
     def _exchange(self, method: str, target: str, body: bytes) -> Reply:
-        return exchange(self.url, method, target, body, self._headers, self._trust, self._timeout_s)
+        return exchange(self.url, method, target, body, self._headers, self._trust, self._timeout_s, self._outage)
 
 
 def exchange(
@@ -195,10 +198,13 @@ def exchange(
     headers: Mapping[str, str],
     trust: ssl.SSLContext | None,
     timeout_s: float,
+    outage: Outage | None = None,
 ) -> Reply:
-    """Send one request on a connection of its own, and return the response. Raises `NoAnswer`."""
+    """Send a request, and return the response. It is retried only if there is an `outage`. Raises `NoAnswer`."""
+    send = partial(send_request, url, method, target, body, {"Content-Type": MEDIA_TYPE, **headers}, trust, timeout_s)
     try:
-        return send_request(url, method, target, body, {"Content-Type": MEDIA_TYPE, **headers}, trust, timeout_s)
+        # A second registration finds the first. A second DELETE would fail, or delete another `latest` version.
+        return send() if outage is None else send_with_retries(outage, send, is_repeatable=method != "DELETE")
     except NoResponse as error:
         text = f"no answer from the registry at {url}: {error}"
         raise NoAnswer(text, sent=error.sent, passing=error.retriable) from None

@@ -17,9 +17,9 @@ from contextlib import suppress
 from functools import partial
 from typing import NamedTuple
 
+from odradek.io.base.exchange import Reply
 from odradek.io.client import Client
 from odradek.io.client.errors import ClientError
-from odradek.io.web.exchange import Reply
 from odradek.io.web.registry.budget import Budget
 from odradek.io.web.registry.client import NoAnswer, exchange
 from odradek.io.web.registry.deciding import Decision, NeedsTime

@@ -3,8 +3,8 @@
 from contextlib import suppress
 from typing import NamedTuple
 
+from odradek.io.base.exchange import Reply
 from odradek.io.tools.values.model import Undecodable, Unencodable
-from odradek.io.web.exchange import Reply
 from odradek.io.web.registry.client import RegistryClient
 from odradek.io.web.registry.decoding import Decoder
 from odradek.io.web.registry.encoding import Encoder

@@ -104,6 +104,16 @@ def test_a_role_is_assumed_again_only_when_its_credentials_are_about_to_expire(m
     assert "/us-west-2/" in sts.calls[0]["Authorization"]
 
 
+def test_an_unavailable_token_service_is_retried_and_valid_keys_stay_in_use(msk, sts):
+    sts.lifetime = timedelta(minutes=5)
+    client = Client(msk.address, security=with_options(f'awsRoleArn="{ROLE}/reader"'))
+    for sts.failures in (2, 1000):
+        with client:
+            assert client.nodes()
+
+    assert sts.failures < 1000
+
+
 @pytest.mark.parametrize(
     ("variables", "options", "message"),
     [

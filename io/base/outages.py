@@ -1,0 +1,62 @@
+"""The rule for calls to an outside service, such as a bucket, an identity provider, a schema registry or Kafka Connect.
+
+A call fails at once only if the service refuses it. After any other failure it is retried, until the outage has lasted
+for a certain time. That time counts for the service, and not for each call: during a long outage each call is tried
+once, so a program that can work without the service does not wait again and again.
+"""
+
+from math import inf
+from time import monotonic, sleep
+
+from odradek.core.base.backoff import ExponentialBackoff
+
+BACKOFF = ExponentialBackoff(first_ms=100, max_ms=1000)
+RETRY_S = 10.0
+"""The usual time for retries, which is that of Kafka's `sasl.login.retry.backoff.max.ms`."""
+FIRST_CONTACT_S = 3.0
+"""The longest time for retries while a service has never responded, because its address may be wrong."""
+FORGOTTEN_S = 60.0
+"""A failure that comes this long after the previous one begins a new outage."""
+
+
+class Outage:
+    """The current outage of one service, if it has one. Threads may share it."""
+
+    def __init__(self, retry_s: float = RETRY_S, *, has_responded: bool = False) -> None:
+        self._retry_s = retry_s
+        self.has_responded = has_responded
+        """Whether the address of the service is known to be right."""
+        self._began_at = -inf
+        self._last_failure_at = -inf
+
+    def attempts(self) -> "Attempts":
+        """Begin a call."""
+        return Attempts(self)
+
+    def end(self) -> None:
+        """Record that the service works."""
+        self._last_failure_at = -inf
+
+    def record_failure(self, sent_at: float) -> float:
+        """Record a retriable failure of a request, and return the monotonic time at which retries end."""
+        if sent_at > self._last_failure_at + FORGOTTEN_S:
+            self._began_at = sent_at
+        self._last_failure_at = monotonic()
+        return self._began_at + (self._retry_s if self.has_responded else min(self._retry_s, FIRST_CONTACT_S))
+
+
+class Attempts:
+    """The attempts of one call."""
+
+    def __init__(self, outage: Outage) -> None:
+        self._outage = outage
+        self._began_at = monotonic()
+        self._pause_ms = 0
+
+    def pause(self) -> bool:
+        """Sleep after a retriable failure, and return True. If the time for retries is over, return False at once."""
+        self._pause_ms = BACKOFF.after(self._pause_ms)
+        if monotonic() + self._pause_ms / 1000 > self._outage.record_failure(self._began_at):
+            return False
+        sleep(self._pause_ms / 1000)
+        return True
