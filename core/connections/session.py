@@ -110,6 +110,7 @@ class Session:
         "conn",
         "decoded_produces",
         "expected",
+        "forwarding_id",
         "gate",
         "handlers",
         "has_input_ended",
@@ -129,6 +130,7 @@ class Session:
         "tail_fetch",
         "timed",
         "waited",
+        "waits_for_clock",
     )
 
     def __init__(
@@ -143,6 +145,8 @@ class Session:
         self.held: dict[Call, HeldCall] = {}
         """The requests that have not been passed to their handlers yet, because they must see the results of earlier
         requests of this connection."""
+        self.waits_for_clock = False
+        """Whether the requests in `held` also wait for a comparison of clocks (`requests/clock_wait.py`)."""
         self.paused = False
         self.muted_until: Instant = 0
         """Until when the connection is muted because it is over a quota; 0 if it is not muted."""
@@ -184,6 +188,9 @@ class Session:
         """The authenticated identity of the client, as `User:NAME`."""
         self.by_token = False
         """Whether the client authenticated with a delegation token."""
+        self.forwarding_id = b""
+        """If this session serves one request that was forwarded to the controller: random bytes that are the same for
+        each attempt to forward it (`requests/forward.py`)."""
 
     def log_fields(self, client_id: str | None) -> dict[str, str]:
         """Return the fields with which a log line names the client of this connection."""
@@ -238,12 +245,17 @@ class Session:
         if self.timed is not None and self.timed.call not in calls:
             backlog.timed.append((self.timed.name, self.timed.call.received))
             self.timed = None
-        if self.held:
+        if self.held and not self.waits_for_clock:
             self._release(out)
         if self.paused and not self.closing:
             self.resume_if_drained(out)
         if backlog.starved:
             backlog.resume_starved(out)
+
+    def end_wait_for_clock(self, out: Out) -> None:
+        """Serve the held calls that have waited only for a comparison of clocks."""
+        self.waits_for_clock = False
+        self._release(out)
 
     def _release(self, out: Out) -> None:
         """Emit `CallUnblocked`, in request order, for each held call that no longer has to wait for an earlier call."""

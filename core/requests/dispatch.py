@@ -13,7 +13,7 @@ from odradek.core.base.notes import REQUEST_MALFORMED, REQUEST_NOT_SERVED
 from odradek.core.connections.session import Call, HeldCall, Session
 from odradek.core.kernel.broker import Broker
 from odradek.core.limits import MIB
-from odradek.core.requests import repeated, versions
+from odradek.core.requests import clock_wait, repeated, versions
 from odradek.core.requests.repeated import ExpectedProduce
 from odradek.core.requests.replica_view import BY_CLIENTS
 from odradek.core.requests.tail_fetch import TailFetch
@@ -30,11 +30,12 @@ FETCH: Final = int(ApiKey.FETCH)
 
 def receive(broker: Broker, session: Session, frame: memoryview, now: Now, out: Out) -> None:
     """Decode one request frame and pass it to its handler, or close the connection if the frame cannot be served."""
+    may_wait = session.waits_for_clock or (not now.may_expire and broker.watchdog.clock.is_being_compared(now))
     expected = session.expected
-    if type(expected) is ExpectedProduce and expected.serve(session, frame, now, out):
+    if type(expected) is ExpectedProduce and not may_wait and expected.serve(session, frame, now, out):
         return
     tail_fetch: TailFetch | None = session.tail_fetch
-    if tail_fetch is not None and tail_fetch.serve(session, frame, now, out):
+    if tail_fetch is not None and not may_wait and tail_fetch.serve(session, frame, now, out):
         return
     decoded_bytes_max = _decoded_bytes_max(broker, session) if len(frame) > MIB else None
     try:
@@ -61,6 +62,8 @@ def receive(broker: Broker, session: Session, frame: memoryview, now: Now, out: 
     served.calls_until_timed -= 1
     if not served.calls_until_timed:
         session.time(served, call, BY_CLIENTS if key == FETCH else APIS[key].name)
+    if may_wait and clock_wait.hold(broker, call, served, now):
+        return
     if key == PRODUCE:
         repeated.learn(broker, call, served, len(frame))
     calls = session.calls

@@ -68,8 +68,9 @@ def take(broker: Broker, offered: dict[ConnId, list[memoryview]], now: Now, out:
     decoding them. The effect `Taken` tells the I/O driver how many leading frames of each connection were served."""
     runs: dict[Leader, ProduceRun] = {}
     counts = []
+    takes_none = broker.outdated or (not now.may_expire and broker.watchdog.clock.is_being_compared(now))
     for conn, frames in offered.items():
-        session = None if broker.outdated else broker.sessions.get(conn)
+        session = None if takes_none else broker.sessions.get(conn)
         if session is None or session.paused or session.closing or session.gate is not None:
             counts.append(0)
         elif type(expected := session.expected) is ExpectedProduce:

@@ -32,6 +32,10 @@ CLOCK_JUMPED: Final = "the clock has jumped, deletions by age wait"
 NOTICE_MS: Final = 1000
 """A node notices a jump of its clock only in its next step, which comes within this time in a cluster."""
 
+COMPARISON_MS: Final = 5000
+"""For how long after a jump the requests of clients wait for the times of the peers (`requests/clock_wait.py`). After
+that, the node goes on with the time on which a majority last agreed."""
+
 JITTER_MS: Final = 1000
 """A wrong clock keeps its substitute while that is this close to the majority, so that timestamps do not go back."""
 
@@ -51,6 +55,7 @@ class WallClock:
 
     __slots__ = (
         "_absent_peers_until",
+        "_comparison_ends_at",
         "_config",
         "_majority_jump_ms",
         "_majority_offset_ms",
@@ -80,6 +85,8 @@ class WallClock:
         self._steps_ms = 0
         """The sum of the changes of the own offset since `_steps_began_at`. Small steps add up to a jump."""
         self._steps_began_at: Instant = 0
+        self._comparison_ends_at: Instant = 0
+        """Until this time, requests wait for the comparison that follows the last jump."""
         self._waits_until: Instant = 0
         """The end of the wait after the last jump; 0 if there was none."""
         self._absent_peers_until: Instant = 0
@@ -106,6 +113,10 @@ class WallClock:
         if self.state is ClockState.CONFIRMED or self._majority_offset_ms is None:
             return Now(now.mono, now.wall, may_expire=False)
         return Now(now.mono, now.mono // MS + self._majority_offset_ms, may_expire=False)
+
+    def is_being_compared(self, now: Now) -> bool:
+        """Return whether the clock has just jumped, and too few peers have reported their times since then."""
+        return self.state is ClockState.UNCONFIRMED and now.mono < self._comparison_ends_at
 
     def own_time(self, now: Now) -> WallMs:
         """Return the time on the machine's own clock."""
@@ -143,6 +154,7 @@ class WallClock:
     def _jumped(self, by_ms: int, now: Now, out: Out) -> None:
         self._wait_until(now.mono + self._config.clock_jump_wait_ms * MS)
         self._become(ClockState.UNCONFIRMED)
+        self._comparison_ends_at = now.mono + COMPARISON_MS * MS
         self._on_jump(now, out)
         if self.state is ClockState.ALONE:
             self._report_jump(by_ms, out)

@@ -2,8 +2,11 @@
 
 import pytest
 
+from odradek.core.errors import ErrorCode
 from odradek.core.features.installed import CLIENT_APIS, CONTROLLER_APIS
 from odradek.core.quorum.names import OFFSETS_TOPIC
+from odradek.core.records.build import Record, build
+from odradek.core.watchdog.clock import COMPARISON_MS
 from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.producers import InitProducerIdRequest
 from tests.support import lab as lab_module
@@ -18,6 +21,7 @@ from tests.support.exchanges import (
     find,
     offset_fetching,
     produce,
+    production,
     read_all,
 )
 from tests.support.lab import Lab
@@ -205,3 +209,60 @@ def test_a_single_node_whose_clock_jumps_warns_and_deletes_only_after_the_wait()
     lab.sleep(15_000)
     assert kept() == [False] * 4
     assert not state_of(client).observations
+
+
+NIGHT_MS = 8 * 3_600_000
+
+
+def send_record(client, timestamp):
+    client.send(production("t", bytes(build([Record(0, timestamp, None, b"x")])), timeout_ms=30_000), 12)
+
+
+def result_of(cluster, client, within_ms=1000):
+    assert cluster.run(within_ms, client.responses_waiting)
+    return client.take().responses[0].partition_responses[0]
+
+
+@pytest.mark.parametrize("settings", [{}, APPEND_TIME])
+def test_a_cluster_that_wakes_up_stores_the_first_records_in_order_and_with_the_new_time(settings):
+    cluster = BadMachines()
+    cluster.create("t", [1, 2, 3], **settings)
+    client = cluster.client(1)
+    for _ in range(5):  # The connection reaches the fast path.
+        send_record(client, cluster.labs[1].wall)
+        result_of(cluster, client)
+
+    for lab in cluster.labs.values():
+        lab.wall += NIGHT_MS
+    morning = cluster.labs[1].wall
+    for _ in range(3):
+        send_record(client, morning)
+
+    results = [result_of(cluster, client) for _ in range(3)]
+    assert [(result.error_code, result.base_offset) for result in results] == [(0, 5), (0, 6), (0, 7)]
+    assert not settings or results[0].log_append_time_ms >= morning
+
+
+def test_a_record_from_the_future_is_rejected_although_the_leaders_clock_has_jumped_there():
+    cluster = BadMachines()
+    cluster.create("t", [1])
+    client = cluster.client(1)
+
+    cluster.labs[1].wall += NIGHT_MS
+    send_record(client, cluster.labs[1].wall)
+
+    assert result_of(cluster, client).error_code == ErrorCode.INVALID_TIMESTAMP
+
+
+def test_requests_wait_only_briefly_for_peers_that_do_not_report_their_time():
+    cluster = BadMachines()
+    cluster.create("t", [1])
+    client = cluster.client(1)
+    cluster.kill(2)
+    cluster.kill(3)
+
+    cluster.labs[1].wall += NIGHT_MS
+    send_record(client, cluster.labs[1].wall - NIGHT_MS)
+
+    assert not cluster.run(COMPARISON_MS - 500, client.responses_waiting)
+    assert cluster.run(1000, client.responses_waiting)
