@@ -132,11 +132,11 @@ class Controller:
         return topic_config(self.image.settings(TOPIC_RESOURCE, name), self.config())
 
     def create_topics(
-        self, wanted: Sequence[CreatableTopic], validate_only: bool = False
+        self, wanted: Sequence[CreatableTopic], validate_only: bool = False, forwarding_id: bytes = b""
     ) -> Decision[tuple[CreatableTopicResult, ...]]:
         """Decide CreateTopics v2-7. With `validate_only` the decision is the same, but has no records, and its topic
         ids are zero."""
-        return topics.create(self._view(), wanted, validate_only)
+        return topics.create(self._view(), wanted, validate_only, forwarding_id)
 
     def delete_topics(
         self, wanted: Iterable[DeleteTopicState], at: WallMs = -1

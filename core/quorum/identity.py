@@ -24,13 +24,14 @@ class Identity(NamedTuple):
     new cluster."""
 
 
-def new_topic_id(rng: Random, taken: Container[TopicId]) -> TopicId:
-    """A topic id that is not in `taken`.  Zero and the reserved ids (0 and 1) cannot occur: they are not version 4."""
+def new_topic_id(rng: Random, taken: Container[TopicId], suffix: bytes = b"") -> TopicId:
+    """A topic id that is not in `taken`, and ends with `suffix`, of at most 7 bytes.  Zero and the reserved ids (0 and
+    1) cannot occur: they are not version 4."""
     while True:
         drawn = bytearray(rng.randbytes(16))
         drawn[6] = drawn[6] & 0x0F | 0x40
         drawn[8] = drawn[8] & 0x3F | 0x80
-        topic_id = bytes(drawn)
+        topic_id = bytes(drawn[: 16 - len(suffix)]) + suffix
         if topic_id not in taken and not id_text(topic_id).startswith("-"):
             return topic_id
 

@@ -6,6 +6,7 @@ Invariant: nothing here changes the image; each function returns the records tha
 """
 
 from collections.abc import Iterable, Iterator, Sequence
+from random import Random
 
 from odradek.core.config.node import BROKER_ROLE
 from odradek.core.config.schemas import check_topic_schemas, enabled_validation, has_registry
@@ -74,10 +75,15 @@ class _Batch:
 
 
 def create(
-    view: View, topics: Sequence[CreatableTopic], validate_only: bool
+    view: View, topics: Sequence[CreatableTopic], validate_only: bool, forwarding_id: bytes = b""
 ) -> Decision[tuple[CreatableTopicResult, ...]]:
     """Decide CreateTopics v2-7.  Each topic succeeds or is rejected on its own; a name that occurs twice is
-    rejected."""
+    rejected.
+
+    A node forwards a request again if the controller's response was lost. Each attempt has the same `forwarding_id`,
+    which decides the last bytes of the new topics' ids. So any controller recognises a topic that an earlier attempt
+    has created, and reports success instead of TOPIC_ALREADY_EXISTS.
+    """
     counts: dict[str, int] = {}
     for topic in topics:
         counts[topic.name] = counts.get(topic.name, 0) + 1
@@ -89,7 +95,13 @@ def create(
         try:
             if counts[name] > 1:
                 raise Refused(ErrorCode.INVALID_REQUEST, "Duplicate topic name.")
-            results.append(_create_one(view, topic, batch, validate_only))
+            id_suffix = Random(forwarding_id + name.encode()).randbytes(7) if forwarding_id else b""
+            existing = view.image.topics.get(name)
+            if id_suffix and existing is not None and existing.topic_id.endswith(id_suffix):
+                configs = _shown(view, dict(view.image.settings(TOPIC_RESOURCE, name)))
+                results.append(_created(name, existing.topic_id, existing.partitions, configs))
+            else:
+                results.append(_create_one(view, topic, batch, validate_only, id_suffix))
         except Refused as refused:
             results.append(
                 CreatableTopicResult(name=name, error_code=refused.code, error_message=refused.message, configs=())
@@ -97,7 +109,9 @@ def create(
     return Decision(() if validate_only else tuple(batch.records), tuple(results))
 
 
-def _create_one(view: View, topic: CreatableTopic, batch: _Batch, validate_only: bool) -> CreatableTopicResult:
+def _create_one(
+    view: View, topic: CreatableTopic, batch: _Batch, validate_only: bool, id_suffix: bytes
+) -> CreatableTopicResult:
     _check_name(view.image, topic.name, batch)
     overrides, configs = _overrides(view, topic, batch)
     partitions = _partitions_of_new(view, topic, batch.placer)
@@ -107,16 +121,22 @@ def _create_one(view: View, topic: CreatableTopic, batch: _Batch, validate_only:
     batch.partitions += len(partitions)
     if collides(topic.name):
         batch.names[metric_name(topic.name)] = topic.name
-    topic_id = new_topic_id(view.rng, view.image.topics_by_id)
+    topic_id = new_topic_id(view.rng, view.image.topics_by_id, id_suffix)
     batch.records.append(r.TopicRecord(name=topic.name, topic_id=topic_id))
     batch.records.extend(partition_record(topic_id, number, partition) for number, partition in enumerate(partitions))
     for name, value in overrides.items():
         batch.records.append(
             r.ConfigRecord(resource_type=TOPIC_RESOURCE, resource_name=topic.name, name=name, value=value)
         )
+    return _created(topic.name, NO_TOPIC_ID if validate_only else topic_id, partitions, configs)
+
+
+def _created(
+    name: str, topic_id: TopicId, partitions: Sequence[PartitionImage], configs: tuple[CreatableTopicConfigs, ...]
+) -> CreatableTopicResult:
     return CreatableTopicResult(
-        name=topic.name,
-        topic_id=NO_TOPIC_ID if validate_only else topic_id,
+        name=name,
+        topic_id=topic_id,
         error_code=ErrorCode.NONE,
         error_message=None,
         num_partitions=len(partitions),

@@ -21,6 +21,7 @@ from odradek.core.kernel.broker import Broker, Handler
 from odradek.core.types import MS, Instant, Now
 from odradek.core.wire.envelope import DefaultPrincipalData, EnvelopeRequest, EnvelopeResponse
 from odradek.core.wire.frames import UnsupportedApi, decode_request, decode_response, encode_request, payload
+from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.primitives import WireError
 from odradek.core.wire.registry import APIS
 from odradek.core.wire.structs import decode_versioned, encode_versioned
@@ -29,6 +30,7 @@ FORWARD_MS: Final = 60_000
 """The longest wait for an active controller, and for its response. It is longer than the timeouts of most clients."""
 
 BACKOFF: Final = ExponentialBackoff(first_ms=100, max_ms=400)
+ID_BYTES: Final = 16
 UNKNOWN_ADDRESS: Final = bytes(4)
 """The address 0.0.0.0."""
 
@@ -40,7 +42,7 @@ def forwarding(handler: Handler) -> Handler:
     """Wrap a handler of the controller so that clients can send its request to any node."""
 
     def pass_on(broker: Broker, call: Call, now: Now, out: Out) -> None:
-        ForwardedCall(broker, call, handler, pass_on).send(now, out)
+        ForwardedCall(broker, call, handler).send(now, out)
 
     return pass_on
 
@@ -78,15 +80,15 @@ class ForwardedCall:
     """This is a call on its way to the active controller. It is retried until it gets a response or its connection
     closes."""
 
-    __slots__ = ("again", "broker", "call", "handler", "pause_ms")
+    __slots__ = ("broker", "call", "forwarding_id", "handler", "pause_ms")
 
-    def __init__(self, broker: Broker, call: Call, handler: Handler, again: Handler) -> None:
+    def __init__(self, broker: Broker, call: Call, handler: Handler) -> None:
         self.broker = broker
         self.call = call
         self.handler = handler
         """The handler that serves the call on the active controller."""
-        self.again = again
-        """The handler that restarts the forwarding once an active controller is known."""
+        self.forwarding_id = broker.rng.randbytes(ID_BYTES) if call.api_key == ApiKey.CREATE_TOPICS else b""
+        """By these bytes, a controller recognises the topics that an earlier attempt of this call has created."""
         self.pause_ms = 0
         """The backoff that preceded the most recent attempt; 0 before the first failure."""
 
@@ -108,10 +110,16 @@ class ForwardedCall:
             )
             self.handler(broker, inner, now, out)
         elif controller_address is None:
-            LeaderlessCall(broker, call, self.handler).wait(self.again, now, out)
+            LeaderlessCall(broker, call, self.handler).wait(self._controller_found, now, out)
         else:
             host, port = controller_address.host, controller_address.port
-            broker.links.send_request(FORWARDING_LANE, host, port, _envelope(call), FORWARD_MS, self, now, out)
+            envelope = _envelope(call)
+            envelope.forwarding_id = self.forwarding_id
+            broker.links.send_request(FORWARDING_LANE, host, port, envelope, FORWARD_MS, self, now, out)
+
+    def _controller_found(self, broker: Broker, call: Call, now: Now, out: Out) -> None:
+        self.pause_ms = 0
+        self.send(now, out)
 
     def on_response(self, body: EnvelopeResponse, now: Now, out: Out) -> None:
         """Pass the controller's response on to the client.
@@ -168,6 +176,7 @@ class DecidedSession(Session):
         super().__init__(outer.conn, outer.peer, outer.local, in_flight_max=1, backlog=outer.backlog)
         self.listener = outer.listener
         self.principal, self.by_token = outer.principal, outer.by_token
+        self.forwarding_id = forwarded.forwarding_id
         self.forwarded = forwarded
 
     def finish(self, call: Call, encoded: Chunks, out: Out) -> None:
@@ -222,6 +231,7 @@ class EnvelopeSession(Session):
         self.listener = outer.listener
         self.broker = broker
         self.envelope = envelope
+        self.forwarding_id = bytes(envelope.body.forwarding_id[:ID_BYTES])
         self.principal, self.by_token = f"{principal.type}:{principal.name}", principal.token_authenticated
 
     def finish(self, call: Call, encoded: Chunks, out: Out) -> None:

@@ -216,6 +216,7 @@ class PieceSession(Session):
         super().__init__(outer.conn, outer.peer, outer.local, in_flight_max=1, backlog=outer.backlog)
         self.listener = outer.listener
         self.principal, self.by_token = outer.principal, outer.by_token
+        self.forwarding_id = outer.forwarding_id
         self.whole = whole
 
     def finish(self, call: Call, encoded: Chunks, out: Out) -> None:

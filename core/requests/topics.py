@@ -40,7 +40,7 @@ def create_topics(broker: Broker, call: Call, now: Now, out: Out) -> None:
     blank = tuple(CreatableTopicResult(name=topic.name) for topic in body.topics)
 
     def decide(controller: Controller) -> Decision[tuple[CreatableTopicResult, ...]]:
-        return controller.create_topics(body.topics, body.validate_only)
+        return controller.create_topics(body.topics, body.validate_only, call.session.forwarding_id)
 
     settle(broker, call, decide, blank, _created, now, out, body.timeout_ms)
 

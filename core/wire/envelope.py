@@ -22,6 +22,8 @@ class EnvelopeRequest:
     request_data: bytes = bytes_()
     request_principal: bytes | None = bytes_(nullable=True)
     client_host_address: bytes = bytes_()
+    forwarding_id: bytes = bytes_(tag=1000)
+    """Odradek's own field: random bytes that are the same in each attempt to forward one request."""
 
 
 @message(key=58, versions=(0, 0), flexible=0)

@@ -245,3 +245,29 @@ def test_a_connection_that_closes_before_there_is_a_controller_leaves_nothing_be
     assert (len(broker.parked), len(broker.metadata.waiting.calls)) == (1, 1)
     client.close()
     assert (broker.parked, broker.metadata.waiting.calls) == ({}, {})
+
+
+@pytest.mark.parametrize("controller_dies", [False, True])
+def test_a_creation_whose_response_was_lost_between_the_nodes_succeeds(controller_dies: bool) -> None:
+    cluster = LabCluster(3)
+    assert cluster.run(10_000, lambda: cluster.ready)
+    node, controller = other(cluster), cluster.controller
+    client = cluster.client(node)
+    cluster.request(node, creation("opens-the-connection"))
+    cluster.cut.add((controller, node))
+    client.send(creation("orders"))
+    metadata = cluster.labs[controller].node.broker.metadata
+    assert cluster.run(1000, lambda: "orders" in metadata.image.topics)
+
+    (cluster.kill if controller_dies else cluster.disconnect)(controller)
+    cluster.cut.clear()
+
+    assert cluster.run(20_000, client.responses_waiting)
+    (result,) = client.take().topics
+    assert (result.error_code, result.topic_id) == (0, metadata.image.topics["orders"].topic_id)
+
+
+def test_a_second_creation_by_the_client_is_still_rejected(cluster: LabCluster) -> None:
+    codes = [cluster.request(other(cluster), creation("twice")).topics[0].error_code for _ in range(2)]
+
+    assert codes == [0, ErrorCode.TOPIC_ALREADY_EXISTS]
