@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from collections.abc import Generator
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from odradek.core.effects import Effect, Sync, Truncate
 from odradek.core.log import journal
@@ -20,6 +20,9 @@ from odradek.core.log.state import LogState
 from odradek.core.log.trash_names import TRASH_FOLDERS
 from odradek.core.log.watermarks import WATERMARKS_FILE, Watermark
 from odradek.core.types import FileName, Offset
+
+SINGLE_FILES: Final = (MARKER, RESERVE, LOSSES_FILE, WATERMARKS_FILE)
+"""The files of which a data directory has one for all its logs."""
 
 
 class DroppedTail(NamedTuple):
@@ -123,7 +126,7 @@ class Directory:
         return tuple(
             file
             for file in self.files.files
-            if file not in (MARKER, RESERVE, LOSSES_FILE, WATERMARKS_FILE)
+            if file not in SINGLE_FILES
             and not file.startswith(TRASH_FOLDERS)
             and not FILE_NAME.fullmatch(file)
             and not journal.JOURNAL_NAME.fullmatch(file)

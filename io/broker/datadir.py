@@ -18,6 +18,7 @@ from odradek.io.base.properties import BadProperties, parse
 from odradek.io.base.system import system
 from odradek.io.broker.failed_sync import drop_unwritten_pages
 from odradek.io.broker.files import LOST_AND_FOUND
+from odradek.io.broker.symbolic_links import link_in_place_of_data
 
 MARKER = "meta.properties"
 LOCK = ".lock"
@@ -38,6 +39,7 @@ class DataDir:
         self.lock = _lock(path)
         try:
             self.identity = read_identity(path, node_id)
+            _check_links(path)
             _undo_failed_sync(path)
         except BaseException:
             self.release()
@@ -106,6 +108,18 @@ def _make(path: str) -> None:
         raise Unusable(f"the data directory {path} is not writable: change its owner, {ANOTHER}")
     with contextlib.suppress(OSError):
         _sync_directory(os.path.dirname(os.path.abspath(path)))
+
+
+def _check_links(path: str) -> None:
+    try:
+        link = link_in_place_of_data(path)
+    except OSError as error:
+        _refuse(path, error)
+    if link is not None:
+        raise Unusable(
+            f"{link} is a symbolic link, and a node follows none inside its data directory: move the files back. "
+            "To use another disk, move the whole data directory"
+        )
 
 
 def _undo_failed_sync(path: str) -> None:

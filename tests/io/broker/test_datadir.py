@@ -138,3 +138,24 @@ def test_the_root_of_a_new_disk_is_empty_and_the_node_does_not_look_into_lost_an
 
     with closing(Files(str(tmp_path), 8)) as files:
         assert files.listing() == ()
+
+
+@pytest.mark.parametrize("name", ["journal", "trash", f"{'a' * 32}-0", f"{'a' * 32}-0/{0:020}.log"])
+def test_a_link_in_the_place_of_the_nodes_data_is_refused_by_name(tmp_path, name):
+    claimed(str(tmp_path), 1).release()
+    (tmp_path / name).parent.mkdir(exist_ok=True)
+    (tmp_path / name).symlink_to("another-disk")
+
+    with pytest.raises(Unusable, match=f"{name} is a symbolic link"):
+        DataDir(str(tmp_path), 1)
+
+
+def test_a_linked_directory_and_a_link_with_another_name_are_accepted(tmp_path):
+    claimed(str(tmp_path / "data"), 1).release()
+    (tmp_path / "data/certificates").symlink_to(tmp_path)
+    (tmp_path / "link").symlink_to(tmp_path / "data")
+
+    claim = DataDir(str(tmp_path / "link"), 1)
+    claim.release()
+
+    assert claim.identity is not None
