@@ -46,6 +46,7 @@ REPLICA_REMOVED: Final = "replica removed"
 
 # The quorum and the controller
 QUORUM_ROLE: Final = "quorum role"
+LOG_LINES_DROPPED: Final = "log lines were dropped, because standard error was not read"
 METADATA_LOG_CUT: Final = "metadata log cut"
 NODE_GONE: Final = "a node no longer runs"
 BROKER_FENCED: Final = "broker fenced, it sent no heartbeat in time"

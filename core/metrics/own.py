@@ -11,6 +11,7 @@ from typing import NamedTuple
 from odradek.core.base.notes import (
     HANDSHAKE_FAILED,
     ISR_CHANGE_REFUSED,
+    LOG_LINES_DROPPED,
     LOGGED_IN,
     LOGGED_IN_AGAIN,
     LOGIN_FAILED,
@@ -203,6 +204,7 @@ def noted(name: str, help: str, *texts: str, flat: str = "") -> Metric:
 NOTED = Table(
     lambda source: (source.notes,),
     each=(
+        noted("odradek_log_lines_dropped_total", "Log lines dropped because stderr was not read.", LOG_LINES_DROPPED),
         noted("odradek_logins_total", "SASL logins, with those that renew a session.", LOGGED_IN, LOGGED_IN_AGAIN),
         noted(
             "odradek_failed_authentications_total",

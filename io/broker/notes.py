@@ -10,9 +10,10 @@ import weakref
 from contextlib import suppress
 from typing import Any, TextIO
 
-from odradek.core.base.notes import AUDIT_LINE
+from odradek.core.base.notes import AUDIT_LINE, LOG_LINES_DROPPED
 from odradek.core.config.operating import LEVELS
 from odradek.io.base.errors import Failed
+from odradek.io.broker.log_stream import LogStream
 from odradek.io.broker.process import ERROR_LOG_VARIABLE
 from odradek.io.broker.warning_rate import WarningRate
 
@@ -27,7 +28,7 @@ level."""
 class Notes:
     """`Notes` writes each note of at least `level` to a stream, as one line. The default level of a note is info."""
 
-    def __init__(self, stream: TextIO, level: str, form: str = "text") -> None:
+    def __init__(self, stream: TextIO | LogStream, level: str, form: str = "text") -> None:
         self.stream = stream
         self.shown = _levels_from(level)
         """The levels that are written."""
@@ -37,6 +38,8 @@ class Notes:
         constants in the code, so the size of this dict is bounded."""
         self._rates: dict[str, WarningRate] = {}
         """The recent warnings, by their text."""
+        self._dropped_lines = 0
+        """How many lines the stream has dropped since the last one that it took."""
         self._error_log: int | None = None
         """The descriptor of the file that gets a copy of each ERROR line."""
         self._source = ""
@@ -75,9 +78,20 @@ class Notes:
         elif level not in self.shown and text != AUDIT_LINE:
             return
         format_line = _audit_line if text == AUDIT_LINE else self.line
+        self.write_line(format_line(_time_stamp(), level, text, fields))
+
+    def write_line(self, line: str) -> None:
+        """Write a finished line. If the stream has dropped lines, a warning with their number comes first."""
+        if self._dropped_lines:
+            warning = self.line(_time_stamp(), "warning", LOG_LINES_DROPPED, {"count": self._dropped_lines})
+            line = f"{warning}\n{line}"
         try:
-            self.stream.write(format_line(_time_stamp(), level, text, fields) + "\n")
+            self.stream.write(line + "\n")
             self.stream.flush()
+            self._dropped_lines = 0
+        except BlockingIOError:
+            self._dropped_lines += 1
+            self.counts[LOG_LINES_DROPPED] = self.counts.get(LOG_LINES_DROPPED, 0) + 1
         except (OSError, ValueError):
             self.shown = frozenset()
 

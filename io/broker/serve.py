@@ -42,6 +42,7 @@ from odradek.io.broker.addresses import introduction, own_address, placed, shown
 from odradek.io.broker.client_listener import set_client_listener
 from odradek.io.broker.datadir import DataDir, Unusable
 from odradek.io.broker.driver import LARGE_APPEND_BYTES, Hub
+from odradek.io.broker.log_stream import non_blocking
 from odradek.io.broker.net import bind
 from odradek.io.broker.notes import Notes
 
@@ -197,7 +198,7 @@ def serve(args: argparse.Namespace, create: Callable[[str, bool], list[str]] | N
         end_with_parent()
     busy_poll_us = _number(args.busy_poll_us, "--busy-poll-us", 10_000)
     config = _configuration(args)
-    notes = Notes(sys.stderr, config.logger_level, config.logger_format)
+    notes = Notes(non_blocking(sys.stderr), config.logger_level, config.logger_format)
     notes.open_error_log(f"node {config.node_id}")
     if args.env or args.kafka_lines:
         from odradek.io.broker.environment import ignored_variables  # noqa: PLC0415 - start-up time

@@ -8,9 +8,7 @@ last, because it may be the only controller, which the others need in order to s
 import math
 import os
 import subprocess
-import sys
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
-from contextlib import suppress
 
 import trio
 
@@ -123,7 +121,7 @@ class Supervisor:
             process.kill()
         async with process.stdin, trio.open_nursery() as readers:
             readers.start_soon(_lines, process.stdout, lambda line: self._ready(node, process.pid))
-            readers.start_soon(_lines, process.stderr, lambda line: _pass_on(node, line))
+            readers.start_soon(_lines, process.stderr, lambda line: self._notes.write_line(labelled(node, line)))
             code = await process.wait()
             readers.cancel_scope.deadline = trio.current_time() + 1  # A child of the node may hold the pipes.
         del self._running[node]
@@ -158,11 +156,6 @@ async def _lines(stream: trio.abc.ReceiveStream, take: Callable[[str], None]) ->
 def labelled(node: int, line: str) -> str:
     """Add the id of the node to a log line that it wrote. A JSON line gets a field, so that it stays valid JSON."""
     return f'{{"from_node": {node}, {line[1:]}' if line.startswith('{"') else f"[node {node}] {line}"
-
-
-def _pass_on(node: int, line: str) -> None:
-    with suppress(OSError):
-        print(labelled(node, line), file=sys.stderr, flush=True)
 
 
 def _is_inherited(variable: str) -> bool:

@@ -18,6 +18,7 @@ from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.system import system
 from odradek.io.broker import serve as single
 from odradek.io.broker.datadir import Unusable
+from odradek.io.broker.log_stream import non_blocking
 from odradek.io.broker.notes import Notes
 from odradek.io.broker.process import SERVE
 from odradek.io.broker.supervisor.directories import further_nodes, prepare, settings_file
@@ -89,7 +90,7 @@ def _run(nodes: list[NodeSettings], cluster_id: str, args: argparse.Namespace) -
                 flush=True,
             )
 
-    notes = Notes(sys.stderr, first.logger_level, first.logger_format)
+    notes = Notes(non_blocking(sys.stderr), first.logger_level, first.logger_format)
     notes.open_error_log("supervisor")
     failure = trio.run(Supervisor(commands, notes, ready).run)
     if failure:

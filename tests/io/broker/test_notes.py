@@ -2,9 +2,13 @@
 
 import io
 import json
+import os
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from odradek.core.base.notes import LOG_LINES_DROPPED
+from odradek.io.broker.log_stream import LogStream
 from odradek.io.broker.notes import Notes
 
 
@@ -91,3 +95,25 @@ def test_notes_are_counted_at_every_level_and_a_change_of_the_level_is_always_wr
 
     assert notes.counts["one"] == 2
     assert [text.split()[1] for text in stream.getvalue().splitlines()] == ["INFO", "WARNING"]
+
+
+@pytest.mark.parametrize(("count", "is_too_many"), [(1000, False), (10_000, True)])
+def test_a_pipe_that_is_not_read_never_blocks_and_dropped_lines_are_counted(count, is_too_many):
+    reading, writing = os.pipe()
+    stream = LogStream(writing, "utf-8")
+    notes = Notes(stream, "info", "json")
+    for number in range(count):
+        notes.tell("text", number=number, filler="x" * 500)
+
+    with open(reading) as pipe, ThreadPoolExecutor() as pool:
+        read = pool.submit(pipe.readlines)
+        stream.wait_until_written(60)
+        notes.tell("last")
+        stream.wait_until_written(60)
+        os.close(writing)
+        lines = [json.loads(line) for line in read.result(60)]
+
+    dropped = notes.counts.get(LOG_LINES_DROPPED, 0)
+    assert bool(dropped) == is_too_many
+    assert [line["number"] for line in lines if "number" in line] == list(range(count - dropped))
+    assert sum(line["count"] for line in lines if line["message"] == LOG_LINES_DROPPED) == dropped
