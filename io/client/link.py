@@ -73,6 +73,9 @@ def _address(text: str) -> Address:
 
 R_co = TypeVar("R_co", covariant=True)
 
+CORRELATION_IDS = 2**31
+"""After this many requests, the correlation ids of a connection begin again at 0."""
+
 
 class Ticket(NamedTuple, Generic[R_co]):
     """A `Ticket` stands for a request that was sent, and has what is needed to decode the response. The type parameter
@@ -156,9 +159,11 @@ class Link:
     def _request_ahead(self, body: object) -> object:
         """Send a request and wait for its response, although responses to earlier requests may be outstanding. These
         arrive first, and are kept for later calls of `receive`."""
-        ticket, last = self.send(body), 0
+        ticket = self.send(body)
         frame = self._receive_frame(ticket)
-        while last < (last := int.from_bytes(frame[:4])) < ticket.correlation_id:
+        last_distance = CORRELATION_IDS // 2
+        while 0 < (distance := (ticket.correlation_id - int.from_bytes(frame[:4])) % CORRELATION_IDS) < last_distance:
+            last_distance = distance
             self._early_responses.append(frame)
             frame = self._receive_frame(ticket)
         return self._decoded(frame, ticket)
@@ -267,7 +272,7 @@ class Link:
 
     def _send(self, body: object, key: int, version: int, timeout_s: float) -> Ticket[object]:
         timeout_s = self._deadline.bound(timeout_s, f"{APIS[key].name} was sent to {self.address}")
-        self._last_id += 1
+        self._last_id = (self._last_id + 1) % CORRELATION_IDS
         ticket: Ticket[object] = Ticket(key, version, self._last_id, monotonic() + timeout_s)
         try:
             chunks = encode_request(key, version, ticket.correlation_id, self._client_id, body)

@@ -136,3 +136,14 @@ def test_an_answer_that_does_not_come_is_not_waited_for_longer_than_asked():
         with pytest.raises(Unreachable, match="no response to Metadata"):
             link.ask(MetadataRequest(topics=None), timeout_s=0.05)
         release.set()
+
+
+def test_correlation_ids_begin_again_after_the_largest_one():
+    responses = [answer(3, 5, MetadataResponse(cluster_id="c"))] * 2
+    with peer(answer(18, 4, ranges((3, 0, 5))), *responses) as (address, requests):
+        link = Link(address, "me")
+        link._last_id = 2**31 - 2
+        assert [link.ask(MetadataRequest(topics=None)).cluster_id for _ in responses] == ["c", "c"]
+        link.close()
+
+    assert [int.from_bytes(request[4:8]) for request in requests[1:]] == [2**31 - 1, 0]
