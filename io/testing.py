@@ -338,7 +338,9 @@ class Cluster:
             node.launch()
         for node in idle:
             node.wait_until_ready()
-        _wait_until_listed([node for node in idle if tuple(node.command) == SERVE])
+        if brokers := [node for node in idle if tuple(node.command) == SERVE]:
+            _wait_until_listed(brokers)
+            _wait_for_end_offsets(brokers[0])
 
     def stop(self) -> None:
         """Stop all nodes in an orderly way, and wait.  Raises `BrokerFailed` when one ends with an error."""
@@ -419,6 +421,19 @@ def _wait_until_listed(nodes: list[Broker]) -> None:
         with suppress(ClientError), Client(node.bootstrap_servers, patience_s=SPREAD_TIMEOUT_S) as client:
             while time.monotonic() < deadline and not ids <= client.nodes().keys():
                 time.sleep(0.01)
+
+
+def _wait_for_end_offsets(node: Broker) -> None:
+    """Wait until each partition has a leader that serves its end offset. After a start on existing data, a leader does
+    that only once its followers have fetched. A timeout is no error: a test may have damaged a partition."""
+    from odradek.io.client import Client, TopicPartition  # noqa: PLC0415 - only a cluster needs them
+    from odradek.io.client.admin.offsets import LATEST, list_offsets  # noqa: PLC0415
+    from odradek.io.client.errors import ClientError  # noqa: PLC0415
+
+    with suppress(ClientError), Client(node.bootstrap_servers, patience_s=SPREAD_TIMEOUT_S) as client:
+        topics = client.cluster(None).topics.values()
+        partitions = [TopicPartition(topic.name, part.number) for topic in topics for part in topic.partitions]
+        list_offsets(client, dict.fromkeys(partitions, LATEST))
 
 
 def held_port() -> socket.socket:

@@ -11,6 +11,9 @@ from pathlib import Path
 
 import pytest
 
+from odradek.io.client import Client, TopicPartition
+from odradek.io.client.admin.offsets import LATEST, offsets_on
+from odradek.io.client.admin.topics import create_topics
 from odradek.io.testing import Broker, BrokerFailed, Cluster, held_port
 
 HERE = Path(__file__).parent
@@ -247,3 +250,18 @@ def test_the_nodes_of_a_cluster_divide_a_configured_directory(tmp_path):
     cluster = Cluster(2, config={"log.dirs": str(tmp_path)})
     cluster.close()
     assert [node.data_dir for node in cluster.nodes] == [str(tmp_path / "node-1"), str(tmp_path / "node-2")]
+
+
+def test_a_cluster_that_has_started_on_existing_data_serves_every_end_offset_at_once():
+    with Cluster() as cluster:
+        with Client(cluster.bootstrap_servers) as client:
+            create_topics(client, ["orders"], partitions=30, configs={}).checked()
+        for node in cluster.nodes:
+            node.kill()
+
+        cluster.start()
+
+        with Client(cluster.bootstrap_servers) as client:
+            for node, partitions in client.by_leader(TopicPartition("orders", index) for index in range(30)).items():
+                ends = offsets_on(client.node(node), dict.fromkeys(partitions, LATEST))
+                assert ends == (dict.fromkeys(partitions, 0), {})
