@@ -115,13 +115,26 @@ def list_acls(client: Client, wanted: AclFilter = ALL) -> list[Acl]:
 def create_acls(client: Client, acls: Sequence[Acl]) -> None:
     """Create ACLs; one that exists already is no error. Raises the error of the first rejected ACL; the others are
     still created."""
+    for error in create_each_acl(client, acls).values():
+        raise error
+
+
+def create_each_acl(client: Client, acls: Sequence[Acl]) -> dict[Acl, ClientError]:
+    """Create ACLs with one request, and return the error of each that was rejected."""
     request = CreateAclsRequest(creations=tuple(AclCreation(**as_fields(acl, CREATION)) for acl in acls))
 
-    def act() -> None:
-        for result in client.controller().ask(request).results:
-            check(result.error_code, "ACLs", result.error_message)
+    def act() -> dict[Acl, ClientError]:
+        rejected = {}
+        for acl, result in zip(acls, client.controller().ask(request).results, strict=False):
+            try:
+                check(result.error_code, "ACLs", result.error_message)
+            except ClientError as error:
+                if error.code in ADMIN_RETRIABLE:
+                    raise
+                rejected[acl] = error
+        return rejected
 
-    client.retry(act, retriable=ADMIN_RETRIABLE)
+    return client.retry(act, retriable=ADMIN_RETRIABLE)
 
 
 def delete_acls(client: Client, filters: Iterable[AclFilter]) -> list[Acl]:
