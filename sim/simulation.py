@@ -14,6 +14,7 @@ from odradek.sim.checkers.account.exposure import Exposure
 from odradek.sim.checkers.account.generations import LostGenerations
 from odradek.sim.checkers.account.leader_logs import LeaderLogs
 from odradek.sim.checkers.account.ledger import Ledger
+from odradek.sim.checkers.account.stored import records_in, records_of
 from odradek.sim.checkers.account.truncations import Truncations
 from odradek.sim.checkers.amnesia import LastFrame
 from odradek.sim.checkers.clocks import ClockFaults
@@ -28,6 +29,7 @@ from odradek.sim.checkers.owners import Owners
 from odradek.sim.checkers.refinement.tied import Tied
 from odradek.sim.checkers.refinement.ties import Ties
 from odradek.sim.checkers.trial_recoveries import TrialRecoveries
+from odradek.sim.checkers.unpacked import unpacked
 from odradek.sim.checkers.waits import Waits
 from odradek.sim.checkers.watch import Watch
 from odradek.sim.clients.admins import admin
@@ -97,6 +99,7 @@ class Simulation:
         elif plan.beyond:
             self.watch.others.append(LastFrame(self.faults.give_up))
         clocks = ClockFaults(world, self.hosts, plan.dead)
+        self.watch.must_wait = clocks.must_wait
         self.watch.others += [clocks, Early(world, plan, self.watch.marks, self.model.deletions, clocks.must_wait)]
         self.obligations = self._add_obligations(clocks)
         self.trials = TrialRecoveries(self.watch)
@@ -265,6 +268,8 @@ class Simulation:
         times as long to free it."""
         for part in (*self.ties, *self.watch.others, self.watch, self.model):
             vars(part).clear()
+        for decoder in (records_in, records_of, unpacked):
+            decoder.cache_clear()  # The caches count entries, and those of a run with large batches are large.
 
 
 def plain_client_plan(name: str, start_ms: int) -> ClientPlan:

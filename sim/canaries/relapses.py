@@ -85,6 +85,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "]",
         "LossIsSetAside",
     ),
+    "all-disks-replaced": _without(
+        "sim.checkers.account.evidence", "self.risks.last_copy_lost(log)", "pass", "CandidateCompleteness"
+    ),
     "offsets-topic-created-again": _without(
         "sim.checkers.account.risks", "self.on_all_groups_lost()", "pass", "NoDoubleOwnership"
     ),

@@ -76,9 +76,7 @@ class ClockFaults:
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
         """Notice a jump of the clock, and check the steps during the wait that follows."""
         process = self._processes[host.name]
-        if host.skew_ms != process.skew_ms:
-            self._clock_changed(host, process)
-        if self._world.now >= process.must_wait_until:
+        if not self.must_wait(host):
             return
         for effect in effects:
             if type(effect) is ef.Clean or (type(effect) is ef.Note and effect.text == TRANSACTIONAL_ID_EXPIRED):
@@ -106,8 +104,12 @@ class ClockFaults:
         self._disturb(AFTER_FAULT_MS)
 
     def must_wait(self, host: Host) -> bool:
-        """Whether the node must delete nothing by age, because its clock has jumped."""
-        return self._world.now < self._processes[host.name].must_wait_until
+        """Whether the node must delete nothing by age, because its clock has jumped. Call this only in a step of the
+        node, because its wait begins with its first step after the jump."""
+        process = self._processes[host.name]
+        if host.skew_ms != process.skew_ms:
+            self._clock_changed(host, process)
+        return self._world.now < process.must_wait_until
 
     def doubted_until(self, host: Host) -> Instant:
         """Return the time of the last `look` at which the world gave the node a reason to doubt its clock."""

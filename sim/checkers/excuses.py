@@ -16,6 +16,9 @@ IMPAIRED_MS_MAX: Final = 120_000
 """For how long after a fault a node may count as impaired: until it finds the fault over, then for the shortest time
 of an impairment or of a deposition, and until its peers know of the end."""
 
+TEMPORARY_PARTS: Final = (Part.DISK_SPEED, Part.DISK_SPACE, Part.NETWORK, Part.BUCKET, Part.OPERATOR)
+"""The parts whose disturbances explain an impairment for `IMPAIRED_MS_MAX` after their end."""
+
 
 def was_damaged(host: Host) -> bool:
     """Return whether the world has ever damaged a machine's disk, or has falsified a read of it."""
@@ -38,8 +41,8 @@ def may_be_impaired(world: World, machine: str) -> bool:
     """Return whether the world has given a machine a fault for which it may have to give way. A clock that was moved
     and a disk whose contents were changed stay so."""
     disturbances = world.disturbances
-    if disturbances.disturbed_until(machine, [Part.CLOCK, Part.DISK_CONTENTS, Part.OPERATOR]) != NEVER_DISTURBED:
+    if disturbances.disturbed_until(machine, [Part.CLOCK, Part.DISK_CONTENTS]) != NEVER_DISTURBED:
         return True
     paused_until = disturbances.disturbed_until(machine, [Part.PROCESS], PAUSED)
-    others_until = disturbances.disturbed_until(machine, [Part.DISK_SPEED, Part.DISK_SPACE, Part.NETWORK, Part.BUCKET])
+    others_until = disturbances.disturbed_until(machine, TEMPORARY_PARTS)
     return world.now <= max(paused_until, others_until) + IMPAIRED_MS_MAX * MS

@@ -44,7 +44,7 @@ class Recovery:
         """Whether this is a single node, so that no other node can lead these logs."""
         self.at_death: dict[str, LogAtDeath] = {}
         self.latest_wall: WallMs = 0
-        """The latest time that the host's wall clock has shown, by which producers may have expired."""
+        """The latest time that the host's wall clock has shown while its node was allowed to expire producers."""
         self.served = False
         """Whether the current process has ever been ready. This is remembered because a process that halts or stops is
         no longer ready when it dies."""

@@ -50,6 +50,8 @@ class Watch:
         """Whether all in-sync replicas may have lost a record in power cuts (see `check_step`)."""
         self.exposed: Container[str] = ()
         """The logs that the latest power cut can have changed."""
+        self.must_wait: Callable[[Host], bool] = lambda host: False
+        """Returns whether a node must let nothing expire, because the world has made its clock jump."""
         self.others: list[Watcher] = []
         self.on_death: list[Callable[[], None]] = []
         self.on_groups_loaded: list[Callable[[], None]] = []
@@ -82,7 +84,7 @@ class Watch:
                 marks.served = True
                 self.recoveries[host.name].serves(node, host.disk)
                 self.world.count(RECOVERIES)
-            if type(event) is ev.Woke:  # Only a timer lets producers expire.
+            if type(event) is ev.Woke and not self.must_wait(host):  # Only a timer lets producers expire.
                 recovery = self.recoveries[host.name]
                 recovery.latest_wall = max(recovery.latest_wall, host.now.wall)
             check_step(node, marks, effects, self.beyond, self.lossy)

@@ -15,9 +15,13 @@ from odradek.core.types import made
 from odradek.sim.checkers.model import Model, NamedPartition
 from odradek.sim.clients import messages
 from odradek.sim.clients.client import RETRIABLE, Client, ClientOperation, Program, Sleep
+from odradek.sim.clients.libraries import library_of
 from odradek.sim.clients.messages import FetchLimits, FetchPosition
 from odradek.sim.world import Violation
 from odradek.sim.world.randomness import between
+
+NO_SESSION = (0, -1)
+"""The session id and epoch of a fetch that wants no session."""
 
 SESSION_GONE = (
     ErrorCode.FETCH_SESSION_ID_NOT_FOUND,
@@ -77,6 +81,7 @@ class Consuming:
         """Whether fetches name leader epochs, as those of consumers that detect truncation do (KIP-320)."""
         self.by_id = bool(client.plan.options.get("by_id", False))
         """Whether fetches name topics by id (KIP-516)."""
+        self.library = library_of(client.plan)
         self.rebalance_log: list[dict[str, Any]] = []
         self.before: dict[NamedPartition, KnownBefore] = {}
         self.read: dict[NamedPartition, dict[int, str]] = {partition: {} for partition in partitions}
@@ -109,8 +114,12 @@ class Consuming:
 
     def poll(self, limits: FetchLimits) -> Generator[ClientOperation, Any, int]:
         """Fetch once, from the nodes in turn; returns the number of records.  Resets positions that are out of
-        range."""
+        range. A consumer that imitates a library keeps that one's limits, until the faults are over."""
         client = self.client
+        version = None if self.by_id else messages.BY_NAME
+        if self.library is not None:
+            version = self.library.fetch_version
+            limits = limits if client.final else self._within_timeouts(self.library.fetch_limits)
         partitions = list(self.positions)
         self.rounds += 1
         node = yield from client.leader(partitions[self.rounds % len(partitions)])
@@ -119,7 +128,6 @@ class Consuming:
         request, session_positions = self._next_request(node, session, limits)
         self.before = {partition: self._known(partition, node) for partition in self.positions}
         client.history.add("invoke", self.process, "poll", [["poll"]])
-        version = None if self.by_id else messages.BY_NAME
         response = yield from client.request(request, limits.max_wait_ms + 8000, version, node)
         client.world.count("client operations")
         if response is None or response.error_code != 0:
@@ -129,6 +137,13 @@ class Consuming:
         session.sent = session_positions
         session.on_response(response.session_id)
         return (yield from self._on_response(node, response))
+
+    def _within_timeouts(self, limits: FetchLimits) -> FetchLimits:
+        """Shorten the wait to fit the request timeout, and the session of a member, which sends its heartbeats only
+        between two fetches."""
+        options = self.client.plan.options
+        waits_ms = [options[name] // 3 for name in ("timeout_ms_max", "session_ms") if name in options]
+        return limits._replace(max_wait_ms=min([limits.max_wait_ms, *waits_ms]))
 
     def _known(self, partition: NamedPartition, node: str) -> "KnownBefore":
         expected = self.model.partitions[partition]
@@ -146,7 +161,8 @@ class Consuming:
         for partition, at in self.positions.items():
             lead = guide.leaders.get(partition)
             if lead is not None and lead.node == node:
-                epochs = (lead.epoch, self.last_epochs.get(partition, -1)) if self.sends_epochs else (-1, -1)
+                last_epoch = -1 if self.library else self.last_epochs.get(partition, -1)
+                epochs = (lead.epoch, last_epoch) if self.sends_epochs else (-1, -1)
                 positions[partition] = made(FetchPosition, (at, *epochs))
         changed = [
             (partition, position)
@@ -155,7 +171,9 @@ class Consuming:
         ]
         forgotten = [partition for partition in session.sent if partition not in positions]
         ids = guide.ids if self.by_id else messages.NO_IDS
-        return messages.fetch(changed, limits, (session.number, session.epoch), forgotten, ids), positions
+        has_sessions = self.library is None or self.library.has_fetch_sessions
+        session_fields = (session.number, session.epoch) if has_sessions else NO_SESSION
+        return messages.fetch(changed, limits, session_fields, forgotten, ids), positions
 
     def _on_failure(self, node: str, response: Any) -> None:
         """Handle a fetch that failed or got no response: record an empty poll, and drop the session."""

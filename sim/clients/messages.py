@@ -88,6 +88,8 @@ class FetchLimits(NamedTuple):
     max_wait_ms: int
     min_bytes: int
     part_bytes: int
+    max_bytes: int = 1 << 20
+    isolation_level: int = 0
 
 
 def fetch(
@@ -117,7 +119,8 @@ def fetch(
     return _fetch(
         max_wait_ms=limits.max_wait_ms,
         min_bytes=limits.min_bytes,
-        max_bytes=1 << 20,
+        max_bytes=limits.max_bytes,
+        isolation_level=limits.isolation_level,
         session_id=session[0],
         session_epoch=session[1],
         topics=tuple(topics),

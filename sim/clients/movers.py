@@ -39,7 +39,7 @@ def mover(client: Client) -> Program:
     ]
     while client.plan.options.get("elects") and client.more() and not client.final:
         yield client.gap()
-        yield from _reassign(client, {partition: _random_replicas(client, REPLICAS_MAX) for partition in partitions})
+        yield from reassign(client, {partition: _random_replicas(client, REPLICAS_MAX) for partition in partitions})
         yield from client.request(ElectLeadersRequest(election_type=PREFERRED, topic_partitions=None))
     while client.more() and not client.final:
         client.activity = f"{client.left} moves left of {client.plan.ops}"
@@ -47,16 +47,16 @@ def mover(client: Client) -> Program:
         to_move = chosen(client.rng, partitions)
         match between(client.rng, 0, 9):
             case 0:
-                yield from _reassign(client, {to_move: None})
+                yield from reassign(client, {to_move: None})
             case 1 | 2:
                 yield from client.request(ElectLeadersRequest(election_type=PREFERRED, topic_partitions=None))
             case _:
-                yield from _reassign(client, {to_move: _random_replicas(client, between(client.rng, 2, REPLICAS_MAX))})
+                yield from reassign(client, {to_move: _random_replicas(client, between(client.rng, 2, REPLICAS_MAX))})
         client.world.count("client operations")
     client.activity = "bringing replicas home"
     home = {partition: _random_replicas(client, REPLICAS_MAX) for partition in partitions}
     while home:
-        settled = yield from _reassign(client, home)
+        settled = yield from reassign(client, home)
         home = {partition: nodes for partition, nodes in home.items() if partition not in settled}
         yield client.pause()
     while (yield from _in_progress(client)):
@@ -69,7 +69,7 @@ def _random_replicas(client: Client, count: int) -> tuple[int, ...]:
     return tuple(client.rng.sample(nodes, min(count, len(nodes))))
 
 
-def _reassign(
+def reassign(
     client: Client, wanted: Mapping[NamedPartition, tuple[int, ...] | None]
 ) -> Generator[ClientOperation, Any, list[NamedPartition]]:
     """Request a reassignment of each partition to its `wanted` replicas; None cancels a reassignment. Returns the

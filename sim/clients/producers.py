@@ -13,6 +13,7 @@ from odradek.core.types import MS, Instant, made
 from odradek.sim.checkers.model import Model, NamedPartition, Payload
 from odradek.sim.clients import messages
 from odradek.sim.clients.client import Client, ClientOperation, Program, SendRequests, Sleep
+from odradek.sim.clients.libraries import library_of
 from odradek.sim.world.host import EPOCH_WALL_MS
 from odradek.sim.world.randomness import between, chosen
 
@@ -118,6 +119,8 @@ class Producing:
 
     @property
     def version(self) -> int | None:
+        if library := library_of(self.client.plan):
+            return library.produce_version
         return None if self.by_id else messages.BY_NAME
 
     def invoke(self, batches: list[Outgoing]) -> None:

@@ -93,10 +93,14 @@ class Operator:
         self.has_lost_all_metadata = False
         """Whether no controller has any readable metadata. The manual then advises to restore a backup."""
 
-    def did(self, act: str, subject: str) -> None:
-        """Count an act, and make it a step of the run."""
+    def did_routine(self, act: str, subject: str) -> None:
+        """Count an act, and make it a step of the run. Routine work excuses no node."""
         self.world.step(subject, OPERATOR + act)
         self.world.count(OPERATOR + act)
+
+    def did(self, act: str, subject: str) -> None:
+        """Count an act that is no routine, such as a repair. Like a fault, it excuses nodes for a limited time."""
+        self.did_routine(act, subject)
         self.world.disturbances.record(subject if subject in self.faults.hosts else EVERY_MACHINE, Part.OPERATOR, act)
 
     def _active_controller(self) -> Node | None:
@@ -129,6 +133,12 @@ class Operator:
             self.faults.gone[host.name] = None
             if host.node is not None:
                 host.kill()
+
+    def shut_down(self, hosts: Iterable[Host]) -> None:
+        """Request a graceful shutdown of these nodes, and keep their supervisors from restarting them."""
+        for host in hosts:
+            self.faults.gone[host.name] = None
+            host.stop()
 
     def start(self, hosts: Iterable[Host]) -> None:
         """Start those of these nodes that are down."""
@@ -237,4 +247,4 @@ class Operator:
         )
         response = yield from self.request(client, request)
         if response is not None and response.error_code == 0:
-            self.did("voters added", host.name)
+            self.did_routine("voters added", host.name)

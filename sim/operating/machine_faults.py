@@ -262,9 +262,7 @@ def _restart(episode: Episode) -> Program:
 
 
 def _stop_in_order(operator: Operator, hosts: list[Host]) -> Program:
-    for host in hosts:
-        operator.faults.gone[host.name] = None
-        host.stop()
+    operator.shut_down(hosts)
     yield from wait_until(lambda: all(host.node is None for host in hosts), WAIT_MS)
 
 

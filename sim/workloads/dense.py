@@ -14,10 +14,11 @@ from typing import Final
 import attrs
 
 from odradek.core.quorum.names import OFFSETS_TOPIC
+from odradek.sim.clients.libraries import LIBRARIES, imitating
 from odradek.sim.plans.plan import ClientPlan, FaultPlan, Options, Plan, TopicPlan, configured
 from odradek.sim.world import aiming, roles, windows
 from odradek.sim.world.faults import AMONG_NODES, KINDS
-from odradek.sim.world.randomness import between, chosen
+from odradek.sim.world.randomness import between, chosen, stream
 
 NAME: Final = "dense"
 SHORTER: Final = 3
@@ -38,6 +39,8 @@ CLIENT_SHARES: Final = {"idempotent": 1.0, "registrar": 1.0, "plain": 0.7, "cons
 """For each kind of client that a dense plan may keep, the share of plans that do. `idempotent` and `plain` are
 producers, the `registrar` changes the set of voters, and the `mover` reassigns partitions."""
 BUSY: Final = ("idempotent", "plain", "consumer")
+REAL_CONSUMER: Final = "c1"
+"""This consumer imitates a real library, so that fail-overs meet the fast path of fetches."""
 
 FAULT_WEIGHTS: Final = {
     **{"kill": 8, aiming.HOLD: 8, "power": 4, "alone": 4, "pause": 3, "stop": 2, "part": 2, "reset": 2},
@@ -67,7 +70,7 @@ def extend(plan: Plan, rng: Random) -> Plan:
         short_ending=True,
         dead=(),
         topics=topics,
-        clients=tuple(clients),
+        clients=tuple(_with_library(client, stream(plan.seed, "library", client.name)) for client in clients),
         net=plan.net | {"delay_us_max": chosen(rng, (20_000, 50_000))},
         disk=plan.disk | {"sync_us_max": chosen(rng, (5000, 20_000, 50_000))},
     )
@@ -126,6 +129,12 @@ def _client(client: ClientPlan, topics: tuple[TopicPlan, ...], length_ms: int, r
         options["wait_ms_max"] = min(options["wait_ms_max"], options["timeout_ms_max"] // 2)
     operations = length_ms // gap_ms * options.get("in_flight", 1)
     return attrs.evolve(client, start_ms=client.start_ms // SHORTER, gap_ms=gap_ms, ops=operations, options=options)
+
+
+def _with_library(client: ClientPlan, rng: Random) -> ClientPlan:
+    if client.name == REAL_CONSUMER:
+        return imitating(client, chosen(rng, list(LIBRARIES)))
+    return client
 
 
 def _faults(plan: Plan, session_ms: int, rng: Random) -> list[FaultPlan]:

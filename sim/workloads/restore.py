@@ -64,7 +64,7 @@ def restorer(run: Simulation, client: Client) -> Program:
                 logs = LostLogs(remains, *newest)
                 for partition in run.ledger.evidence.partitions.values():
                     _check(run, logs, partition, spoiled)
-                run.operator.did("restores", client.name)
+                run.operator.did_routine("restores", client.name)
         except Gone as gone:
             raise copy.failure(f"an object {gone.problem}") from None
 

@@ -20,9 +20,11 @@ from odradek.sim.workloads import (
     audit,
     bad_links,
     bad_machine,
+    bandwidth,
     compaction,
     controllers,
     crowd,
+    defaults,
     dense,
     erasure,
     error_responses,
@@ -36,6 +38,7 @@ from odradek.sim.workloads import (
     mixed,
     oauth,
     operator,
+    ordinary_day,
     quotas,
     racks,
     reactions,
@@ -95,7 +98,7 @@ SHARES_IF_DENSE: Final = {
     **{"dense": 1.0, "fast-ending": 1.0, "transactions": 0.25, "zombies": 0.2, "controllers": 0.15},
     **{"compaction": 0.1, "tiering": 0.1, "crowd": 0.05, "mixed": 0.05, "shares": 0.05, "walkthroughs": 0.0},
     **{"erasure": 0.05, "error-responses": 0.3, "reactions": 0.3, "index-files": 0.3},
-    **{"lost-disks": 0.3, "wrong-clocks": 0.2},
+    **{"lost-disks": 0.3, "wrong-clocks": 0.2, "bandwidth": 0.15, "defaults": 0.2},
 }
 """The workloads that fit a dense plan, each with the share of the dense seeds that draw it. The others take most of
 their steps after the faults, or need a cluster that is quiet for a while."""
@@ -114,9 +117,11 @@ WORKLOADS: Final[dict[str, Workload]] = {
         is_first=True,
         others=bad_machine.others,
     ),
+    "bandwidth": Workload(bandwidth.extend, share=0.15),
     "compaction": Workload(compaction.extend, compaction.attach),
     "controllers": Workload(controllers.extend, fits=controllers.fits),
     "crowd": Workload(crowd.extend, crowd.attach, share=0.2),
+    "defaults": Workload(defaults.extend, share=0.2, is_first=True),
     "dense": Workload(
         dense.extend, share=0.8, is_first=True, others=lambda plan, wanted: wanted & SHARES_IF_DENSE.keys()
     ),
@@ -132,6 +137,14 @@ WORKLOADS: Final[dict[str, Workload]] = {
     "oauth": Workload(oauth.extend, oauth.attach, share=0.5, fits=oauth.fits, needs=("logins",)),
     "operator": Workload(
         operator.extend, operator.attach, share=0.2, fits=operator.fits, is_first=True, others=operator.others
+    ),
+    "ordinary-day": Workload(
+        ordinary_day.extend,
+        ordinary_day.attach,
+        share=0.3,
+        fits=ordinary_day.fits,
+        is_first=True,
+        others=ordinary_day.others,
     ),
     "quotas": Workload(quotas.extend, quotas.attach, share=0.4, fits=quotas.fits),
     "racks": Workload(racks.extend, racks.attach, share=0.3, fits=racks.fits),

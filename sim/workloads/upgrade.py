@@ -29,6 +29,7 @@ EARLIER_LEVEL: Final = 2
 LATER_FEATURES: Final = (features.GROUP_VERSION, features.SHARE_VERSION, features.STREAMS_VERSION)
 COMPATIBLE: Final = frozenset(
     {"aimed", "compaction", "controllers", "crowd", "insync", "racks", "rest", "scrub", "throttles", "transactions"}
+    | {"bandwidth"}
     | {"error-responses", "fast-ending", "index-files", "reactions", "uneven", "upgrade", "walkthroughs", "zombies"}
 )
 """The workloads that need nothing of a later level. A plan with an upgrade has no others."""
@@ -75,7 +76,7 @@ def upgrade(operator: Operator, client: Client) -> Program:
     client.activity = "raising the features"
     while not (yield from _raise(operator, client, newest)):
         yield Sleep(500)
-    operator.did("upgrades", client.name)
+    operator.did_routine("upgrades", client.name)
 
 
 def _go_back(operator: Operator, client: Client) -> Program:

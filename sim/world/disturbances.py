@@ -1,6 +1,8 @@
 """The record of the faults on each simulated machine and link, and of when each of them ends.
 
-A machine here is the simulated computer of one node. Checkers take every excuse from this record. A node that is late
+A machine here is the host of one node; a fault of a machine with several nodes is recorded for each of them.
+
+Checkers take every excuse from this record, in which load never appears. A node that is late
 or does nothing is excused because a fault has struck it, and never because it reports a problem itself. Each world
 has one record, `World.disturbances`.
 
@@ -57,7 +59,7 @@ class Part(Enum):
     BUCKET = "bucket"
     """The object store failed or delayed the requests of the machine."""
     OPERATOR = "operator"
-    """The operator has acted, for example by a repair or an unclean election."""
+    """The operator has acted, for example by a repair or an unclean election. Routine work is not recorded."""
 
 
 ALL_PARTS: Final = tuple(Part)

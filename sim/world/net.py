@@ -115,7 +115,7 @@ class Pipe:
         self.unsent = bytearray()
         """The bytes that the links have not carried yet."""
         self.sent_bytes = 0
-        """How many bytes have left `unsent`."""
+        """How many bytes the links have carried."""
         self.is_transmitting = False
         """Whether the links are carrying the first slice of `unsent`."""
         self.closes_when_sent = False
@@ -205,6 +205,7 @@ class Conn:
             return
         pipe = self.pipes[to_server]
         if not self.net.machines.has_limits:
+            pipe.sent_bytes += len(data)
             self.propagate(to_server, data)
         elif not (pipe.ended or pipe.closes_when_sent):
             pipe.unsent += data

@@ -33,7 +33,7 @@ class Owner(Protocol):
         """Report a frame as `post` does, but the machine may read the frame before this call returns."""
 
     def transfers(self, socket: "Socket") -> None:
-        """Report that the socket is in the middle of sending or receiving a frame."""
+        """Report that the socket is about to send or receive bytes."""
 
     def size_refused(self, socket: "Socket") -> None:
         """Report that the peer has announced a frame that is too long."""
@@ -86,7 +86,7 @@ class Socket:
 
     @property
     def moved_bytes(self) -> int:
-        """The bytes that have arrived, and those that a link of limited bandwidth has taken."""
+        """The bytes that have arrived, and those that the link has carried away."""
         return self.received_bytes + (0 if self.conn is None else self.conn.pipes[not self.server].sent_bytes)
 
     @property
@@ -99,9 +99,8 @@ class Socket:
         if self.conn is not None:
             self.unanswered += 1
             self.conn.pipes[not self.server].sent.append(self.conn.net.world.steps)
+            self.owner.transfers(self)
             self.conn.send(not self.server, frame)
-            if self.conn.pipes[not self.server].unsent:
-                self.owner.transfers(self)
 
     def fail(self, request: bytes | None, response: bytes) -> None:
         """Let a request get an injected error response, which travels like a real one. The frame `request` is sent too,
@@ -139,6 +138,7 @@ class Socket:
     def arrived(self, conn: Conn, data: bytes) -> None:
         if self.closing:
             return
+        self.owner.transfers(self)
         self.received_bytes += len(data)
         buffer = self.buffer
         if not buffer and len(data) >= 4 and frame_size(data)[0] == len(data) - 4 <= self.frame_bytes_max:
@@ -153,7 +153,6 @@ class Socket:
                 self.close()
                 return
             if len(buffer) < 4 + size:
-                self.owner.transfers(self)
                 return
             self.backlog.append(buffer[4 : 4 + size])
             del buffer[: 4 + size]

@@ -107,7 +107,10 @@ class Evidence:
         self.unclean_requests = 0
         """The number of the operator's requests for unclean elections that may still take effect."""
         self._names = {host.plan.node_id: name for name, host in hosts.items()}
-        self._applied = 0
+        self.applied = 0
+        """The offset up to which `image` has the metadata log."""
+        self._high_watermarks: dict[str, int] = {}
+        """The highest high watermark of each log's leaders, also for internal topics."""
         self._has_damaged_twins = False
         self._bad_journals: set[str] = set()
         """The nodes whose next or current recovery cannot read all that its commit journal has made durable."""
@@ -117,7 +120,7 @@ class Evidence:
     def add(self, partition: Partition, informed: "Evidence") -> None:
         """Begin to follow a partition that exists in the metadata of `informed`, which has the newest."""
         self.partitions[partition.name] = partition
-        self._applied = informed._applied
+        self.applied = informed.applied
         self._learn(informed.image)
 
     def cause(self, kind: str, node: str) -> Cause:
@@ -161,6 +164,8 @@ class Evidence:
         if kind in (DAMAGE, MISREAD):
             self.risks.damage_in(log_of(file))
         yield
+        if kind == WIPE:
+            self._note_last_copies_lost()
         for partition, held in zip(struck, before, strict=True):
             lost = held - intact(host.disk, partition.log)
             if kind == WIPE:
@@ -180,6 +185,12 @@ class Evidence:
             self._recovers(host, file)
         elif kind == DAMAGE and not host.ready:
             self._recovers(host)
+
+    def _note_last_copies_lost(self) -> None:
+        """Name the logs whose committed records no disk has any more."""
+        for log, high_watermark in self._high_watermarks.items():
+            if all(stored.end_offset(host.disk, log) < high_watermark for host in self.hosts.values()):
+                self.risks.last_copy_lost(log)
 
     def _follow_damaged_twins(self, host: Host) -> None:
         """Record the destruction of each record of which a node has kept only the damaged one of two copies."""
@@ -282,11 +293,15 @@ class Evidence:
             self._follow_damaged_twins(host)
         if host.skew_ms < WRONG_CLOCK_MS or len(self.hosts) == 1:
             self.wall_ms = max(self.wall_ms, EPOCH_WALL_MS + host.skew_ms + host.mono // MS)
-        if changes.node_changed and node.broker.metadata.applied > self._applied:
-            self._applied = node.broker.metadata.applied
+        if changes.node_changed and node.broker.metadata.applied > self.applied:
+            self.applied = node.broker.metadata.applied
             self._learn(node.broker.metadata.image)
         for replica in changes.replicas:
-            if type(replica) is Leader and (partition := self.by_log.get(replica.log.name)):
+            if type(replica) is not Leader:
+                continue
+            log = replica.log.name
+            self._high_watermarks[log] = max(replica.high_watermark, self._high_watermarks.get(log, 0))
+            if partition := self.by_log.get(log):
                 self._leads(host, partition, replica, effects)
 
     def _leads(self, host: Host, partition: Partition, leader: Leader, effects: list[ef.Effect]) -> None:

@@ -7,7 +7,7 @@ Invariant (AckedSurvives): at the end of a run, each such record is read back at
 """
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from functools import cache, partial
 from typing import Any, Final
 
@@ -55,6 +55,8 @@ class Ledger:
         self._unaccounted: dict[KnownLimit | None, str] = {}
         """The description of the first record that is unaccounted for through each known limit, and under None that of
         the first other one."""
+        self.may_be_cut: Callable[[NamedPartition, int], bool] = lambda partition, offset: True
+        """Returns whether a change of leader may cut a record with acks=1 at this offset, before its commit."""
         self.is_final = False
         """Whether the final reading has begun, so that a fetched record counts as read back."""
         self.losses: Counter[str] = Counter()
@@ -178,7 +180,8 @@ class Ledger:
         entries = self.entries[partition.name]
         if record not in entries.committed:
             is_deposed = len(self.evidence.hosts) > 1 and entries.epochs.get(record) != partition.leader_epoch
-            if is_deposed or any(record in lost for lost in partition.unsynced.values()):
+            is_cut = is_deposed and self.may_be_cut(partition.name, record.offset)
+            if is_cut or any(record in lost for lost in partition.unsynced.values()):
                 return UNCOMMITTED, ()
         causes = (partition.forgotten,) if partition.forgotten else partition.copies.explained.get(record)
         if not causes or (partition.is_synced and not self.evidence.risks.are_accepted):

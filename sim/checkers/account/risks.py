@@ -3,8 +3,8 @@
 The checks of single steps and of the clients' history cannot wait for the account at the end of the run. They accept a
 loss in these logs, and in no others.
 
-Invariant: a log is named for damage on a disk, for an election in the committed metadata, or for a difference between
-that metadata and the one of a recovered quorum.
+Invariant: a log is named for damage on a disk, for the loss of its last copy, for an election in the committed
+metadata, or for a difference between that metadata and the one of a recovered quorum.
 """
 
 from collections import defaultdict
@@ -110,8 +110,14 @@ class Risks:
 
     def operator_took_risk(self) -> None:
         """Record that the operator has replaced a disk or has requested unclean elections. That puts a log at risk
-        only when an unclean election follows for it."""
+        only when an unclean election follows for it, or when its last copy is lost."""
         self._operator_takes_risks = True
+
+    def last_copy_lost(self, log: str) -> None:
+        """Record that after the loss of a disk, no replica of a log has all its committed records. If the operator has
+        caused that, any leader lacks them, whether or not the metadata calls its election unclean."""
+        if self._operator_takes_risks:
+            self.incomplete.names.add(log)
 
     def learn(self, image: Image) -> None:
         """Take the newest committed metadata."""

@@ -99,6 +99,13 @@ def intact(disk: Disk, log: str) -> Records:
     return frozenset().union(*parts)
 
 
+def end_offset(disk: Disk, log: str) -> int:
+    """Return the offset after the last batch of a log, or the one at which an empty log begins; 0 without a log."""
+    ends = [base_of(name) for name in disk.files if log_of(name) == log and name.endswith(".log")]
+    ends += [header.next_offset for _, file in segments(disk, log) for _, header in scan(file.cache or b"")]
+    return max(ends, default=0)
+
+
 def damaged(disk: Disk, log: str) -> Records:
     """Return the records of a log of which the disk has a damaged copy. It may have an intact one too."""
     written = [batch for _, file in segments(disk, log) if file.corruptions for batch in batches(file)]
