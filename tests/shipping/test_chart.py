@@ -7,6 +7,7 @@ import shutil
 import pytest
 import yaml
 
+from odradek.core.config.remote import check_store
 from odradek.core.types import VERSION
 from odradek.io.tools.apply.declared import read_declared
 from tests.docs.markdown import blocks
@@ -110,6 +111,21 @@ def test_reused_values_of_an_earlier_chart_keep_what_cannot_change(tmp_path, rel
     values = {"replicas": before, "topics": [{"name": "orders"}]}
 
     assert fixed_parts(values, tmp_path / "chart") == fixed_parts(values | after, tmp_path / "new")
+
+
+def test_azures_workload_identity_needs_the_account_and_gets_its_label():
+    values = {
+        "bucket": {"url": "az://streams"},
+        "serviceAccount": {"annotations": {"azure.workload.identity/client-id": "1"}},
+    }
+    with pytest.raises(CommandFailed, match="storage account"):
+        render(values)
+
+    values["config"] = {"remote.storage.key.id": "account"}
+    check_store(settings_of(values))
+    for chosen, label in ((values, "true"), ({}, None)):
+        labels = render(chosen)["StatefulSet/odradek"]["spec"]["template"]["metadata"]["labels"]
+        assert labels.get("azure.workload.identity/use") == label
 
 
 def test_settings_arrive_unchanged():

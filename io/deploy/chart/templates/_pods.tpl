@@ -39,7 +39,11 @@ metadata:
   labels:
     {{- include "odradek.selector" (list $root .component) | nindent 4 }}
     {{- if $isNode }}{{ include "odradek.fixedLabels" $root | nindent 4 }}{{ end }}
-    {{- with mergeOverwrite (dict) ($values.commonLabels | default dict) ($values.podLabels | default dict) (.labels | default dict) }}{{ toYaml . | nindent 4 }}{{ end }}
+    {{- $identity := dict }}
+    {{- if and $isNode (hasKey ($values.serviceAccount.annotations | default dict) "azure.workload.identity/client-id") }}
+    {{- $identity = dict "azure.workload.identity/use" "true" }}
+    {{- end }}
+    {{- with mergeOverwrite $identity ($values.commonLabels | default dict) ($values.podLabels | default dict) (.labels | default dict) }}{{ toYaml . | nindent 4 }}{{ end }}
   {{- with mergeOverwrite (dict) ($values.podAnnotations | default dict) (.annotations | default dict) }}
   annotations: {{ toJson . }}
   {{- end }}

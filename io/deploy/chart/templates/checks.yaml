@@ -6,6 +6,10 @@
 {{- fail "three nodes need persistence.enabled, because a voter must keep its log when its pod is replaced" }}
 {{- end }}
 
+{{- if and (hasPrefix "az:" .Values.bucket.url) (not (include "odradek.settingsByName" . | fromJson | dig "remote.storage.key.id" "")) }}
+{{- fail "a bucket in az:// needs bucket.existingSecret, or for workload identity the storage account's name in config, as remote.storage.key.id" }}
+{{- end }}
+
 {{- with .Values.external }}
 {{- if and .enabled (or .hosts (eq .type "LoadBalancer")) (ne (len .hosts) $replicas) }}
 {{- fail (printf "external.hosts has %d names: give one for each of the %d nodes" (len .hosts) $replicas) }}
