@@ -13,6 +13,7 @@ from typing import Final
 from odradek.core.base.machine import Out
 from odradek.core.cluster.controllers import LANE as CONTROL
 from odradek.core.cluster.introduction import read_introduction
+from odradek.core.cluster.links import SOFTWARE
 from odradek.core.connections.session import Call, Handlers
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Broker
@@ -22,7 +23,7 @@ from odradek.core.raft.voters import QUORUM_VERSIONS
 from odradek.core.types import RELEASE_QUERY, VERSION, Now
 from odradek.core.wire.frames import API_VERSIONS, encode_response
 from odradek.core.wire.keys import ApiKey
-from odradek.core.wire.registry import APIS
+from odradek.core.wire.registry import APIS, OWN_KEYS
 from odradek.core.wire.versions import (
     ApiVersion,
     ApiVersionsRequest,
@@ -65,6 +66,8 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
         call.session.software = (body.client_software_name, body.client_software_version)
     by_key = {served.key: served for served in handlers.values()}
     listed = [key for key, served in by_key.items() if served.advertised_if is None or served.advertised_if(broker)]
+    if not at_controllers and not body.client_software_name.startswith(SOFTWARE):
+        listed = [key for key in listed if key < OWN_KEYS]  # Some proxies fail on keys that they do not know.
     ranges = advertised(tuple(listed))
     finalized = levels(broker.metadata.image)
     raft = broker.metadata.raft

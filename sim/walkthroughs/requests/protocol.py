@@ -150,7 +150,8 @@ def advertised_versions_are_served(sandbox: Sandbox) -> None:
     model.admin.create_topic("orders")
     model.admin.commit("orders", ("orders", 0), 0)
     model.admin.request(FindCoordinatorRequest(key_type=1, coordinator_keys=("orders",)))
-    advertised = {entry.api_key: entry for entry in model.client.check(ApiVersionsRequest(), ANY, 0).api_keys}
+    as_own_command = ApiVersionsRequest(client_software_name="odradek-cli", client_software_version="1")
+    advertised = {entry.api_key: entry for entry in model.client.check(as_own_command, ANY, 3).api_keys}
     for key, api in APIS.items():
         entry = advertised.get(key)
         if entry is not None and key != ApiKey.API_VERSIONS:

@@ -12,12 +12,13 @@ from odradek.core.features.installed import CLIENT_APIS
 from odradek.core.quorum import level
 from odradek.core.requests.versions import served_range
 from odradek.core.wire.frames import decode_response
-from odradek.core.wire.registry import APIS
+from odradek.core.wire.registry import APIS, OWN_KEYS
 from odradek.core.wire.versions import ApiVersionsRequest
 from tests.support.exchanges import booted
 from tests.support.lab import Client
 from tests.support.lab_cluster import LabCluster
 
+KAFKAS_KEYS = {key for key in CLIENT_APIS if key < OWN_KEYS}
 PEOPLE = ("librdkafka", "2.16.0")
 
 
@@ -29,11 +30,17 @@ def ask(client: Client, version: int, name: str = PEOPLE[0], software: str = PEO
 
 
 @pytest.mark.parametrize("version", range(5))
-def test_every_version_tells_everything_that_is_served(version: int) -> None:
+def test_every_version_lists_the_served_apis_of_kafka(version: int) -> None:
     _, client = booted()
     answer = ask(client, version)
     assert answer.error_code == 0
-    assert [api.api_key for api in answer.api_keys] == sorted(CLIENT_APIS.keys() - {71, 72})
+    assert [api.api_key for api in answer.api_keys] == sorted(KAFKAS_KEYS - {71, 72})
+
+
+@pytest.mark.parametrize("software", ["odradek", "odradek-cli"])
+def test_our_own_nodes_and_commands_get_our_own_apis_too(software: str) -> None:
+    _, client = booted()
+    assert [api.api_key for api in ask(client, 3, software).api_keys] == sorted(CLIENT_APIS.keys() - {71, 72})
 
 
 def test_what_is_advertised_is_served_and_declared() -> None:
@@ -76,7 +83,7 @@ def test_what_is_passed_on_is_advertised_as_the_controller_has_it() -> None:
         for api in cluster.request(other, ApiVersionsRequest(), 0).api_keys
     }
     assert (told[1][1], told[19]) == (served_range(1)[1], (3, 6))
-    assert sorted(CLIENT_APIS) == sorted([*told, 57, 71, 72])
+    assert sorted(KAFKAS_KEYS) == sorted([*told, 57, 71, 72])
     among = cluster.request(other, ApiVersionsRequest(), 0, among_nodes=True).api_keys
     assert {one.api_key: one.max_version for one in among}[19] == served_range(19)[1]
 
