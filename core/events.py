@@ -219,6 +219,15 @@ class CertificateLoaded(NamedTuple):
     expires: int
 
 
+class StoresReloaded(NamedTuple):
+    """The driver has read key stores and trust stores again, as the note `RELOAD_REQUESTED` with this `conn` and
+    `request` demanded. `failure` says why they cannot be used."""
+
+    conn: int
+    request: int
+    failure: str | None = None
+
+
 class Spent(NamedTuple):
     """This event reports how much time the driver and the node have spent on the requests of a connection, for the
     request quota.
@@ -240,6 +249,6 @@ class Stopping(NamedTuple):
 
 
 _OnConnections = Opened | Received | Offered | Transferring | InputEnded | Closed | Spent | HandshakeFailed
-_OfTheMachine = Provided | SpaceMeasured | TrafficMeasured | CertificateLoaded
+_OfTheMachine = Provided | SpaceMeasured | TrafficMeasured | CertificateLoaded | StoresReloaded
 _OfEffects = Done | AllDone | Failed | ObjectDone | ObjectFailed | SchemaLookedUp | Unreadable
 Event = _OnConnections | _OfTheMachine | _OfEffects | Started | Woke | Stopping

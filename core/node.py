@@ -44,7 +44,7 @@ from odradek.core.metadata.metadata_log import FACTS, METADATA_LOG, TOKENS, is_m
 from odradek.core.quorum.identity import Identity
 from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.core.replica.leader import Leader
-from odradek.core.requests import repeated
+from odradek.core.requests import repeated, store_reloads
 from odradek.core.requests.declaration import Api
 from odradek.core.requests.dispatch import receive
 from odradek.core.requests.serving import (
@@ -175,6 +175,7 @@ class Node:
         authenticator = self.broker.authenticator = Authenticator(self.broker, secret)
         self.broker.links.secure(self.broker.config, authenticator.own)
         self._events[ev.Provided] = authenticator.provided
+        self._events[ev.StoresReloaded] = partial(store_reloads.reloaded, self.broker)
         self._events[ev.HandshakeFailed] = authenticator.handshake_failed
 
     # The border --------------------------------------------------------------------------------------------------

@@ -85,3 +85,6 @@ SUBJECT_FIELDS: Final = {
 }
 """For each of these warnings, the fields that name its subject. A machine emits the note every time, and the log has it
 once a minute for each subject (`io/broker/warning_rate.py`)."""
+
+RELOAD_REQUESTED: Final = "a client has requested that certificates be read again"
+"""The driver reads the stores of the `listeners`, and then feeds `StoresReloaded`."""

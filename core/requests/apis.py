@@ -352,7 +352,7 @@ APIS: Final = (
         rights=_on_each_config_resource(Operation.ALTER_CONFIGS),
         quota=REQUEST_TIME, level=_LEVEL_BY_SETTING, work=InPieces(30), order=IN_ORDER, audit=AUDITED),
     Api(ApiKey.INCREMENTAL_ALTER_CONFIGS, configs.incremental_alter,
-        Listeners.BOTH, AnsweredBy(controller=True, unless=configs.only_loggers),
+        Listeners.BOTH, AnsweredBy(controller=True, unless=configs.is_for_this_node),
         rights=_on_each_config_resource(Operation.ALTER_CONFIGS),
         quota=REQUEST_TIME, level=_LEVEL_BY_SETTING, work=InPieces(30), order=IN_ORDER, audit=AUDITED),
     Api(ApiKey.LIST_CONFIG_RESOURCES, configs.list_resources, Listeners.CLIENTS, THIS_NODE,

@@ -1,7 +1,7 @@
 """This module handles DescribeConfigs, ListConfigResources, AlterConfigs and IncrementalAlterConfigs.
 
-The controller validates and decides changes, and the handlers turn its results into responses.  Loggers are the
-exception: they belong to the node that receives the request (`loggers.py`).
+The controller validates and decides changes, and the handlers turn its results into responses.  Loggers and reloads
+of certificates belong to the node that receives the request (`loggers.py`, `store_reloads.py`).
 
 Invariant: a change is reported as successful only after it is committed and in force.
 """
@@ -21,6 +21,7 @@ from odradek.core.requests import loggers
 from odradek.core.requests.decisions import settle
 from odradek.core.requests.loggers import BROKER_LOGGER
 from odradek.core.requests.mirror_guard import REFUSAL, is_closed_to, is_fixed
+from odradek.core.requests.store_reloads import StoreReload, is_reload
 from odradek.core.types import NODE_STATE, Now
 from odradek.core.wire.configs import (
     AlterConfigsRequest,
@@ -132,6 +133,9 @@ def _altered(broker: Broker, call: Call, results: tuple[Altered, ...], code: Err
 def incremental_alter(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Handle an IncrementalAlterConfigs request (key 44)."""
     body: IncrementalAlterConfigsRequest = call.body
+    if is_reload(body):
+        StoreReload(broker, call).begin(now, out)
+        return
     if only_loggers(body):
         _send_changes(broker, call, loggers.change(broker, body.resources, body.validate_only, out), out)
         return
@@ -145,6 +149,11 @@ def incremental_alter(broker: Broker, call: Call, now: Now, out: Out) -> None:
         return Decision(decision.records, (*decision.reply, *refusals.values()))
 
     settle(broker, call, decide, blank, _changed, now, out)
+
+
+def is_for_this_node(body: IncrementalAlterConfigsRequest) -> bool:
+    """Whether a request is not forwarded to the controller."""
+    return only_loggers(body) or is_reload(body)
 
 
 def only_loggers(body: IncrementalAlterConfigsRequest) -> bool:

@@ -8,6 +8,7 @@ Later, the last good version stays in force.
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from time import monotonic
 from typing import TYPE_CHECKING, Any, Protocol
@@ -15,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 import attrs
 import trio
 
-from odradek.core.base.notes import LOGGED_IN
+from odradek.core.base.notes import LOGGED_IN, RELOAD_REQUESTED
 from odradek.core.config.authentication import (
     EXPECTED,
     KEYS_URL,
@@ -29,7 +30,7 @@ from odradek.core.config.authentication import (
 )
 from odradek.core.config.secured import accepting, dialled, mechanisms, own_logins, unverified
 from odradek.core.configs import BrokerConfig, ConfigError
-from odradek.core.events import CertificateLoaded, Event, Provided
+from odradek.core.events import CertificateLoaded, Event, Provided, StoresReloaded
 from odradek.core.limits import Limits
 from odradek.core.security.sasl.bearer import KEY_WANTED
 from odradek.io.base.errors import Failed
@@ -43,6 +44,8 @@ if TYPE_CHECKING:
     from odradek.io.broker.tls.certificates import Certificates
 
 LOOK_S = 1.0
+RELOADS_QUEUED_MAX = 100
+"""Further requests to reload certificates time out."""
 DOWNLOAD_S_MIN = 10.0
 """The minimum time between two downloads of an OAuth issuer's signing keys. It holds even if many tokens name keys that
 this node does not know."""
@@ -136,6 +139,7 @@ class Secured:
         self._config = config
         self._log = log
         self._certificates = _certificates(config)
+        self._reload_sender, self._reloads = trio.open_memory_channel[dict[str, Any]](RELOADS_QUEUED_MAX)
         bearers = [
             settings.of(OAUTHBEARER) for settings in accepting(config, "SASL") if OAUTHBEARER in mechanisms(settings)
         ]
@@ -195,6 +199,7 @@ class Secured:
                 net.handshakes.on_failure = self._feed
         hub.on_note[LOGGED_IN] = lambda fields: net.admit(fields["conn"])
         hub.on_note[KEY_WANTED] = self._key_wanted
+        hub.on_note[RELOAD_REQUESTED] = self._reload_requested
         net.events += filter(None, (*self._first, *map(self._validity, self._certificates)))
 
     def _feed(self, event: Event) -> None:
@@ -210,9 +215,26 @@ class Secured:
     def _key_wanted(self, fields: dict[str, Any]) -> None:
         self._keys[fields["listener"]].wanted = True
 
+    def _reload_requested(self, fields: dict[str, Any]) -> None:
+        with suppress(trio.WouldBlock):
+            self._reload_sender.send_nowait(fields)
+
+    async def _reload_on_request(self) -> None:
+        async for fields in self._reloads:
+            failure = None
+            for listener in filter(self._certificates.__contains__, fields["listeners"]):
+                try:
+                    await trio.to_thread.run_sync(self._certificates[listener].load, abandon_on_cancel=True)
+                except ConfigError as error:
+                    failure = f"{error.name}: {error.message}; the last version stays"
+                if validity := self._validity(listener):
+                    self._feed(validity)
+            self._feed(StoresReloaded(fields["conn"], fields["request"], failure))
+
     async def run(self) -> None:
         """Reload certificates, keys and tokens whenever they are due, until the task is cancelled."""
         async with trio.open_nursery() as nursery:
+            nursery.start_soon(self._reload_on_request)
             for listener, source in self._sources:
                 nursery.start_soon(self._keep_current, listener, source)
             for listener, certificates in self._certificates.items():

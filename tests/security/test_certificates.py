@@ -10,7 +10,7 @@ from cryptography.hazmat.primitives.serialization import BestAvailableEncryption
 
 from odradek.core.config.authentication import ListenerSettings
 from odradek.core.configs import ConfigError
-from odradek.io.base.tls.stores import trusted
+from odradek.io.base.tls.stores import key_pair, trusted
 from odradek.io.broker.tls.certificates import Certificates
 from tests.support.pki import Authority
 
@@ -123,6 +123,32 @@ def test_what_cannot_be_used_is_refused_with_what_to_do(ca):
     }.items():
         with pytest.raises(ConfigError, match=why):
             loaded(good | texts)
+
+
+@pytest.mark.parametrize("form", ["PEM", "PKCS12"])
+def test_the_chain_is_built_by_signatures_and_has_nothing_else(ca, form):
+    namesake, issuer = (Authority(ca.folder, "issuer", ca) for _ in range(2))
+    expired = ca._signed(issuer.name, issuer.key, -1)
+    others = [ca.pair("CN=client")[1], ca.certificate, namesake.certificate, expired, issuer.certificate] * 2
+    if form == "PEM":
+        blocks = [*(other.public_bytes(Encoding.PEM) for other in others), Path(issuer.issue("n")).read_bytes()]
+        path = saved(ca, "all", b"".join(blocks))
+    else:
+        path = key_store(issuer, *others)
+
+    own = key_pair(ListenerSettings({STORE: path, "ssl.keystore.password": "secret"}))
+
+    assert own.chain[1:] == [issuer.certificate, ca.certificate]
+
+
+def test_a_certificate_with_the_subject_of_its_issuer_works_with_each_remedy_of_its_refusal(ca):
+    texts = ca.settings("n", subject="CN=ca", key_ids=False)
+    with pytest.raises(ConfigError, match="same subject as its issuer"):
+        loaded(texts)
+
+    assert loaded(texts | {TRUST: texts[STORE]})
+    assert loaded(ca.settings("n", key_ids=False))
+    assert loaded(ca.settings("n", subject="CN=ca"))
 
 
 def test_cipher_suites_have_their_standard_names(ca):

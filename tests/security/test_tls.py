@@ -15,6 +15,7 @@ import pytest
 
 from odradek.core.limits import KIB, MIB, Limits
 from odradek.io.client import Client
+from odradek.io.client.admin.configs import BROKER, change_configs
 from odradek.io.client.admin.tokens import create_token
 from odradek.io.client.errors import ClientError, NotAuthenticated
 from odradek.io.testing import Broker, BrokerFailed
@@ -182,6 +183,31 @@ def test_a_certificate_is_renewed_without_a_restart_and_a_bad_one_is_not_taken(b
 
     assert connect(broker, ca).sock.getpeercert() != old.sock.getpeercert()
     assert old.is_served()
+
+
+@pytest.mark.expects_errors("not renewed")
+def test_kafkas_request_to_reload_a_store_responds_with_the_outcome_and_names_no_other_file(ca):
+    settings = ca.settings("reloaded")
+    path = settings["ssl.keystore.location"]
+    with (
+        Broker(config=LISTENER | settings | {"node.id": "1"}) as node,
+        Client(node.bootstrap_servers, security=ca.settings("admin")) as client,
+    ):
+
+        def reload(location, listener="ssl"):
+            prefix = f"listener.name.{listener}.ssl.keystore"
+            change_configs(client, BROKER, "1", {f"{prefix}.location": location, f"{prefix}.type": "PEM"})
+
+        old = connect(node, ca).sock.getpeercert()
+        reload(ca.issue("reloaded"))
+        assert connect(node, ca).sock.getpeercert() != old
+
+        with pytest.raises(ClientError, match="read-only; replace the content"):
+            reload(ca.issue("another"))
+        with pytest.raises(ClientError, match="no such listener"):
+            reload(path, "other")
+        with pytest.raises(ClientError, match=r"expired.*the last version stays"):
+            reload(ca.issue("reloaded", days=-1))
 
 
 def test_a_broker_does_not_start_with_an_expired_certificate(ca):

@@ -18,6 +18,8 @@ from odradek.io.base.tls.stores import KEY_STORE, TRUST_STORE, KeyPair, trusted
 VERSIONS = {"TLSv1.2": ssl.TLSVersion.TLSv1_2, "TLSv1.3": ssl.TLSVersion.TLSv1_3}
 CLIENT_AUTH = {"none": ssl.CERT_NONE, "requested": ssl.CERT_OPTIONAL, "required": ssl.CERT_REQUIRED}
 
+_STRONG_KEY = "use RSA with at least 2,048 bits, or an elliptic curve"
+_WEAK_DIGEST = "it or one of its issuers is signed with SHA-1 or MD5; use SHA-256"
 _REASONS = {
     "PEER_DID_NOT_RETURN_A_CERTIFICATE": "the client has no certificate, and ssl.client.auth requires one",
     "ALERT_CERTIFICATE_REQUIRED": f"the server requires a client certificate: set {KEY_STORE}",
@@ -25,7 +27,24 @@ _REASONS = {
     "ALERT_CERTIFICATE_EXPIRED": "the other side says that this side's certificate has expired",
     "ALERT_BAD_CERTIFICATE": "the other side refuses this side's certificate, perhaps for its host name",
     "WRONG_VERSION_NUMBER": "the other side does not speak TLS: check security.protocol and the port",
+    "EE_KEY_TOO_SMALL": f"its key is too short: {_STRONG_KEY}",
+    "CA_KEY_TOO_SMALL": f"the key of one of its issuers is too short: {_STRONG_KEY}",
+    "CA_MD_TOO_WEAK": _WEAK_DIGEST,
 }
+
+_VERIFICATION_ADVICE = {
+    **dict.fromkeys((2, 19, 20, 21), f"add its issuer to {TRUST_STORE}"),
+    7: f"its issuer has the name of one in {TRUST_STORE}, but another key",
+    9: "it or one of its issuers is not valid yet; check the clocks",
+    10: f"it or one of its issuers has expired; unlike in Java, that also counts for a root in {TRUST_STORE}",
+    18: f"it has the same subject as its issuer; add this very certificate to {TRUST_STORE}, or, if a CA has "
+    "signed it, issue it with another subject or with key identifiers, as OpenSSL takes it for self-signed",
+    26: "its extended key usage must have serverAuth for a server, clientAuth for a client, and both for a node",
+    **dict.fromkeys((24, 32, 79), "each issuer, also a root, needs CA:TRUE, and keyCertSign if it has a key usage"),
+    **dict.fromkeys((66, 67), _STRONG_KEY),
+    68: _WEAK_DIGEST,
+}
+"""What to do about a refused certificate, by OpenSSL's code `X509_V_ERR_*`."""
 
 
 def server_context(settings: ListenerSettings, own: KeyPair | None, with_sasl: bool) -> ssl.SSLContext:
@@ -124,8 +143,8 @@ def reason(error: OSError) -> str:
     """Describe an error of OpenSSL or of a socket in a sentence for the user."""
     if isinstance(error, ssl.SSLCertVerificationError):
         text = error.verify_message.rstrip(".")
-        advice = f": add its issuer to {TRUST_STORE}" if "issuer" in text or "signed" in text else ""
-        return f"the certificate of the other side is refused ({text}){advice}"
+        advice = _VERIFICATION_ADVICE.get(error.verify_code)
+        return f"the certificate of the other side is refused ({text})" + (f": {advice}" if advice else "")
     code = getattr(error, "reason", None) or ""
     known = next((text for end, text in _REASONS.items() if code.endswith(end)), None)
     return known or (code.replace("_", " ") or error.strerror or str(error)).lower()

@@ -14,6 +14,7 @@ from cryptography.hazmat.primitives.serialization import load_pem_private_key, p
 
 from odradek.core.config.authentication import ListenerSettings
 from odradek.io.base.encodings import text_of
+from odradek.io.base.tls.chains import chain_of
 from odradek.io.base.tls.java_trust import trusted_by_java
 
 BYTES_MAX = 4 << 20
@@ -56,6 +57,7 @@ def key_pair(settings: ListenerSettings) -> KeyPair | None:
     try:
         chain.sort(key=lambda entry: entry.public_key() != key.public_key())
         subject = chain[0].subject
+        chain = chain_of(chain[0], chain)
     except (ValueError, UnsupportedAlgorithm):
         raise settings.error(
             chain_setting, "one of its certificates is damaged, or has an unknown kind of key"

@@ -6,6 +6,7 @@ Invariant: files that cannot be used never replace those in force.
 
 import ssl
 from datetime import UTC, datetime
+from threading import Lock
 from time import monotonic
 
 from cryptography import x509
@@ -40,6 +41,7 @@ class Certificates:
         self._with_sasl = with_sasl
         self._alone = alone
         self._own: KeyPair | None = None
+        self._loading = Lock()
         self.load()
 
     def is_due(self) -> bool:
@@ -48,6 +50,10 @@ class Certificates:
 
     def load(self) -> None:
         """Read the files, and use them for new connections.  Raises `ConfigError`."""
+        with self._loading:
+            self._load()
+
+    def _load(self) -> None:
         self._stamps, self._retry_at = self._file_stamps(), monotonic() + RETRY_S
         settings, own = self._settings, key_pair(self._settings)
         if own is not None and self._own is not None:
