@@ -258,6 +258,7 @@ class BrokerConfig(NamedTuple):
     limits_shares_bytes: int
     limits_foreign_group_records: int
     limits_producers: int
+    limits_decompressed_batch_bytes: int
     limits_partitions: int
     limits_acls: int
     limits_quota_entities: int

@@ -25,6 +25,7 @@ SETTINGS = {
     "limits.foreign.group.records": "foreign_records_per_shard",
     "limits.shares.bytes": "share_bytes_total",
     "limits.producers": "producers_max",
+    "limits.decompressed.batch.bytes": "decompressed_bytes_max",
     "limits.partitions": "partitions_max",
     "limits.acls": "acls_max",
     "limits.quota.entities": "quota_entities_max",
@@ -117,9 +118,6 @@ class Limits:
     """Valid delegation tokens that one user has requested."""
 
     # Records -----------------------------------------------------------------------------------------------------
-    decompressed_bytes_factor: int = 10
-    """A batch may decompress to at most this many times `max.message.bytes`."""
-
     decompressed_bytes_max: int = 64 * MIB
     """Largest decompressed batch, whatever `max.message.bytes` is."""
 

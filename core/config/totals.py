@@ -11,6 +11,7 @@ from odradek.core.limits import SETTINGS, Limits
 NEARLY_FULL: Final = "a total is near its limit: raise the setting, or remove what is not needed"
 """The warning that is logged when 70% of a `limits.*` setting is used."""
 
+DECOMPRESSED_BATCH: Final = "limits.decompressed.batch.bytes"
 TXN_IDS: Final = "limits.transactional.ids.bytes"
 
 _OF_A_BROKER: Final = {
@@ -22,6 +23,7 @@ _OF_A_BROKER: Final = {
     "limits.foreign.group.records": "Records of unknown kinds that one partition of __consumer_offsets keeps.",
     "limits.shares.bytes": "Bytes of share groups' records in flight at a broker, and the same again for stored state.",
     "limits.producers": "Idempotent producers that a broker remembers in all its partitions; more replace the oldest.",
+    DECOMPRESSED_BATCH: "Bytes to which a broker decompresses one batch. It may hold four such batches in memory.",
 }
 _OF_THE_CLUSTER: Final = {
     "limits.partitions": "Partitions of the cluster; internal topics may exceed it. Read by controllers.",

@@ -17,7 +17,7 @@ from odradek.core.log import reader
 from odradek.core.log.reader import Probe
 from odradek.core.log.segment import Segment
 from odradek.core.records.batch import HEADER_BYTES, LENGTH_MIN, MAGIC, Header, check_crc, parse
-from odradek.core.records.read import searching
+from odradek.core.records.read import DECOMPRESSED_BYTES_DEFAULT, searching
 from odradek.core.types import NO_EPOCH, NO_TIMESTAMP, Now, Offset, WallMs
 
 if TYPE_CHECKING:
@@ -43,10 +43,10 @@ class CandidateBatch(NamedTuple):
     target: WallMs
     offsets: range
 
-    def search(self) -> Sliced[FoundRecord | None]:
+    def search(self, decompressed_bytes_max: int = DECOMPRESSED_BYTES_DEFAULT) -> Sliced[FoundRecord | None]:
         """Find the first record within `offsets` whose timestamp is `target` or later. Raises `Refused` if the records
         cannot be read."""
-        found = yield from searching(self.batch, self.offsets, self.target)
+        found = yield from searching(self.batch, self.offsets, self.target, decompressed_bytes_max)
         return None if found is None else FoundRecord(*found, self.header.leader_epoch)
 
 

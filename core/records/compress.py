@@ -221,9 +221,8 @@ def unknown_codec(codec: int) -> Refused:
 
 
 def _too_large(cap: int) -> Refused:
-    return BeyondBounds(
-        ErrorCode.MESSAGE_TOO_LARGE, f"the records unpack to more than {cap} bytes, send smaller batches"
-    )
+    advice = "send smaller batches, or raise limits.decompressed.batch.bytes on the brokers"
+    return BeyondBounds(ErrorCode.MESSAGE_TOO_LARGE, f"the records unpack to more than {cap} bytes, {advice}")
 
 
 def _too_fragmented(codec: int, why: str) -> Refused:

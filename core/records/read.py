@@ -21,7 +21,7 @@ RECORD_BYTES_MIN: Final = 7
 """The shortest record: one byte for each of its seven parts."""
 
 DECOMPRESSED_BYTES_DEFAULT: Final = 64 * 1024 * 1024
-"""The maximum decompressed size of one batch, unless the caller sets a lower limit."""
+"""The maximum decompressed size of one batch, unless the caller sets another limit."""
 
 HEADERS_DEFAULT: Final = 1_000_000
 """The default limit on the number of record headers in a batch whose records are validated one by one: twice as many as
@@ -64,12 +64,14 @@ def body_of(
     return compress.unpack(packed, header.compression, decompressed_bytes_max, zstd_window_log_max=zstd_window_log_max)
 
 
-def searching(batch: Buffer, offsets: range, earliest: WallMs = ANY_TIME) -> Sliced[tuple[Offset, WallMs] | None]:
+def searching(
+    batch: Buffer, offsets: range, earliest: WallMs = ANY_TIME, decompressed_bytes_max: int = DECOMPRESSED_BYTES_DEFAULT
+) -> Sliced[tuple[Offset, WallMs] | None]:
     """Return the offset and timestamp of the first record in `batch` that has one of the `offsets`, and a timestamp of
     `earliest` or later; None if there is none. This is a generator that yields between slices of work. It copies no
     keys, values or headers. Raises `Refused` as `records` does."""
     header = whole(batch)
-    cursor = RecordCursor((yield from _unpacking_body(batch, header)))
+    cursor = RecordCursor((yield from _unpacking_body(batch, header, decompressed_bytes_max)))
     offset_deltas = range(offsets.start - header.base_offset, offsets.stop - header.base_offset)
     delta_min = earliest - header.base_timestamp
     if header.attributes & LOG_APPEND_BIT:
@@ -101,14 +103,16 @@ def timestamp_of(header: Header, timestamp_delta: int) -> WallMs:
     return header.max_timestamp if header.attributes & LOG_APPEND_BIT else header.base_timestamp + timestamp_delta
 
 
-def keys_and_values(batch: Buffer, offsets: Collection[Offset], bytes_max: int) -> Sliced[tuple[list[Record], bool]]:
+def keys_and_values(
+    batch: Buffer, offsets: Collection[Offset], bytes_max: int, decompressed_bytes_max: int = DECOMPRESSED_BYTES_DEFAULT
+) -> Sliced[tuple[list[Record], bool]]:
     """Return the records with these offsets, without their headers, and whether the search is complete.
 
     A record whose key and value together exceed `bytes_max` is left out.  The search ends early with the record that
     brings the total above `bytes_max`.  Raises `Refused` as `records` does.
     """
     header = whole(batch)
-    body = memoryview((yield from _unpacking_body(batch, header)))
+    body = memoryview((yield from _unpacking_body(batch, header, decompressed_bytes_max)))
     missing = set(offsets)
     matches: list[Record] = []
     total = 0
@@ -131,13 +135,13 @@ def keys_and_values(batch: Buffer, offsets: Collection[Offset], bytes_max: int) 
     return matches, total <= bytes_max
 
 
-def _unpacking_body(batch: Buffer, header: Header) -> Sliced[Buffer]:
+def _unpacking_body(batch: Buffer, header: Header, bytes_max: int) -> Sliced[Buffer]:
     """Return the decompressed record bytes of a batch. Unlike `body_of`, this is a generator that yields between slices
     of work."""
     packed = memoryview(batch)[HEADER_BYTES : header.size]
     if not header.compression:
         return packed
-    return (yield from compress.unpacking(packed, header.compression, DECOMPRESSED_BYTES_DEFAULT))
+    return (yield from compress.unpacking(packed, header.compression, bytes_max))
 
 
 def records(

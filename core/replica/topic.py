@@ -52,7 +52,6 @@ class Topic:
     def _rules(self, version: int, limits: Limits) -> Rules:
         config = self.config
         target = codec_named(config.compression_type)
-        unpacked = min(limits.decompressed_bytes_factor * config.max_message_bytes, limits.decompressed_bytes_max)
         capped = config.max_decompressed_message_bytes < DECOMPRESSED_MAX
         return Rules(
             max_message_bytes=config.max_message_bytes,
@@ -66,7 +65,7 @@ class Topic:
             target=target,
             level=self._level(target),
             produce_version=version,
-            decompressed_bytes_max=max(unpacked, config.max_message_bytes),
+            decompressed_bytes_max=limits.decompressed_bytes_max,
             zstd_window_log_max=limits.zstd_window_log_max,
             walked_records_max=limits.walked_records_max,
             walked_headers_max=limits.walked_headers_max,

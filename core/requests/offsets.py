@@ -186,7 +186,7 @@ class ListOffsetsCall:
         """Search the records of a candidate batch until the search ends or the work budget of this turn is used up."""
         turns = self.broker.scheduler
         before = turns.spent
-        self.partial = self.partial or candidate.search()
+        self.partial = self.partial or candidate.search(self.broker.limits.decompressed_bytes_max)
         try:
             record = turns.compute(self.partial)
         except Interrupted:

@@ -48,6 +48,7 @@ SMALL = attrs.evolve(
     Limits(),
     disk_reserve_bytes=KIB,
     frame_bytes_max=MIB,
+    decompressed_bytes_max=10 * MIB,
     requests_in_flight_per_conn=4,
     queued_request_bytes=2 * MIB,
     fetch_sessions=4,

@@ -10,12 +10,13 @@ import zstandard
 from odradek.core.errors import ErrorCode
 from odradek.core.records.batch import HEADER_BYTES, seal
 from odradek.core.records.build import Record, build
+from tests.security.victim import Victim
 
 MIB = 1 << 20
 NOW = 1_700_000_000_000
 CODECS = {"gzip": 1, "snappy": 2, "lz4": 3, "zstd": 4}
-UNPACKED_MAX = 10 * 1_048_588
-"""Ten times `max.message.bytes`: what a batch may unpack to."""
+UNPACKED_MAX = 10 * MIB
+"""The bound of the node that gets the bombs. With snappy, no batch of 1 MiB could exceed the default."""
 
 FIELDS = {  # name: (offset in the batch, struct)
     "base offset": (0, ">q"),
@@ -75,10 +76,11 @@ BOMBS = dict(bombs())
     [{"compression_type": "gzip"}, {"compression_type": "lz4"}, {"message_timestamp_before_max_ms": "3600000"}],
     ids=["gzip", "lz4", "age"],
 )
-def test_a_decompression_bomb_is_refused_at_a_bounded_cost(victim, settings, bomb):
+def test_a_decompression_bomb_is_refused_at_a_bounded_cost(settings, bomb):
     """CVE-2023-34455, CVE-2026-111073.  The topic makes the broker look inside: for another codec than the bomb's, or
     at the age of each record."""
     assert len(bomb) < MIB
+    victim = Victim({"limits.decompressed.batch.bytes": str(UNPACKED_MAX)})
     assert victim.create("walked", **settings).error_code == 0
     before = victim.end("walked")
     tracemalloc.start()
@@ -91,6 +93,20 @@ def test_a_decompression_bomb_is_refused_at_a_bounded_cost(victim, settings, bom
     assert victim.end("walked") == before or not looked_at
     assert peak < 2.2 * UNPACKED_MAX + 4 * MIB
     assert victim.unharmed()
+
+
+@pytest.mark.parametrize(
+    ("size", "config", "is_stored"),
+    [(63 * MIB, {}, True), (65 * MIB, {}, False), (65 * MIB, {"limits.decompressed.batch.bytes": str(66 * MIB)}, True)],
+)
+def test_only_the_node_bounds_what_a_batch_unpacks_to(size, config, is_stored):
+    victim = Victim(config)
+    victim.create("state", cleanup_policy="compact", max_message_bytes="65536")
+
+    result = victim.produce(build([Record(0, NOW, b"k", bytes(size))], compression=CODECS["zstd"]), "state")
+
+    assert victim.end("state") == is_stored
+    assert is_stored or "limits.decompressed.batch.bytes" in result.error_message
 
 
 @pytest.mark.parametrize("magic", [0, 1, 3, 9, 127, -1])

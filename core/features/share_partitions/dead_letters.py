@@ -144,7 +144,8 @@ class DeadLetters:
         if topic is None:
             self._send({}, now, out)  # It creates the topic or gives up, and writes no letter.
             return
-        search = partial(_originals, data, [dead.offset for dead in self.round], topic.config.max_message_bytes)
+        offsets = [dead.offset for dead in self.round]
+        search = partial(_originals, data, offsets, topic.config.max_message_bytes, topic.rules.decompressed_bytes_max)
         broker.scheduler.run(self, Computation(broker.scheduler, search, self._searched), now, out)
 
     def _searched(self, result: tuple[Originals, int], now: Now, out: Out) -> None:
@@ -246,7 +247,9 @@ class DeadLetters:
         self.logged_reason = why
 
 
-def _originals(data: bytes, offsets: list[Offset], bytes_max: int) -> Sliced[tuple[Originals, int]]:
+def _originals(
+    data: bytes, offsets: list[Offset], bytes_max: int, decompressed_bytes_max: int
+) -> Sliced[tuple[Originals, int]]:
     """Return the records of `data` that have these ascending offsets, and how many of the offsets were searched.
 
     The search ends when the records have more than `bytes_max`, because one batch of letters holds no more. A record
@@ -260,7 +263,9 @@ def _originals(data: bytes, offsets: list[Offset], bytes_max: int) -> Sliced[tup
         if header.is_control or not wanted:
             continue
         try:
-            originals, is_complete = yield from keys_and_values(view[at : at + header.size], wanted, bytes_max)
+            originals, is_complete = yield from keys_and_values(
+                view[at : at + header.size], wanted, bytes_max, decompressed_bytes_max
+            )
         except Refused:
             continue
         for record in originals:

@@ -116,6 +116,7 @@ def _is_below_goal(row: states.Standing, goals: dict[TopicPartition, int | None]
 def verify(argv: list[str]) -> int:
     """Run `odradek mirror verify`, which reads both clusters and reports their differences."""
     from odradek.io.tools.mirror.access import AccessCopier  # noqa: PLC0415 - start-up time
+    from odradek.io.tools.mirror.forecast import Forecast  # noqa: PLC0415 - start-up time
     from odradek.io.tools.mirror.verify import verify as compared  # noqa: PLC0415 - start-up time
 
     parser = Parser(
@@ -141,10 +142,12 @@ def verify(argv: list[str]) -> int:
             raise Failed(shown(verification.failure))
         warnings = AccessCopier(source, target).differences()
         warnings += options.schema_copier(args).differences() if args.from_registry else []
+        forecast = Forecast(source, target, topics)
         try:
-            verdicts = list(compared(source, target, topics, progress))
+            verdicts = list(compared(source, target, topics, progress, forecast))
         finally:
             progress.end()
+        warnings += forecast.warnings()
     differences = {str(verdict.place): verdict.difference for verdict in verdicts if verdict.difference}
     errors = [f"{partition}: {why}" for partition, why in differences.items()]
     for difference in verification.differences:
@@ -179,6 +182,8 @@ def promote(argv: list[str]) -> int:
         nullcontext() if args.force else options.source_client(args) as source,
     ):
         rounds = {} if source is None else options.extra_rounds(args, source, target)
+        forecast = [] if source is None else options.sampled_forecast(args, source, target)
+        warn(map(shown, forecast))
         with StatusLine() as line:
             drive(promotion, source, target, lambda: line.show(shown(promotion.waits_for)[:150]))
         if promotion.failure:
@@ -199,7 +204,7 @@ def promote(argv: list[str]) -> int:
     text = f"Promoted {plural(len(names), 'topic')}"
     text += f", with the offsets of {plural(len(promotion.moved_groups), 'group')}." if promotion.moved_groups else "."
     text += f" Promoted before: {abbreviated_list(promotion.earlier)}." if promotion.earlier else ""
-    fields = {"topics": names, "groups": promotion.moved_groups, "warnings": warnings}
+    fields = {"topics": names, "groups": promotion.moved_groups, "warnings": forecast + warnings}
     show_result(args.output, text, **fields, result="promoted")
     warn(map(shown, warnings))
     if promotion.grown:

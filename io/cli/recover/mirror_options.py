@@ -139,6 +139,15 @@ def extra_rounds(args: argparse.Namespace, source: Client, target: Client) -> Ro
     return rounds | {ONCE: access.leftovers}
 
 
+def sampled_forecast(args: argparse.Namespace, source: Client, target: Client) -> list[str]:
+    """Return warnings about what will fail after the move, judged by the newest batches of the chosen topics."""
+    from odradek.io.tools.mirror.forecast import Forecast  # noqa: PLC0415 - start-up time
+
+    forecast = Forecast(source, target, filter(topics_of(args).has, source.metadata().topics))
+    forecast.sample()
+    return forecast.warnings()
+
+
 def schema_copier(args: argparse.Namespace) -> "SchemaCopier":
     """Make the copier from the registry of `--from-registry` to that of `--registry`. Raises `Usage`."""
     from odradek.io.web.registry.client import RegistryClient  # noqa: PLC0415 - start-up time

@@ -2,7 +2,7 @@
 committed.
 
 Both sides are read as a consumer reads them. A record that retention or compaction may have removed on one side is not
-a difference. Batches with the same bytes are not unpacked, unless the topic is compacted.
+a difference. The records of equal batches are not compared, unless the topic is compacted.
 
 Invariant: the memory does not grow with the size of a partition.
 """
@@ -26,6 +26,7 @@ from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
 from odradek.io.client.errors import ClientError
 from odradek.io.client.fetcher import Fetcher
 from odradek.io.client.unpack import unpacked
+from odradek.io.tools.mirror.forecast import Forecast
 
 KEYS_MAX = 1_000_000
 """The most keys that are compared in one pass. A compacted partition with more keys is read several times, each time
@@ -52,8 +53,10 @@ class Verdict(NamedTuple):
     """The first difference that was found, or why the records cannot be read; empty if they are the same."""
 
 
-def verify(source: Client, target: Client, topics: Mapping[str, MirroredTopic], tally: Tally) -> Iterator[Verdict]:
-    """A verdict for each partition of these topics.  Raises `ClientError`."""
+def verify(
+    source: Client, target: Client, topics: Mapping[str, MirroredTopic], tally: Tally, forecast: Forecast | None = None
+) -> Iterator[Verdict]:
+    """A verdict for each partition of these topics.  `forecast` gets the batches.  Raises `ClientError`."""
     there, here = source.metadata(), target.topics(topics)
     for name, topic in topics.items():
         original, count = there.topics.get(name), len(here[name].partitions)
@@ -68,7 +71,7 @@ def verify(source: Client, target: Client, topics: Mapping[str, MirroredTopic], 
         for partition, copy in copies.items():
             sides, difference = (originals[partition], copy), ""
             behind = max(0, sides[SOURCE].high_watermark - max(copy.high_watermark, sides[SOURCE].start))
-            comparison = Comparison((source, target), partition, sides, rules, tally)
+            comparison = Comparison((source, target), partition, sides, rules, tally, forecast)
             try:
                 comparison.run()
             except Differs as found:
@@ -167,7 +170,9 @@ class Comparison:
         sides: tuple[Extent, Extent],
         rules: Rules,
         tally: Tally,
+        forecast: Forecast | None = None,
     ) -> None:
+        self._forecast = forecast
         self.records = 0
         self._clients, self._partition, self._sides, self._rules, self._tally = clients, partition, sides, rules, tally
         self._transactional = False
@@ -210,6 +215,8 @@ class Comparison:
                 self.records += header.count
                 self._tally.add(header.count, len(copy_batch))
                 self._transactional |= header.is_transactional
+                if self._forecast is not None:
+                    self._forecast.check(self._partition, [copy_batch])
             if source_batch is None or copy_batch is None or bytes(source_batch[CRC_AT:]) != bytes(copy_batch[CRC_AT:]):
                 yield from _merged(
                     *(

@@ -34,8 +34,6 @@ from odradek.sim.walkthroughs.sandbox import Sandbox
 KIB: Final = 1024
 GZIP_MEMBERS_MAX: Final = 64
 ZSTD_WINDOW_LOG_MAX: Final = 23
-UNPACKED_FACTOR: Final = 10
-"""A batch may decompress to this many times `max.message.bytes`."""
 
 LEVELS: Final = {NONE: (0,), GZIP: (1, -1, 9), SNAPPY: (0,), LZ4: (9, 4), ZSTD: (1, 9, 10)}
 """Some levels of each codec. The first compresses least; for lz4, Kafka's default of 9 selects the fast mode."""
@@ -164,15 +162,15 @@ def _unchecked_batches(model: ModelledCluster) -> int:
 def compressed_batches_are_checked(sandbox: Sandbox) -> None:
     """Each format that every consumer reads is stored as it was sent, and damaged data is rejected. A batch beyond the
     bounds on decompression is stored unchecked, or rejected if a setting needs its records."""
-    model = ModelledCluster(sandbox)
-    size_max = sandbox.rng.randint(3000, 9000)
-    for name, size in (("large", 500 * KIB), ("small", size_max)):
+    unpacked_max = sandbox.rng.randint(280 * KIB, 300 * KIB)
+    model = ModelledCluster(sandbox, {"limits.decompressed.batch.bytes": unpacked_max})
+    for name, size in (("large", 500 * KIB), ("small", 20 * KIB)):
         model.create_topic(name, 1, {"max.message.bytes": size})
         model.create_topic(f"{name}-strict", 1, {"max.message.bytes": size, "message.timestamp.before.max.ms": 60_000})
     for codec in FORMATS:
-        _check_formats(model, codec, UNPACKED_FACTOR * size_max)
+        _check_formats(model, codec, unpacked_max)
     with _without_lz4_package():
-        _check_formats(model, LZ4, UNPACKED_FACTOR * size_max)
+        _check_formats(model, LZ4, unpacked_max)
     model.check_logs()
 
 

@@ -169,12 +169,12 @@ def test_what_a_topic_takes_follows_its_settings_while_it_lives() -> None:
     alter(client, 2, "t", **settings)
     assert (topic.rules.timestamp_type, topic.rules.target) == (LOG_APPEND_TIME, GZIP)
     assert topic.rules.max_message_bytes == topic.rules_before_zstd.max_message_bytes == 5000
-    assert topic.rules.decompressed_bytes_max == 50_000
+    assert topic.rules.decompressed_bytes_max == 64 << 20
 
 
-def test_a_batch_unpacks_to_the_bound_of_the_node_at_most_but_for_what_the_topic_itself_takes() -> None:
+def test_a_batch_unpacks_to_the_bound_of_the_node_in_every_topic() -> None:
     lab, client = booted(limits=Limits(decompressed_bytes_max=20_000))
     create(client, "t", max_message_bytes="5000")
     create(client, "u", max_message_bytes="30000")
     assert lab.node.broker.topics["t"].rules.decompressed_bytes_max == 20_000
-    assert lab.node.broker.topics["u"].rules.decompressed_bytes_max == 30_000
+    assert lab.node.broker.topics["u"].rules.decompressed_bytes_max == 20_000

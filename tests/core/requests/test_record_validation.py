@@ -49,7 +49,7 @@ def test_a_max_timestamp_that_the_records_contradict_is_corrected():
 @pytest.mark.parametrize(
     ("limits", "data"),
     [
-        (Limits(decompressed_bytes_factor=1), batch(bytes(2 << 20), compression=ZSTD)),
+        (Limits(decompressed_bytes_max=1 << 20), batch(bytes(2 << 20), compression=ZSTD)),
         (Limits(zstd_window_log_max=10), batch(bytes(1 << 20), compression=ZSTD)),
         (Limits(request_work_floor=-1, request_work_per_byte=0), batch(b"v", compression=ZSTD)),
     ],

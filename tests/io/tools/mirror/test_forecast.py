@@ -1,0 +1,60 @@
+"""What will fail after a move is named before the promotion, and nothing else is."""
+
+import gzip
+
+import pytest
+
+from odradek.core.records.batch import GZIP, HEADER_BYTES, parse
+from odradek.core.records.build import build, with_packed
+from odradek.core.records.read import Record
+from odradek.core.records.validate import Rules
+from odradek.io.client.admin.configs import ConfigEntry
+from odradek.io.testing import Broker
+from odradek.io.tools.mirror.forecast import refusal_of, unsupported
+from tests.support.mirroring import MirrorProcess
+from tests.support.scraping import wait_until
+
+
+def test_each_command_names_the_topic_whose_batches_the_target_will_refuse(odradek, tmp_path):
+    with Broker() as old, Broker(config={"limits.decompressed.batch.bytes": "10000"}) as new:
+        for topic, policy in (("state", "compact"), ("events", "delete")):
+            odradek.ok("topic", "create", topic, "-c", f"cleanup.policy={policy}", "-b", old.bootstrap_servers)
+            odradek.ok("produce", topic, "-k", "a", "-z", "gzip", "-b", old.bootstrap_servers, stdin=b"x" * 20_000)
+        both = ("--from", old.bootstrap_servers, "-b", new.bootstrap_servers)
+        with MirrorProcess(tmp_path, *both, "--interval", "0.2") as mirror:
+            odradek.ok("mirror", "status", "--wait", "100", "-b", new.bootstrap_servers)
+            wait_until(lambda: "after the move" in mirror.log(), "the warning")
+            outputs = [mirror.log(), *(odradek.ok("mirror", verb, *both).err for verb in ("verify", "promote"))]
+
+    for output in outputs:
+        assert output.count("after the move") == 1
+        assert "a producer of state will fail" in output
+        assert "limits.decompressed.batch.bytes" in output
+
+
+def test_data_that_only_java_reads_is_named_and_the_gaps_of_compaction_are_not():
+    plain = build([Record(0, 5, b"k", b"value")])
+    members = gzip.compress(plain[HEADER_BYTES:-3]) + gzip.compress(plain[-3:])
+    compacted = build([Record(0, 5, b"a", b"1"), Record(7, 5, b"b", b"2")])
+
+    assert "gzip" in refusal_of(memoryview(with_packed(parse(plain), members, GZIP)), Rules(walk=True))
+    assert refusal_of(memoryview(compacted), Rules(walk=True)) is None
+
+
+@pytest.mark.parametrize(
+    ("name", "missed", "innocent"),
+    [
+        ("listener.name.out.sasl.enabled.mechanisms", "PLAIN,GSSAPI", "PLAIN"),
+        ("group.consumer.assignors", "uniform,com.shop.Assignor", "range"),
+        ("transaction.two.phase.commit.enable", "true", "false"),
+        ("authorizer.class.name", "com.shop.Authorizer", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+        ("create.topic.policy.class.name", "com.shop.Policy", None),
+        ("max.connections.per.ip.overrides", "shop:5", "127.0.0.1:5"),
+    ],
+)
+def test_a_setting_that_clients_will_miss_is_named(name, missed, innocent):
+    entries = [ConfigEntry(name, value, "STATIC_BROKER_CONFIG", False, False, True, ()) for value in (missed, innocent)]
+
+    (warning,) = unsupported(entries)
+
+    assert f"{name}={missed}" in warning
