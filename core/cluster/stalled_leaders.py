@@ -1,7 +1,9 @@
 """This module finds the leaders from which this broker cannot replicate, so that its heartbeats can report them.
 
+It runs only at the feature level `STALLED_LEADERS`. At higher levels, `watchdog.network` judges all links instead.
+
 A leader is *stalled* if it has sent no byte in response to a fetch for `STALL_MS`, or has failed the fetches of one
-partition for as long. The cause does not matter. If two brokers report a leader, the controller moves its partitions
+partition for as long. If two failure domains report it, the controller moves its partitions
 (`metadata.leader_reports`).
 
 A stall may also be the fault of this broker, or of a network that is slow everywhere. Then another leader would do no
@@ -119,7 +121,8 @@ class StalledLeaders:
     def check(self, now: Now, out: Out) -> None:
         """Look for stalled leaders, evaluate the tests that have ended, and begin the next ones."""
         image, replicas = self._broker.metadata.image, self._broker.replicas
-        if not level.reached(image, level.STALLED_LEADERS):
+        if level.current(image) != level.STALLED_LEADERS:
+            self._suspects.clear()
             return
         is_live = replicas.context.is_live
         stalled = replicas.following.stalled_leaders(STALL_MS, now.mono)

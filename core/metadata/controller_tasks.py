@@ -24,6 +24,7 @@ from odradek.core.metadata.leader_reports import LeaderReports
 from odradek.core.metadata.log_comparison import LogComparison
 from odradek.core.metadata.ports import MetadataServices
 from odradek.core.metadata.process_probe import ProcessProbe
+from odradek.core.quorum.leaders import Reporters
 from odradek.core.quorum.liveness import Liveness
 from odradek.core.raft.leader import RaftLeader
 from odradek.core.types import MS, ConnId, Instant, NodeId, Now, Offset
@@ -211,6 +212,11 @@ class ControllerTasks:
         """Act on the stalled leaders that a heartbeat reports. Until a deposed broker has read the decision, its own
         heartbeats must not confirm that it still leads (see `replica.leadership`)."""
         for node in self._leader_reports.on_heartbeat(heartbeat, now, out):
+            self._fenced_below[node] = self._metadata.log.end
+
+    def depose(self, reporters: Reporters, now: Now, out: Out) -> None:
+        """Act likewise on the brokers that the judgement over all links blames (see `watchdog.network`)."""
+        for node in self._leader_reports.depose(reporters, now, out):
             self._fenced_below[node] = self._metadata.log.end
 
     def _balance(self, now: Now, out: Out) -> None:

@@ -1,8 +1,9 @@
 """This module lets the active controller replace a leader from which other brokers cannot replicate.
 
-Each heartbeat names the leaders that its broker finds stalled (see `cluster.stalled_leaders`). A broker that at least
-two live brokers report loses each of its partitions that has a successor (`quorum.leaders.depose_stalled`), and gets no
-others while the reports last. One report is not enough, so a faulty follower cannot depose a good leader.
+Such a broker loses each of its partitions that has a successor (`quorum.leaders.depose_stalled`), and gets no others
+meanwhile. From the feature level `LINK_JUDGEMENT` on, `watchdog.network` names these brokers. At the level before it,
+each heartbeat names the leaders that its broker finds stalled (see `cluster.stalled_leaders`), and the reports must
+come from two failure domains, so that one faulty machine cannot depose a good leader.
 
 The reports are kept in memory only. Every heartbeat repeats them, so a new controller has them within one interval.
 
@@ -58,8 +59,10 @@ class LeaderReports:
 
     def on_heartbeat(self, heartbeat: BrokerHeartbeatRequest, now: Now, out: Out) -> list[NodeId]:
         """Store the report of a heartbeat, and decide what follows. Returns the brokers that have lost partitions."""
-        metadata, controller = self._metadata, self._metadata.controller
+        controller = self._metadata.controller
         if controller is None or not (heartbeat.stalled_leaders or self._reports):
+            return []
+        if level.current(controller.image) != level.STALLED_LEADERS:
             return []
         self._store(controller.image, heartbeat)
         reporters = self._reporters(controller.image)
@@ -67,7 +70,12 @@ class LeaderReports:
         for leader, nodes in reporters.items():
             detail = f"runs, but nodes {', '.join(map(str, nodes))} cannot replicate from it"
             out.emit(Observed(leader, STALLED_LEADER, detail, controller.config().broker_session_timeout_ms))
-        if not reporters or self._decided == (metadata.log.end, reporters):
+        return self.depose(reporters, now, out)
+
+    def depose(self, reporters: Reporters, now: Now, out: Out) -> list[NodeId]:
+        """Move the partitions of the stalled leaders. Returns the brokers that have lost some."""
+        metadata, controller = self._metadata, self._metadata.controller
+        if controller is None or not reporters or self._decided == (metadata.log.end, reporters):
             return []
 
         records, deposed = controller.decide(depose_stalled, reporters)
@@ -84,7 +92,7 @@ class LeaderReports:
 
     def _store(self, image: Image, heartbeat: BrokerHeartbeatRequest) -> None:
         node = NodeId(heartbeat.broker_id)
-        if level.reached(image, level.STALLED_LEADERS) and _is_live(image, node, heartbeat.broker_epoch):
+        if _is_live(image, node, heartbeat.broker_epoch):
             named = frozenset(heartbeat.stalled_leaders) - {node}
             leaders = [leader for leader in image.live_brokers() if leader in named]
             self._reports[node] = Report(heartbeat.broker_epoch, leaders)

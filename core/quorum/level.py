@@ -106,6 +106,10 @@ STALLED_LEADERS: Final = 6
 """The level from which brokers test each other with large responses, and report the leaders from which they cannot
 replicate."""
 
+LINK_JUDGEMENT: Final = 7
+"""The level from which all nodes test their links and report the results, and the voters judge them together. This
+replaces the reports of `STALLED_LEADERS`."""
+
 
 def current(image: Image) -> int:
     """Return the cluster's level of the feature `odradek.version`, or `FIRST` if it has none. `FIRST` is never written

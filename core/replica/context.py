@@ -47,6 +47,7 @@ class ReplicaContext:
         "is_better_as_follower",
         "isr_expands",
         "isr_shrinks",
+        "left_isr",
         "promised",
     )
 
@@ -68,6 +69,8 @@ class ReplicaContext:
         self.config = config
         self.isr_shrinks = 0
         self.isr_expands = 0
+        self.left_isr: set[NodeId] = set()
+        """The brokers that have left an ISR of this node, and whose links the watchdog has not tested since."""
         self.promised: dict[Leader, Offset] = {}
         """Maps a partition's leader to the end offset of the records that it has acknowledged to clients before they
         were committed. Those clients expect to be able to read up to that offset (see `Leader.promise`)."""
@@ -75,6 +78,7 @@ class ReplicaContext:
     def count_change(self, old: tuple[NodeId, ...], new: tuple[NodeId, ...]) -> None:
         """Count a committed change of the ISR of a partition that this node leads."""
         self.isr_shrinks += any(node not in new for node in old)
+        self.left_isr.update(node for node in old if node not in new)
         self.isr_expands += any(node not in old for node in new)
 
     def without_impaired(self, target: tuple[NodeId, ...], isr: tuple[NodeId, ...], min_isr: int) -> tuple[NodeId, ...]:

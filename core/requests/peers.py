@@ -15,7 +15,7 @@ def check(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Handle a CheckPeer request (key 20032)."""
     body: CheckPeerRequest = call.body
     if body.wants_padding:
-        broker.reply(call, CheckPeerResponse(padding=bytes(MIB)), out)
+        broker.reply(call, CheckPeerResponse(padding=bytes(max(0, min(body.response_padding_bytes, MIB)))), out)
         return
     watchdog = broker.watchdog
     watchdog.checked_by(body.status, now, out)

@@ -18,6 +18,7 @@ from odradek.core.cluster.links import RequestFailure
 from odradek.core.cluster.neighbours import Neighbour
 from odradek.core.config.node import BROKER_ROLE
 from odradek.core.metadata.addresses import address_of
+from odradek.core.quorum import level
 from odradek.core.replica.context import NO_BROKER_EPOCH
 from odradek.core.types import MS, Instant, NodeId, Now
 from odradek.core.watchdog.clock import WallClock
@@ -33,7 +34,8 @@ PATIENCE_CHECKS: Final = 5
 """A fault counts once it has lasted for this many checks, and a peer's status is forgotten after as many."""
 RECONNECT_CHECKS: Final = 4
 """A connection is replaced after this many checks, because a firewall may reject only new connections. It is less
-than `PATIENCE_CHECKS`, so that all nodes have met a common fault before any of them takes it for its own."""
+than `PATIENCE_CHECKS`, so that all nodes have met a common fault before any of them takes it for its own. From the
+feature level `LINK_JUDGEMENT` on, the connection stays, because it must carry the reports of such a fault."""
 
 
 class Target(NamedTuple):
@@ -94,7 +96,9 @@ class PeerProbe:
         links = self._peers.broker.links
         _, host, port, listener = self.target
         self._uses += 1
-        if self._uses % RECONNECT_CHECKS == 0 or (self.clock_offset_ms is None and not self.is_older):
+        has_link_tests = level.reached(self._peers.broker.metadata.image, level.LINK_JUDGEMENT)
+        is_connection_old = not has_link_tests and self._uses % RECONNECT_CHECKS == 0
+        if is_connection_old or (self.clock_offset_ms is None and not self.is_older):
             links.disconnect(LANE, host, port, out)
         self.sent_at = now.mono
         links.send_request(LANE, host, port, request, TIMEOUT_MS, self, now, out, listener)

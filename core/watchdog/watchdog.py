@@ -1,15 +1,15 @@
 """The watchdog decides whether its node is *impaired*, and makes an impaired node give way to those that are not.
 
-A node is impaired if it works clearly worse than most of its peers: its disk is slow or full, its network works in only
-one direction, or its clock is wrong. Only the node itself decides that, so a faulty node cannot depose another. It
-reports the result to its peers, and then, wherever the other nodes suffice:
+A node is impaired if it works clearly worse than most of its peers: its disk is slow or full, its clock is wrong, or it
+is blamed for the failed links of the network. The node itself judges its disk and its clock, and the voters judge the
+links (`network`), so one faulty node cannot depose another. An impaired node reports that to its peers, and then,
+wherever the other nodes suffice:
 
 * it leaves the ISR, as a leader and as a follower (`ReplicaContext.without_impaired`), but goes on copying;
 * the controller does not choose it as the leader of a new partition, or as a preferred leader;
 * it resigns as the active controller, and does not run for election.
 
-A broker from which the others cannot replicate may know of no fault. The controller deposes it on their reports
-(`metadata.leader_reports`), and it then gives way like an impaired one.
+A blamed node may be unable to do so. Therefore the controller also deposes it (`metadata.leader_reports`).
 
 Invariant: the watchdog uses only changes that are safe at any time: of an ISR, a fencing, and a resignation. So a wrong
 judgement costs no record. A node without peers is never woken for it.
@@ -21,19 +21,21 @@ from typing import TYPE_CHECKING, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.base.observations import FaultKind, Observed
-from odradek.core.cluster.registration import BrokerRegistration
-from odradek.core.config.address import Address
+from odradek.core.cluster.registration import BrokerRegistration, RegistrationState
+from odradek.core.quorum import level
 from odradek.core.replica.context import NO_BROKER_EPOCH
 from odradek.core.types import MS, Instant, NodeId, Now, Offset
-from odradek.core.watchdog import superseded
+from odradek.core.watchdog import reachability, superseded
 from odradek.core.watchdog.clock import ClockState, WallClock
 from odradek.core.watchdog.disk import SLOW_MS, DiskWatch
+from odradek.core.watchdog.network_faults import CUT_OFF, UNREACHABLE, Fault
 from odradek.core.watchdog.peers import PATIENCE_CHECKS, PeerChecks, PeerProbe
 from odradek.core.watchdog.ports import WatchdogServices
 from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.registry import APIS
 
 if TYPE_CHECKING:
+    from odradek.core.watchdog.network import NetworkWatch
     from odradek.core.wire.peers import CheckPeerRequest, PeerStatus
 
 CHECK_MS_MIN: Final = 2000
@@ -48,10 +50,6 @@ OBSERVED_MS: Final = 3_600_000
 """The lifetime of an observation. The checks end it themselves: on a slow machine it would expire between two."""
 
 SLOW_DISK: Final = FaultKind("slow-disk", "Check the disk and the load of that machine, or replace the disk.")
-UNREACHABLE: Final = FaultKind(
-    "unreachable", "Check the firewall, the certificate and advertised.listeners of that node."
-)
-CUT_OFF: Final = FaultKind("cut-off", "Check the firewall, the routes and the name resolution of that machine.")
 WRONG_CLOCK: Final = FaultKind("wrong-clock", "Set the clock of that machine. Until then it deletes nothing by age.")
 FULL_DISK: Final = "disk-full"
 
@@ -77,6 +75,7 @@ class Watchdog:
         "disk",
         "impairment",
         "is_superseded",
+        "network",
         "peers",
     )
 
@@ -103,6 +102,8 @@ class Watchdog:
         self.clock = WallClock(broker.config, self._clock_jumped)
         self.disk = DiskWatch(broker)
         self.peers = PeerChecks(broker, self.clock, self._probe_ended)
+        self.network: NetworkWatch | None = None
+        """None until the first check at the feature level `LINK_JUDGEMENT`."""
         self.impairment = ""
         """The name of the fault for which this node gives way; empty if it is not impaired."""
 
@@ -135,7 +136,7 @@ class Watchdog:
         self._publish_impaired(now, out)  # This node may just have become the active controller.
         if self.clock.state not in (ClockState.CONFIRMED, ClockState.WRONG):
             self._send([probe for probe in self.peers.probes if probe.clock_offset_ms is None], now, out)
-        if self._due is None and self.peers.probes:
+        if self._due is None and (self.peers.probes or self.peers.known):  # A sole dedicated controller has no probes.
             self._schedule(now)
 
     def metadata_changed(self, now: Now, out: Out) -> None:
@@ -151,8 +152,6 @@ class Watchdog:
         broker, raft = self._broker, self._broker.metadata.raft
         assert raft is not None
         assert self._due is not None
-        if now.mono - self._due >= PAUSE_MS * MS:
-            broker.replicas.following.resumed_at = now.mono
         self.disk.check(self._due, any(peer.status.slow_checks for peer in self.peers.known.values()), now, out)
         self._full_checks = self._full_checks + 1 if broker.store.committer.fullness.full else 0
         epoch = raft.epoch if broker.metadata.has_quorum_leader else None
@@ -162,8 +161,9 @@ class Watchdog:
         self.peers.begin_check()
         self._compare_clocks(now)
 
-        self._report_faults(out)
-        self._judge(now, out)
+        own_network_fault, network_faults = self._check_network(now.mono - self._due >= PAUSE_MS * MS, now, out)
+        self._report_faults(network_faults, out)
+        self._judge(own_network_fault, now, out)
         self._give_way(now, out)
         self._send_clients_on(now, out)
         self._send(self.peers.probes, now, out)
@@ -225,6 +225,7 @@ class Watchdog:
             cannot_reach_receiver=receiver in self.peers.one_way(),
             metadata_offset=broker.metadata.applied,
             fenced_receiver_epoch=registration.epoch if registration and registration.fenced else NO_BROKER_EPOCH,
+            link_report=None if self.network is None else self.network.report_for(receiver),
         )
 
     # Judging -----------------------------------------------------------------------------------------------------
@@ -242,28 +243,26 @@ class Watchdog:
         else:
             self.clock.stand_alone(bool(peers.probes) and not peers.older(), now)
 
-    def _accusers(self) -> list[NodeId]:
-        """Return the witnesses that this node reaches and that cannot reach it, if they are the majority."""
-        witnesses, sound = self.peers.witnesses(), self.peers.sound()
-        reached = sound.keys() - self.peers.silent(checks=1).keys()
-        accusers = [node for node in witnesses if node in reached and sound[node].cannot_reach_receiver]
-        return accusers if 2 * len(accusers) > len(witnesses) else []
+    def _check_network(self, was_paused: bool, now: Now, out: Out) -> tuple[str, list[Fault]]:
+        """Return the name of the fault of this node's network, which is empty if it has none, and all faults of the
+        network that this node knows."""
+        broker, registration = self._broker, self._registration
+        if was_paused:
+            broker.replicas.following.resumed_at = now.mono
+        if not level.reached(broker.metadata.image, level.LINK_JUDGEMENT):
+            quorum_checks = 0 if self._quorum_epoch is None else self._quorum_checks
+            faults = list(reachability.faults(self.peers, quorum_checks, self._interval_ms))
+            return next((kind.name for node, kind, _ in faults if node == broker.config.node_id), ""), faults
 
-    def _is_cut_off(self) -> bool:
-        """Return whether this node reaches none of several witnesses, although they run and reach each other.
+        if self.network is None:
+            from odradek.core.watchdog.network import NetworkWatch  # noqa: PLC0415 - a single node must not pay for it
 
-        They run if their requests arrive, or if one controller has not fenced them for longer than a session. A node
-        that exchanges no status with any peer cannot know whether the others are better off.
-        """
-        running = self.peers.one_way()
-        session_checks = max(PATIENCE_CHECKS, self._broker.config.broker_session_timeout_ms // self._interval_ms + 2)
-        if self._quorum_epoch is not None and self._quorum_checks > session_checks and self.peers.known:
-            running |= {node: target for node, target in self.peers.silent(session_checks).items() if target.listener}
-        witnesses = self.peers.witnesses()
-        statuses = [self.peers.known[node].status for node in witnesses if node in self.peers.known]
-        if any(node in status.silent_nodes for status in statuses for node in witnesses):
-            return False
-        return len(witnesses) > 1 and all(node in running for node in witnesses)
+            self.network = NetworkWatch(self.peers)
+        if was_paused:
+            self.network.forget_observations()
+        is_serving = registration is None or (broker.ready and registration.state is RegistrationState.IN)
+        self.network.check(is_serving, now, out)
+        return self.network.own_fault(), list(self.network.faults())
 
     def _is_slower_than_most(self) -> bool:
         """Return whether this node's disk is slow, and that of most witnesses is clearly faster."""
@@ -278,12 +277,11 @@ class Watchdog:
         # A node that has given way stays aside while any witness is faster, so that the decision does not flap.
         return count > 0 if self.impairment == SLOW_DISK.name else 2 * count > len(witnesses)
 
-    def _judge(self, now: Now, out: Out) -> None:
+    def _judge(self, network_fault: str, now: Now, out: Out) -> None:
         faults = {
             SLOW_DISK.name: self._is_slower_than_most(),
             FULL_DISK: self._full_checks > PATIENCE_CHECKS,
-            UNREACHABLE.name: bool(self._accusers()),
-            CUT_OFF.name: self._is_cut_off(),
+            network_fault: bool(network_fault),
             WRONG_CLOCK.name: self.clock.state is ClockState.WRONG,
         }
         impairment = next((name for name, applies in faults.items() if applies), "")
@@ -295,7 +293,7 @@ class Watchdog:
             out.note(GIVES_WAY if impairment else RECOVERED, level="warning", fault=impairment or self.impairment)
         self.impairment = impairment
 
-    def _report_faults(self, out: Out) -> None:
+    def _report_faults(self, network_faults: list[Fault], out: Out) -> None:
         """Renew the observations for the operator, and end those that this check has not made again."""
         own_id, peers = self._broker.config.node_id, self.peers
         earlier = self._observed
@@ -308,13 +306,8 @@ class Watchdog:
         if self.disk.is_slow:
             state = "hangs" if self.disk.is_hung else "is slow"
             observe(own_id, SLOW_DISK, f"has a disk that {state}: a write waited {self.disk.longest_wait_ms // 1000} s")
-        if accusers := self._accusers():
-            observe(own_id, UNREACHABLE, f"runs, but cannot be reached by {_nodes(accusers)}")
-        if self._is_cut_off():
-            observe(own_id, CUT_OFF, f"cannot connect to {_nodes(peers.witnesses())}, although they run")
-        else:
-            for node, target in peers.one_way().items():
-                observe(node, UNREACHABLE, f"runs, but cannot be reached at {Address(target.host, target.port)}")
+        for fault in network_faults:
+            observe(*fault)
         for faulty_node, detail in self.clock.wrong_clocks(peers.clock_offsets_ms()).items():
             observe(faulty_node, WRONG_CLOCK, detail)
         for (faulty_node, kind), detail in earlier.items():
@@ -331,16 +324,27 @@ class Watchdog:
         self._publish_impaired(now, out)
         if context.impaired and broker.ready:
             broker.replicas.review(now, out)  # An election or a new topic may have added leaders since the last check.
+        self._depose_blamed(now, out)
         raft.stands_aside = (bool(self.impairment) or context.id in self._deposed) and self._other_voters_suffice()
         if raft.stands_aside:
             raft.resign(raft.epoch, now, out)
         if self._registration is not None:
             self._registration.wants_fence = context.id in context.impaired and self._needs_fencing()
 
+    def _depose_blamed(self, now: Now, out: Out) -> None:
+        """If this is the active controller, move the partitions of the blamed brokers to nodes that are running."""
+        network, tasks = self.network, self._broker.metadata.controller_tasks
+        if network is not None and network.blamed and tasks is not None:
+            tasks.depose(
+                dict.fromkeys(network.blamed, tuple(sorted(network.settled - network.blamed.keys()))), now, out
+            )
+
     def _publish_impaired(self, now: Now, out: Out) -> None:
         """Pass the impaired brokers to this node's leaders and controller. If most brokers are impaired, none is
         avoided, because the others could not do the work of all."""
         broker, context = self._broker, self._broker.replicas.context
+        if self.network is not None and broker.metadata.controller is not None:
+            broker.metadata.controller.stalled_leaders = frozenset(self.network.blamed)
         nodes = self.peers.impaired() | self._deposed | ({context.id} if self.impairment else set())
         impaired = frozenset(node for node in nodes if node in context.brokers)
         if 2 * len(impaired) > len(context.brokers):
@@ -363,9 +367,10 @@ class Watchdog:
         """Return whether this impaired broker cannot give way by changing ISRs, so that the controller must fence it.
 
         With a hung disk it cannot follow the metadata. And if the ISR has shrunk before the fault was known, the
-        successors are eligible leader replicas, which only the controller can elect.
+        successors are eligible leader replicas, which only the controller can elect. Where it judges the links, it
+        does so without a fencing.
         """
-        if self.impairment not in (UNREACHABLE.name, CUT_OFF.name):
+        if self.network is not None or self.impairment not in (UNREACHABLE.name, CUT_OFF.name):
             return self.disk.is_hung
         context = self._broker.replicas.context
         return any(
@@ -388,7 +393,3 @@ class Watchdog:
             superseded.end_roles(broker, now, out)
         if self._quorum_checks >= PATIENCE_CHECKS and not self.peers.known:
             superseded.disconnect_waiting_producers(broker, now.mono - SLOW_MS * MS, out)
-
-
-def _nodes(ids: list[NodeId]) -> str:
-    return f"node{'s' if len(ids) > 1 else ''} {', '.join(map(str, sorted(ids)))}"

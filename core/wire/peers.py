@@ -2,7 +2,34 @@
 
 from __future__ import annotations
 
-from odradek.core.wire.schema import array, boolean, bytes_, int16, int32, int64, message, nested, string, struct
+from odradek.core.wire.schema import array, boolean, bytes_, int8, int16, int32, int64, message, nested, string, struct
+
+
+@struct
+class ReportedLink:
+    """What the sender has observed of its link to another node (see `watchdog.blame.Link`)."""
+
+    target: int = int32()
+    state: int = int8()
+    age_checks: int = int32()
+    bytes_per_s: int = int32()
+
+
+@struct
+class LinkReport:
+    """A running node's part in the judgement over all links (see `watchdog.network`)."""
+
+    machine: int = int32(default=-1)
+    rack: str = string()
+    bytes_per_s: int = int64()
+    """What all connections of the sender have recently moved."""
+    links: tuple[ReportedLink, ...] = array(ReportedLink)
+    suspects: tuple[int, ...] = array(int32)
+    """From a voter: the nodes whose links should be tested more often."""
+    slow_leaders: tuple[int, ...] = array(int32)
+    """From a voter: the nodes whose speed should be tested."""
+    receiver_fault: str = string()
+    """From the active controller: the name of the fault for which it blames the receiver, if it does."""
 
 
 @struct
@@ -24,6 +51,8 @@ class PeerStatus:
     """The offset below which the sender has applied the metadata."""
     fenced_receiver_epoch: int = int64(default=-1)
     """The receiver's broker epoch if that metadata shows it as fenced; otherwise -1."""
+    link_report: LinkReport | None = nested(LinkReport, default=None, nullable=True, tag=0)
+    """None while the sender starts or stops, and below the feature level `LINK_JUDGEMENT`."""
 
 
 @message(key=20032, versions=(0, 0), flexible=0)
@@ -32,7 +61,11 @@ class CheckPeerRequest:
 
     status: PeerStatus = nested(PeerStatus)
     wants_padding: bool = boolean(tag=0)
-    """Whether this is a transfer test (see `cluster.stalled_leaders`), which exchanges no status."""
+    """Whether this is a test of the link (see `watchdog.link_tests`), which exchanges no status."""
+    padding: bytes = bytes_(tag=1)
+    """In a test, bytes without a meaning."""
+    response_padding_bytes: int = int32(default=1 << 20, tag=2)
+    """The size of the padding in the response to a test. The default is also the maximum."""
 
 
 @message(key=20032, versions=(0, 0), flexible=0)
@@ -46,6 +79,6 @@ class CheckPeerResponse:
     impaired_nodes: tuple[int, ...] = array(int32)
     """The nodes that have themselves reported to this one that they are impaired."""
     padding: bytes = bytes_(tag=0)
-    """In a transfer test, 1 MiB without a meaning."""
+    """In a test, bytes without a meaning."""
     clock_wait_ms: int = int64(tag=1)
     """For how long the node still deletes nothing by age, because of a jump of its clock."""

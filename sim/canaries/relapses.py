@@ -98,7 +98,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "sim.checkers.account.leader_logs", " or record in self.destroyed:", ":", "duplicate"
     ),
     "leader-that-loses-large-messages": _without(
-        "core.metadata.leader_reports", "len(nodes) >= REPORTERS_MIN", "False", "WorkingLeader"
+        "core.watchdog.blame", "len(evidence.witnesses_against(suspects)) >= WITNESSES_MIN", "False", "WorkingLeader"
     ),
     "added-again-after-a-recovery": _without(
         "core.quorum.topics", "if not era.number or epoch < 0:", "if True:", "OneLeaderPerEpoch"

@@ -4,6 +4,9 @@ other."""
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
+from odradek.core.metadata.leader_reports import STALLED_LEADER
+from odradek.core.quorum.sites import Site, machines_of
+from odradek.core.types import NodeId
 from odradek.io.tools.health.evidence import NodeEvidence, Observation
 from odradek.io.tools.health.findings import MACHINE_FAULT, Finding
 
@@ -24,8 +27,10 @@ def machine_faults(nodes: Sequence[NodeEvidence]) -> Iterator[Finding]:
 
 
 def stalled_leaders(nodes: Sequence[NodeEvidence]) -> set[int]:
-    """Return the brokers from which at least two nodes cannot replicate. Such a leader takes its followers for the
-    faulty ones."""
-    states = [node.state for node in nodes if node.state is not None]
-    reports = Counter(leader for state in states for leader in state.stalled_leaders)
-    return {leader for leader, count in reports.items() if count > 1}
+    """Return the brokers that the cluster blames for failed links, or else those from which at least two machines
+    cannot replicate. Such a leader takes its followers for the faulty ones."""
+    states = {node.id: node.state for node in nodes if node.state is not None}
+    blamed = {seen.node for state in states.values() for seen in state.observations if seen.kind == STALLED_LEADER.name}
+    machines = machines_of({NodeId(node): Site(state.machine) for node, state in states.items()})
+    reports = {(leader, machines[NodeId(node)]) for node, state in states.items() for leader in state.stalled_leaders}
+    return blamed or {leader for leader, count in Counter(leader for leader, _ in reports).items() if count > 1}

@@ -8,6 +8,7 @@ from functools import partial
 from typing import Final
 
 from odradek.core.log import watermarks
+from odradek.core.metadata.leader_reports import STALLED_LEADER
 from odradek.sim.checkers.obligations.deadlines import Pending
 from odradek.sim.checkers.obligations.storage import trusts_its_clock
 from odradek.sim.checkers.obligations.subject import Subject
@@ -18,6 +19,8 @@ from odradek.sim.world.host import Host
 
 WATERMARK_DELAY_MS: Final = 5000
 """The time after which a replica stores a new high watermark."""
+BLAMED_MS: Final = 60_000
+"""For how long a stalled leader stays impaired at first, if the link tests cannot show that its fault is over."""
 HUNG_DISK_MS: Final = 15_000
 """The time in which a node must find that its disk hangs."""
 
@@ -87,7 +90,7 @@ def impairments(subject: Subject) -> Iterator[Pending]:
     """A node that has given way takes its roles back when the fault is over. A wrong clock is a fault that lasts."""
     impairment = subject.node.broker.watchdog.impairment
     if impairment and subject.has_right_clock:
-        yield Pending(None, f"is still impaired ({impairment})")
+        yield Pending(None, f"is still impaired ({impairment})", BLAMED_MS if impairment == STALLED_LEADER.name else 0)
 
 
 def doubted_clocks(subject: Subject) -> Iterator[Pending]:

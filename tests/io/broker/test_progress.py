@@ -123,6 +123,21 @@ def test_a_request_may_trickle_but_not_fall_silent_however_much_of_it_has_arrive
     assert ev.Transferring([trickling.conn]) in bench.node.seen
 
 
+def test_only_further_bytes_of_a_response_are_reported_as_its_progress(start):
+    bench = start()
+    server = bench.stack.enter_context(socket.create_server(("127.0.0.1", 0)))
+    Peer(bench).send(framed(f"dial    127.0.0.1 {server.getsockname()[1]}", 23))
+    leader = bench.stack.enter_context(server.accept()[0])
+    leader.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    for piece in (framed("note", MIB)[:100], bytes(700)):
+        leader.sendall(piece)
+        bench.wait(3)
+
+    (measured,) = [event for event in bench.node.seen if isinstance(event, ev.TrafficMeasured)]
+    assert list(measured.arriving.values()) == [700]
+    assert 800 <= measured.moved_bytes < 1000
+
+
 def test_a_slow_reader_stays_although_its_socket_does_not_become_writable_and_a_silent_one_goes(start):
     bench = start()
     silent, slow = (Peer(bench).send(b"\0\0\0\x0aflood   20") for _ in range(2))

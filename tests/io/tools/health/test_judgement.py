@@ -142,6 +142,13 @@ def test_a_partition_without_progress_is_critical_and_names_the_node_that_it_wai
     assert health.findings[0].text == f"1 partition without progress, waiting for node {cause}: t-0"
 
 
+def test_two_followers_of_one_machine_do_not_put_the_blame_on_their_leader():
+    leader = reporting(1, stalled=[(TopicPartition("t", 0), 3)])
+    followers = [reporting(number, stalled_leaders=[1], machine=2) for number in (2, 3)]
+
+    assert judge(cluster(leader, *followers)).findings[0].nodes == [3]
+
+
 def test_a_leader_from_which_two_nodes_cannot_replicate_is_named_in_place_of_its_followers():
     leader = reporting(1, stalled=[(TopicPartition("t", 0), 3)])
     followers = [reporting(number, stalled_leaders=[1]) for number in (2, 3)]

@@ -1,0 +1,238 @@
+"""This module is the watchdog's part for the network, from the feature level `LINK_JUDGEMENT` on.
+
+Each node reports what it observes of its links (`link_observer`) in the status that it exchanges with every voter
+(`peers`). That status is small and uses open connections, so it survives the faults that it reports. Every voter judges
+all reports (`blame`), so a new controller knows the verdict at once. Only the active controller deposes other nodes.
+
+Invariant: a link counts only if the reports of both its ends have arrived without a gap for `SETTLED_CHECKS`. So a node
+that is stopped, starting or paused is neither a witness nor a suspect. Broker sessions deal with such nodes.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterator, Mapping
+from typing import Final, NamedTuple
+
+from odradek.core.base.machine import Out
+from odradek.core.base.observations import FaultKind
+from odradek.core.cluster.neighbours import Neighbour
+from odradek.core.config.address import Address
+from odradek.core.metadata.leader_reports import STALLED_LEADER
+from odradek.core.quorum.sites import Site, broker_sites
+from odradek.core.types import MS, Instant, NodeId, Now
+from odradek.core.watchdog.blame import BUSY_FAILED_CHECKS, FAULTS_OF_TARGET, Link, LinkState, Verdict, judge
+from odradek.core.watchdog.link_observer import REPORTED_MAX, LinkObserver, Members
+from odradek.core.watchdog.link_tests import LANE
+from odradek.core.watchdog.network_faults import BROKEN_LINK, CUT_OFF, UNREACHABLE, Fault, named_nodes
+from odradek.core.watchdog.peers import PeerChecks
+from odradek.core.wire.peers import LinkReport, ReportedLink
+
+FRESH_CHECKS: Final = 2
+"""A report is used for this many checks. If the next one comes later, that is a gap."""
+SETTLED_CHECKS: Final = 9
+"""In this time, a test that began while its target did not run has timed out, and the next one is reported."""
+TRAFFIC_CHECKS: Final = 5
+"""A node's traffic is averaged over this many checks."""
+BLAMED_MS_MIN: Final = 30_000
+DOUBLINGS_MAX: Final = 5
+"""If a node is blamed although it passes the link tests, those cannot show that its fault is over. Each such blame of
+one process then lasts twice as long as the one before, up to this number of times."""
+NAMED_MAX: Final = 48
+"""The most nodes in each list of a report, which must fit into one packet."""
+RACK_CHARS_MAX: Final = 100
+BROKEN_LINKS_MAX: Final = 20
+"""The most unexplained links that are named to the operator."""
+
+STATES: Final = {state.value: state for state in LinkState}
+SYMPTOMS: Final = {
+    LinkState.NO_CONNECTION: "no new connection",
+    LinkState.NO_RESPONSE: "no large messages",
+    LinkState.STALLED_FETCH: "fetches stall",
+    LinkState.TOO_SLOW: "too slow",
+}
+
+
+class Blame(NamedTuple):
+    """Why a node is blamed, and the earliest time at which that may end."""
+
+    kind: FaultKind
+    detail: str
+    until: Instant
+
+
+class NetworkWatch:
+    """One node's report of its links and, if it is a voter, its verdict on all links."""
+
+    def __init__(self, peers: PeerChecks) -> None:
+        self._peers = peers
+        self._broker = peers.broker
+        self._id = NodeId(peers.broker.config.node_id)
+        self._observer = LinkObserver(peers)
+        self._own_links: list[Link] | None = None
+        """What the last check has observed; None while this node starts or stops."""
+        self._traffic: deque[tuple[Instant, int]] = deque(maxlen=TRAFFIC_CHECKS + 1)
+        """The times of the recent checks, each with the bytes that this node had moved by then."""
+        self._running_checks: dict[tuple[NodeId, int], int] = {}
+        """By node id and broker epoch: for how many checks that process has reported without a gap."""
+        self._sites: dict[NodeId, Site] = {}
+        self._verdict = Verdict({}, [], [], [])
+        self._suspects: list[NodeId] = []
+        """The blamed nodes, and the ends of the links that are in doubt."""
+        self._doublings: dict[NodeId, int] = {}
+        self.blamed: dict[NodeId, Blame] = {}
+        self.settled: frozenset[NodeId] = frozenset()
+        """The nodes whose links count."""
+
+    def forget_observations(self) -> None:
+        """Discard what this process may have mistaken for a fault of its peers while it was paused."""
+        self._observer = LinkObserver(self._peers)
+        self._running_checks = {}
+
+    def check(self, is_serving: bool, now: Now, out: Out) -> None:
+        """Observe this node's links, judge all links, and begin the next tests."""
+        self._traffic.append((now.mono, self._broker.links.moved_bytes))
+        if not is_serving:
+            self._own_links = None
+            self.settled = frozenset()
+            self.forget_observations()
+            return
+        reports = self._fresh_reports()
+        self._count_running(reports)
+        self._own_links = self._observer.observe(self._members(reports), now, out)
+        links = [*self._own_links, *self._reported_links(reports)]
+        if self._id in self._peers.voters:
+            self._judge(links, reports, now)
+        else:
+            self.blamed = {}
+            self._verdict = Verdict({}, [], [], [])
+        in_doubt = [end for link in links if link.is_in_doubt for end in (link.source, link.target)]
+        self._suspects = list(dict.fromkeys([*self.blamed, *in_doubt]))
+
+        suspects = set(self._suspects)
+        slow_leaders = set(self._verdict.slow_leaders)
+        for report in reports.values():
+            suspects.update(map(NodeId, report.suspects[:NAMED_MAX]))
+            slow_leaders.update(map(NodeId, report.slow_leaders[:NAMED_MAX]))
+        self._observer.test_links(suspects, now, out)
+        self._observer.test_speeds(slow_leaders, self._broker.replicas.context.impaired, now, out)
+
+    # Reports -----------------------------------------------------------------------------------------------------
+
+    def report_for(self, receiver: NodeId) -> LinkReport | None:
+        """Return this node's report for a status that it sends to `receiver`."""
+        if self._own_links is None:
+            return None
+        config = self._broker.config
+        blame = None if self._broker.metadata.controller is None else self.blamed.get(receiver)
+        return LinkReport(
+            machine=-1 if config.broker_machine is None else config.broker_machine,
+            rack=(config.broker_rack or "")[:RACK_CHARS_MAX],
+            bytes_per_s=self._bytes_per_s(),
+            links=tuple(
+                ReportedLink(
+                    target=link.target, state=link.state.value, age_checks=link.age_checks, bytes_per_s=link.bytes_per_s
+                )
+                for link in self._own_links
+            ),
+            suspects=tuple(self._suspects[:NAMED_MAX]) if self._id in self._peers.voters else (),
+            slow_leaders=tuple(self._verdict.slow_leaders[:NAMED_MAX]),
+            receiver_fault="" if blame is None else blame.kind.name,
+        )
+
+    def _bytes_per_s(self) -> int:
+        (first_at, first_bytes), (last_at, last_bytes) = self._traffic[0], self._traffic[-1]
+        return (last_bytes - first_bytes) * 1000 * MS // max(1, last_at - first_at)
+
+    def _fresh_reports(self) -> dict[NodeId, LinkReport]:
+        return {
+            node: peer.status.link_report
+            for node, peer in self._peers.known.items()
+            if peer.status.link_report is not None and peer.checks_since_status <= FRESH_CHECKS
+        }
+
+    def _reported_links(self, reports: Mapping[NodeId, LinkReport]) -> Iterator[Link]:
+        """Yield the links of the peers. A success has aged since it was reported, whereas a failure may have ended."""
+        for node, report in reports.items():
+            for link in report.links[:REPORTED_MAX]:
+                state = STATES.get(link.state, LinkState.PENDING)
+                delay = self._peers.known[node].checks_since_status - 1 if state is LinkState.PASSED else 0
+                yield Link(node, NodeId(link.target), state, link.age_checks + delay, link.bytes_per_s)
+
+    def _count_running(self, reports: Mapping[NodeId, LinkReport]) -> None:
+        epochs = {node: self._peers.known[node].status.broker_epoch for node in reports}
+        epochs[self._id] = self._broker.epoch
+        self._running_checks = {process: self._running_checks.get(process, 0) + 1 for process in epochs.items()}
+        self.settled = frozenset(node for (node, _), checks in self._running_checks.items() if checks >= SETTLED_CHECKS)
+
+    def _members(self, reports: Mapping[NodeId, LinkReport]) -> Members:
+        """Update the sites, and return the running nodes. The metadata lacks the site of a dedicated controller."""
+        config, image = self._broker.config, self._broker.metadata.image
+        sites = {node: self._sites[node] for node in self._peers.voters if node in self._sites}
+        for node, report in reports.items():
+            sites[node] = Site(None if report.machine < 0 else report.machine, report.rack)
+        sites[self._id] = Site(config.broker_machine, config.broker_rack)
+        self._sites = sites | broker_sites(image)
+        voters = frozenset(node for node in self._peers.voters if node in reports or node == self._id)
+        brokers = frozenset(node for node in (*image.live_brokers(), *voters, self._id) if node in image.brokers)
+        return Members(brokers, voters, self._sites)
+
+    # The verdict -------------------------------------------------------------------------------------------------
+
+    def _judge(self, links: list[Link], reports: Mapping[NodeId, LinkReport], now: Now) -> None:
+        self.blamed = {node: blame for node, blame in self.blamed.items() if node in self._sites}
+        self._doublings = {node: count for node, count in self._doublings.items() if node in self.settled}
+        for node in self.blamed.keys() - self.settled:  # A restart may be the repair, so it ends a doubled wait.
+            self.blamed[node] = self.blamed[node]._replace(until=now.mono)
+        if not self.blamed and all(link.state is LinkState.PASSED for link in links):
+            self._verdict = Verdict({}, [], [], [])
+            return
+
+        traffic = {node: report.bytes_per_s for node, report in reports.items()} | {self._id: self._bytes_per_s()}
+        self._verdict = judge([link for link in links if link.ends <= self.settled], self._sites, traffic, self.blamed)
+        for node in self._verdict.cleared:
+            if self.blamed[node].until <= now.mono:
+                del self.blamed[node]
+        for node, failed in self._verdict.blamed.items():
+            doublings = 0
+            if all(link.state in FAULTS_OF_TARGET for link in failed):
+                doublings = self._doublings[node] = min(self._doublings.get(node, 0) + 1, DOUBLINGS_MAX)
+            self.blamed[node] = Blame(*self._diagnose(node, failed), now.mono + (BLAMED_MS_MIN << doublings) * MS)
+
+    def _diagnose(self, node: NodeId, failed: list[Link]) -> tuple[FaultKind, str]:
+        """Return the kind and the description of the fault of a node that the current verdict blames."""
+        blamed = self._verdict.blamed
+        peers = named_nodes(end for link in failed for end in link.ends if end not in blamed)
+        if any(link.state is not LinkState.NO_CONNECTION for link in failed):
+            return STALLED_LEADER, f"runs, but its links with {peers} fail: {_symptoms(failed)}"
+        if any(link.target not in blamed for link in failed):
+            return CUT_OFF, f"cannot connect to {peers}, although they run"
+        address = Neighbour(self._broker, node, LANE).address
+        advertised = "" if address is None else f"; it advertises {Address(address.host, address.port)}"
+        return UNREACHABLE, f"runs, but cannot be reached by {peers}{advertised}"
+
+    def own_fault(self) -> str:
+        """Return the name of the fault for which this voter or the active controller blames this node, or ""."""
+        if self._id in self.blamed:
+            return self.blamed[self._id].kind.name
+        named = [report.receiver_fault for node, report in self._fresh_reports().items() if node in self._peers.voters]
+        return next((kind.name for kind in (UNREACHABLE, CUT_OFF, STALLED_LEADER) if kind.name in named), "")
+
+    def faults(self) -> Iterator[Fault]:
+        """Yield the blamed nodes that run, and the links that have failed for long without an explanation."""
+        for node, blame in self.blamed.items():
+            if node in self._peers.known or node == self._id:
+                yield node, blame.kind, blame.detail
+        unexplained = self._verdict.unexplained
+        if self.settled.isdisjoint(self._peers.voters):  # No voter gets this node's report.
+            unexplained = [link for link in self._own_links or () if link.has_failed and link.ends <= self.settled]
+        by_source: dict[NodeId, list[Link]] = {}
+        for link in sorted(link for link in unexplained if link.age_checks >= BUSY_FAILED_CHECKS)[:BROKEN_LINKS_MAX]:
+            by_source.setdefault(link.source, []).append(link)
+        for source, failed in by_source.items():
+            targets = named_nodes(link.target for link in failed)
+            yield source, BROKEN_LINK, f"has no working link to {targets}: {_symptoms(failed)}"
+
+
+def _symptoms(failed: list[Link]) -> str:
+    return ", ".join(SYMPTOMS[state] for state in sorted({link.state for link in failed}))

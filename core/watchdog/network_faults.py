@@ -1,0 +1,25 @@
+"""This module names the faults of the network, and describes them for the operator."""
+
+from collections.abc import Iterable
+from typing import Final
+
+from odradek.core.base.observations import FaultKind
+
+UNREACHABLE: Final = FaultKind(
+    "unreachable", "Check the firewall, the certificate and advertised.listeners of that node."
+)
+CUT_OFF: Final = FaultKind("cut-off", "Check the firewall, the routes and the name resolution of that machine.")
+BROKEN_LINK: Final = FaultKind(
+    "broken-link",
+    "Check the firewalls, the routes and the MTU between these nodes, and their advertised.listeners. "
+    "No single machine or rack is clearly at fault, so no leader moves.",
+)
+
+Fault = tuple[int, FaultKind, str]
+"""A node, the kind of its fault, and the rest of a sentence that begins with "node 3"."""
+
+
+def named_nodes(ids: Iterable[int]) -> str:
+    """Return a text such as "nodes 1, 2"."""
+    distinct = sorted(set(ids))
+    return f"node{'s' if len(distinct) > 1 else ''} {', '.join(map(str, distinct))}"

@@ -1,0 +1,140 @@
+"""The judgement over all links blames a clear minority, and otherwise no node."""
+
+from itertools import permutations
+from random import Random
+
+import pytest
+
+from odradek.core.quorum.sites import Site, failure_domains
+from odradek.core.watchdog.blame import BUSY_FAILED_CHECKS, FAILED_CHECKS, FLOOR_BYTES_PER_S, Link, LinkState, judge
+from odradek.core.watchdog.partners import partners_of
+
+THREE = dict.fromkeys((1, 2, 3), Site())
+FOUR = dict.fromkeys((1, 2, 3, 4), Site())
+ONE_MACHINE = dict.fromkeys(THREE, Site(7, "rack"))
+MACHINES = {node: Site(node % 3) for node in range(1, 7)}
+"""The nodes 1 and 4, 2 and 5, and 3 and 6 share a machine. In `RACKS`, they share a rack."""
+RACKS = {node: Site(None, f"rack {node % 3}") for node in range(1, 7)}
+TWO_RACKS = {1: Site(None, "a"), 2: Site(None, "b"), 3: Site(None, "b")}
+
+
+def observed(sites, pairs, state=LinkState.NO_RESPONSE, age_checks=BUSY_FAILED_CHECKS):
+    """Return all links. Those in `pairs`, where "21" leads from node 2 to node 1, have this state. The others pass."""
+    return [
+        Link(source, target, state, age_checks)
+        if f"{source}{target}" in pairs.split()
+        else Link(source, target, LinkState.PASSED)
+        for source, target in permutations(sites, 2)
+    ]
+
+
+@pytest.mark.parametrize(
+    ("sites", "failed", "blamed"),
+    [
+        (THREE, "", []),
+        (THREE, "21 31", [1]),
+        (THREE, "12 13", [1]),
+        (THREE, "12 21", []),
+        (THREE, "12 13 23", []),
+        (FOUR, "13 14 23 24", []),
+        (ONE_MACHINE, "21 31", [1]),
+        (MACHINES, "21 31 41", [1]),
+        (MACHINES, "21 31 24 34", [1, 4]),
+        (MACHINES, "31 61", []),
+        (MACHINES, "21 41", []),
+        (RACKS, "31 61", []),
+        (RACKS, "21 31", [1]),
+        (RACKS, "21 31 24 34", [1, 4]),
+        (TWO_RACKS, "21 31", [1]),
+        ({node: Site(node % 2) for node in FOUR}, "21 41", []),
+    ],
+)
+def test_the_smallest_explanation_with_two_independent_witnesses_is_blamed(sites, failed, blamed):
+    verdict = judge(observed(sites, failed), sites, {}, ())
+
+    assert list(verdict.blamed) == blamed
+    assert len(verdict.unexplained) == (0 if blamed else len(failed.split()))
+
+
+@pytest.mark.parametrize(
+    "between",
+    [[], [Link(2, 3, LinkState.PASSED, FAILED_CHECKS)], [Link(2, 3, LinkState.PASSED), Link(3, 2, LinkState.PENDING)]],
+    ids=["untested", "passed before the failure", "in doubt"],
+)
+def test_witnesses_must_have_shown_that_they_work(between):
+    failed = [Link(node, 1, LinkState.NO_CONNECTION, FAILED_CHECKS) for node in (2, 3)]
+
+    assert not judge(failed + between, THREE, {}, ()).blamed
+
+
+def test_a_busy_machine_gets_more_time_but_no_immunity():
+    busy = {4: FLOOR_BYTES_PER_S}
+    brief = observed(MACHINES, "21 31", age_checks=FAILED_CHECKS)
+
+    assert judge(brief, MACHINES, {}, ()).blamed
+    assert not judge(brief, MACHINES, busy, ()).blamed
+    assert judge(observed(MACHINES, "21 31"), MACHINES, busy, ()).blamed
+
+
+@pytest.mark.parametrize(
+    ("traffic", "received", "tested"),
+    [({}, 1000, [1]), ({4: FLOOR_BYTES_PER_S}, 1000, []), ({}, FLOOR_BYTES_PER_S // 2, [])],
+)
+def test_slow_fetches_blame_no_leader_and_cause_a_speed_test_only_below_the_floor(traffic, received, tested):
+    slow = [Link(node, 1, LinkState.SLOW_FETCH, 100, received) for node in (2, 3)]
+
+    assert judge(observed(MACHINES, "") + slow, MACHINES, traffic, ()) == ({}, [], [], tested)
+
+
+@pytest.mark.parametrize(("stalled", "blamed"), [("21 31", [1]), ("12 13", [])])
+def test_stalled_fetches_count_only_against_the_leader(stalled, blamed):
+    assert list(judge(observed(THREE, stalled, LinkState.STALLED_FETCH), THREE, {}, ()).blamed) == blamed
+
+
+def test_a_second_bad_machine_is_found_while_the_first_is_still_blamed():
+    verdict = judge(observed(FOUR, "14 24 34 21 31"), FOUR, {}, [4])
+
+    assert (list(verdict.blamed), verdict.cleared) == ([1], [])
+
+
+@pytest.mark.parametrize(
+    ("links", "cleared"),
+    [
+        ([], []),
+        ([Link(4, 1, LinkState.PASSED)], []),
+        ([Link(1, 2, LinkState.PASSED), Link(2, 1, LinkState.NO_CONNECTION)], []),
+        (observed(MACHINES, ""), [1]),
+    ],
+)
+def test_only_a_passed_test_with_another_machine_clears_a_node(links, cleared):
+    assert judge(links, MACHINES, {}, [1]).cleared == cleared
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_whichever_links_of_one_bad_machine_are_reported_first_no_other_machine_is_blamed(seed):
+    rng = Random(seed)
+    racks = rng.randint(1, 4)
+    machines = [0, 1, 2, *rng.choices(range(6), k=rng.randint(0, 6))]
+    sites = {node: Site(machine, str(machine % racks)) for node, machine in enumerate(machines)}
+    bad = {node for node in sites if machines[node] == 0}
+    crossing = [f"{source}{target}" for source, target in permutations(sites, 2) if (source in bad) != (target in bad)]
+    rng.shuffle(crossing)
+
+    for count in range(len(crossing) + 1):
+        blamed = judge(observed(sites, " ".join(crossing[:count])), sites, {}, ()).blamed
+        assert blamed.keys() <= bad
+    assert blamed.keys() == bad
+
+
+@pytest.mark.parametrize(
+    "site_of", [lambda node: Site(), lambda node: Site(node // 8), lambda node: Site(None, str(node // 34))]
+)
+def test_each_of_100_brokers_has_few_partners_in_two_other_domains(site_of):
+    domains = failure_domains({node: site_of(node) for node in range(100)})
+    partners = {node: partners_of(node, domains, domains) for node in domains}
+
+    for node, (regular, reserve) in partners.items():
+        assert 1 <= len(regular) <= 3
+        assert len(reserve) <= 4
+        assert len({domains[partner] for partner in regular + reserve} - {domains[node]}) >= 2
+        assert all(node in partners[partner].regular for partner in regular)

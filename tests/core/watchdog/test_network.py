@@ -1,0 +1,180 @@
+"""Whole clusters find the machine whose links fail, and leave all others alone."""
+
+import pytest
+
+from odradek.core.limits import KIB, Limits
+from odradek.core.metadata.leader_reports import LEADERS_DEPOSED
+from odradek.core.quorum import level
+from odradek.core.types import MS
+from odradek.core.watchdog.link_observer import REPORTED_MAX
+from odradek.core.watchdog.network import NAMED_MAX, RACK_CHARS_MAX
+from odradek.core.watchdog.watchdog import GIVES_WAY
+from odradek.core.wire.frames import encode_request
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.peers import CheckPeerRequest, LinkReport, PeerStatus, ReportedLink
+from tests.support.bad_machines import MTU_BYTES, PROMISED_MS, BadMachines, state_of
+
+LARGE = 2 * MTU_BYTES
+FOUND_MS = 30_000
+LEVELS = [level.STALLED_LEADERS, level.NEWEST]
+
+
+def lose_large_messages(cluster, *bad):
+    cluster.loses_large = lambda source, target: (source in bad) != (target in bad)
+
+
+def lose_large_inbound_messages(cluster, *bad):
+    cluster.loses_large = lambda source, target: source not in bad and target in bad
+
+
+def reject_new_connections(cluster, *bad):
+    cluster.is_blocked = lambda source, target, port: (source in bad) != (target in bad)
+
+
+def brokers_only(*nodes):
+    return dict.fromkeys(nodes, "broker")
+
+
+def has_blamed(cluster):
+    return any(lab.noted(GIVES_WAY) or lab.noted(LEADERS_DEPOSED) for lab in cluster.labs.values())
+
+
+@pytest.mark.parametrize("is_controller", [False, True])
+@pytest.mark.parametrize("strike", [lose_large_messages, lose_large_inbound_messages, reject_new_connections])
+def test_an_idle_leader_with_bad_links_stays_aside_until_it_passes_its_test(strike, is_controller):
+    cluster = BadMachines(leader_imbalance_check_interval_seconds="5")
+    bad, *others = sorted(cluster.labs, key=lambda node: (node == cluster.controller) != is_controller)
+    cluster.create("led", [bad, *others])
+    strike(cluster, bad)
+
+    assert cluster.run(FOUND_MS, lambda: cluster.partition("led").leader in others)
+    assert not cluster.run(70_000, lambda: cluster.partition("led").leader == bad)
+    assert cluster.controller in others
+    assert {node for node, _ in cluster.faults(*cluster.labs)} == {bad}
+
+    cluster.heal()
+    assert cluster.run(PROMISED_MS, lambda: cluster.partition("led").leader == bad)
+
+
+def test_a_restart_does_not_clear_a_blamed_node():
+    cluster = BadMachines(leader_imbalance_check_interval_seconds="5")
+    cluster.create("led", [1, 2, 3])
+    lose_large_messages(cluster, 1)
+    cluster.run(2 * FOUND_MS)
+    cluster.kill(1)
+    cluster.stuck = {end for end in cluster.stuck if end[0] != 1}
+    cluster.up(1)
+
+    assert not cluster.run(PROMISED_MS, lambda: cluster.partition("led").leader == 1)
+    assert cluster.labs[1].noted("ready")
+
+
+@pytest.mark.parametrize("level_max", LEVELS)
+@pytest.mark.parametrize("setting", ["broker.machine", "broker.rack"])
+def test_two_nodes_that_share_their_fault_depose_no_healthy_leader(setting, level_max):
+    own = {node: {setting: str(min(node, 3))} for node in (1, 2, 3, 4)}
+    cluster = BadMachines(4, roles=brokers_only(4), own=own, limits=Limits(level_max=level_max))
+    topics = {"first": [1, 3, 2], "second": [1, 4, 2]}
+    for topic, replicas in topics.items():
+        cluster.create(topic, replicas)
+    lose_large_messages(cluster, 3, 4)
+    assert not any(cluster.write(topic, size=LARGE) for topic in topics)
+    cluster.run(35_000)
+
+    assert [cluster.partition(topic).leader_epoch for topic in topics] == [0, 0]
+    assert all(cluster.write(topic, size=LARGE) for topic in topics)
+    assert {node for node, _ in cluster.faults(*cluster.labs)} == ({3, 4} if level_max == level.NEWEST else set())
+
+
+@pytest.mark.parametrize("roles", [{}, brokers_only(1, 2) | {3: "controller"}], ids=["broker", "controller"])
+def test_with_two_replicas_a_node_without_the_partition_is_the_second_witness(roles):
+    cluster = BadMachines(roles=roles, min_insync_replicas="1")
+    cluster.create("pair", [1, 2])
+    cluster.loses_large = lambda source, target: source == 1
+    assert not cluster.write("pair", size=LARGE)
+    cluster.run(FOUND_MS)
+
+    assert cluster.partition("pair").leader == 2
+    assert cluster.write("pair", size=LARGE)
+    assert cluster.faults(*cluster.labs) == {(1, "stalled-leader")}
+
+
+def test_a_dedicated_controller_with_bad_links_resigns():
+    cluster = BadMachines(4, roles=dict.fromkeys((1, 2, 3), "controller") | brokers_only(4))
+    bad = cluster.controller
+    lose_large_messages(cluster, bad)
+
+    assert cluster.run(FOUND_MS, lambda: cluster.controller not in (0, bad))
+
+
+def test_a_broker_is_found_whose_partners_are_no_voters():
+    cluster = BadMachines(8, roles=brokers_only(4, 5, 6, 7, 8))
+    cluster.create("led", [6, 1, 2])
+    cluster.run(20_000)
+    cluster.firewall(6, inbound=True, resets=False)
+    cluster.run(FOUND_MS)
+
+    assert cluster.partition("led").leader != 6
+    assert [node for node, lab in cluster.labs.items() if lab.noted(GIVES_WAY)] == [6]
+
+
+def test_one_broken_link_is_named_and_delays_writes_only_for_the_lag_time():
+    cluster = BadMachines()
+    leader, follower = (node for node in cluster.labs if node != cluster.controller)
+    cluster.create("led", [leader, follower, cluster.controller])
+    cluster.run(2000)
+    cluster.cut |= {(leader, follower), (follower, leader)}
+    cluster.write("led")
+
+    assert cluster.run(31_000, lambda: follower not in cluster.partition("led").isr)
+    assert not has_blamed(cluster)
+    details = {seen.node: seen.detail for seen in state_of(cluster.client(cluster.controller)).observations}
+    assert details[follower] == f"has no working link to node {leader}: no new connection"
+
+
+@pytest.mark.parametrize("level_max", LEVELS)
+def test_a_pause_of_all_nodes_counts_against_none(level_max):
+    cluster = BadMachines(limits=Limits(level_max=level_max))
+    cluster.create("led", [1, 2, 3])
+    cluster.run(20_000)
+    for _ in range(3):
+        cluster.mono += 23_000 * MS
+        cluster.run(1000)
+    cluster.run(10_000)
+
+    assert not has_blamed(cluster)
+    assert not cluster.faults(*cluster.labs)
+
+
+@pytest.mark.parametrize("away_ms", [5000, 13_000, 30_000])
+def test_a_node_that_returns_is_not_blamed_for_the_time_in_which_it_was_away(away_ms):
+    cluster = BadMachines(broker_session_timeout_ms="60000")
+    cluster.create("led", [1, 2, 3])
+    cluster.run(20_000)
+    lab = cluster.labs.pop(1)
+    cluster.run(away_ms)
+    cluster.labs[1] = lab
+    cluster.run(FOUND_MS)
+
+    assert not has_blamed(cluster)
+
+
+@pytest.mark.parametrize("count", [3, 8])
+def test_an_idle_node_sends_little_whatever_the_size_of_the_cluster(count):
+    cluster = BadMachines(count, roles=brokers_only(*range(4, count + 1)))
+    cluster.run(10_000)
+    sizes = []
+    cluster.carries = lambda source, conn, target, frame: sizes.append(len(frame)) or True
+    cluster.run(20_000)
+
+    assert sum(size > MTU_BYTES for size in sizes) == count * 8
+    assert sum(sizes) / count / 20 < 6 * KIB
+
+
+def test_the_largest_report_fits_into_one_packet():
+    nodes = tuple(range(NAMED_MAX))
+    links = (ReportedLink(),) * REPORTED_MAX
+    report = LinkReport(rack="r" * RACK_CHARS_MAX, links=links, suspects=nodes, slow_leaders=nodes)
+    request = CheckPeerRequest(status=PeerStatus(cluster_id="c" * 22, link_report=report))
+
+    assert sum(map(len, encode_request(ApiKey.CHECK_PEER, 0, 1, "node-100", request))) < 1100
