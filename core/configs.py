@@ -92,6 +92,7 @@ class BrokerConfig(NamedTuple):
     controller_quorum_fetch_timeout_ms: int
     controller_quorum_auto_join_enable: bool
     controller_quorum_founding_requires_all_voters: bool
+    single_broker: bool
     controller_quorum_election_backoff_max_ms: int
     controller_quorum_request_timeout_ms: int
     controller_quorum_retry_backoff_ms: int
@@ -600,6 +601,8 @@ def _node_id(values: Mapping[str, Value], texts: Mapping[str, str]) -> int:
 def _check_agreement(config: BrokerConfig) -> None:
     if len(config.log_dirs) != 1 or not config.log_dirs[0]:
         raise ConfigError("log.dirs", f"name exactly one data directory, not {len(config.log_dirs)}")
+    if config.single_broker and not config.alone:
+        raise ConfigError("single.broker", "controller.quorum.* names other nodes: remove single.broker")
     check_access(config.properties)
     if not any((config.max_connections_per_ip, *limits_by_address(config.max_connections_per_ip_overrides).values())):
         name = "max.connections.per.ip"

@@ -19,6 +19,8 @@ from odradek.core.config.setting import (
 )
 
 STANDARD_AUTHORIZER: Final = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+ZOOKEEPER_AUTHORIZERS: Final = ("kafka.security.authorizer.AclAuthorizer", "kafka.security.auth.SimpleAclAuthorizer")
+"""The authorizers of Kafka before 4.0, which have the same rules."""
 
 CONNECTION_RATE: Final = Setting(
     "max.connection.creation.rate",
@@ -38,7 +40,7 @@ ACCESS: Final = (
         ConfigType.STRING,
         "",
         "With Kafka's StandardAuthorizer, requests need the rights that ACLs grant. No class is loaded.",
-        choices=("", STANDARD_AUTHORIZER),
+        choices=("", STANDARD_AUTHORIZER, *ZOOKEEPER_AUTHORIZERS),
         refuses_misspelling=True,
     ),
     Setting("super.users", ConfigType.STRING, "", "Principals that may do everything, as User:a;User:b."),

@@ -188,6 +188,12 @@ _QUORUM = (
         "Whether empty controllers found a cluster only when all voters run and are empty. Set it where empty disks "
         "are formatted automatically. Odradek's own setting.",
     ),
+    _flag(
+        "single.broker",
+        False,
+        "States that this is the only broker of its cluster, so that it starts in spite of zookeeper.connect. "
+        "Odradek's own setting.",
+    ),
     _int(
         "controller.quorum.election.backoff.max.ms",
         1000,

@@ -71,7 +71,9 @@ REMOVED: Final = {
     "port": "it was removed from Kafka; use listeners",
     "quota.consumer.default": _QUOTA,
     "quota.producer.default": _QUOTA,
-    "zookeeper.connect": "there is no ZooKeeper here, as in Kafka 4; set process.roles, or remove this setting",
+    "zookeeper.connect": "there is no ZooKeeper here, as in Kafka 4, so brokers cannot find each other through it. If "
+    "this is the only broker, set single.broker=true (as a variable, KAFKA_SINGLE_BROKER=true). Several brokers need "
+    "the same controller.quorum.voters, which lists all of them as ID@HOST:PORT",
 }
 """Settings of earlier releases of Kafka, which Kafka 4 ignores."""
 
@@ -101,12 +103,41 @@ def verdict(name: str, properties: Mapping[str, str]) -> SettingVerdict:
         return SettingVerdict()
     if setting is not None:
         return _of_kafka(setting, text, properties)
+    if name == "zookeeper.connect":
+        return _of_zookeeper(properties)
+    if name.startswith("zookeeper."):
+        return SettingVerdict()
     if name in REMOVED:
-        # Without roles, each broker of a cluster with ZooKeeper would become a cluster of its own.
-        return SettingVerdict(REMOVED[name], name == "zookeeper.connect" and "process.roles" not in properties)
+        return SettingVerdict(REMOVED[name])
     if name.startswith(PREFIX) and unprefixed(name) == "max.connections":
         return SettingVerdict("a limit for a single listener is not supported", True)
-    return _unknown(name, text, properties)
+    unknown = _unknown(name, text, properties)
+    return unknown._replace(why=_lost_underscore(name, properties) or unknown.why)
+
+
+def _of_zookeeper(properties: Mapping[str, str]) -> SettingVerdict:
+    """Each broker of a cluster with ZooKeeper would become a cluster of its own, unless the settings name a quorum."""
+    if properties.get("single.broker", "").strip().lower() == "true":
+        return SettingVerdict()
+    if any(properties.get(f"controller.quorum.{name}", "").strip() for name in ("voters", "bootstrap.servers")):
+        return SettingVerdict("there is no ZooKeeper here: controller.quorum.* decides which nodes form the cluster")
+    # Releases up to 0.6.0 advised `process.roles`, so a node that has followed them still starts.
+    return SettingVerdict(REMOVED["zookeeper.connect"], "process.roles" not in properties)
+
+
+def _lost_underscore(name: str, properties: Mapping[str, str]) -> str:
+    """Return advice if a listener's name has a dot in place of its underscore, which a variable causes; else ""."""
+    for listener in protocols_named(properties):
+        garbled = f"{PREFIX}{listener.lower().replace('_', '.')}."
+        if "_" in listener and name.startswith(garbled):
+            meant = f"{PREFIX}{listener.lower()}.{name.removeprefix(garbled)}"
+            return f"did you mean {meant}? A variable needs the underscore of {listener} twice: {variable_for(meant)}"
+    return ""
+
+
+def variable_for(name: str) -> str:
+    """Return the environment variable that stands for a setting in the container image."""
+    return "KAFKA_" + name.upper().replace("_", "__").replace("-", "___").replace(".", "_")
 
 
 def refusal(name: str, why: str) -> ConfigError:

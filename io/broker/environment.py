@@ -21,6 +21,10 @@ NO_SETTINGS = re.compile(
 """The `KAFKA_*` variables that are not settings: those for Java and for the launcher, and those that Kubernetes makes
 for a service named kafka."""
 
+CLUSTER_ID = re.compile(r"""[A-Za-z0-9_.+/='"-]{1,255}""")
+"""Some scripts make an id in the standard alphabet of base64, and compose keeps the quotes of a variable in a list.
+As in Kafka, such quotes are a part of the id."""
+
 LEVELS = {"TRACE": "debug", "WARN": "warning", "FATAL": "error", "OFF": "error", "ALL": "debug"}
 MODULES = {"Plain": ("plain",), "Scram": ("scram-sha-256", "scram-sha-512"), "OAuthBearer": ("oauthbearer",)}
 
@@ -94,7 +98,7 @@ def ignored_variables(environment: Mapping[str, str]) -> list[tuple[str, str]]:
 def cluster_id(environment: Mapping[str, str]) -> str | None:
     """The id in CLUSTER_ID, else in KAFKA_CLUSTER_ID, else None. Raises `ConfigError` if it is malformed."""
     text = environment.get("CLUSTER_ID") or environment.get("KAFKA_CLUSTER_ID")
-    if text and not re.fullmatch(r"[A-Za-z0-9_.+/=-]{1,255}", text):
+    if text and not CLUSTER_ID.fullmatch(text):
         raise ConfigError("CLUSTER_ID", f"{text[:80]!r} is not a cluster id: use one that odradek random-uuid prints")
     return text or None
 

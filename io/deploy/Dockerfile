@@ -15,20 +15,20 @@ RUN python3 -m venv /opt/odradek \
     && /opt/odradek/bin/pip install --no-cache-dir "$wheel[console,tiering]" ${EXTRAS:+"$wheel[$EXTRAS]"}
 
 FROM $BASE
-# Health checks that were written for Kafka's image use nc and ps.
-RUN { command -v nc && command -v ps; } || { apt-get update \
-    && apt-get install -y --no-install-recommends netcat-openbsd procps && rm -rf /var/lib/apt/lists/*; }
+# Health checks that were written for Kafka's image use these programs.
+RUN { command -v nc && command -v ps && command -v curl && command -v wget && command -v netstat; } || { apt-get update \
+    && apt-get install -y --no-install-recommends curl net-tools netcat-openbsd procps wget && rm -rf /var/lib/apt/lists/*; }
 COPY --from=build /opt/odradek /opt/odradek
 # The group root may write too: OpenShift, and files for Bitnami's image, run it as another user of that group.
-RUN /opt/odradek/bin/python -P -m odradek.io.deploy.image install / \
+RUN useradd --uid 1000 --create-home --shell /bin/bash appuser \
+    && /opt/odradek/bin/python -P -m odradek.io.deploy.image install / \
     && ln -s /opt/odradek/bin/odradek /opt/kafka/bin/* /usr/bin/ \
-    && useradd --uid 1000 --create-home --shell /bin/bash appuser \
     && chown -R appuser:root /var/lib/kafka /etc/kafka /etc/confluent /opt/kafka /mnt/shared/config /bitnami /opt/bitnami \
     && chmod -R ug+w /var/lib/kafka /etc/kafka /etc/confluent /bitnami /opt/bitnami/kafka/config
 # The base image has no compiled standard library, and appuser could not write one.
 RUN python3 -c 'import compileall, sysconfig; compileall.compile_dir(sysconfig.get_path("stdlib"), quiet=2)'
 USER 1000
-# Scripts of Testcontainers write into the working directory.
+# Scripts of Testcontainers write into the working directory.  Links there serve paths such as ./opt/kafka/bin.
 WORKDIR /home/appuser
 EXPOSE 9092
 VOLUME ["/etc/kafka/secrets", "/var/lib/kafka/data", "/mnt/shared/config"]

@@ -9,12 +9,12 @@ Invariant: a derived setting never replaces one that the user has set.  No messa
 
 import os
 import re
-import shlex
 import subprocess
 import sys
 from collections.abc import Mapping
 from pathlib import Path
 
+from odradek.core.config.foreign import variable_for
 from odradek.core.config.node import protocols_named
 from odradek.core.config.setting import ConfigError
 from odradek.io.base.properties import read_properties
@@ -26,7 +26,6 @@ PREFIX = "KAFKA_CFG_"
 DATA = "bitnami/kafka/data"
 MOUNTED_CONFIG = "bitnami/kafka/config"
 CONFIG = "opt/bitnami/kafka/config"
-SCRIPTS = "opt/bitnami/scripts/kafka"
 INIT_SCRIPTS = "docker-entrypoint-initdb.d"
 INIT_SCRIPTS_DONE = "bitnami/kafka/.user_scripts_initialized"
 
@@ -66,28 +65,6 @@ COMMANDS = {
 
 Login = tuple[str, str]
 """A user name and its password."""
-
-
-def install(root: Path, command: Path) -> None:
-    """Create Bitnami's directories and scripts below `root`.  `command` is the script that runs a node."""
-    for directory in (DATA, MOUNTED_CONFIG, CONFIG, SCRIPTS):
-        (root / directory).mkdir(parents=True, exist_ok=True)
-    scripts = {
-        "entrypoint.sh": 'exec "$@"',
-        "setup.sh": "# run.sh does all that is needed.",
-        "run.sh": f'exec {shlex.quote(str(command))} "$@"',
-    }
-    for name, line in scripts.items():
-        (root / SCRIPTS / name).write_text(f"#!/bin/sh\n{line}\n", "utf-8")
-        (root / SCRIPTS / name).chmod(0o755)
-    links = {
-        "opt/bitnami/kafka/bin": "../../kafka/bin",
-        "entrypoint.sh": f"{SCRIPTS}/entrypoint.sh",
-        "run.sh": f"{SCRIPTS}/run.sh",
-    }
-    for link, target in links.items():
-        (root / link).unlink(missing_ok=True)
-        (root / link).symlink_to(target)
 
 
 def is_used(root: Path, environment: Mapping[str, str]) -> bool:
@@ -161,8 +138,7 @@ class Translation:
     def _set_default(self, name: str, value: str) -> None:
         if name not in self._settings:
             self._settings[name] = value
-            variable = name.upper().replace("_", "__").replace("-", "___").replace(".", "_")
-            self.environment[f"KAFKA_{variable}"] = escaped(value)
+            self.environment[variable_for(name)] = escaped(value)
 
     def _derive_listeners(self) -> None:
         """Apply the defaults of Bitnami's settings file.  Unlike Apache's image, it does not advertise localhost."""

@@ -5,7 +5,6 @@ Invariant: every path is below ROOT, so both commands can be tried without a con
 """
 
 import os
-import shlex
 import sys
 import tempfile
 from collections.abc import Mapping
@@ -29,52 +28,19 @@ volume is mounted there."""
 MOUNTED = "mnt/shared/config/server.properties"
 BUILT_IN = "opt/kafka/config/server.properties"
 COMMAND = "etc/kafka/docker/run"
+TOOLS = "opt/kafka/bin"
 CONFLUENT = "etc/confluent/docker"
 
 CLUSTER_ID = "5L6g3nShT-eMCtK--X86sw"
 """The default cluster id of Kafka's image. Nodes without the variable CLUSTER_ID therefore form one cluster."""
 
-SINGLE_NODE = """\
-node.id=1
-process.roles=broker,controller
-listeners=PLAINTEXT://:9092,CONTROLLER://:9093
-advertised.listeners=PLAINTEXT://localhost:9092
-controller.listener.names=CONTROLLER
-controller.quorum.voters=1@localhost:9093
-"""
-
 
 def install(root: Path) -> int:
-    """Create the container image's directories, default settings file and command scripts below `root`. Returns the
-    exit code."""
-    from odradek.io.cli.shims.install import write_script  # noqa: PLC0415 - a node starts without the client
+    """Create the container image's directories, default files and scripts below `root`. Returns the exit code."""
+    from odradek.io.deploy.layout import write_layout  # noqa: PLC0415 - a node starts without the client
 
-    for directory in (DATA, "etc/kafka/secrets", Path(MOUNTED).parent, Path(BUILT_IN).parent):
-        (root / directory).mkdir(parents=True, exist_ok=True)
-    (root / BUILT_IN).write_text(SINGLE_NODE, "ascii")
-    write_script(root / COMMAND, "odradek.io.deploy.image", "run", str(root))
-    _install_confluent(root)
-    bitnami.install(root, root / COMMAND)
-    return main(["shims", str(root / "opt/kafka/bin")])
-
-
-def _install_confluent(root: Path) -> None:
-    """Write the scripts of Confluent's image, which the module `confluent` implements. The script `bash-config` must
-    also work in plain `sh`."""
-    home = root / CONFLUENT
-    own = shlex.join((sys.executable, "-P", "-m", "odradek.io.deploy.confluent"))
-    at, beside = shlex.quote(str(root)), shlex.quote(str(home))
-    scripts = {
-        "bash-config": '[ "${TRACE:-}" != true ] || set -x\n',
-        "configure": f"{own} configure {at} || exit\n",
-        "ensure": "# A place for checks before the start.  launch formats the data directory if that is needed.\n",
-        "launch": f"exec {own} launch {at}\n",
-        "run": f"set -e\n{beside}/configure\n{beside}/ensure\nexec {beside}/launch\n",
-    }
-    home.mkdir(parents=True, exist_ok=True)
-    for name, text in scripts.items():
-        (home / name).write_bytes(os.fsencode(f"#!/bin/bash\n{text}"))
-        (home / name).chmod(0o755)
+    write_layout(root)
+    return main(["shims", str(root / TOOLS)])
 
 
 def cluster_id_in(environment: Mapping[str, str]) -> str:
@@ -111,6 +77,8 @@ def arguments(root: Path, environment: Mapping[str, str], original: Mapping[str,
     if path and path.exists():
         settings |= read_properties(str(path))
         options.append(f"--config={path}")
+    if path == root / BUILT_IN and settings.get("log.dirs") == str(root / KAFKAS_DATA[0]):
+        del settings["log.dirs"]  # That default is for scripts which start a node themselves.
     if settings.keys().isdisjoint(("log.dirs", "log.dir", "metadata.log.dir")):
         options.append(f"--override=log.dirs={data_directory(root, bitnami.is_used(root, original))}")
     if settings.keys().isdisjoint(("listeners", "advertised.listeners")):

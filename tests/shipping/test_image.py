@@ -46,6 +46,7 @@ CONTAINERS = {
     "bitnami-with-apaches-volume": (APACHE_DATA, "/usr/bin", [], {"variables": BITNAMI}),
     "bitnami": ("/bitnami", "/opt/bitnami/kafka/bin", ["/run.sh"], {"variables": BITNAMI}),
     "defaults": (APACHE_DATA, "/opt/kafka/bin", [], {}),
+    "relative-paths": (APACHE_DATA, "./opt/kafka/bin", ["/__cacert_entrypoint.sh", "etc/kafka/docker/run"], {}),
     "confluent": (APACHE_DATA, "/usr/bin", ["/etc/confluent/docker/run"], {}),
 }
 """Ways to run the image: the path of the volume, the folder of the tools, the command, and the container's options."""

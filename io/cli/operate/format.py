@@ -29,6 +29,7 @@ from odradek.core.types import NodeId
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.broker.addresses import controller_endpoints
 from odradek.io.broker.datadir import DataDir, Unusable
+from odradek.io.broker.environment import CLUSTER_ID
 from odradek.io.broker.first_users import first_users
 from odradek.io.cli.operate import kafka_releases
 from odradek.io.cli.shared.configured import configuration
@@ -155,9 +156,8 @@ def _users(args: argparse.Namespace) -> tuple[UserScramCredentialRecord, ...]:
 
 
 def _cluster_id(text: str) -> str:
-    """Validate a cluster id, as an argparse type. Ids in the standard alphabet of base64, and with padding, are
-    accepted, because some scripts make them."""
-    if not re.fullmatch(r"[A-Za-z0-9_.+/=-]{1,255}", text):
+    """Validate a cluster id, as an argparse type."""
+    if not CLUSTER_ID.fullmatch(text):
         raise argparse.ArgumentTypeError(f"{text[:80]!r} is not a cluster id: use one that odradek random-uuid prints")
     return text
 

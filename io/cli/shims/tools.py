@@ -106,6 +106,8 @@ def _tool(argv: list[str]) -> int:
 def run_class(argv: list[str]) -> int:
     """Run `kafka-run-class.sh`, which supports only the Java classes in `CLASSES`."""
     tool = CLASSES.get(argv[0].rpartition(".")[2]) if argv else None
+    if argv and argv[0].endswith(".KafkaDockerWrapper"):
+        raise Usage("there is no KafkaDockerWrapper: /etc/kafka/docker/run reads the variables, formats and starts")
     if tool is None:
         raise Usage(f"there is no Java here: name one of the classes {', '.join(CLASSES)}")
     return _tool([tool, *argv[1:]])

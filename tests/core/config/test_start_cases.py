@@ -112,6 +112,7 @@ with controller.quorum.bootstrap.servers=other:3
 => refuses choose the listener
 inter.broker.listener.name=b => accepts
 listeners=A://a:1,C://:3 => accepts
+listeners=A://a:1,C://:3 & single.broker=true => refuses names other nodes
 listeners=A://a:1,PLAINTEXT://a:2,C://:3 => accepts
 with security.inter.broker.protocol=SSL
 listeners=A://a:1,S://a:2,C://:3 => accepts
@@ -136,6 +137,12 @@ remote.log.storage.system.enable=yes & remote.storage.url=file:///b => refuses n
 remote.log.storage.system.enable=true & remote.storage.url=file:///b => ignores system.enable
 remote.log.storage.manager.class.name=a => ignores class.name
 zookeeper.connect=z & process.roles=broker,controller => warns no ZooKeeper
+zookeeper.connect=z => refuses KAFKA_SINGLE_BROKER=true
+zookeeper.connect=z & single.broker=false => refuses the same controller.quorum.voters
+zookeeper.connect=z & single.broker=true => ignores zookeeper.connect
+zookeeper.connect=z & node.id=1 & controller.quorum.voters=1@a:3,2@b:3 => refuses needs a listener for the others
+authorizer.class.name=kafka.security.authorizer.AclAuthorizer => accepts
+listeners=SASL_SSL://a:1 & listener.name.sasl.ssl.sasl.enabled.mechanisms=PLAIN => refuses NAME_SASL__SSL_SASL_ENABLED
 port=9092 => warns use listeners
 advertised.host.name=h => warns use advertised.listeners
 a b=1 & confluent.reporter.class=x => warns neither Kafka nor
