@@ -7,9 +7,10 @@ The contract of both drivers (`tests/test_disk_contract.py` runs against each):
 1. Effects on one file happen in the order emitted; across files, in any order.
 2. `Done(append.then)`: the bytes are visible to later reads.  They survive `kill -9`, but not a power cut.
 3. `Done(sync.then)`: all earlier effects on that file, and its directory entry, survive a power cut.
-4. A completion never arrives inside the step that emitted the effect.  For one file, completions of appends, reads and
-   truncates keep their order, and so do those of syncs.  A sync never overtakes an earlier effect, and delays
-   no later effect.
+4. A completion never arrives inside the step that emitted the effect.  For one file, completions of appends and
+   truncates keep their order, and so do those of syncs.  A sync never overtakes an earlier change, and delays
+   no later effect.  A read returns the bytes that the file had at its place in the order of clause 1, but it may
+   complete after any later effect.  It delays only a truncation of its bytes, and the effects that follow that.
 5. The driver may merge k appends into one `writev` and k syncs into one `fdatasync`.  It may not merge their `Done`s,
    except those of `cumulative` appends.
 6. A buffer that was handed to the driver is never changed again.

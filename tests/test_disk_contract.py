@@ -118,6 +118,17 @@ class CrampedDisk(RealDisk):
     descriptors = 1
 
 
+class UncachedDisk(RealDisk):
+    """`io.disk` with few descriptors and nothing in the page cache, so that threads perform all reads."""
+
+    descriptors = 2
+
+    def opened(self) -> Disk:
+        disk = super().opened()
+        disk.is_cached = lambda file, at, size: False
+        return disk
+
+
 class PowerCutDisk(RealDisk):
     """`io.disk` over a file system whose power can be cut.  One is mounted at a time, and made empty for each disk."""
 
@@ -151,9 +162,8 @@ class SimulatedDisk:
         self.world = World(root.rpartition("/")[2])
         self.disk = SimDisk(self.world.stream("disk"))
         self.events: list[Event] = []
-        self.timed_disk = TimedDisk(
-            self.world, "n1", self.disk, {"append_us_max": 50, "sync_us_max": 2000}, self.events.append
-        )
+        options = {"append_us_max": 50, "sync_us_max": 2000, "cold_read_us_max": 20_000}
+        self.timed_disk = TimedDisk(self.world, "n1", self.disk, options, self.events.append)
         self.whole = self.disk.capacity
 
     def perform(self, *effects: Effect) -> list[Event]:
@@ -203,7 +213,13 @@ def power_cut_leg():
 
 
 SIMULATED = pytest.param(SimulatedDisk, id="simulated")
-ALL_DISKS = [pytest.param(RealDisk, id="real"), pytest.param(CrampedDisk, id="cramped"), SIMULATED, *power_cut_leg()]
+ALL_DISKS = [
+    pytest.param(RealDisk, id="real"),
+    pytest.param(CrampedDisk, id="cramped"),
+    pytest.param(UncachedDisk, id="uncached", marks=pytest.mark.interpreted),
+    SIMULATED,
+    *power_cut_leg(),
+]
 LOSING_POWER = [SIMULATED, *power_cut_leg()]
 
 
@@ -257,9 +273,17 @@ def test_effects_of_different_kinds_on_one_file_happen_in_order(disk):
         Read("f", 0, 99, 7),
     )
 
-    inline = [Done(1), Done(2), Done(3), Done(4, b"abcX"), Done(6), Done(7, b"anew")]
-    assert [event for event in came if event.then != 5] == inline
-    assert Done(5) in came
+    assert [event.then for event in came if event.then in (1, 2, 3, 6)] == [1, 2, 3, 6]
+    assert by_then(came) == [Done(1), Done(2), Done(3), Done(4, b"abcX"), Done(5), Done(6), Done(7, b"anew")]
+
+
+@pytest.mark.parametrize("change", [Truncate("f", 1, 3), Remove("f", 3), Replace("f", b"new", 3)])
+def test_a_read_does_not_see_the_changes_that_follow_it(disk, change):
+    disk.perform(Append("f", (b"old",), 1))
+
+    came = disk.perform(Read("f", 0, 99, 2), change, Append("f", (b"later",), 4))
+
+    assert by_then(came) == [Done(2, b"old"), Done(3), Done(4)]
 
 
 def test_the_last_of_several_cumulative_appends_speaks_for_all(disk):
@@ -368,7 +392,7 @@ def test_an_append_behind_a_failed_one_does_not_take_its_place_when_a_read_came_
 
     came = disk.perform(Append("f", (b"four",), 1), Read("f", 0, 9, 2), Append("f", (b"x",), 3))
 
-    assert came == [Failed(1, "ENOSPC"), Done(2, b""), Failed(3, "ENOSPC")]
+    assert by_then(came) == [Failed(1, "ENOSPC"), Done(2, b""), Failed(3, "ENOSPC")]
 
 
 def test_a_disk_that_was_full_can_be_appended_to_again(disk):
@@ -459,7 +483,7 @@ def test_replace_puts_new_content_in_place_of_the_whole_file(disk):
 
     came = disk.perform(Replace("f", b"new", 2), Read("f", 0, 99, 3), Append("f", (b"er",), 4), Read("f", 0, 99, 5))
 
-    assert came == [Done(2), Done(3, b"new"), Done(4), Done(5, b"newer")]
+    assert by_then(came) == [Done(2), Done(3, b"new"), Done(4), Done(5, b"newer")]
 
 
 def test_replaces_of_one_file_happen_in_order(disk):

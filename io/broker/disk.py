@@ -1,7 +1,10 @@
 """This module performs the node's disk effects on a real file system, under the contract in `core/effects.py`.
 
-Invariant: appends, reads, truncates and removes happen inline and in order.  Only syncs and replaces run in other
-threads, and while a file is being replaced, all other effects on it wait.
+Invariant: appends, truncates, removes and reads of cached bytes happen inline and in order.  Syncs, replaces and all
+other reads run in other threads.  While a file is being replaced, all other effects on it wait.
+
+A read in a thread returns the bytes that the file had when the read was requested, because its range ends where the
+file ended then, and it keeps the file open.  Only a truncation could change these bytes, so that waits for the read.
 
 When descriptors are scarce, an effect whose file cannot be opened waits (`Disk.waiting`) until another file is closed.
 The least recently used files are synced in the background and then closed; effects on such a file wait meanwhile.
@@ -15,14 +18,17 @@ import errno
 import os
 from collections import deque
 from collections.abc import Callable
+from functools import partial
 from typing import Any, Final, Protocol
 
 from odradek.core.effects import Append, HardLink, List, Read, Release, Remove, Replace, Sync, Truncate
 from odradek.core.events import Done, Event, Failed
 from odradek.core.types import Buffer, FileName, Instant, made
+from odradek.io.base import page_cache
 from odradek.io.broker.failed_sync import forget_last_run, record_failure
 from odradek.io.broker.files import NO_DESCRIPTOR, Files, OpenFile, check, parents
 from odradek.io.broker.presence import Presence
+from odradek.io.broker.reading import Readers, ReadJob
 from odradek.io.broker.syncing import CloseJob, Health, Job, ReplaceJob, Syncer, SyncJob
 
 IOV_MAX: Final = 1024
@@ -35,6 +41,20 @@ their number."""
 ARRIVALS_PART: Final = 16
 """The descriptors that are kept free for new connections are at most the total budget of descriptors divided by this
 number."""
+
+TAIL_BYTES: Final = 256 << 10
+"""This many bytes at the end of a file count as cached if they were appended in the present second. That saves readers
+at the end of a log the system calls of a check."""
+
+PROMPT_READ_BYTES: Final = 1 << 20
+"""When a round of the hub has read this many cached bytes, the completions of further reads wait until the hub has time
+for them. A completion often causes the next read, and such a chain must not hold up the other connections."""
+
+INLINE_READ_BYTES: Final = 8 << 20
+"""When a round has read this many cached bytes, further large reads go to the threads as if they were not cached."""
+
+SMALL_READ_BYTES: Final = 16 << 10
+"""A smaller read counts as one of this size towards these two limits."""
 
 FILES_ARE_GONE: Final = (
     "files of the data directory are gone: {}. Find out what has changed them, such as a cleaner of temporary files,"
@@ -60,7 +80,8 @@ class Disk:
     """A `Disk` performs effects on the files below `root`, and collects their completions in `events` for the hub
     (`driver.py`).
 
-    `wake` is called from a sync thread when `collect` has completions to take.  Only one process uses the directory.
+    `wake` is called from a thread when `collect` or `finish_read` has a completion to take.  Only one process uses the
+    directory.
     """
 
     def __init__(self, root: str, wake: Callable[[], None], descriptors: int) -> None:
@@ -80,6 +101,17 @@ class Disk:
         syncs."""
         self.behind = Syncer("behind", self.files, self.health, wake, paced=True)
         """The thread for background syncs, and for closing removed files."""
+        self.readers = Readers(wake, self._unpin_in_background)
+        self.round_read_bytes = 0
+        """The cached bytes that the present round has read. The hub resets the count."""
+        self.now_s = 0
+        """The monotonic time in seconds, which the hub updates about once a second."""
+        self.awaited_reads: dict[FileName, ReadJob] = {}
+        """For each file whose next append or truncation must wait for a read in a thread: that read."""
+        self.resumed: Named | None = None
+        """The effect that has waited for a read, while it is performed."""
+        self.cut_files: dict[FileName, tuple[OpenFile, ...]] = {}
+        """The old descriptors of truncated files, which unsent responses may still use (see `truncate`)."""
         self.dirty: dict[FileName, OpenFile] = {}
         """Files with appends to write."""
         self.full: list[OpenFile] = []
@@ -92,7 +124,7 @@ class Disk:
         """Whether `flush` has pending work other than writing appends."""
         self.held: dict[FileName, deque[Named]] = {}
         """The postponed effects of each file that is being replaced, is being closed, or is waiting for a file
-        descriptor."""
+        descriptor or a read."""
         self.replacing: dict[FileName, None] = {}
         self.waiting: dict[FileName, None] = {}
         """Files that wait for a descriptor, in the order in which they get one."""
@@ -130,10 +162,16 @@ class Disk:
         file = self.dirty.get(name)
         if file is None:
             try:
-                file = self.dirty[name] = self.files.created(name)
+                file = self.files.created(name)
             except OSError as error:
                 self._wait_or_fail(effect, error)
                 return
+            if file.appended_in_s != self.now_s:
+                if file.appended_in_s < self.now_s - 1 and self._waits_for_page(effect, file, file.size):
+                    return
+                file.appended_in_s = self.now_s
+                file.fresh_from = file.size
+            self.dirty[name] = file
         elif cumulative and file.pending[-1][2]:
             before = file.pending[-1][0]
             before += chunks
@@ -161,7 +199,7 @@ class Disk:
         jobs[file or effect.file] = made(SyncJob, (file, 0, (), [effect.then]))
 
     def read(self, effect: Read) -> None:
-        """Read a range of a file. A missing file reads as empty."""
+        """Read a range of a file: at once if it is cached, and otherwise in a thread. A missing file reads as empty."""
         if self._hold_or_fail(effect):
             return
         try:
@@ -173,13 +211,17 @@ class Disk:
         if file is None:
             self.events.append(Done(effect.then, b""))
             return
-        try:
-            self.events.append(Done(effect.then, read_at(file.fd, effect.at, effect.size)))
-        except OSError as error:
-            # Only these bytes cannot be read; the node decides what follows (durability, clause 3).
-            self.events.append(Failed(effect.then, errno.errorcode.get(error.errno or 0, "EIO")))
-        finally:
-            self.files.unpin(file)
+        size = max(0, min(effect.size, file.size - effect.at))
+        job = ReadJob(file, effect.at, size, partial(self._complete_read, effect.then))
+        fits_round = size <= SMALL_READ_BYTES or self.round_read_bytes < INLINE_READ_BYTES
+        if size == 0 or (fits_round and self.is_cached(file, effect.at, size)):
+            self._read_inline(job)
+        elif self.files.table.get(effect.file) is file:
+            job.delays_truncation = True
+            self.readers.submit(job)
+        else:
+            self._wait_for_descriptor(effect)  # The file was opened beyond the limit, so it cannot stay open.
+        self.files.unpin(file)
 
     def truncate(self, effect: Truncate) -> None:
         """Shorten a file. Unsent responses that contain ranges of the file keep its old descriptor. The new size is
@@ -189,13 +231,20 @@ class Disk:
         try:
             file = self._open_written(effect.file)
             if file is not None and file.size > effect.size:
+                if (read := self.readers.delaying_truncation(effect.file, effect.size)) is not None:
+                    self._wait_for_read(effect, read)
+                    return
+                if self._waits_for_page(effect, file, effect.size):
+                    return
                 self._before_change(file)
                 os.ftruncate(file.fd, effect.size)
                 file.size = effect.size
                 file.written += 1
                 if file.pins > 1:
-                    file.cut = min(file.cut, effect.size)
+                    self.cut_files[effect.file] = (*self.cut_files.get(effect.file, ()), file)
                     self.files.forget(effect.file)
+                for old in self.cut_files.get(effect.file, ()):
+                    old.cut = min(old.cut, effect.size)
         except OSError as error:
             self._wait_or_fail(effect, error)
             return
@@ -233,10 +282,8 @@ class Disk:
             self._wait_or_fail(effect, error)
             return
         self.presence.forget(effect.file)
-        if file is not None and file.pins == 1:
-            self.behind.submit([CloseJob(file)])
-        elif file is not None:
-            self.files.unpin(file)
+        if file is not None:
+            self._unpin_in_background(file)
         self.owed = True
         self.syncs[True].setdefault(effect.file, SyncJob(None, 0, (), [])).thens.append(effect.then)
 
@@ -266,7 +313,7 @@ class Disk:
         if self.health.dead:
             self.events.append(Failed(effect.then, "EIO"))
             return
-        if self.waiting or self.closing:
+        if self.waiting or self.closing or self.awaited_reads:
             self.lists.append(effect)
             return
         self._write_all()
@@ -300,6 +347,16 @@ class Disk:
         self.lent -= 1
         self.files.unpin(file)
 
+    def is_cached(self, file: OpenFile, at: int, size: int) -> bool:
+        """Whether these bytes, at least one, can be read without waiting for the disk."""
+        if file.appended_in_s == self.now_s and at >= file.fresh_from and file.size - at <= TAIL_BYTES:
+            return True
+        return page_cache.is_cached(file.fd, at, size)
+
+    def load(self, job: ReadJob) -> None:
+        """Have a thread read a part of a slice that is not cached."""
+        self.readers.submit(job)
+
     def scarce(self, file: OpenFile) -> bool:
         """Whether a file that was just pinned for a response should be read into memory and unpinned at once, so that
         slow readers do not use up the file descriptors."""
@@ -316,7 +373,10 @@ class Disk:
     # Called by the hub -------------------------------------------------------------------------------------------
 
     def flush(self) -> None:
-        """Write the queued appends, and start the queued syncs."""
+        """Write the queued appends, and start the queued syncs. Unlike the hub, first complete all finished reads."""
+        while self.readers.finished:
+            self.finish_read()
+        self.round_read_bytes = 0
         self.perform()
         self.hand_over()
 
@@ -343,13 +403,13 @@ class Disk:
             # These steps can free a descriptor without a thread, so no wake-up would come for the files that wait.
             if not self.waiting or self.system_exhausted or not self.files.room():
                 break
-        if self.lists and not self.waiting and not self.closing:
+        if self.lists and not (self.waiting or self.closing or self.awaited_reads):
             lists, self.lists = self.lists, []
             for effect in lists:
                 self.list(effect)
 
     def collect(self) -> None:
-        """Move the completions of both threads to `events`."""
+        """Move the completions of both sync threads to `events`."""
         for syncer in (self.commit, self.behind):
             for job, why in syncer.take():
                 if isinstance(job, SyncJob):
@@ -359,11 +419,32 @@ class Disk:
                 else:
                     self.files.open -= 1
 
+    def finish_read(self) -> None:
+        """Complete the first read in `readers.finished`, and perform the effects that have waited for it."""
+        job = self.readers.take()
+        job.on_done(job)
+        name = job.file.name
+        if self.awaited_reads.get(name) is job:
+            del self.awaited_reads[name]
+            self.resumed = self.held[name][0]
+            self._release(name)
+            self.resumed = None
+
+    def set_time(self, now_s: int) -> None:
+        """Set `now_s`, and forget the old descriptors of truncated files that were closed meanwhile."""
+        self.now_s = now_s
+        for name, files in tuple(self.cut_files.items()):
+            self.cut_files[name] = tuple(file for file in files if file.pins)
+            if not self.cut_files[name]:
+                del self.cut_files[name]
+
     @property
     def busy(self) -> bool:
-        """Whether a sync thread has jobs, or work waits for `flush`."""
+        """Whether a thread has jobs, or work waits for `flush`."""
         queued = self.dirty or self.syncs[0] or self.syncs[1] or self.replaces or self.waiting
-        return bool(queued or self.commit.waiting or self.behind.waiting)
+        return bool(
+            queued or self.readers.submitted or self.readers.finished or self.commit.waiting or self.behind.waiting
+        )
 
     def check_files(self) -> bool:
         """Return False, and end all writing, if the files that the node writes to are gone (see `presence`)."""
@@ -379,12 +460,48 @@ class Disk:
         return not missing
 
     def close(self, by: Instant | None = None) -> None:
-        """Finish the jobs of the threads, as far as that is possible before the time `by`. Then close every file."""
+        """Finish the jobs of the sync threads, as far as possible before the time `by`. Then close every file."""
+        self.readers.close()
         self.commit.close(by)
         self.behind.close(by)
         self.files.close()
 
+    # Reads -------------------------------------------------------------------------------------------------------
+
+    def _read_inline(self, job: ReadJob) -> None:
+        job.perform()
+        if self.round_read_bytes < PROMPT_READ_BYTES:
+            job.on_done(job)
+        else:
+            self.readers.finished.append(job)
+        self.round_read_bytes += max(job.size, SMALL_READ_BYTES)
+
+    def _complete_read(self, then: Any, job: ReadJob) -> None:
+        # After a failure, only these bytes cannot be read; the node decides what follows (contract, clause 7).
+        self.events.append(Failed(then, job.why) if job.why else Done(then, job.data))
+
+    def _waits_for_page(self, effect: Named, file: OpenFile, position: int) -> bool:
+        """Postpone an append or a truncation at `position`, and return True, if that is inside a page which is not
+        cached. The kernel reads a page before it changes a part of it, so a thread reads the page first."""
+        if effect is self.resumed or position % page_cache.PAGE_BYTES == 0 or self.is_cached(file, position - 1, 1):
+            return False
+        job = ReadJob(file, position - 1, 1, lambda _: None)
+        self.readers.submit(job, is_urgent=True)
+        self._wait_for_read(effect, job)
+        return True
+
+    def _wait_for_read(self, effect: Named, job: ReadJob) -> None:
+        self.held[effect.file] = deque([effect])
+        self.awaited_reads[effect.file] = job
+
     # Details -----------------------------------------------------------------------------------------------------
+
+    def _unpin_in_background(self, file: OpenFile) -> None:
+        """Release a reference to a file. The background thread closes a removed file, because that frees its blocks."""
+        if file.is_removed and file.pins == 1:
+            self.behind.submit([CloseJob(file)])
+        else:
+            self.files.unpin(file)
 
     def _before_change(self, file: OpenFile) -> None:
         """Raise OSError if the file that this one continues is gone."""
@@ -411,9 +528,8 @@ class Disk:
             self.replaces = []
 
     def _hold_or_fail(self, effect: Named) -> bool:
-        """Fail the effect if the data directory has had a disk failure, or postpone it if its file is being replaced,
-        is being closed or waits for a descriptor. Returns True in these cases, and False if the caller can perform the
-        effect now."""
+        """Fail the effect if the data directory has had a disk failure, or postpone it if its file is `held`.
+        Returns True in these cases, and False if the caller can perform the effect now."""
         if self.health.dead:
             self.events.append(Failed(effect.then, "EIO"))
             return True
@@ -566,10 +682,13 @@ class Disk:
         fails it."""
         if error.errno in NO_DESCRIPTOR and self.files.open:
             self.system_exhausted |= self.files.open < self.files.limit
-            self.held[effect.file] = deque([effect])
-            self.waiting[effect.file] = None
+            self._wait_for_descriptor(effect)
         else:
             self.events.append(Failed(effect.then, self._reason(error)))
+
+    def _wait_for_descriptor(self, effect: Named) -> None:
+        self.held[effect.file] = deque([effect])
+        self.waiting[effect.file] = None
 
     def _reason(self, error: OSError) -> str:
         """Return the errno name of an error, such as "EIO". Any error but a full disk also marks the data directory as

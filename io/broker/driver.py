@@ -5,7 +5,8 @@ their completions and sends the responses.  Requests that arrive together theref
 one poller for all sockets, and sleeps in it. The node's trio tasks run between two rounds (`guest.py`).
 
 Invariant: no completion reaches the node within the step that requested it.  A round has one `Now`, and at
-its end everything that can be done is done, except for the frames of connections that have had their share of it.
+its end everything that can be done is done, except for the frames of connections, and the completions of reads, that
+have had their share of it.
 """
 
 import os
@@ -54,7 +55,7 @@ READ_ON_MS_MAX: Final = 5
 
 SHARE_MS: Final = 3
 """When the frames of one connection have taken this long, its other frames wait for the next round. One read can yield
-thousands of small requests."""
+thousands of small requests. The reads of files that did not complete at once get one such share together."""
 
 SPACE_MEASURED_MS: Final = 1_000
 """Maximum age of the node's information about free disk space when a request arrives. The hub
@@ -192,13 +193,14 @@ class Hub:
     def _run_rounds(self, guest: Guest) -> str:
         """Wait for input or for the next deadline, and run a round for it, until the node halts. Returns the reason."""
         poll = self._busy_poll if self.busy_poll_us else self.net.poller.poll
+        finished_reads = self.disk.readers.finished
         overdue_rounds = 0
         while self.why is None:
             due = self._deadline()
             wait_s = (due - time.monotonic_ns()) / 1e9
             # A sync thread needs the interpreter's lock, so it is woken just before the hub releases that.
             self.disk.hand_over()
-            ready = poll(wait_s if wait_s > 0 and not self.deferred else 0)
+            ready = poll(wait_s if wait_s > 0 and not (self.deferred or finished_reads) else 0)
             if ready:
                 self._round(ready)
                 overdue_rounds = 0 if wait_s > 0 else overdue_rounds + 1
@@ -289,6 +291,7 @@ class Hub:
 
     def _check_files(self, mono: Instant) -> None:
         self.check_files_by = mono + IDLE_CHECK_MS * MS
+        self.disk.set_time(mono // (1000 * MS))
         if not self.disk.check_files():
             self._halt(Halt("the data directory failed: EIO"))
 
@@ -343,8 +346,9 @@ class Hub:
 
     def _settle(self, mono: Instant) -> None:
         """Flush the disk and the network, and pass the resulting completion events to the node. This is repeated until
-        the node causes no further work that can be done at once."""
+        the node causes no further work that can be done at once. Finished reads come last, for at most `SHARE_MS`."""
         disk, net = self.disk, self.net
+        reads_until = 0
         while True:
             disk.perform()
             if disk.events:
@@ -360,10 +364,16 @@ class Hub:
             elif net.touched:
                 net.flush()
                 continue
+            elif disk.readers.finished and (not reads_until or time.monotonic_ns() < reads_until):
+                reads_until = reads_until or time.monotonic_ns() + SHARE_MS * MS
+                disk.hand_over()  # The syncs of this round need not wait for that work.
+                disk.finish_read()
+                continue
             else:
                 break
             for event in events:
                 self._feed(event)
+        disk.round_read_bytes = 0
         if self.after_round is not None:
             self.after_round(mono)
 

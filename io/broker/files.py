@@ -17,6 +17,7 @@ from odradek.core.errors import Broken
 from odradek.core.types import Buffer, FileName
 
 NEVER_CUT = 1 << 62
+NEVER_APPENDED = -(1 << 30)
 FILE_FLAGS = os.O_RDWR | os.O_APPEND | os.O_NOFOLLOW | os.O_CLOEXEC
 DIRECTORY_FLAGS = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 NAME_BYTES_MAX = 255
@@ -39,8 +40,8 @@ class OpenFile:
     """
 
     __slots__ = (
-        "change_is_known", "cut", "fd", "full", "lock", "name", "parents", "pending", "pins", "size", "synced",
-        "written", "written_back",
+        "appended_in_s", "change_is_known", "cut", "fd", "fresh_from", "full", "is_removed", "lock", "name", "parents",
+        "pending", "pins", "size", "synced", "written", "written_back",
     )  # fmt: skip
 
     def __init__(self, name: FileName, fd: int, size: int) -> None:
@@ -64,6 +65,11 @@ class OpenFile:
         self.change_is_known = False
         """Whether `Presence` needs no notice of the next change, because it will check this file anyway or does not
         watch it. This saves a call for each append."""
+        self.appended_in_s = NEVER_APPENDED
+        """The second of the last append, as a value of `Disk.now_s`."""
+        self.fresh_from = size
+        """The position from which all bytes were appended in that second."""
+        self.is_removed = False
         self.pending: Pending = []
         self.lock = Lock()
 
@@ -218,6 +224,7 @@ class Files:
             os.close(directory)
         self.changed_entry(above)
         del self.table[name]
+        file.is_removed = True
         if above and not keep:
             self._remove_directory(above)
         return file

@@ -3,8 +3,8 @@ into frames.
 
 Invariant: a connection is registered with the poller for exactly what it can use.  It is registered for reading unless
 it is paused, frames of it wait for the node, the memory budget for its frame is used up, or the peer does not read its
-responses or has ended its input.  It is registered for writing only while responses wait.  For each `Opened` there is
-exactly one `Closed`.
+responses or has ended its input.  It is registered for writing only while responses wait for the socket.  For each
+`Opened` there is exactly one `Closed`.
 """
 
 import contextlib
@@ -26,8 +26,9 @@ from odradek.io.base.system import system
 from odradek.io.broker.dialling import Dialler
 from odradek.io.broker.inbox import ANSWER_BYTES_MIN, END_OF_INPUT, Inbox, Receiver
 from odradek.io.broker.listening import BACKLOG, Entrance, Listeners
-from odradek.io.broker.outbox import Lost, NotRead, Outbox, Shelf, Stream
+from odradek.io.broker.outbox import Lost, NotCached, NotRead, Outbox, Shelf, Stream
 from odradek.io.broker.progress import ProgressWatch
+from odradek.io.broker.reading import ReadJob
 
 if TYPE_CHECKING:
     from odradek.io.broker.tls.handshakes import Greeted, Handshakes
@@ -399,7 +400,7 @@ class Network:
             self.resumed[conn] = None
         quiet = full or conn.paused or conn.closing or conn.backlog or conn.inbox.gone or conn in self.starving
         wanted = 0 if quiet else READ
-        if outbox.queue:
+        if outbox.queue and not outbox.is_loading:
             wanted |= WRITE
         if wanted != conn.interest:
             if wanted & ~conn.interest & READ:
@@ -407,11 +408,22 @@ class Network:
             self.poller.modify(conn.sock.fileno(), wanted)
             conn.interest = wanted
 
-    def _send(self, conn: Connection) -> None:
+    def _loaded(self, conn: Connection, job: ReadJob) -> None:
+        """Continue to send, now that a thread has read the next bytes of a response."""
+        if conn.id in self.by_id:
+            self._send(conn, job)
+            self.touched[conn] = None
+
+    def _send(self, conn: Connection, loaded: ReadJob | None = None) -> None:
         outbox = conn.outbox
         size = outbox.size
         try:
-            outbox.flush(conn.stream, self.shelf, self.limits.send_bytes_per_round)
+            if loaded is not None:
+                outbox.loaded(loaded, self.shelf)
+            if not outbox.is_loading:
+                outbox.flush(conn.stream, self.shelf, self.limits.send_bytes_per_round)
+        except NotCached:
+            outbox.load(self.shelf, partial(self._loaded, conn))
         except NotRead as fault:
             self.events.append(Unreadable(fault.file, fault.at, fault.why))
             self.drop(conn, "bytes of its response cannot be read", level="error")

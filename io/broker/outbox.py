@@ -1,5 +1,8 @@
 """This module sends the queued responses of a connection, which consist of buffers and of slices of files.
 
+Only bytes that are in the page cache are sent straight from a file. For others the connection waits, while a thread
+reads a piece of the slice into memory.
+
 Invariant: bytes are sent in the order in which they were queued, each exactly once.  If the bytes of a slice are gone,
 the connection is closed; they are never replaced by other bytes.
 """
@@ -8,6 +11,7 @@ import contextlib
 import errno
 import socket
 from collections import deque
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol, TypeAlias
 
 from odradek.core.effects import Chunks, FileSlice
@@ -15,6 +19,7 @@ from odradek.core.types import Buffer, FileName, made
 from odradek.io.base.system import system
 from odradek.io.broker.disk import read_at
 from odradek.io.broker.files import OpenFile
+from odradek.io.broker.reading import ReadJob
 
 if TYPE_CHECKING:
     from odradek.io.broker.tls.stream import TlsStream
@@ -31,6 +36,13 @@ ONE_SEND_BYTES_MAX: Final = 128 * 1024
 """A queue of up to this size is sent in one system call, also if it has slices that must be read for that. A fetch
 response has buffers before and after each slice. With `system.send_file`, each of these parts would take a call and a
 packet of its own, and could wake the peer."""
+
+CHECKED_BYTES_MAX: Final = 1 << 20
+"""The most bytes of a slice that are looked up in the page cache at once, just before they are sent."""
+
+LOADED_BYTES_MAX: Final = 256 * 1024
+"""The most bytes of a slice that a thread reads into memory for one connection. This is more than a `TlsStream`
+encrypts at once, which must be offered the same bytes again after its socket was full."""
 
 GATHER_BYTES_MAX: Final = 1 << 20
 IOV_MAX: Final = 1024
@@ -51,12 +63,18 @@ class NotRead(Lost):
         self.why = why
 
 
+class NotCached(Exception):
+    """Raised when the next bytes to send must first be read from the disk (`Outbox.load`)."""
+
+
 class Shelf(Protocol):
     """A `Shelf` is the interface of `Disk` that the network uses. It keeps files open while responses send byte ranges
     from them, and frees descriptors for new connections."""
 
     def pin(self, name: FileName) -> OpenFile | None: ...
     def unpin(self, file: OpenFile) -> None: ...
+    def is_cached(self, file: OpenFile, at: int, size: int) -> bool: ...
+    def load(self, job: ReadJob) -> None: ...
     def scarce(self, file: OpenFile) -> bool: ...
     def make_way(self, connections: int) -> bool: ...
 
@@ -72,7 +90,7 @@ class Held(NamedTuple):
 class Outbox:
     """An `Outbox` is the send queue of one connection."""
 
-    __slots__ = ("lost", "memory", "queue", "size", "slices")
+    __slots__ = ("is_loading", "lost", "memory", "queue", "size", "slices")
 
     def __init__(self) -> None:
         self.queue: deque[Buffer | Held] = deque()
@@ -85,6 +103,8 @@ class Outbox:
         self.lost = False
         """Whether a queued response refers to a file that could not be opened. `flush` then sends what was queued
         before that point, and raises `Lost`."""
+        self.is_loading = False
+        """Whether a thread is reading the next bytes to send. `flush` must not be called meanwhile."""
 
     def put(self, chunks: Chunks, disk: Shelf) -> None:
         """Queue one response.  Buffers are kept, not copied."""
@@ -113,7 +133,7 @@ class Outbox:
         """Send queued data. Returns False if the socket became full, and True if the queue is empty or `budget` bytes
         were sent.
 
-        Raises `Lost`, which is a `NotRead` with the reason if the disk is at fault, or the socket's OSError.
+        Raises `NotCached`, the socket's OSError, or `Lost`, which is a `NotRead` if the disk is at fault.
         """
         queue = self.queue
         try:
@@ -129,7 +149,7 @@ class Outbox:
             while queue and budget > 0:
                 head = queue[0]
                 if type(head) is Held and head.size >= SENDFILE_BYTES_MIN:
-                    budget -= self._send_slice(sock, head, disk, budget)
+                    budget -= self._send_cached(sock, head, disk, budget)
                 else:
                     budget -= self._send_gathered(sock, disk, SENDFILE_BYTES_MIN - 1)
         except BlockingIOError:
@@ -137,6 +157,26 @@ class Outbox:
         if self.lost and not queue:
             raise Lost
         return True
+
+    def load(self, disk: Shelf, on_done: Callable[[ReadJob], None]) -> None:
+        """After `NotCached`, have a thread read the next bytes to send. `on_done` must pass the job to `loaded`."""
+        head = self.queue[0]
+        assert isinstance(head, Held)
+        self.is_loading = True
+        disk.load(ReadJob(head.file, head.at, min(head.size, LOADED_BYTES_MAX), on_done))
+
+    def loaded(self, job: ReadJob, disk: Shelf) -> None:
+        """Replace the start of the first slice by the bytes that a thread has read. Raises `Lost`."""
+        head = self.queue[0]
+        assert isinstance(head, Held)
+        self.is_loading = False
+        if head.at + head.size > head.file.cut:
+            raise Lost
+        if len(job.data) < job.size:
+            raise NotRead(head.file.name, head.at + len(job.data), job.why or "EOF")
+        self._advance(head, job.size, disk)
+        self.queue.appendleft(job.data)
+        self.memory += job.size
 
     def clear(self, disk: Shelf) -> None:
         """Discard everything that is queued, after the connection has closed."""
@@ -146,11 +186,23 @@ class Outbox:
         self.queue.clear()
         self.size = self.memory = self.slices = 0
 
-    def _send_slice(self, sock: Stream, head: Held, disk: Shelf, budget: int) -> int:
+    def _send_cached(self, sock: Stream, head: Held, disk: Shelf, budget: int) -> int:
+        """Send a part of the first slice straight from its file, and return its size. Raises `NotCached`."""
         if head.at + head.size > head.file.cut:
             raise Lost
+        size = min(head.size, max(budget, SENDFILE_BYTES_MIN), CHECKED_BYTES_MAX)
+        if not disk.is_cached(head.file, head.at, size):
+            raise NotCached
+        total = 0
+        while total < size:
+            sent = self._send_slice(sock, head, size - total)
+            self.size -= sent
+            total += sent
+            head = self._advance(head, sent, disk)
+        return total
+
+    def _send_slice(self, sock: Stream, head: Held, size: int) -> int:
         try:
-            size = min(head.size, max(budget, SENDFILE_BYTES_MIN))
             if isinstance(sock, socket.socket):
                 sent = system.send_file(sock.fileno(), head.file.fd, head.at, size)
             else:
@@ -162,18 +214,22 @@ class Outbox:
             raise
         if sent == 0:
             raise NotRead(head.file.name, head.at, "EOF")
-        self.size -= sent
-        if sent == head.size:
+        return sent
+
+    def _advance(self, head: Held, size: int, disk: Shelf) -> Held:
+        """Remove `size` bytes from the start of the slice `head`, the first in the queue, and return its rest."""
+        rest = made(Held, (head.file, head.at + size, head.size - size))
+        if rest.size:
+            self.queue[0] = rest
+        else:
             self.queue.popleft()
             self.slices -= 1
             disk.unpin(head.file)
-        else:
-            self.queue[0] = Held(head.file, head.at + sent, head.size - sent)
-        return sent
+        return rest
 
     def _send_gathered(self, sock: Stream, disk: Shelf, slice_bytes_max: int) -> int:
         """Send the buffers at the front of the queue in one system call. File slices of up to `slice_bytes_max` bytes
-        between them are read into memory and sent in the same call."""
+        between them are read into memory and sent in the same call, if they are cached. Raises `NotCached`."""
         buffers: list[Buffer] = []
         total = 0
         queue = self.queue
@@ -181,6 +237,10 @@ class Outbox:
             chunk = queue[i]
             if isinstance(chunk, Held):
                 if chunk.size > slice_bytes_max:
+                    break
+                if not disk.is_cached(chunk.file, chunk.at, chunk.size):
+                    if not buffers:
+                        raise NotCached
                     break
                 chunk = queue[i] = self._read(chunk, disk)
             buffers.append(chunk)

@@ -2,7 +2,8 @@
 
 A connection is *watched* while it has an unfinished request, or responses that its socket has not taken. All watched
 connections are checked together, once a second. Time is counted in these checks, so a node that was suspended or
-overloaded does not blame its peers. Nor does a check count while the node itself refuses to read a request.
+overloaded does not blame its peers. Nor does a check count while the node itself refuses to read a request, or
+waits for its disk to read a response.
 
 A connection is closed for one of two reasons: it has moved no byte in either direction for too long, or its memory is
 needed and it is the slowest. A slow connection that delays no other one stays open.
@@ -113,7 +114,7 @@ class ProgressWatch:
         result = CheckResult([], [])
         for conn, progress in self.watched.items():
             kernel_unsent = progress.kernel_unsent
-            _measure(conn, progress, has_moved=conn in moved)
+            _measure(conn, progress, has_moved=conn in moved or conn.outbox.is_loading)
             self.sent_bytes += max(0, kernel_unsent - progress.kernel_unsent)
             if why := self._why_stalled(conn, progress):
                 result.stalled.append((conn, why))

@@ -464,4 +464,5 @@ def _disk(rng: Random) -> Options:
         "sector": chosen(rng, (512, 512, 4096)),
         "append_us_max": chosen(rng, (50, 5000)),
         "sync_us_max": chosen(rng, (2000, 20_000, 100_000)),
+        "cold_read_us_max": chosen(rng, (0, 0, 50_000)),
     }

@@ -148,9 +148,10 @@ def plainer_world(plan: Plan) -> Iterator[Plan]:
         ("net", "delay_us_max", 1000),
         ("disk", "sync_us_max", 2000),
         ("disk", "append_us_max", 50),
+        ("disk", "cold_read_us_max", 0),
     ):
         options = getattr(plan, field)
-        if options[name] != value:
+        if options.get(name, value) != value:
             yield changed(plan, field, {**options, name: value})
 
 

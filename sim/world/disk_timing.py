@@ -1,13 +1,16 @@
 """This module adds timing to a node's disk: each effect takes time, and a fault or a crash may interrupt it.
 
 Each file has two queues: one for syncs, and one for all other effects. So a slow sync does not delay later appends.
+A read takes its bytes at its place in the queue. If it is *cold*, that is, misses the page cache, it completes later,
+and only a truncation of its bytes waits for that.
 
 Invariant: the effects that move data of one file happen in the order of submission. A sync covers exactly the effects
-that were submitted for its file before it. Completions of one kind keep their order.
+that were submitted for its file before it. Completions of one kind keep their order, except those of reads.
 """
 
 from collections import defaultdict, deque
 from collections.abc import Callable
+from functools import partial
 from random import Random
 from typing import Any
 
@@ -21,6 +24,8 @@ from odradek.sim.world.randomness import between, skewed
 
 DiskEffect = Append | Sync | Read | Truncate | Replace | Remove | HardLink | List
 US = 1000
+COLD_SHARE = 0.25
+"""The share of reads that are cold, on a disk with the option `cold_read_us_max`."""
 NOT_DELIVERED = 1 << 62
 HUNG = "hung"
 FAILING = "failing"
@@ -52,12 +57,14 @@ class Job:
 class Lane:
     """A lane holds the pending jobs of one file, in two ordered queues."""
 
-    __slots__ = ("covered", "last_move", "last_sync", "moving", "syncing")
+    __slots__ = ("cold_reads", "covered", "last_move", "last_sync", "moving", "syncing")
 
     def __init__(self) -> None:
         self.moving: deque[Job] = deque()
         """The pending jobs other than syncs."""
         self.syncing: deque[Job] = deque()
+        self.cold_reads: dict[Job, Instant] = {}
+        """The cold reads that have not completed, each with the time at which it will."""
         self.last_move: Instant = 0
         self.last_sync: Instant = 0
         self.covered: dict[int, int] = {}
@@ -76,6 +83,8 @@ class TimedDisk:
         self.rng: Random = world.stream("spindle", name)
         self.append_us = int(options["append_us_max"])
         self.sync_us = int(options["sync_us_max"])
+        self.cold_read_us = int(options.get("cold_read_us_max", 0))
+        """The longest that a cold read takes; 0 if all files are in the page cache."""
         self.deliver = deliver
         """The callback that receives completions."""
         self.lanes: dict[FileName, Lane] = defaultdict(Lane)
@@ -138,6 +147,8 @@ class TimedDisk:
                 job.due = max([job.due, *(other.last_move for other in self.lanes.values())])
             elif job.due < lane.last_move:
                 job.due = lane.last_move
+            if self.cold_read_us:
+                self._plan_cold_read(job)
             lane.last_move = job.due
             lane.moving.append(job)
         self.slowest = job.due - now if job.due - now > self.slowest else self.slowest
@@ -145,6 +156,20 @@ class TimedDisk:
         if self.on_pending is not None and isinstance(effect, Append):
             watcher, self.on_pending = self.on_pending, None
             watcher()
+
+    def _plan_cold_read(self, job: Job) -> None:
+        """Decide whether a read is cold, or delay a truncation until the cold reads of its bytes are complete."""
+        effect = job.effect
+        if type(effect) is Read and self.rng.random() < COLD_SHARE:
+            ns = skewed(self.rng, 5, self.cold_read_us) * US
+            job.lane.cold_reads[job] = job.due + ns
+            self.slowest = max(self.slowest, job.due + ns - self.world.now)
+            self.slowest_without_faults = max(self.slowest_without_faults, ns)
+        elif type(effect) is Truncate:
+            for read, due in job.lane.cold_reads.items():
+                assert isinstance(read.effect, Read)
+                if read.effect.at + read.effect.size > effect.size:
+                    job.due = max(job.due, due + 1)
 
     def hold_next(self, ns: int) -> None:
         """Make the next effect take this much longer. Only the effects that must follow it wait too."""
@@ -166,7 +191,7 @@ class TimedDisk:
     @property
     def pending(self) -> int:
         """The number of effects that were submitted and have not completed."""
-        return sum(len(lane.moving) + len(lane.syncing) for lane in self.lanes.values())
+        return sum(len({*lane.moving, *lane.cold_reads}) + len(lane.syncing) for lane in self.lanes.values())
 
     def _latency(self, effect: DiskEffect) -> int:
         slow = type(effect) is Sync or type(effect) is Replace
@@ -224,11 +249,20 @@ class TimedDisk:
             self.after_effect(job.effect)
         if lane.syncing:
             self._cover(lane, job)
+        if job in lane.cold_reads:
+            due = max(self.world.now, lane.cold_reads[job])
+            self.world.at(due, self.name, partial(self._complete_cold_read, job, event))
+            return
         after = lane.moving[0] if lane.moving and isinstance(event, Done) else None
         if after is not None and after.due == job.due and _cumulative(job) and _cumulative(after):
             self.world.count("append done with the next")
             return  # The completion of that effect, success or failure, also stands for this one.
         self.deliver(event)
+
+    def _complete_cold_read(self, job: Job, event: Event) -> None:
+        if job.life == self.life:
+            del job.lane.cold_reads[job]
+            self.deliver(event)
 
     def _cover(self, lane: Lane, job: Job) -> None:
         """Now that `job` is complete, record for each sync that waited for it the number of the disk's latest change.

@@ -26,6 +26,9 @@ class OneFile:
     def unpin(self, file):
         self.pins -= 1
 
+    def is_cached(self, file, at, size):
+        return True
+
     def scarce(self, file):
         return False
 

@@ -1,6 +1,8 @@
 """The disk in time: faults that fail an effect, and crashes in the middle."""
 
-from odradek.core.effects import Append, Read, Sync
+import pytest
+
+from odradek.core.effects import Append, Read, Remove, Replace, Sync, Truncate
 from odradek.core.events import Done, Failed
 from odradek.sim.world import World
 from odradek.sim.world.disk import Disk
@@ -38,6 +40,29 @@ def test_a_sync_covers_what_was_asked_before_it_and_not_what_was_asked_after():
         lost += bench.disk.read("f", 0, 9) == b"a"
 
     assert lost
+
+
+@pytest.mark.parametrize(
+    ("later", "overtakes"),
+    [
+        (Append("f", (b"more",), 2), True),
+        (Read("f", 0, 1, 2), True),
+        (Remove("f", 2), True),
+        (Replace("f", b"new", 2), True),
+        (Truncate("f", 3, 2), True),
+        (Truncate("f", 2, 2), False),
+    ],
+)
+def test_a_cold_read_delays_only_a_truncation_of_its_bytes(later, overtakes):
+    seen = False
+    for seed in range(40):
+        bench = Bench(str(seed))
+        bench.timed_disk.cold_read_us = 50_000
+        bench.disk.append("f", b"old bytes")
+        bench.ask(Read("f", 0, 3, 1), later)
+        seen |= bench.run().index(Done(1, b"old")) == 1
+
+    assert seen == overtakes
 
 
 def test_a_kill_leaves_a_prefix_of_what_was_asked_perhaps_with_half_an_append():
