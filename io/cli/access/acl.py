@@ -1,11 +1,12 @@
 """The command `odradek acl` adds, lists and removes ACLs, with the options of `kafka-acls`.
 
 Invariant: `add` creates nothing if one of its entries is invalid; `remove` deletes what `list` shows for the same
-options.
+options, except that a resource name means the literal pattern, as it does for `add`.
 """
 
 import argparse
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from enum import IntEnum
 from itertools import product
 
@@ -21,6 +22,8 @@ from odradek.core.security.acl import (
     ResourceType,
 )
 from odradek.io.base.errors import Failed, Usage
+from odradek.io.base.text import plural
+from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_rows
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, run, verbs, warn
 from odradek.io.client import Client
@@ -33,6 +36,8 @@ from odradek.io.client.admin.acls import (
     why_doubtful,
     why_without_effect,
 )
+from odradek.io.client.errors import ServerError
+from odradek.io.tools.destructive.acls import removing_acls
 
 PROG = "odradek acl"
 NAMED = {
@@ -82,24 +87,40 @@ def listing(argv: list[str]) -> int:
     examples = ("", "--principal User:shop", "--topic orders --resource-pattern-type match")
     args = _parser("list", "Show the ACLs that match all options.", *examples).parse_args(argv)
     with client(args) as connected:
-        _show(_matching_acls(connected, args), args)
+        _show(_matching_acls(connected, _filters(args)), args)
     return 0
 
 
 def remove(argv: list[str]) -> int:
     """Run `odradek acl remove`, which deletes the ACLs that match the options."""
     examples = ("--allow-principal User:shop --producer --topic orders", "--principal User:shop --dry-run")
-    parser = _parser("remove", "Delete the ACLs that match all options.", *examples)
+    parser = _parser(
+        "remove", "Delete the ACLs that match all options; those of a named prefix need --prefixed.", *examples
+    )
     parser.add_argument("--dry-run", action="store_true", help="only show them")
     args = parser.parse_args(argv)
     if not (_resources(args) or args.principal or args.allow_principal or args.deny_principal):
         raise Usage("name a resource or a principal: this would delete the ACLs of all")
+    means_literal = bool(_resources(args)) and args.pattern is None
+    filters = _filters(args, PatternType.LITERAL if means_literal else PatternType.ANY)
     with client(args) as connected:
-        acls = _matching_acls(connected, args) if args.dry_run else delete_acls(connected, _filters(args))
-    if not acls:
-        raise Failed("no ACL matches: `odradek acl list` shows them")
+        spared = _spared_prefixes(connected, args) if means_literal else ""
+        acls = _matching_acls(connected, filters) if args.dry_run else delete_acls(connected, filters)
+        if not acls:
+            raise Failed(f"no ACL matches: {spared or '`odradek acl list` shows them'}")
+        announce(connected, removing_acls(connected, acls), preview=args.dry_run)
+    if spared:
+        warn([spared])
     _show(acls, args, "Would remove" if args.dry_run else "Removed")
     return 0
+
+
+def _spared_prefixes(connected: Client, args: argparse.Namespace) -> str:
+    """A hint at the ACLs that would match if the names were prefixes, or '' if none is known."""
+    with suppress(ServerError):  # The removal does not need the right to list ACLs.
+        if spared := _matching_acls(connected, _filters(args, PatternType.PREFIXED)):
+            return f"the name is also the prefix of {plural(len(spared), 'ACL')}, which only --prefixed removes"
+    return ""
 
 
 def _parser(verb: str, summary: str, *examples: str) -> Parser:
@@ -194,8 +215,8 @@ def _entry(acl_filter: AclFilter) -> Acl:
     return acl
 
 
-def _matching_acls(connected: Client, args: argparse.Namespace) -> list[Acl]:
-    return sorted({acl for acl_filter in _filters(args) for acl in list_acls(connected, acl_filter)})
+def _matching_acls(connected: Client, filters: Sequence[AclFilter]) -> list[Acl]:
+    return sorted({acl for acl_filter in filters for acl in list_acls(connected, acl_filter)})
 
 
 def _show(acls: Sequence[Acl], args: argparse.Namespace, done: str = "") -> None:

@@ -5,10 +5,12 @@ import argparse
 from odradek.core.security.quota import CLIENT_ID, IP, USER, Entity
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.text import shown
+from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_result
 from odradek.io.cli.shared.tables import table
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, pair, put, run, verbs
 from odradek.io.client.admin.quotas import alter_quotas, list_quotas
+from odradek.io.tools.destructive import steps
 from odradek.io.tools.formats.jsonlines import row_line
 
 PROG = "odradek quota"
@@ -75,6 +77,7 @@ def remove(argv: list[str]) -> int:
         if not names or not set(names) <= set(own):
             raise Failed(f"{_text(entity)} has {'only ' + ', '.join(own) if own else 'no quotas'}")
         alter_quotas(connected, entity, dict.fromkeys(names))
+        announce(connected, steps.removing_quotas(names, _text(entity)))
     text = f"Removed {', '.join(names)} for {_text(entity)}."
     show_result(args.output, text, **dict(entity), quotas=names, result="removed")
     return 0

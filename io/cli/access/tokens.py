@@ -7,9 +7,11 @@ import argparse
 from datetime import UTC, datetime
 
 from odradek.io.base.text import shown
+from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_result, show_rows
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, run, verbs
 from odradek.io.client.admin.tokens import create_token, expire_token, renew_token, tokens
+from odradek.io.tools.destructive import steps
 
 PROG = "odradek token"
 YEAR_3000_S = 32_503_680_000
@@ -72,6 +74,7 @@ def expire(argv: list[str]) -> int:
     args = _parse_token_id("expire", "Delete a token.  Its connections stay until they must log in again.", argv)
     with client(args) as connected:
         expire_token(connected, args.id)
+        announce(connected, steps.expiring_token(args.id))
     show_result(args.output, f"Deleted token {args.id}.", id=args.id, result="deleted")
     return 0
 

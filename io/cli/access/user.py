@@ -12,9 +12,12 @@ from odradek.core.security.sasl.scram import ITERATIONS_MAX, ITERATIONS_MIN, SCR
 from odradek.io.base.encodings import text_of
 from odradek.io.base.errors import Failed
 from odradek.io.base.text import shown
+from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_result, show_rows
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, put, run, verbs
 from odradek.io.client.admin.users import delete_user, set_password, users
+from odradek.io.tools.destructive import steps
+from odradek.io.tools.destructive.steps import DestructiveStep
 
 PROG = "odradek user"
 PASSWORD_BYTES_MAX = 4096
@@ -53,6 +56,9 @@ def alter(argv: list[str]) -> int:
     with client(args) as connected:
         has = users(connected, (args.name,)).get(args.name, {})
         set_password(connected, args.name, _password(args), args.mechanism or has, args.iterations)
+        announce(
+            connected, DestructiveStep(f"This ends all further logins of {shown(args.name)} with the old password.")
+        )
     show_result(args.output, f"Changed the password of user {shown(args.name)}.", user=args.name, result="altered")
     return 0
 
@@ -87,6 +93,7 @@ def delete(argv: list[str]) -> int:
     with client(args) as connected:
         for name in dict.fromkeys(args.names):
             delete_user(connected, name, args.mechanism)
+            announce(connected, steps.deleting_credentials(name, args.mechanism))
             show_result(args.output, f"Deleted {what} {shown(name)}.", user=name, result="deleted")
     return 0
 

@@ -14,6 +14,7 @@ from itertools import zip_longest
 from odradek.core.errors import ErrorCode
 from odradek.io.base.text import shown
 from odradek.io.cli.manage.group_waiting import mention_waiting, show_waiting
+from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.lazily import verb_in
 from odradek.io.cli.shared.listings import output_option, show_errors, show_result, show_rows
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, positive, put, run, verbs, warn
@@ -33,6 +34,7 @@ from odradek.io.client.admin.groups import (
 )
 from odradek.io.client.admin.lag import ConsumerLag, lag_of, log_ends, offsets_in
 from odradek.io.client.errors import ClientError, ServerError
+from odradek.io.tools.destructive import steps
 
 PROG = "odradek group"
 COLUMNS = (
@@ -273,6 +275,8 @@ def delete(argv: list[str]) -> int:
     args = parser.parse_args(argv)
     with client(args) as connected:
         outcomes = delete_groups(connected, dict.fromkeys(args.names))
+        if outcomes.succeeded:
+            announce(connected, steps.deleting_groups(outcomes.succeeded))
     for name in outcomes.succeeded:
         text = f"Deletion of requested consumer groups ('{shown(name)}') was successful."
         show_result(args.output, text, group=name, result="deleted")

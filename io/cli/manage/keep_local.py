@@ -8,11 +8,14 @@ import sys
 from odradek.core.errors import ErrorCode
 from odradek.core.wire.tiers import KEEP_LOCAL
 from odradek.io.base.errors import Failed
+from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_rows
 from odradek.io.cli.shared.places import FORM, partitions_named
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client
 from odradek.io.client.admin.logs import delete_records
 from odradek.io.client.errors import ClientError, ServerError
+from odradek.io.tools.destructive import steps
+from odradek.io.tools.destructive.steps import DestructiveStep
 
 RELEASED = "keeps its local log"
 
@@ -33,6 +36,8 @@ def keep_local(argv: list[str]) -> int:
     args = parser.parse_args(argv)
     with client(args) as connected:
         partitions = partitions_named(connected, args.partitions)
+        uploads = f"If held, {steps.named('partition', partitions)} will lose the uploads that do not fit the log."
+        announce(connected, DestructiveStep(uploads), preview=not args.execute)
         if not args.execute:
             show_rows(args.output, "TOPIC PARTITION", list(partitions))
             print("Nothing was changed: add --execute to decide for those that are held.", file=sys.stderr)

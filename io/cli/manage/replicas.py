@@ -4,6 +4,7 @@ import sys
 
 from odradek.io.base.errors import Failed
 from odradek.io.base.text import shown
+from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.progress import StatusLine
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.partitions import await_replicas
@@ -11,6 +12,7 @@ from odradek.io.tools.balance.execution import Execution
 from odradek.io.tools.balance.factor import with_factor
 from odradek.io.tools.balance.model import Impossible
 from odradek.io.tools.balance.survey import survey
+from odradek.io.tools.destructive.steps import DestructiveStep
 
 COPIES_PER_BROKER = 50
 
@@ -27,5 +29,9 @@ def set_replicas(connected: Client, topic: str, factor: int, throttle: int | Non
             changes = with_factor(sites, loads, topic, factor)
         except Impossible as error:
             raise Failed(str(error)) from None
+        if any(len(change.replicas) < len(change.load.replicas) for change in changes):
+            what = f"This removes copies of topic {shown(topic)}, down to {factor} of each partition."
+            weaker = "Until then, the topic survives the loss of fewer brokers."
+            announce(connected, DestructiveStep(what, "A higher number of replicas copies them again.", (weaker,)))
         execution.run(changes, COPIES_PER_BROKER, elections=False)
         await_replicas(connected, {TopicPartition(topic, change.load.partition): change.replicas for change in changes})

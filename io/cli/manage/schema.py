@@ -11,12 +11,15 @@ from http import HTTPStatus
 from odradek.io.base.errors import Failed
 from odradek.io.base.text import shown
 from odradek.io.cli.manage.schema_files import read_source, reference
+from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option
 from odradek.io.cli.shared.registry_options import REGISTRY, REGISTRY_VARIABLE
 from odradek.io.cli.shared.registry_options import add_registry_options as add_registry_options  # noqa: PLC0414 - its former path
 from odradek.io.cli.shared.registry_options import registry_client as registry_client  # noqa: PLC0414 - its former path
 from odradek.io.cli.shared.tables import table
 from odradek.io.cli.shared.terminal import Parser, int_range, positive, put, run, verbs
+from odradek.io.tools.destructive import steps
+from odradek.io.tools.destructive.steps import DestructiveStep
 from odradek.io.web.extras import require
 from odradek.io.web.registry.client import NoAnswer, Version
 from odradek.io.web.registry.errors import Code, InvalidSchema, RegistryError
@@ -189,6 +192,10 @@ def _config(argv: list[str]) -> int:
     elif args.reset:
         client.reset_config(args.subject)
     level = args.level or client.level(args.subject)
+    if level == "NONE" and (args.level or args.reset):
+        what = f"This sets the compatibility of {shown(args.subject or 'the registry')} to NONE."
+        unchecked = "Until then, schemas are accepted that consumers cannot read."
+        announce(f"Registry {client.url}", DestructiveStep(what, "Another level can be set again.", (unchecked,)))
     text = shown(f"{args.subject or 'the registry'}: {level}") + "\n"
     put(_json({"subject": args.subject, "compatibilityLevel": level}) if args.output == "json" else text)
     return 0
@@ -212,6 +219,7 @@ def _delete(argv: list[str]) -> int:
     if args.permanent:
         versions = client.delete(subject, version, permanent=True)
     which = f"version{'s' * (len(versions) != 1)} {', '.join(map(str, versions))}"
+    announce(f"Registry {client.url}", steps.deleting_schemas(subject, versions, permanent=args.permanent))
     text = shown(f"{subject}: deleted {which}{' permanently' * args.permanent}") + "\n"
     result = {"subject": subject, "versions": versions, "permanent": args.permanent}
     put(_json(result) if args.output == "json" else text)

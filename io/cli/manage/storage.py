@@ -8,7 +8,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from time import time
 
 from odradek.io.base.errors import Failed, Usage
-from odradek.io.base.text import sized
+from odradek.io.base.text import plural, sized
+from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_rows
 from odradek.io.cli.shared.places import FORM, partitions_named
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client
@@ -17,6 +18,7 @@ from odradek.io.client.admin.logs import delete_records, log_dirs, read_log_dirs
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
 from odradek.io.client.admin.tiers import remote_logs
 from odradek.io.client.errors import ClientError
+from odradek.io.tools.destructive import steps
 from odradek.io.tools.formats.moments import FORMS, TIME, BadMoment, moment, resolved
 
 SIZES_WAIT_S = 3.0
@@ -110,6 +112,10 @@ def trim(argv: list[str]) -> int:
     ]
     show_rows(args.output, "TOPIC PARTITION OLD-START NEW-START END", rows)
     moved = [partition for partition, at in results.items() if isinstance(at, int) and at > first[partition]]
+    if moved:
+        count = sum(starts[partition] - first[partition] for partition in moved)
+        step = steps.deleting_records(moved, f"up to {plural(count, 'record')}")
+        announce(connected, step, preview=not args.execute)
     partly = [partition for partition in moved if starts[partition] < last[partition]]
     if moved and args.execute:
         print(_freed(moved, sizes_before, sizes_after), file=sys.stderr)

@@ -9,12 +9,12 @@ from base64 import urlsafe_b64encode
 from collections.abc import Mapping, Sequence
 
 from odradek.core.errors import ErrorCode
-from odradek.core.wire.trash import DescribeTrashRequest
 from odradek.io.base.errors import Usage
 from odradek.io.base.text import shown, sized
+from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.lazily import verb_in
 from odradek.io.cli.shared.listings import output_option, show_errors, show_gaps, show_result, show_rows
-from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, pair, put, run, verbs, warn
+from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, pair, put, run, verbs
 from odradek.io.client import Client, Topic, TopicPartition
 from odradek.io.client.admin.configs import TOPIC, read_configs
 from odradek.io.client.admin.logs import read_log_dirs, replica_sizes
@@ -30,13 +30,10 @@ from odradek.io.client.admin.topics import (
     replication_factors,
     settings_of,
 )
+from odradek.io.tools.destructive import steps
 
 PROG = "odradek topic"
 PARTITIONS_MAX = 2**31 - 1
-TRASH_HINT = (
-    "Note: `odradek trash list` shows whether the records are kept, and until when. "
-    "`odradek trash restore` brings a topic back."
-)
 RESULTS = {
     "created": "Created topic {}.",
     "valid": "Topic {} can be created.",
@@ -128,13 +125,10 @@ def delete(argv: list[str]) -> int:
     args = parser.parse_args(argv)
     with client(args) as connected:
         outcomes = delete_topics(connected, dict.fromkeys(args.names))
-        has_trash = None in outcomes.values() and connected.controller().has(DescribeTrashRequest)
+        if deleted := [name for name, error in outcomes.items() if error is None]:
+            announce(connected, steps.deleting_topics(connected, deleted))
     tolerated = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if args.if_exists else None
-    code = _report(args, outcomes, "deleted", tolerated, "missing")
-    if has_trash and args.output == "text":
-        sys.stdout.flush()
-        print(TRASH_HINT, file=sys.stderr)
-    return code
+    return _report(args, outcomes, "deleted", tolerated, "missing")
 
 
 def _report(
@@ -328,6 +322,7 @@ def alter(argv: list[str]) -> int:
             error = grow_topic(connected, args.name, args.partitions)
             if error is not None:
                 raise error
+            announce(connected, steps.adding_partitions(args.name))
             text = f"Topic {name} has {args.partitions} partitions now."
             show_result(args.output, text, topic=args.name, result="grown", partitions=args.partitions)
         if args.replicas is not None:
@@ -338,18 +333,20 @@ def alter(argv: list[str]) -> int:
 
 
 def _alter_settings(connected: Client, args: argparse.Namespace) -> None:
+    from odradek.io.tools.destructive.settings import changing_settings  # noqa: PLC0415 - start-up time
     from odradek.io.tools.topics.retention import shortening  # noqa: PLC0415 - start-up time
 
     name = shown(args.name)
-    loss = shortening(connected, args.name, dict(args.config) | dict.fromkeys(args.delete_config))
+    changes = dict(args.config) | dict.fromkeys(args.delete_config)
+    loss = shortening(connected, args.name, changes)
+    step = changing_settings(connected, TOPIC, args.name, changes, loss)
     alter_configs(connected, args.name, dict(args.config), args.delete_config, dry=args.dry_run)
+    announce(connected, step, preview=args.dry_run)
     if args.dry_run:
         text = f"The config of topic {name} can be updated. {loss.text if loss else 'Its retention gets no shorter.'}"
         deleted = {"deleted_records": loss.records if loss else 0, "deleted_bytes": loss.bytes if loss else 0}
         show_result(args.output, text, topic=args.name, result="valid", **deleted)
         return
-    if loss:
-        warn([loss.text])
     show_result(args.output, f"Completed updating config for topic {name}.", topic=args.name, result="altered")
 
 

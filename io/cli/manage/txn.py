@@ -13,12 +13,14 @@ from collections.abc import Sequence
 from odradek.core.wire.schema import INT32_MAX, INT64_MAX
 from odradek.io.base.errors import Usage
 from odradek.io.base.text import shown
+from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_errors, show_result, show_rows
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, run, verbs
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin import txns
 from odradek.io.client.admin.groups import merged
 from odradek.io.client.errors import ServerError
+from odradek.io.tools.destructive import steps
 
 PROG = "odradek txn"
 PRODUCER_FIELDS = ("topic", "partition", *txns.PartitionProducer._fields[1:])
@@ -155,10 +157,12 @@ def abort(argv: list[str]) -> int:
     with client(args) as connected:
         for name in _ids(args):
             txns.abort_transaction(connected, name)
+            announce(connected, steps.aborting_transaction(name))
             text = f"Aborted the transaction of {shown(name)}, and fenced its producer."
             show_result(args.output, text, transactional_id=name, result="aborted")
         if all(given):
             hung = txns.abort_hanging(connected, _partitions(connected, args)[0], args.start_offset)
+            announce(connected, steps.aborting_transaction(f"producer {hung.producer_id} in {hung.place}"))
             where = f"at offset {hung.start_offset} of {hung.place}"
             text = f"Aborted the transaction of producer {hung.producer_id} {where}."
             show_result(args.output, text, **hung.place._asdict(), producer_id=hung.producer_id, result="aborted")

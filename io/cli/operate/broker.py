@@ -7,11 +7,13 @@ import argparse
 from collections import Counter
 
 from odradek.io.base.errors import Usage
+from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_errors, show_gaps, show_result, show_rows
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, pair, run, verbs
 from odradek.io.client.admin.cluster import brokers
 from odradek.io.client.admin.configs import ALL_BROKERS, BROKER, change_configs, read_configs
 from odradek.io.client.admin.logs import read_log_dirs
+from odradek.io.tools.destructive.settings import changing_settings
 
 PROG = "odradek broker"
 
@@ -98,7 +100,9 @@ def alter(argv: list[str]) -> int:
         raise Usage("nothing to change: use -c KEY=VALUE or --delete-config KEY")
     with client(args) as connected:
         for name in _names(args):
+            step = changing_settings(connected, BROKER, name, values)
             change_configs(connected, BROKER, name, values)
+            announce(connected, step)
             what = f"config for broker {name}" if name else "default config for brokers in the cluster"
             show_result(
                 args.output, f"Completed updating {what}.", broker=int(name) if name else None, result="altered"

@@ -2,9 +2,11 @@
 
 from odradek.core.log.losses import UNKNOWN_END
 from odradek.core.wire.losses import DismissLossesRequest
+from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_gaps, show_rows
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, warn
 from odradek.io.client.errors import ClientError, check
+from odradek.io.tools.destructive.steps import DestructiveStep
 from odradek.io.tools.health.examination import state_at
 
 COLUMNS = ("TOPIC", "PARTITION", "FIRST-OFFSET", "LAST-OFFSET", "NODE", "FILE", "LAST-KEPT")
@@ -45,5 +47,7 @@ def losses(argv: list[str]) -> int:
                     check(link.ask(request).error_code, f"the losses of node {node}")
             except ClientError as error:
                 gaps.append(error)
+    if args.dismiss and rows:
+        announce(connected, DestructiveStep("This ends the reports of these losses. Their files stay."))
     show_rows(args.output, COLUMNS, rows)
     return show_gaps("losses", gaps)

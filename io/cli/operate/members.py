@@ -8,6 +8,7 @@ from odradek.core.types import NodeId
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.broker.addresses import controller_endpoints
 from odradek.io.cli.shared.configured import configuration
+from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_result
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range
 from odradek.io.client import Client
@@ -19,6 +20,8 @@ from odradek.io.client.admin.cluster import (
     unregister_controller,
 )
 from odradek.io.client.link import Address
+from odradek.io.tools.destructive import steps
+from odradek.io.tools.destructive.steps import DestructiveStep
 
 PROG = "odradek cluster"
 NODES = int_range(0, 2**31 - 1)
@@ -80,6 +83,12 @@ def remove_controller(argv: list[str]) -> int:
         directory = _directory(connected, args.node, args.controller_directory_id)
         if not args.dry_run:
             remove_voter(connected, ReplicaKey(NodeId(args.node), directory))
+        step = DestructiveStep(
+            f"This removes controller {args.node} from the voters.",
+            "It can be added again.",
+            ("Until then, the quorum may survive fewer failures.",),
+        )
+        announce(connected, step, preview=args.dry_run)
     done = "DRY RUN of removing" if args.dry_run else "Removed"
     text = f"{done} KRaft controller {args.node} with directory id {id_text(directory)}"
     show_result(args.output, text, controller=args.node, result="dry-run" if args.dry_run else "removed")
@@ -116,6 +125,7 @@ def unregister(argv: list[str]) -> int:
     with client(args) as connected:
         (unregister_controller if args.controller else unregister_broker)(connected, args.node)
     role = "controller" if args.controller else "broker"
+    announce(connected, steps.unregistering(f"{role} {args.node}"))
     text = f"{role.title()} {args.node} is no longer registered."
     show_result(args.output, text, **{role: args.node}, result="unregistered")
     return 0

@@ -14,6 +14,7 @@ from typing import Any, TextIO
 
 from odradek.core.errors import ErrorCode
 from odradek.io.base.errors import Failed, Usage
+from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_errors, show_gaps, show_result, show_rows
 from odradek.io.cli.shared.places import FORM, partitions_named, topic_names
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, run, verbs
@@ -31,6 +32,7 @@ from odradek.io.client.admin.partitions import (
 from odradek.io.client.admin.throttles import throttle, unthrottle
 from odradek.io.client.errors import ClientError
 from odradek.io.client.retries import Results
+from odradek.io.tools.destructive import steps
 from odradek.io.tools.formats.json_files import json_rows, whole_number
 
 PROG = "odradek partition"
@@ -268,6 +270,8 @@ def electing(argv: list[str]) -> int:
     with client(args) as connected:
         partitions = None if args.all else partitions_named(connected, args.places)
         outcomes = elect(connected, partitions, UNCLEAN if args.unclean else PREFERRED)
+        if args.unclean and outcomes.succeeded:
+            announce(connected, steps.electing_uncleanly(outcomes.succeeded))
     return report_election(outcomes, "UNCLEAN" if args.unclean else "PREFERRED", args.output)
 
 

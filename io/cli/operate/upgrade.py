@@ -9,12 +9,14 @@ from itertools import chain
 
 from odradek.core.raft.reconfig import FEATURE as QUORUM_FEATURE
 from odradek.io.base.errors import Failed, Usage
+from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_result
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, pair, warn
 from odradek.io.client import Client
 from odradek.io.client.admin.cluster import Feature, describe_as_allowed, raise_features
 from odradek.io.client.admin.releases import features_by_node
 from odradek.io.client.errors import ClientError
+from odradek.io.tools.destructive import steps
 
 
 def upgrade(argv: list[str]) -> int:
@@ -43,6 +45,7 @@ def upgrade(argv: list[str]) -> int:
         levels = levels or _higher_levels([*cluster.features, *chain.from_iterable(reached.values())])
         if levels:
             _raise(connected, levels, reached, args.dry_run)
+            announce(connected, steps.raising_levels(levels), preview=args.dry_run)
         else:
             warn(
                 f"node {node} cannot be reached, and may support higher levels" for node in nodes if node not in reached

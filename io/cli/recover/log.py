@@ -29,8 +29,10 @@ from odradek.io.base.text import shown
 from odradek.io.broker.datadir import FORMAT, MARKER, Unusable
 from odradek.io.broker.supervisor.directories import further_nodes
 from odradek.io.cli.shared.configured import configuration
+from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option
-from odradek.io.cli.shared.terminal import Parser, int_range, put, run, verbs, warn
+from odradek.io.cli.shared.terminal import Parser, int_range, put, run, verbs
+from odradek.io.tools.destructive.steps import DestructiveStep
 from odradek.io.tools.formats.jsonlines import row_line
 from odradek.io.tools.offline.decoding import DECODED_TOPICS
 from odradek.io.tools.offline.directory import is_data_directory
@@ -45,6 +47,7 @@ WORD = re.compile(r"(?!(null|true|false)$)[\w./-]+")
 
 BUFFER_BYTES = 64 * 1024
 
+KEPT_IN_TRASH = "The files that it replaces stay in the trash of the node."
 UNCHANGED = "Nothing was changed: add --execute to do it."
 QUORUM_WARNING = (
     "this can lose data.  Topics, settings, users and ACLs that only the lost voters knew of are lost, and a replica "
@@ -150,6 +153,9 @@ def _repair(root: Path, choice: RepairChoice, args: argparse.Namespace) -> Repai
         _print(plan.rows, args.output, 0)
         lost = sum(row["offsets"] for row in plan.rows if row["kind"] == "lost")
         total: Row = {"kind": "plan", "directory": str(root), "logs": len(plan.patches), "lost_offsets": lost}
+        if lost:
+            step = DestructiveStep(f"This gives up the damaged records at {lost:,} offsets.", KEPT_IN_TRASH)
+            announce(f"Data directory {root}", step, preview=files is None)
         if files is not None:
             total |= {"kind": "repaired", "kept_in": plan.apply(files) if plan.patches else None}
         _print([total], args.output, 0)
@@ -197,7 +203,8 @@ def recover_quorum(argv: list[str]) -> int:
         if not plan.needed:
             print("This node is the only voter already: start it.", file=sys.stderr)
             return 0
-        warn([QUORUM_WARNING])
+        step = DestructiveStep(f"This makes the node the only voter: {QUORUM_WARNING}", KEPT_IN_TRASH)
+        announce(f"Data directory {args.directory}", step, preview=files is None)
         if files is None:
             print(UNCHANGED, file=sys.stderr)
         else:
@@ -235,6 +242,8 @@ def fork(argv: list[str]) -> int:
     config = None if args.config is None else configuration(args.config)
     with _surveyed(args.directory, args.execute) as (survey, files):
         plan = Fork(survey, era_id, config, voters)
+        step = DestructiveStep("This separates the node from its original cluster.", KEPT_IN_TRASH)
+        announce(f"Data directory {args.directory}", step, preview=files is None)
         _print(plan.rows, args.output, 0)
         if files is None:
             print(UNCHANGED, file=sys.stderr)

@@ -8,11 +8,14 @@ from collections.abc import Callable, Sequence
 
 from odradek.core.errors import ErrorCode
 from odradek.core.wire.trash import RestoredPartition
-from odradek.io.base.text import shown
+from odradek.io.base.text import shown, sized
+from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_errors, show_rows
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, put, run, verbs, warn
 from odradek.io.client.admin import trash
 from odradek.io.client.errors import ClientError
+from odradek.io.tools.destructive import steps
+from odradek.io.tools.destructive.steps import DestructiveStep
 
 PROG = "odradek trash"
 COLUMNS = "TOPIC REASON PARTITIONS FIRST-OFFSET LAST-OFFSET NODES BYTES DISCARDED EXPIRES ID"
@@ -168,6 +171,10 @@ def empty(argv: list[str]) -> int:
         for name in args.names:
             if not trash.select(items, name):
                 raise ClientError(f"the trash has no topic or entry {shown(name)}: see `{PROG} list`")
+        if items:
+            what = steps.named("item", [item.summary.topic or item.id for item in items])
+            step = DestructiveStep(f"This erases {what} ({sized(sum(item.size for item in items))}) from the trash.")
+            announce(connected, step, preview=not args.execute)
         if args.execute:
             paths = set(args.names)  # A path names one entry, and not its whole topic.
             trash.erase(connected, items, whole_topics=[item for item in items if item.id not in paths])

@@ -18,7 +18,7 @@ from odradek.io.cli.services.web_options import add_server_options, site
 from odradek.io.cli.shared import profile_files
 from odradek.io.cli.shared.letter_options import add_letter_option
 from odradek.io.cli.shared.registry_options import add_registry_options, registry_client
-from odradek.io.cli.shared.terminal import SECURITY, Parser, add_cluster_options, client, int_range, run
+from odradek.io.cli.shared.terminal import SECURITY, Parser, add_cluster_options, client, int_range, profile_of, run
 from odradek.io.client import Client
 from odradek.io.client.link import REQUEST_TIMEOUT_S
 from odradek.io.web.console.connect_client import ConnectClient
@@ -26,6 +26,7 @@ from odradek.io.web.console.options import COLOURS, LOOPBACK, Options
 from odradek.io.web.extras import require
 from odradek.io.web.registry.client import RegistryClient
 
+DEFAULT_NAME = "local"
 PATIENCE_S = 3.0
 CONNECT_VARIABLE = "ODRADEK_CONNECT"
 
@@ -53,7 +54,7 @@ def _serve(argv: list[str]) -> int:
         others = [OtherCluster(*_other_cluster(args, text)) for text in args.cluster]
         if len({options.name, *(other.name for other in others)}) <= len(others):
             raise Usage("two clusters have the same name: see --name and --cluster")
-        kafka_connect = _connect_clients(args, [other.name for other in others])
+        kafka_connect = _connect_clients(args, options, [other.name for other in others])
         with client(args) as first:
             first.nodes()
         if not (where.loopback or args.users or args.user_header):
@@ -94,14 +95,16 @@ def _other_cluster(args: argparse.Namespace, text: str) -> tuple[str, Callable[[
         raise Usage(f"--cluster {name}: {error}") from None
 
 
-def _connect_clients(args: argparse.Namespace, other_names: list[str]) -> dict[str, ConnectClient]:
+def _connect_clients(args: argparse.Namespace, options: Options, other_names: list[str]) -> dict[str, ConnectClient]:
     """Turn each `--connect [PROFILE=]URL` into a client, by the name of its Kafka cluster. No error repeats the URL,
     which may have a password."""
     clients = {}
     for text in args.connect or os.environ.get(CONNECT_VARIABLE, "").split():
         named = re.fullmatch(r"([\w.-]+)=(.*)", text)
-        name, url = named.groups() if named else (args.name, text)
-        if name not in (args.name, *other_names):
+        name, url = named.groups() if named else (options.name, text)
+        if name == options.title and name not in other_names:
+            name = options.name
+        if name not in (options.name, *other_names):
             raise Usage(f"--connect: the console has no cluster {name}: add it with --cluster {name}")
         if name in clients:
             raise Usage(f"--connect is given twice for the cluster {name}: one worker responds for all")
@@ -110,6 +113,13 @@ def _connect_clients(args: argparse.Namespace, other_names: list[str]) -> dict[s
         except ValueError as error:
             raise Usage(f"--connect: {error}") from None
     return clients
+
+
+def _title(args: argparse.Namespace) -> str:
+    """The name on the pages of a cluster that `--name` does not name. Only one on this machine is called local."""
+    address = str(args.brokers).partition(",")[0]
+    is_local = re.fullmatch(r"(localhost|127\.[0-9.]+|\[::1\])(:[0-9]+)?", address)
+    return profile_of(args) or (DEFAULT_NAME if is_local else address)
 
 
 def options_of(args: argparse.Namespace, loopback: bool) -> Options:
@@ -130,7 +140,8 @@ def options_of(args: argparse.Namespace, loopback: bool) -> Options:
         raise Usage("--mask takes the name of a field, such as email, without its path")
     private = loopback and not (args.user_header or args.allow_host or args.base_path)
     return Options(
-        name=args.name,
+        name=args.name or DEFAULT_NAME,
+        title=args.name or _title(args),
         colour=args.colour,
         writable=args.writable or (private and not args.read_only and not args.writer),
         writers=tuple(args.writer),
@@ -151,7 +162,7 @@ def parser() -> Parser:
     add_cluster_options(result, timeout_s=PATIENCE_S, streams=True)
     add_registry_options(result, default=None)
     add = result.add_argument
-    add("--name", default="local", help="the name of the cluster on every page, and in Burrow's API (local)")
+    add("--name", help="the name of the cluster on every page (its profile or address), and in Burrow's API (local)")
     add("--colour", "--color", choices=COLOURS, default=COLOURS[0], help="the colour of that name (blue)")
     further = "also serve the cluster of this profile, with the schema registry at URL; may be repeated"
     add("--cluster", action="append", default=[], metavar="PROFILE[=URL]", help=further)

@@ -22,9 +22,11 @@ from odradek.core.security.acl import (
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.text import shown
 from odradek.io.cli.access.acl import NAMED, enum_type
+from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shims.options import Options, connect
 from odradek.io.client import Client
 from odradek.io.client.admin.acls import ROLES, create_acls, delete_acls, list_acls
+from odradek.io.tools.destructive.acls import removing_acls
 
 Pattern = tuple[int, str, int]
 
@@ -96,7 +98,8 @@ def _remove(client: Client, pattern: Pattern, entries: Sequence[Acl], force: boo
             raise Failed("there was no answer: use --force")
         if reply.strip().lower() != b"y":
             return
-    delete_acls(client, [AclFilter(*acl) for acl in entries] or [AclFilter(*pattern)])
+    if removed := delete_acls(client, [AclFilter(*acl) for acl in entries] or [AclFilter(*pattern)]):
+        announce(client, removing_acls(client, removed))
 
 
 def _list(client: Client, patterns: Sequence[Pattern], principals: Sequence[str]) -> None:

@@ -10,6 +10,7 @@ from odradek.core.wire.registry import APIS
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.cli.operate import members
 from odradek.io.cli.operate.cluster import REPLICATION, replication_rows, status_text
+from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.tables import table
 from odradek.io.cli.shared.terminal import put
 from odradek.io.cli.shims.options import INT, Options, connect, required
@@ -17,6 +18,7 @@ from odradek.io.client import Client
 from odradek.io.client.admin.cluster import brokers, describe_cluster, unregister_broker, unregister_controller
 from odradek.io.client.errors import Unreachable
 from odradek.io.client.link import Link
+from odradek.io.tools.destructive import steps
 
 
 def api_versions(argv: list[str]) -> None:
@@ -58,9 +60,11 @@ def cluster(argv: list[str]) -> None:
                 _api_versions(client)
             case "unregister":
                 unregister_broker(client, required(args, "id"))
+                announce(client, steps.unregistering(f"broker {args.id}"))
                 print(f"Broker {args.id} is no longer registered.")
             case "unregister-controller":
                 unregister_controller(client, required(args, "id"))
+                announce(client, steps.unregistering(f"controller {args.id}"))
                 print(f"Controller {args.id} is no longer registered.")
 
 

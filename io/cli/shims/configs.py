@@ -9,6 +9,7 @@ from functools import partial
 from itertools import zip_longest
 
 from odradek.io.base.errors import Usage
+from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shims import entities
 from odradek.io.cli.shims.options import Options, all_topics, connect, properties_in
 from odradek.io.client import Client
@@ -24,6 +25,8 @@ from odradek.io.client.admin.configs import (
 )
 from odradek.io.client.admin.groups import list_groups
 from odradek.io.client.errors import ClientError
+from odradek.io.tools.destructive.settings import changing_settings
+from odradek.io.tools.topics.retention import shortening
 
 RESOURCES = {
     "topics": TOPIC,
@@ -55,7 +58,7 @@ def main(argv: list[str]) -> None:
             entities.describe(client, named)
         else:
             if kind in RESOURCES:
-                change_configs(client, RESOURCES[kind], name or DEFAULT, values)
+                _alter(client, RESOURCES[kind], name or DEFAULT, values)
             else:
                 entities.alter(client, named, values)
             what = f"config for {kind[:-1]} {name}" if name else f"default config for {kind} in the cluster"
@@ -120,6 +123,13 @@ def _is_absent(client: Client, kind: str, name: str) -> bool:
         return name not in _existing(client, kind)
     except ClientError:
         return False
+
+
+def _alter(client: Client, kind: int, name: str, values: dict[str, str | None]) -> None:
+    loss = shortening(client, name, values) if kind == TOPIC else None
+    step = changing_settings(client, kind, name, values, loss) if kind in (TOPIC, BROKER) else None
+    change_configs(client, kind, name, values)
+    announce(client, step)
 
 
 def _describe(client: Client, kind: str, name: str | None, everything: bool) -> None:

@@ -10,9 +10,11 @@ from decimal import Decimal
 from odradek.core.security.quota import CLIENT_ID, IP, USER, Entity
 from odradek.io.base.errors import Usage
 from odradek.io.base.text import shown
+from odradek.io.cli.shared.destructive import announce
 from odradek.io.client import Client
 from odradek.io.client.admin.quotas import alter_quotas, list_quotas
 from odradek.io.client.admin.users import delete_user, set_password, users
+from odradek.io.tools.destructive import steps
 
 TYPES = {"users": USER, "clients": CLIENT_ID, "ips": IP}
 SHOWN = {USER: "user-principal", CLIENT_ID: "client-id", IP: "ip"}
@@ -48,6 +50,9 @@ def alter(client: Client, named: Named, values: Mapping[str, str | None]) -> Non
         except ValueError:
             raise Usage(f"a quota must be a number; credentials are named {' and '.join(SCRAM)}") from None
         alter_quotas(client, _entity(named), quotas)
+        if removed := [key for key, value in quotas.items() if value is None]:
+            entity = ", ".join(f"{kind[:-1]} {name or '<default>'}" for kind, name in named.items())
+            announce(client, steps.removing_quotas(removed, entity))
         return
     user = named.get("users")
     if not user or len(named) > 1 or values.keys() - SCRAM:
@@ -55,6 +60,7 @@ def alter(client: Client, named: Named, values: Mapping[str, str | None]) -> Non
     for mechanism, credential in [(key, None if text is None else _credential(text)) for key, text in values.items()]:
         if credential is None:
             delete_user(client, user, [mechanism])
+            announce(client, steps.deleting_credentials(user, [mechanism]))
         else:
             set_password(client, user, credential[0], [mechanism], credential[1])
 

@@ -4,11 +4,13 @@ import argparse
 
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.cli.operate.kafka_releases import METADATA, VERSIONS, default_levels, metadata_level
+from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.terminal import int_range
 from odradek.io.cli.shims.options import INT, Options, connect, required
 from odradek.io.client import Client
 from odradek.io.client.admin.cluster import SAFE_DOWNGRADE, UNSAFE_DOWNGRADE, UPGRADE, features_at, update_features
 from odradek.io.client.errors import ServerError
+from odradek.io.tools.destructive import steps
 
 LEVEL = int_range(0, 2**15 - 1)
 
@@ -95,5 +97,7 @@ def _update(client: Client, args: argparse.Namespace, levels: dict[str, int]) ->
         for name, target in targets.items():
             print(f"{'Can' if args.dry_run else 'Could'} not {verb} {name}{target}. {error}")
         raise Failed(f"{len(levels)} out of {len(levels)} operation(s) failed.") from None
+    if how == UPGRADE:
+        announce(client, steps.raising_levels(levels), preview=args.dry_run)
     for name, target in targets.items():
         print(f"{name} {'can be' if args.dry_run else 'was'} {verb}d{target}.")

@@ -9,6 +9,7 @@ from time import time
 
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.text import shown
+from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.places import partitions_named
 from odradek.io.cli.shared.tables import table
 from odradek.io.cli.shared.terminal import put, warn
@@ -20,6 +21,7 @@ from odradek.io.client.admin.groups import (
     delete_groups,
     delete_offsets,
 )
+from odradek.io.tools.destructive import steps
 from odradek.io.tools.formats.moments import AT, END, START, TIME, Moment, duration_ms, time_ms
 from odradek.io.tools.groups.offset_files import offsets_file
 from odradek.io.tools.groups.offset_reset import CURRENT, SHIFT, new_offsets, require_empty
@@ -116,12 +118,15 @@ def delete_group(client: Client, name: str, kind: str) -> None:
     if error is not None:
         why = f"* Group '{shown(name)}' could not be deleted due to: {cause(error)}"
         raise Failed(f"Deletion of some {kind} groups failed:\n{why}")
+    announce(client, steps.deleting_groups([name]))
     print(f"Deletion of requested {kind} groups ('{shown(name)}') was successful.")
 
 
 def delete_group_offsets(client: Client, args: argparse.Namespace, name: str) -> None:
     """Implement --delete-offsets for the group `name`."""
     errors = delete_offsets(client, name, partitions_named(client, required(args, "topic")))
+    if topics := [partition.topic for partition, error in errors.items() if error is None]:
+        announce(client, steps.deleting_offsets(name, topics))
     if not any(errors.values()):
         print(f"Request succeeded for deleting offsets from group {shown(name)}.")
     rows = [(*partition, f"Error: {cause(error)}" if error else "Successful") for partition, error in errors.items()]
@@ -148,6 +153,8 @@ def reset(
     warn(warnings)
     if args.execute:
         idle.move(client, offsets)
+    if offsets:
+        announce(client, steps.resetting_offsets(name, offsets), preview=not args.execute)
     rows = [(name, *partition, offset) for partition, offset in offsets.items()]
     if args.export:
         csv.writer(sys.stdout, lineterminator="\n").writerows(row[len(args.group) == 1 :] for row in rows)

@@ -8,11 +8,13 @@ from collections.abc import Container
 
 from odradek.core.errors import ErrorCode
 from odradek.io.base.errors import Failed, Usage
+from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shims.options import LONG, Options, all_topics, cause, connect, ids, joined, matching, required
 from odradek.io.client import TopicPartition
 from odradek.io.client.admin.logs import LogDir, delete_records, log_dirs
 from odradek.io.client.admin.offsets import offsets_at
 from odradek.io.client.errors import ServerError, code_of
+from odradek.io.tools.destructive import steps
 from odradek.io.tools.formats.json_files import json_rows, whole_number
 
 TIMES = {
@@ -91,6 +93,8 @@ def delete(argv: list[str]) -> None:
         results = delete_records(
             client, {topic_partition: offset for topic_partition, offset in wanted.items() if topic_partition in known}
         )
+    if results.succeeded:
+        announce(client, steps.deleting_records(results.succeeded))
     print("Records delete operation completed:")
     for requested in wanted:
         result = results.get(requested, ServerError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, str(requested)))

@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.cli.operate.partition import reassignment_file, report_election
+from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shims.options import INT, LONG, Options, connect, ids, joined, required
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.cluster import brokers
@@ -13,6 +14,7 @@ from odradek.io.client.admin.partitions import PREFERRED, UNCLEAN, elect, reassi
 from odradek.io.client.admin.throttles import throttle, unthrottle
 from odradek.io.tools.balance.model import Impossible, Load, Site, Wishes
 from odradek.io.tools.balance.planner import plan
+from odradek.io.tools.destructive import steps
 from odradek.io.tools.formats.json_files import json_file, json_rows
 
 Assignment = dict[TopicPartition, tuple[int, ...]]
@@ -164,4 +166,6 @@ def election(argv: list[str]) -> int:
             raise Failed(f"{path}: {error}") from None
     with connect(args) as client:
         outcomes = elect(client, partitions, UNCLEAN if args.election_type == "UNCLEAN" else PREFERRED)
+        if args.election_type == "UNCLEAN" and outcomes.succeeded:
+            announce(client, steps.electing_uncleanly(outcomes.succeeded))
     return report_election(outcomes, args.election_type)

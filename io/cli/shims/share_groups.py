@@ -5,6 +5,7 @@ import sys
 
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.text import shown
+from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shims.group_tools import (
     assignment,
     coordinator,
@@ -19,6 +20,7 @@ from odradek.io.client import Client
 from odradek.io.client.admin.group_kinds import SHARE, Group, describe_at
 from odradek.io.client.admin.groups import list_groups
 from odradek.io.client.errors import ServerError
+from odradek.io.tools.destructive import steps
 
 STATES = ("Stable", "Dead", "Empty")
 VERBOSE = ("LEADER-EPOCH", "GROUP-EPOCH", "ASSIGNMENT-EPOCH", "MEMBER-EPOCH")
@@ -118,6 +120,8 @@ def _state(client: Client, group: Group) -> list[dict[str, object]]:
 
 def _delete_offsets(client: Client, args: argparse.Namespace, name: str) -> None:
     errors = client.delete_share_offsets(name, args.topic)
+    if topics := [topic for topic, error in errors.items() if error is None]:
+        announce(client, steps.deleting_offsets(name, topics))
     rows = [(topic, f"Error: {cause(error)}" if error else "Successful") for topic, error in sorted(errors.items())]
     show_table(("TOPIC", "STATUS"), rows)
 

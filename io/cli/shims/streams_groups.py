@@ -7,6 +7,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.wire.streams import Assignment, DescribedGroup
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.text import shown
+from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.tables import table
 from odradek.io.cli.shared.terminal import put
 from odradek.io.cli.shims.group_tools import (
@@ -25,6 +26,7 @@ from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
 from odradek.io.client.admin.streams_groups import describe_streams_group, input_topics, internal_topics
 from odradek.io.client.admin.topics import delete_topics
 from odradek.io.client.errors import ServerError
+from odradek.io.tools.destructive import steps
 
 STATES = ("Stable", "Dead", "Empty", "Assigning", "Reconciling", "NotReady")
 VERBOSE = (
@@ -173,6 +175,9 @@ def _delete(client: Client, args: argparse.Namespace, group: DescribedGroup) -> 
 
 
 def _delete_topics(client: Client, names: Collection[str]) -> None:
-    for error in delete_topics(client, sorted(names)).values() if names else ():
+    outcomes = delete_topics(client, sorted(names))
+    if outcomes.succeeded:
+        announce(client, steps.deleting_topics(client, outcomes.succeeded))
+    for error in outcomes.values():
         if error is not None and error.code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
             raise error

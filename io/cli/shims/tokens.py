@@ -9,10 +9,12 @@ from collections.abc import Iterable
 from time import localtime, strftime
 
 from odradek.io.cli.access.tokens import YEAR_3000_S
+from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.tables import table
 from odradek.io.cli.shared.terminal import put
 from odradek.io.cli.shims.options import LONG, Options, connect, required
 from odradek.io.client.admin.tokens import Token, create_token, expire_token, renew_token, tokens
+from odradek.io.tools.destructive import steps
 
 HEAD = ("TOKENID", "HMAC", "OWNER", "REQUESTER", "RENEWERS", "ISSUEDATE", "EXPIRYDATE", "MAXDATE")
 
@@ -41,6 +43,8 @@ def main(argv: list[str]) -> None:
                 expires = renew_token(client, name, args.renew_time_period)
             else:
                 expires = expire_token(client, name, args.expiry_time_period)
+                if args.expiry_time_period <= 0:
+                    announce(client, steps.expiring_token(name))
             print(f"Completed {args.action} operation. New expiry date : {_date(expires)}")
 
 

@@ -6,6 +6,7 @@ import sys
 from odradek.core.errors import ErrorCode
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.cli.manage.topic import description, id_of
+from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.terminal import int_range, pair
 from odradek.io.cli.shims.options import INT, Options, all_topics, cause, connect, matching, required
 from odradek.io.client import Client, Partition, Topic, TopicPartition
@@ -18,6 +19,7 @@ from odradek.io.client.admin.topics import (
     replication_factors,
     topic_configs,
 )
+from odradek.io.tools.destructive import steps
 
 FILTERS = "under-replicated-partitions unavailable-partitions under-min-isr-partitions at-min-isr-partitions"
 
@@ -81,12 +83,16 @@ def _alter(client: Client, args: argparse.Namespace, topics: dict[str, Topic]) -
         added = args.replica_assignment[len(topic.partitions) :]
         if (error := grow_topic(client, name, required(args, "partitions"), added)) is not None:
             raise error
+        announce(client, steps.adding_partitions(name))
 
 
 def _delete(client: Client, args: argparse.Namespace, topics: dict[str, Topic]) -> None:
     """Delete the topic whose name equals `--topic` if there is one, and otherwise all topics that match it as a regular
     expression. Kafka's tool always matches, so for `a.b` it would also delete `a-b`."""
-    for error in delete_topics(client, [args.topic] if args.topic in topics else topics).values():
+    outcomes = delete_topics(client, [args.topic] if args.topic in topics else topics)
+    if outcomes.succeeded:
+        announce(client, steps.deleting_topics(client, outcomes.succeeded))
+    for error in outcomes.values():
         if error is not None:
             raise error
 

@@ -8,6 +8,7 @@ from time import time
 from odradek.core.errors import ErrorCode
 from odradek.io.base.errors import Failed
 from odradek.io.base.text import shown
+from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.places import partitions_named
 from odradek.io.cli.shims.options import INT, LONG, VERSION_TEXT, Options, all_topics, connect, joined, required
 from odradek.io.client import Client, TopicPartition
@@ -20,6 +21,7 @@ from odradek.io.client.admin.txns import (
     list_transactions,
 )
 from odradek.io.client.errors import ServerError
+from odradek.io.tools.destructive import steps
 
 
 def main(argv: list[str]) -> None:
@@ -122,13 +124,16 @@ def _abort(client: Client, args: argparse.Namespace) -> None:
         if not producers or producers[0].start_offset is None:
             raise Failed(f"producer {identity[0]} with the epoch {identity[1]} has no open transaction in {partition}")
         start = producers[0].start_offset
-    abort_hanging(client, partition, required(args, "start-offset") if start is None else start)
+    hung = abort_hanging(client, partition, required(args, "start-offset") if start is None else start)
+    announce(client, steps.aborting_transaction(f"producer {hung.producer_id} in {partition}"))
 
 
 def _terminate(client: Client, args: argparse.Namespace) -> None:
     """Fence the producer of a transactional id. As in Kafka, an unknown id is no failure."""
+    name = args.transactional_id or required(args, "transactionalId")
     try:
-        fence_producer(client, args.transactional_id or required(args, "transactionalId"))
+        fence_producer(client, name)
+        announce(client, steps.aborting_transaction(name))
     except ServerError as error:
         if error.code != ErrorCode.TRANSACTIONAL_ID_NOT_FOUND:
             raise

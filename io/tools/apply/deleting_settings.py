@@ -42,7 +42,7 @@ def values_in_force(entries: Mapping[str, ConfigEntry]) -> dict[str, str]:
 def deletes_records(name: str, value: str, current: Mapping[str, str]) -> bool:
     """Whether this value of a setting lets brokers delete records that the `current` settings keep."""
     if RETENTION_LIMIT.fullmatch(name):
-        return _limit(value) < _limit(current.get(name, "-1"))
+        return limit_of(value) < limit_of(current.get(name, "-1"))
     if name in POLICIES:
         return not set(normalized(value)) <= set(normalized(current.get(name, "")))
     return name == TIERED and current.get(name) == "true" and normalized(value) == ["false"]
@@ -63,7 +63,7 @@ def reset_deletes_records(name: str, current: Mapping[str, str], defaults: list[
     return not inherited or any(value is None or deletes_records(name, value, current) for value in inherited)
 
 
-def _limit(text: str) -> float:
+def limit_of(text: str) -> float:
     """Parse a retention limit. A negative one is no limit, and nor is a text that the broker will refuse."""
     try:
         return int(text) if int(text) >= 0 else inf

@@ -125,6 +125,10 @@ def unregistering(node: str) -> DestructiveStep:
     return DestructiveStep(f"This removes the registration of {node}.", "The node registers again at its next start.")
 
 
+def raising_levels(features: Collection[str]) -> DestructiveStep:
+    return DestructiveStep(f"This raises {named('feature', features)}: a release that lacks the level cannot join.")
+
+
 def deleting_schemas(subject: str, versions: Collection[int], *, permanent: bool = False) -> DestructiveStep:
     what_goes = f"This deletes {named('version', versions)} of subject {shown(subject)}."
     if permanent:

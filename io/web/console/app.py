@@ -161,12 +161,12 @@ def console(
     """Serve the console from threads of this process while the block runs. `kafka_connect` has the Connect cluster
     of each Kafka cluster, by the name of the latter."""
     workers = kafka_connect or {}
-    folders = {options.name: "./"} | {other.name: f"clusters/{other.name}/" for other in others}
+    folders = {options.title: "./"} | {other.name: f"clusters/{other.name}/" for other in others}
     with ExitStack() as stack:
         routes: list[BaseRoute] = []
         for other in others:
             links = {name: f"../../{folder}" for name, folder in folders.items() if name != other.name}
-            other_options = evolve(options, name=other.name, colour=COLOURS[0])
+            other_options = evolve(options, name=other.name, title=other.name, colour=COLOURS[0])
             backend = stack.enter_context(
                 _backend(other.connect, other_options, other.registry, workers.get(other.name), links)
             )
@@ -188,7 +188,8 @@ def _backend(
     links: dict[str, str],
 ) -> Iterator[Backend]:
     health_client = connect()
-    connection_options = [("-b", ",".join(map(str, health_client.addresses)))]
+    address = ",".join(map(str, health_client.addresses))
+    connection_options = [("-b", address)]
     if health_client.security:  # Visitors have logins of their own.
         connection_options.append(("--command-config", "FILE"))
     with (
@@ -198,7 +199,17 @@ def _backend(
     ):
         decoder = None if registry is None else Decoder(registry)
         yield Backend(
-            options, watch, health, pool, registry, decoder, Replayed(), links, connection_options, kafka_connect
+            options,
+            address,
+            watch,
+            health,
+            pool,
+            registry,
+            decoder,
+            Replayed(),
+            links,
+            connection_options,
+            kafka_connect,
         )
 
 

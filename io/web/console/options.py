@@ -2,7 +2,7 @@
 
 from ipaddress import IPv4Network, IPv6Network, ip_network
 
-from attrs import frozen
+from attrs import Factory, frozen
 
 from odradek.io.tools.replay.letter_headers import Convention
 
@@ -17,6 +17,9 @@ class Options:
     trusted only in requests from the networks `proxies`."""
 
     name: str = "local"
+    """The name of the cluster in Burrow's API, in the labels of metrics, and in `--connect`."""
+    title: str = Factory(lambda options: options.name, takes_self=True)
+    """The name of the cluster on the pages."""
     colour: str = COLOURS[0]
     writable: bool = False
     writers: tuple[str, ...] = ()

@@ -61,6 +61,8 @@ class Backend(NamedTuple):
     """The objects that all visits to one cluster share."""
 
     options: Options
+    address: str
+    """The bootstrap servers of the cluster."""
     watch: Watch
     health: HealthWatch
     pool: Pool

@@ -26,6 +26,7 @@ from odradek.core.security.acl import (
 from odradek.io.client import Client
 from odradek.io.client.admin.acls import create_acls, delete_acls, list_acls
 from odradek.io.client.errors import ClientError
+from odradek.io.tools.destructive.acls import removing_acls
 from odradek.io.web.console.errors import Rejected
 from odradek.io.web.console.pages.access import ACL_COLUMNS, acl_cells, word
 from odradek.io.web.console.pages.topic_forms import SPREAD_PAUSES_S
@@ -74,7 +75,9 @@ def delete(visit: Visit) -> Response:
             _spread(client, acl, lambda found: not found)
         return visit.done(f"Deleted the ACL: {', '.join(acl_cells(acl))}.", url("acls"))
 
-    return visit.form("delete_acl", act, acl=acl, facts=zip(ACL_COLUMNS, acl_cells(acl), strict=True))
+    with visit.client() as client:
+        step = removing_acls(client, [acl])
+    return visit.form("delete_acl", act, step=step, acl=acl, facts=zip(ACL_COLUMNS, acl_cells(acl), strict=True))
 
 
 def _named(visit: Visit) -> Acl:

@@ -15,6 +15,7 @@ from odradek.io.client.admin.groups import by_topic, commit, delete_groups, desc
 from odradek.io.client.admin.share_groups import set_share_offsets
 from odradek.io.client.admin.share_waits import waiting_records
 from odradek.io.client.errors import ClientError
+from odradek.io.tools.destructive import steps
 from odradek.io.tools.formats.moments import AT, END, START, TIME, Moment
 from odradek.io.tools.groups.offset_reset import SHIFT, new_offsets
 from odradek.io.tools.groups.rebalances import summarize
@@ -128,7 +129,8 @@ def _preview(visit: Visit, client: Client, group: GroupRow) -> Response:
         raise Rejected(f"The group has no offsets{'' if only < 0 else f' in partition {only}'}.")
     new = new_offsets(client, target, partitions, old).offsets
     offsets = " ".join(f"{partition.topic}:{partition.partition}:{offset}" for partition, offset in new.items())
-    return visit.render("preview_offsets", group=group, old=old, new=new, offsets=offsets)
+    step = steps.resetting_offsets(group.name, new)
+    return visit.render("preview_offsets", step=step, group=group, old=old, new=new, offsets=offsets)
 
 
 def _wish(visit: Visit) -> Moment:
@@ -157,7 +159,7 @@ def delete(visit: Visit) -> Response:
                 raise error
         return visit.done(f"Deleted group {group.name}.", url("groups"), lambda new: group.name not in new.groups)
 
-    return visit.form("delete_group", act, group=group)
+    return visit.form("delete_group", act, step=steps.deleting_groups([group.name]), group=group)
 
 
 def _row(visit: Visit) -> GroupRow:

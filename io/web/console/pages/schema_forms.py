@@ -7,6 +7,7 @@ import re
 
 from starlette.responses import Response
 
+from odradek.io.tools.destructive import steps
 from odradek.io.web.console.errors import Rejected
 from odradek.io.web.console.pages.schemas import KINDS, registry_of
 from odradek.io.web.console.rendering import url
@@ -73,4 +74,5 @@ def delete(visit: Visit) -> Response:
         registry.delete(subject)
         return visit.done(f"Deleted subject {subject}.", url("schemas"))
 
-    return visit.form("delete_subject", act, subject=subject, versions=registry.versions(subject))
+    step = steps.deleting_schemas(subject, registry.versions(subject))
+    return visit.form("delete_subject", act, step=step, subject=subject)

@@ -12,6 +12,9 @@ from odradek.io.client.admin.configs import TOPIC, ConfigEntry, describe_configs
 from odradek.io.client.admin.logs import delete_records
 from odradek.io.client.admin.offsets import LATEST
 from odradek.io.client.admin.topics import alter_configs, create_topics, delete_topics, grow_topic
+from odradek.io.tools.destructive import steps
+from odradek.io.tools.destructive.settings import changing_settings
+from odradek.io.tools.destructive.steps import DestructiveStep
 from odradek.io.tools.formats.moments import setting_value
 from odradek.io.tools.topics.retention import shortening
 from odradek.io.web.console.errors import Rejected
@@ -81,9 +84,10 @@ def change(visit: Visit) -> Response:
             raise Rejected("The setting was changed after your review. Review it again.", 409)
         with visit.client() as client:
             alter_configs(client, topic.name, changes, removals, dry=not confirmed)
-            loss = None if confirmed else shortening(client, topic.name, {old.name: value})
-        if not confirmed:
-            return visit.render("review_setting", topic=topic, old=old, value=value, loss=loss)
+            if not confirmed:
+                loss = shortening(client, topic.name, {old.name: value})
+                step = changing_settings(client, TOPIC, topic.name, {old.name: value}, loss)
+                return visit.render("review_setting", topic=topic, old=old, value=value, step=step)
         for pause in SPREAD_PAUSES_S:
             if _setting(visit, topic.name) != old:
                 break
@@ -120,7 +124,7 @@ def grow(visit: Visit) -> Response:
         notice, target = f"Topic {name} has {count} partitions now.", url("partitions", topic=name)
         return visit.done(notice, target, lambda new: name in new.topics and new.topics[name].width >= count)
 
-    return visit.form("add_partitions", act, topic=topic)
+    return visit.form("add_partitions", act, step=steps.adding_partitions(name), topic=topic)
 
 
 def delete(visit: Visit) -> Response:
@@ -133,7 +137,9 @@ def delete(visit: Visit) -> Response:
                 raise error
         return visit.done(f"Deleted topic {topic.name}.", url("topics"), lambda new: topic.name not in new.topics)
 
-    return visit.form("delete_topic", act, topic=topic, row=visit.snapshot().topics.get(topic.name))
+    with visit.client() as client:
+        step = steps.deleting_topics(client, [topic.name])
+    return visit.form("delete_topic", act, step=step, topic=topic, row=visit.snapshot().topics.get(topic.name))
 
 
 def purge(visit: Visit) -> Response:
@@ -157,4 +163,5 @@ def purge(visit: Visit) -> Response:
             )
         return visit.done(notice, url("partitions", topic=topic.name), lambda new: True)
 
-    return visit.form("purge_topic", act, topic=topic, row=visit.snapshot().topics.get(topic.name))
+    step = DestructiveStep(f"The messages are deleted from topic {topic.name}. The topic and its settings stay.")
+    return visit.form("purge_topic", act, step=step, topic=topic, row=visit.snapshot().topics.get(topic.name))

@@ -11,6 +11,7 @@ from starlette.responses import Response
 from odradek.io.client import Client
 from odradek.io.client.admin.users import delete_user, set_password, users
 from odradek.io.client.errors import ClientError
+from odradek.io.tools.destructive import steps
 from odradek.io.web.console.errors import Rejected
 from odradek.io.web.console.pages.topic_forms import SPREAD_PAUSES_S
 from odradek.io.web.console.rendering import url
@@ -47,7 +48,7 @@ def delete(visit: Visit) -> Response:
             _wait_until_listed(client, name, False)
         return visit.done(f"Deleted user {name}.", url("users"))
 
-    return visit.form("delete_user", act, name=name)
+    return visit.form("delete_user", act, step=steps.deleting_credentials(name), name=name)
 
 
 def _wait_until_listed(client: Client, name: str, expected: bool) -> None:

@@ -1,0 +1,117 @@
+"""What a change of the settings of a topic or of brokers destroys, and which protections it ends."""
+
+import re
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+
+from odradek.io.base.text import shown
+from odradek.io.client import Client
+from odradek.io.client.admin.configs import TOPIC, ConfigEntry, describe_configs
+from odradek.io.client.errors import ClientError
+from odradek.io.tools.apply.deleting_settings import (
+    TRASH_LIMITS,
+    can_delete_records,
+    deletes_records,
+    limit_of,
+    normalized,
+    values_in_force,
+)
+from odradek.io.tools.destructive.steps import DestructiveStep, briefly, named
+from odradek.io.tools.topics.retention import Shortening
+
+Changes = Mapping[str, str | None]
+"""The new value of each setting. None removes the setting."""
+
+PROTECTIVE_SWITCHES = {
+    "deletion.protection": ("true", "the topic can be deleted"),
+    "unclean.leader.election.enable": ("false", "a replica that lacks acknowledged records can become the leader"),
+    "confluent.key.schema.validation": ("true", "keys without a registered schema are accepted"),
+    "confluent.value.schema.validation": ("true", "values without a registered schema are accepted"),
+}
+"""For each of these settings, the value that protects, and what can happen with the other value."""
+
+PROTECTIVE_NUMBERS = {
+    "min.insync.replicas": "writes are acknowledged with fewer copies",
+    "min.compaction.lag.ms": "compaction erases replaced values sooner",
+    "log.cleaner.min.compaction.lag.ms": "compaction erases replaced values sooner",
+    "topic.policy.min.insync.replicas": "topics may acknowledge writes with fewer copies",
+    "topic.policy.min.replication.factor": "topics may have fewer replicas",
+    **dict.fromkeys(TRASH_LIMITS, "the trash is erased sooner, also what it holds now"),
+}
+"""For each of these settings, what can happen with a lower value. A negative value means no limit."""
+
+
+def changing_settings(
+    client: Client, kind: int, name: str, changes: Changes, loss: Shortening | None = None
+) -> DestructiveStep | None:
+    """Describe a change before it is made, or return None if it destroys nothing and ends no protection.
+
+    `kind` is `TOPIC` or `BROKER`. For a topic, `loss` is the estimate of the records that the change deletes.
+    """
+    keys = [key for key in changes if can_delete_records(key) or key in PROTECTIVE_SWITCHES.keys() | PROTECTIVE_NUMBERS]
+    if not keys:
+        return None
+    entries = _present_settings(client, kind, name)
+    old = values_in_force(entries)
+    new = {key: _inherited(entries.get(key)) if changes[key] is None else changes[key] for key in keys}
+    protections = tuple(_ended_protections(old, new))
+    if kind == TOPIC:
+        resource = f"topic {shown(name)}"
+    else:
+        resource = f"broker {shown(name)}" if name else "all brokers"
+        if any(
+            can_delete_records(key) if text is None else deletes_records(key, text, old) for key, text in new.items()
+        ):
+            loss = Shortening(f"This may delete records of every topic that inherits from {resource}, for good.")
+    former = ", ".join(shown(f"{key}={old[key]}") for key in keys if key in old) or "the former value"
+    if loss is not None:
+        way_back = f"Setting {former} again saves only the records that the brokers have not deleted by then."
+        return DestructiveStep(" ".join((loss.text, *_unit_hints(changes))), way_back, protections)
+    if protections:
+        what = f"This changes {named('setting', keys)} of {resource}."
+        return DestructiveStep(what, f"To undo it, set {former} again.", protections)
+    return None
+
+
+def _present_settings(client: Client, kind: int, name: str) -> dict[str, ConfigEntry]:
+    """Return the settings of a resource, or none if they cannot be read. One broker stands in for all brokers."""
+    with suppress(ClientError), briefly(client):
+        described = name or str(min(client.nodes(), default=-1))
+        entries = describe_configs(client, kind, [described], synonyms=True)[described]
+        return {
+            entry.name: entry if name else entry._replace(own=entry.source == "DYNAMIC_DEFAULT_BROKER_CONFIG")
+            for entry in entries
+        }
+    return {}
+
+
+def _inherited(entry: ConfigEntry | None) -> str | None:
+    """Return the value that a setting has after its removal, or None if that is not known."""
+    if entry is None:
+        return None
+    if not entry.own:
+        return entry.value
+    # A synonym such as log.retention.hours has another unit.
+    return next((value if name.endswith(entry.name) else None for _, name, value in entry.synonyms[1:]), None)
+
+
+def _ended_protections(old: Mapping[str, str], new: Changes) -> Iterator[str]:
+    """Yield a sentence for each protection that ends. An unknown value counts as one with which it ends."""
+    for name, value in new.items():
+        if name in PROTECTIVE_SWITCHES:
+            protective, consequence = PROTECTIVE_SWITCHES[name]
+            ends = normalized(old.get(name, protective)) == [protective] and normalized(value or "") != [protective]
+        elif name in PROTECTIVE_NUMBERS:
+            consequence = PROTECTIVE_NUMBERS[name]
+            ends = value is None or limit_of(value) < limit_of(old.get(name, "-1"))
+        else:
+            continue
+        if ends:
+            yield f"The protection of {name} {'ends' if name in old else 'may end'}: {consequence}."
+
+
+def _unit_hints(changes: Changes) -> Iterator[str]:
+    """A retention below one second is a usual way to empty a topic, but may also be meant as a number of days."""
+    for name in ("retention.ms", "log.retention.ms"):
+        if re.fullmatch("[1-9][0-9]{0,2}", value := changes.get(name) or ""):
+            yield f"The unit of {name} is the millisecond: {value} days are {int(value) * 86_400_000}."
