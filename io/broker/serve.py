@@ -165,7 +165,7 @@ def options(argv: list[str]) -> argparse.Namespace:
     parser.add_argument(
         "--ephemeral",
         action="store_true",
-        default=os.environ.get("ODRADEK_EPHEMERAL", "") not in ("", "0", "false"),
+        default=_is_set("ODRADEK_EPHEMERAL"),
         help="keep the data in a temporary directory that is removed at the end; durability is then 'replicated' "
         "unless set [ODRADEK_EPHEMERAL]",
     )
@@ -190,6 +190,18 @@ def options(argv: list[str]) -> argparse.Namespace:
     if rest:
         parser.error(unrecognized(rest, parser._option_string_actions))
     return args
+
+
+def _is_set(variable: str) -> bool:
+    """Whether a boolean environment variable is true. Raises `CannotStart` if it is neither true nor false."""
+    if not os.environ.get(variable):
+        return False
+    from odradek.io.base.quantities import BadValue, boolean  # noqa: PLC0415 - start-up time
+
+    try:
+        return boolean(variable, os.environ[variable])
+    except BadValue as error:
+        raise CannotStart(str(error), code=2) from None
 
 
 def serve(args: argparse.Namespace, create: Callable[[str, bool], list[str]] | None = None) -> int:

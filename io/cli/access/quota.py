@@ -4,11 +4,13 @@ import argparse
 
 from odradek.core.security.quota import CLIENT_ID, IP, USER, Entity
 from odradek.io.base.errors import Failed, Usage
+from odradek.io.base.quantities import size_bytes
 from odradek.io.base.text import shown
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_result
 from odradek.io.cli.shared.tables import table
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, pair, put, run, verbs
+from odradek.io.cli.shared.value_types import argument_type
 from odradek.io.client.admin.quotas import alter_quotas, list_quotas
 from odradek.io.tools.destructive import steps
 from odradek.io.tools.formats.jsonlines import row_line
@@ -102,11 +104,14 @@ def _parser(verb: str, summary: str, examples: str) -> Parser:
     return parser
 
 
+@argument_type
 def _number(text: str) -> tuple[str, float]:
     name, value = pair(text)
     try:
         return name, float(value)
     except ValueError:
+        if name.endswith("_byte_rate"):
+            return name, float(size_bytes(value.removesuffix("/s")))
         raise argparse.ArgumentTypeError(f"{value!r} is not a number: write it without a unit") from None
 
 

@@ -7,11 +7,11 @@ import sys
 from collections import Counter
 from enum import StrEnum
 
+from odradek.io.base.quantities import is_size_setting
 from odradek.io.base.text import lasting, plural, shown, sized
 from odradek.io.cli.shared.listings import show_errors, show_result
 from odradek.io.cli.shared.terminal import warn
 from odradek.io.tools.apply.plan import Difference, Plan, Step
-from odradek.io.tools.formats.moments import is_size_setting
 
 DRIFT_EXIT_CODE = 3
 GAPS_SHOWN_MAX = 5

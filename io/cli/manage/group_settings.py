@@ -3,9 +3,9 @@
 from odradek.io.base.errors import Usage
 from odradek.io.base.text import shown
 from odradek.io.cli.shared.listings import output_option, show_result
-from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, pair
+from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client
+from odradek.io.cli.shared.value_types import setting_pair
 from odradek.io.client.admin.configs import GROUP, change_configs
-from odradek.io.tools.formats.moments import setting_value
 
 
 def alter(argv: list[str]) -> int:
@@ -19,12 +19,20 @@ def alter(argv: list[str]) -> int:
     )
     add = parser.add_argument
     add("name", metavar="NAME")
-    add("-c", "--config", type=pair, action="append", default=[], metavar="KEY=VALUE", help="set this; may be repeated")
+    add(
+        "-c",
+        "--config",
+        type=setting_pair,
+        action="append",
+        default=[],
+        metavar="KEY=VALUE",
+        help="set this; may be repeated",
+    )
     add("--delete-config", action="append", default=[], metavar="KEY", help="reset this setting to its default")
     output_option(parser)
     add_cluster_options(parser)
     args = parser.parse_args(argv)
-    values = {name: setting_value(name, text) for name, text in args.config}
+    values = dict(args.config)
     if not values and not args.delete_config:
         raise Usage("nothing to change: use -c KEY=VALUE or --delete-config KEY")
     if both := sorted(values.keys() & args.delete_config):

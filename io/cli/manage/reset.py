@@ -10,12 +10,13 @@ import sys
 from time import time
 
 from odradek.io.base.errors import Failed, Usage
+from odradek.io.base.quantities import TIME_FORMS, duration_ms
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_rows
 from odradek.io.cli.shared.places import FORM, partitions_named
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, warn
 from odradek.io.tools.destructive import steps
-from odradek.io.tools.formats.moments import AT, END, START, TIME, TIME_FORMS, BadMoment, Moment, duration_ms, moment
+from odradek.io.tools.formats.moments import AT, END, START, TIME, BadMoment, Moment, moment
 from odradek.io.tools.groups.offset_reset import CURRENT, SHIFT, new_offsets, require_empty
 
 COLUMNS = ("GROUP", "TOPIC", "PARTITION", "NEW-OFFSET", "OLD-OFFSET")

@@ -14,7 +14,8 @@ from odradek.io.base.text import shown, sized
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.lazily import verb_in
 from odradek.io.cli.shared.listings import output_option, show_errors, show_gaps, show_result, show_rows
-from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, pair, put, run, verbs
+from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, put, run, verbs
+from odradek.io.cli.shared.value_types import rate, setting_pair
 from odradek.io.client import Client, Topic, TopicPartition
 from odradek.io.client.admin.configs import TOPIC, read_configs
 from odradek.io.client.admin.logs import read_log_dirs, replica_sizes
@@ -275,8 +276,7 @@ def _joined(nodes: Sequence[int]) -> str:
 
 def alter(argv: list[str]) -> int:
     """Run `odradek topic alter`, which changes a topic's settings, or its number of partitions or replicas."""
-    from odradek.io.cli.manage.replicas import set_replicas  # noqa: PLC0415
-    from odradek.io.cli.operate.rebalance import rate  # noqa: PLC0415 - the other verbs start without the planner
+    from odradek.io.cli.manage.replicas import set_replicas  # noqa: PLC0415 - the other verbs need no planner
 
     parser = Parser(
         f"{PROG} alter",
@@ -350,20 +350,13 @@ def _alter_settings(connected: Client, args: argparse.Namespace) -> None:
     show_result(args.output, f"Completed updating config for topic {name}.", topic=args.name, result="altered")
 
 
-def _setting(text: str) -> tuple[str, str]:
-    from odradek.io.tools.formats.moments import setting_value  # noqa: PLC0415 - start-up time
-
-    name, value = pair(text)
-    return name, setting_value(name, value)
-
-
 def _settings(parser: argparse.ArgumentParser, text: str) -> None:
     parser.add_argument(
         "-c",
         "--config",
         "--topic-config",
         dest="config",
-        type=_setting,
+        type=setting_pair,
         action="append",
         default=[],
         metavar="KEY=VALUE",

@@ -9,7 +9,8 @@ from collections import Counter
 from odradek.io.base.errors import Usage
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_errors, show_gaps, show_result, show_rows
-from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, pair, run, verbs
+from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, run, verbs
+from odradek.io.cli.shared.value_types import setting_pair
 from odradek.io.client.admin.cluster import brokers
 from odradek.io.client.admin.configs import ALL_BROKERS, BROKER, change_configs, read_configs
 from odradek.io.client.admin.logs import read_log_dirs
@@ -88,7 +89,7 @@ def alter(argv: list[str]) -> int:
     )
     _add_broker_options(parser)
     add = parser.add_argument
-    add("-c", "--config", type=pair, action="append", default=[], metavar="KEY=VALUE", help="set this")
+    add("-c", "--config", type=setting_pair, action="append", default=[], metavar="KEY=VALUE", help="set this")
     add("--delete-config", action="append", default=[], metavar="KEY", help="remove this")
     output_option(parser)
     add_cluster_options(parser)

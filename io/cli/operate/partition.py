@@ -18,6 +18,7 @@ from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_errors, show_gaps, show_result, show_rows
 from odradek.io.cli.shared.places import FORM, partitions_named, topic_names
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, run, verbs
+from odradek.io.cli.shared.value_types import rate
 from odradek.io.client import Client, Partition, TopicPartition
 from odradek.io.client.admin.partitions import (
     PREFERRED,
@@ -135,7 +136,7 @@ def reassigning(argv: list[str]) -> int:
     )
     parser.add_argument(
         "--throttle",
-        type=int,
+        type=rate,
         metavar="BYTES",
         help="how many bytes per second each broker copies at most; needs --wait",
     )

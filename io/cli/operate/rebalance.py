@@ -4,7 +4,6 @@ Invariant: without --execute or --cancel nothing is changed.
 """
 
 import argparse
-import re
 import sys
 from collections.abc import Sequence
 
@@ -15,6 +14,7 @@ from odradek.io.cli.shared.listings import output_option, show_result
 from odradek.io.cli.shared.progress import StatusLine
 from odradek.io.cli.shared.tables import table
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, put
+from odradek.io.cli.shared.value_types import rate
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.throttles import throttled
 from odradek.io.tools.balance.execution import Execution, cancel
@@ -153,14 +153,6 @@ def _changes(changes: Sequence[Change], limit: int | None) -> str:
 
 def _ids(nodes: Sequence[int]) -> str:
     return ",".join(map(str, nodes))
-
-
-def rate(text: str) -> int:
-    """Parse a value of `--throttle`, such as 50MB, into bytes per second."""
-    match = re.fullmatch(r"([1-9][0-9]{0,9})([kmg]?)b?(?:/s)?", text.lower())
-    if match is None:
-        raise argparse.ArgumentTypeError(f"{text!r} is not a number of bytes per second, such as 500000 or 50MB")
-    return int(match[1]) * {"": 1, "k": 10**3, "m": 10**6, "g": 10**9}[match[2]]
 
 
 def _nodes(text: str) -> list[int]:

@@ -8,6 +8,7 @@ import sys
 from time import time
 
 from odradek.io.base.errors import Failed, Usage
+from odradek.io.base.quantities import TIME_FORMS
 from odradek.io.base.text import shown
 from odradek.io.cli.records.consuming import Order, Output, read_alone
 from odradek.io.cli.records.decoder_options import DECODERS_HELP, decoder_options
@@ -15,15 +16,7 @@ from odradek.io.cli.records.formats import HELP, BadFormat, Field, parse, printe
 from odradek.io.cli.shared.registry_options import REGISTRY, add_registry_options
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, run, warn
 from odradek.io.tools.formats.jsonlines import record_line
-from odradek.io.tools.formats.moments import (
-    END,
-    FORMS,
-    START,
-    TIME_FORMS,
-    BadMoment,
-    Moment,
-    moment,
-)
+from odradek.io.tools.formats.moments import END, FORMS, START, BadMoment, Moment, moment
 
 OUTPUT_FORMS = ("json", "text")
 ISOLATION = ("read_uncommitted", "read_committed")

@@ -15,14 +15,7 @@ from odradek.io.cli.shared.terminal import put
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
 from odradek.io.client.fetcher import Chunk, Fetcher
-from odradek.io.tools.formats.moments import (
-    AT,
-    END,
-    START,
-    TIME,
-    Moment,
-    resolved,
-)
+from odradek.io.tools.formats.moments import AT, END, START, TIME, Moment, resolved
 
 
 class Order(NamedTuple):

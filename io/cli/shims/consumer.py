@@ -19,6 +19,7 @@ from odradek.io.cli.shims.options import (
     all_topics,
     client_properties,
     connect,
+    is_enabled,
     matching,
     properties_in,
 )
@@ -45,7 +46,7 @@ def main(argv: list[str]) -> None:
         committed=(args.isolation_level or properties.get("isolation.level")) == "read_committed",
     )
     with connect(args, "console-consumer") as client:
-        output = TimedOutput(order, args.timeout_ms, properties.get("enable.auto.commit") != "false")
+        output = TimedOutput(order, args.timeout_ms, is_enabled(properties, "enable.auto.commit"))
         with session(client, args, formatter, order, output) as subscribed:
             if subscribed.topics and group:
                 read_as_member(client, group, subscribed, output)

@@ -15,6 +15,7 @@ from odradek.core.records.batch import parse
 from odradek.core.records.read import Record
 from odradek.core.types import TopicId
 from odradek.io.base.errors import Failed, Usage
+from odradek.io.cli.shims.options import is_switched_on
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.topics import topic_configs
 from odradek.io.client.errors import ServerError
@@ -32,7 +33,7 @@ class Formatter:
     def __init__(self, properties: Mapping[str, str], skip_errors: bool = False) -> None:
         settings = {"print.value": "true", **properties}
         fields = ("timestamp", "partition", "offset", "delivery", "epoch", "headers", "key", "value")
-        self._fields = [name for name in fields if settings.get(f"print.{name}", "").strip().lower() == "true"]
+        self._fields = [name for name in fields if is_switched_on(settings, f"print.{name}")]
         marks = {"key.separator": "\t", "line.separator": "\n", "headers.separator": ",", "null.literal": "null"}
         self._gap, self._end, self._comma, self._null = (os.fsencode(settings.get(*mark)) for mark in marks.items())
         self._layouts = {part: _layout(settings.get(f"{part}.deserializer", "String")) for part in fields[-3:]}

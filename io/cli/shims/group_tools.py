@@ -2,17 +2,19 @@
 
 import argparse
 import csv
-import re
 import sys
 from collections.abc import Container, Iterable, Sequence
+from datetime import UTC
 from time import time
 
 from odradek.io.base.errors import Failed, Usage
+from odradek.io.base.quantities import BadValue, duration_ms, time_ms
 from odradek.io.base.text import shown
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.places import partitions_named
 from odradek.io.cli.shared.tables import table
 from odradek.io.cli.shared.terminal import put, warn
+from odradek.io.cli.shared.value_types import argument_type
 from odradek.io.cli.shims.options import LONG, Options, cause, joined, required
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.groups import (
@@ -22,7 +24,7 @@ from odradek.io.client.admin.groups import (
     delete_offsets,
 )
 from odradek.io.tools.destructive import steps
-from odradek.io.tools.formats.moments import AT, END, START, TIME, Moment, duration_ms, time_ms
+from odradek.io.tools.formats.moments import AT, END, START, TIME, Moment
 from odradek.io.tools.groups.offset_files import offsets_file
 from odradek.io.tools.groups.offset_reset import CURRENT, SHIFT, new_offsets, require_empty
 
@@ -61,13 +63,15 @@ def parsed(options: Options, argv: list[str], undecided_is_dry: bool = True) -> 
     return args
 
 
+@argument_type
 def datetime(text: str) -> Moment:
     """Parse a value of `--to-datetime`, as an argparse type. Without a zone it is UTC, as in Kafka's tool."""
     if "T" not in text:
-        raise ValueError(text)
-    return Moment(TIME, max(0, time_ms(text if re.search("T.*[Z+-]", text) else f"{text}Z", 0)))
+        raise BadValue(f"{text!r} has no time of day: use YYYY-MM-DDTHH:mm:SS.sss")
+    return Moment(TIME, max(0, time_ms(text, 0, UTC)))
 
 
+@argument_type
 def duration(text: str) -> Moment:
     """Parse a value of `--by-duration` into the time that long ago, as an argparse type."""
     return Moment(TIME, max(0, int(time() * 1000) - duration_ms(text)))

@@ -7,7 +7,7 @@ import argparse
 import os
 import re
 import sys
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from time import monotonic, sleep
 from typing import Any, NoReturn
@@ -16,6 +16,7 @@ from odradek.core.config.setting import ConfigError
 from odradek.core.types import VERSION
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.properties import BadProperties, read_properties
+from odradek.io.base.quantities import FALSE_WORDS, BadValue, boolean
 from odradek.io.base.repeated_options import warn_of_repeats
 from odradek.io.base.text import shown
 from odradek.io.broker.environment import client_login
@@ -193,6 +194,23 @@ def properties_in(path: str | None) -> dict[str, str]:
         return read_properties(path) if path else {}
     except BadProperties as error:
         raise Failed(str(error)) from None
+
+
+def is_enabled(properties: Mapping[str, str], name: str) -> bool:
+    """Return a boolean property of a client, which is true by default. Raises `Failed`."""
+    try:
+        return boolean(name, properties.get(name, "true"))
+    except BadValue as error:
+        raise Failed(str(error)) from None
+
+
+def is_switched_on(properties: Mapping[str, str], name: str) -> bool:
+    """Return a switch of a formatter or a line reader. Kafka's tools take every value but `true` for false. So does
+    this function, but with a warning if the value does not say so."""
+    word = properties.get(name, "false").strip().lower()
+    if word not in ("true", *FALSE_WORDS):
+        print(f"WARN {name}={shown(word[:80])} counts as false: use true or false", file=sys.stderr)
+    return word == "true"
 
 
 def client_properties(args: argparse.Namespace) -> dict[str, str]:

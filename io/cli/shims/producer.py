@@ -12,7 +12,17 @@ from odradek.io.base.errors import Failed, Usage
 from odradek.io.cli.records.produce import ACKS, CODECS, source_of
 from odradek.io.cli.records.reading import BadInput, Source, lines
 from odradek.io.cli.shared.terminal import pair
-from odradek.io.cli.shims.options import LONG, Options, cause, client_properties, connect, properties_in, required
+from odradek.io.cli.shims.options import (
+    LONG,
+    Options,
+    cause,
+    client_properties,
+    connect,
+    is_enabled,
+    is_switched_on,
+    properties_in,
+    required,
+)
 from odradek.io.client.errors import ClientError
 from odradek.io.client.producer import Producer
 
@@ -42,7 +52,7 @@ def main(argv: list[str]) -> None:
         if value not in known:
             raise Usage(f"{what} is {value!r}: use one of {', '.join(known)}")
     reader = LineReader(properties_in(args.reader_config) | dict(args.property))
-    idempotent = properties.get("enable.idempotence") != "false"
+    idempotent = is_enabled(properties, "enable.idempotence")
     with connect(args, "console-producer") as client:
         producer = Producer(client, acks=ACKS[acks], compression=CODECS[codec], idempotent=idempotent, told=_ignore)
         try:
@@ -88,7 +98,7 @@ class LineReader:
             "headers.key.separator": ":",
         }
         self._marks = {name: os.fsencode(properties.get(name, mark)) for name, mark in marks.items()}
-        self._on = {name for name, value in properties.items() if value.strip().lower() == "true"}
+        self._on = {name for name in ("parse.key", "parse.headers", "ignore.error") if is_switched_on(properties, name)}
         self._null = os.fsencode(properties["null.marker"]) if "null.marker" in properties else None
         if not all(self._marks.values()):
             raise Usage("a separator cannot be empty")

@@ -26,6 +26,7 @@ from odradek.core.security.acl import (
 )
 from odradek.core.security.quota import CLIENT_ID, IP, USER
 from odradek.core.security.sasl.scram import ITERATIONS_MAX, ITERATIONS_MIN, SCRAMS
+from odradek.io.base.quantities import BadValue, setting_value, size_bytes
 from odradek.io.client.admin.acls import operations_of, why_doubtful, why_without_effect
 from odradek.io.client.admin.configs import ALL_BROKERS, BROKER, CLIENT_METRICS, GROUP
 from odradek.io.tools.apply.declarations import (
@@ -44,7 +45,6 @@ from odradek.io.tools.apply.declarations import (
 )
 from odradek.io.tools.apply.fields import JSON_LITERAL, Fields, Unquoted, is_printable, json_text, quoted
 from odradek.io.tools.formats.jsonlines import BadLine, Wanted, record_of
-from odradek.io.tools.formats.moments import setting_value, size_bytes
 
 SECTIONS = ("scope", "brokers", "topics", "groups", "client_metrics", "users", "acls", "quotas", "schemas", "records")
 """The fields of a YAML document."""
@@ -362,7 +362,10 @@ def _setting_text(config: Fields, name: str) -> str:
     if not isinstance(value, str | int | float):
         advice = 'write a list as "a,b", and a name with its dots'
         raise config.error(name, f"the setting {name} is not a string, a number or a boolean: {advice}")
-    text = str(setting_value(name, value)) if isinstance(value, str) else json.dumps(value)
+    try:
+        text = str(setting_value(name, value)) if isinstance(value, str) else json.dumps(value)
+    except BadValue as error:
+        raise config.error(name, str(error)) from None
     if text and not is_printable(text):
         raise config.error(name, f"the setting {name} is too long or not printable")
     return text
@@ -373,7 +376,10 @@ def _quota_value(values: Fields, name: str) -> float:
     if isinstance(value, str) and JSON_LITERAL.fullmatch(value) and value not in ("true", "false"):
         value = float(value)
     elif isinstance(value, str) and name.endswith("_byte_rate"):
-        value = size_bytes(value.removesuffix("/s"))
+        try:
+            value = size_bytes(value.removesuffix("/s"))
+        except BadValue as error:
+            raise values.error(name, f"the quota {name} is not a number: {error}") from None
     if isinstance(value, bool) or not isinstance(value, int | float) or not 0 <= value <= sys.float_info.max:
         raise values.error(name, f"the quota {name} is not a number from 0 on, or a rate of bytes such as 10MB or 1MiB")
     return float(value)

@@ -9,13 +9,13 @@ from collections.abc import Iterator, Mapping
 from itertools import groupby
 
 from odradek.core.security.acl import WILDCARD, Acl, Operation, PatternType, Permission, ResourceType
+from odradek.io.base.quantities import UNITS_BYTES, UNITS_MS, is_size_setting
 from odradek.io.client.admin.acls import operations_of
 from odradek.io.client.admin.configs import ALL_BROKERS, BROKER, GROUP
 from odradek.io.tools.apply.declarations import Declared, DeclaredSchema, Secret
 from odradek.io.tools.apply.entries import ACL_RESOURCES, QUOTA_ENTITIES, SECTIONS, EntryParser
 from odradek.io.tools.apply.fields import TYPOGRAPHIC_QUOTES, Fields, json_text
 from odradek.io.tools.formats.jsonlines import BadLine
-from odradek.io.tools.formats.moments import UNITS_BYTES, UNITS_MS, is_size_setting
 
 Entry = dict[str, object]
 Document = dict[str, list[Entry]]

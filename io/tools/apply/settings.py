@@ -4,6 +4,7 @@ import re
 from collections.abc import Mapping
 
 from odradek.io.base.errors import Failed
+from odradek.io.base.quantities import is_size_setting
 from odradek.io.client.admin.configs import ALL_BROKERS, BROKER, TOPIC, ConfigEntry, change_configs
 from odradek.io.client.errors import ClientError
 from odradek.io.tools.apply.declarations import ConfigResource, DeclaredSettings, Secret
@@ -16,7 +17,6 @@ from odradek.io.tools.apply.deleting_settings import (
 )
 from odradek.io.tools.apply.plan import HIDDEN, Change, Consent, Difference, Plan
 from odradek.io.tools.apply.reading import ORIGIN, is_system_topic
-from odradek.io.tools.formats.moments import is_size_setting
 from odradek.io.tools.topics.retention import shortening
 
 AGREED_SETTINGS = ("min.insync.replicas", "durability")

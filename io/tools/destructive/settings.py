@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 
+from odradek.io.base.quantities import UNITS_MS
 from odradek.io.base.text import shown
 from odradek.io.client import Client
 from odradek.io.client.admin.configs import TOPIC, ConfigEntry, describe_configs
@@ -114,4 +115,4 @@ def _unit_hints(changes: Changes) -> Iterator[str]:
     """A retention below one second is a usual way to empty a topic, but may also be meant as a number of days."""
     for name in ("retention.ms", "log.retention.ms"):
         if re.fullmatch("[1-9][0-9]{0,2}", value := changes.get(name) or ""):
-            yield f"The unit of {name} is the millisecond: {value} days are {int(value) * 86_400_000}."
+            yield f"The unit of {name} is the millisecond: {value} days are {int(value) * UNITS_MS['d']} ({value}d)."

@@ -19,9 +19,9 @@ from starlette.requests import Request, cookie_parser
 from starlette.responses import HTMLResponse, RedirectResponse, Response
 
 from odradek.core.errors import ErrorCode
+from odradek.io.base.quantities import BadValue, time_ms
 from odradek.io.client import Client
 from odradek.io.client.errors import ClientError, ServerError
-from odradek.io.tools.formats.moments import BadMoment, time_ms
 from odradek.io.tools.health.findings import Health
 from odradek.io.tools.health.watch import HealthWatch
 from odradek.io.web.console.agreement import corrected
@@ -46,7 +46,7 @@ FIELDS_MAX = 50
 PAGE_S = 30.0
 """The time that one page, or one part of a download, may spend on requests to the cluster and on unpacking records."""
 
-FAILURES = (Rejected, ClientError, RegistryError)
+FAILURES = (Rejected, BadValue, ClientError, RegistryError)
 REWORDED = {
     ErrorCode.UNKNOWN_TOPIC_OR_PARTITION: (404, "{} does not exist"),
     ErrorCode.GROUP_ID_NOT_FOUND: (404, "{} does not exist"),
@@ -168,14 +168,9 @@ class Visit:
     def time_ms(self, name: str) -> int:
         """Return a time parameter in milliseconds since 1970. A date without a zone is in the zone in which the page
         shows times."""
-        text = self.text(name).strip()[:60]
-        if not text.isdigit():
-            with suppress(ValueError):
-                date = datetime.fromisoformat(text)
-                text = date.replace(tzinfo=date.tzinfo or self.zone).isoformat()
         try:
-            return max(0, time_ms(text, int(time() * 1000)))
-        except BadMoment as error:
+            return max(0, time_ms(self.text(name).strip()[:60], int(time() * 1000), self.zone))
+        except BadValue as error:
             raise Rejected(str(error)) from None
 
     def confirm(self, name: str) -> None:
@@ -234,7 +229,7 @@ def explained(error: Exception) -> tuple[int, str]:
         return 403 if "AUTHORIZATION" in error.code.name else 400, sentence(error)
     if isinstance(error, Rejected) or (isinstance(error, RegistryError) and error.status in (404, 409, 422)):
         return error.status, sentence(error)
-    return 502, sentence(error)
+    return 400 if isinstance(error, BadValue) else 502, sentence(error)
 
 
 @cache

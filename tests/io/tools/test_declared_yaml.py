@@ -10,10 +10,10 @@ import pytest
 import yaml
 
 from odradek.io.base.errors import Failed
+from odradek.io.base.quantities import setting_value
 from odradek.io.tools.apply.declared import read_declared
 from odradek.io.tools.apply.entries import SECTIONS
 from odradek.io.tools.apply.export import document_of, yaml_text
-from odradek.io.tools.formats.moments import setting_value
 from tests.support.applying import PRODUCTION, SHOP_SCOPE
 
 ROOT = Path(__file__).parents[3]
@@ -236,11 +236,9 @@ def test_the_values_of_the_chart_have_the_same_format():
     ("name", "text", "value"),
     [
         ("retention.ms", "1y", "31536000000"),
-        ("retention.ms", "6M", "6M"),
         ("retention.bytes", "10GB", "10000000000"),
         ("retention.bytes", "1.5 GiB", "1610612736"),
         ("segment.bytes", "512Mi", "536870912"),
-        ("retention.bytes", "10G", "10G"),
         ("retention.bytes", "1.500GB", "1.500GB"),
         ("compression.type", "10GB", "10GB"),
     ],

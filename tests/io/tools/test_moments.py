@@ -2,6 +2,7 @@
 
 import pytest
 
+from odradek.io.base.quantities import duration_ms, time_ms
 from odradek.io.tools.formats.moments import (
     AFTER_START,
     AT,
@@ -11,10 +12,8 @@ from odradek.io.tools.formats.moments import (
     TIME,
     BadMoment,
     Moment,
-    duration_ms,
     moment,
     resolved,
-    time_ms,
 )
 
 NOW = 1_700_000_000_000

@@ -7,6 +7,7 @@ from time import sleep
 
 from starlette.responses import Response
 
+from odradek.io.base.quantities import setting_value
 from odradek.io.client import TopicPartition
 from odradek.io.client.admin.configs import TOPIC, ConfigEntry, describe_configs
 from odradek.io.client.admin.logs import delete_records
@@ -15,7 +16,6 @@ from odradek.io.client.admin.topics import alter_configs, create_topics, delete_
 from odradek.io.tools.destructive import steps
 from odradek.io.tools.destructive.settings import changing_settings
 from odradek.io.tools.destructive.steps import DestructiveStep
-from odradek.io.tools.formats.moments import setting_value
 from odradek.io.tools.topics.retention import shortening
 from odradek.io.web.console.errors import Rejected
 from odradek.io.web.console.pages.topics import topic_of
