@@ -39,6 +39,13 @@ def check_new_topic(view: View, name: str, factor: int, overrides: Mapping[str, 
     _check_min_isr(view.config, f"Topic '{name}'", _min_isr(view.config, overrides))
 
 
+def check_restored_topic(view: View, old_name: str, name: str) -> None:
+    """Check a topic that is to come back from the trash. It could have stayed as it was, so only a new name must meet
+    the rules."""
+    if name != old_name:
+        _check_name(view.config, name)
+
+
 def check_new_partitions(view: View, name: str, factor: int) -> None:
     """Check partitions that are to be added to a topic.  They get its replication factor."""
     _check_factor(view.config, f"New partitions of topic '{name}'", factor, "First give the topic")

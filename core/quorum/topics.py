@@ -395,10 +395,10 @@ def _displaced_from_trash(image: Image, deleted: Iterable[TopicId]) -> Iterator[
 
 
 def check_restored(view: View, name: str, topic: DeletedTopic) -> None:
-    """Raise `Refused` unless the rules for new topics allow this deleted topic to come back with the name `name`."""
+    """Raise `Refused` unless this deleted topic may come back with the name `name`."""
     _check_name(view.image, name, _Batch(view))
     _check_cluster_limit(view, len(topic.partitions))
-    topic_policy.check_new_topic(view, name, len(topic.partitions[0].replicas), topic.settings)
+    topic_policy.check_restored_topic(view, topic.name, name)
 
 
 def _deletable(view: View, wanted: DeleteTopicState) -> TopicImage:

@@ -164,12 +164,18 @@ def test_a_retry_from_before_the_deletion_is_recognised():
     assert (produce(client, "t", data).base_offset, read_all(client, "t")) == (0, [b"once"])
 
 
-def test_the_rules_for_new_topics_apply():
+def test_a_topic_that_is_older_than_the_rules_comes_back_and_only_a_new_name_must_meet_them():
     lab, client, _ = deleted_topic()
     assert restore(lab, "a/b").error_code == ErrorCode.INVALID_TOPIC_EXCEPTION
     assert restore(lab, "__transaction_state").error_code == ErrorCode.INVALID_REQUEST
-    assert alter(client, BROKER_RESOURCE, "", topic_policy_min_replication_factor="2").error_code == 0
-    assert restore(lab, "t").error_code == ErrorCode.POLICY_VIOLATION
+    assert (
+        alter(
+            client, BROKER_RESOURCE, "", topic_policy_min_replication_factor="2", topic_policy_name_pattern="shop-.*"
+        ).error_code
+        == 0
+    )
+    assert restore(lab, "u").error_code == ErrorCode.POLICY_VIOLATION
+    assert restore(lab, "t").error_code == 0
 
 
 def test_a_late_request_does_not_undo_a_later_deletion():
