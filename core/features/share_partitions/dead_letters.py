@@ -44,6 +44,11 @@ COMMIT_MS: Final = 5_000
 BY_CLIENT: Final = "Offset rejected by client."
 BY_LIMIT: Final = "Offset delivery count exceeded the threshold."
 
+COPY_OMITTED: Final = b"__dlq.errors.copy.omitted"
+"""The header of a letter that should have the key and the value of its record, and lacks them. It has the reason."""
+TOO_LARGE: Final = "the record is too large or unreadable"
+DELETED: Final = "the record was deleted"
+
 NOT_RETRIABLE: Final = (
     ErrorCode.INVALID_RECORD,
     ErrorCode.INVALID_TOPIC_EXCEPTION,
@@ -66,7 +71,7 @@ class DeadRecord(NamedTuple):
 class DeadLetters:
     """The writer of the dead letters of one share partition. It has one batch in flight at a time."""
 
-    __slots__ = ("is_reading", "logged_reason", "partition", "reading", "round", "stored")
+    __slots__ = ("is_reading", "logged_reason", "omissions", "partition", "reading", "round", "stored")
 
     def __init__(self, partition: SharePartition) -> None:
         self.partition = partition
@@ -75,6 +80,8 @@ class DeadLetters:
         """The ranges that the share coordinator has stored as ARCHIVING. Only these may get letters."""
         self.round: list[DeadRecord] = []
         """The records whose letters are in the current batch."""
+        self.omissions: dict[Offset, str] = {}
+        """For each letter of the current batch that lacks the copy of its record, the reason."""
         self.logged_reason = ""
         """The last reason of a failure that was logged, so that it is not logged again."""
         self.is_reading = False
@@ -191,10 +198,12 @@ class DeadLetters:
         enabled = broker.metadata.image.settings(TOPIC_RESOURCE, name).get(ENABLE, "").strip().lower() == "true"
         return None if enabled else f"{name} needs {ENABLE}=true"
 
-    def _letters(self, originals: Originals, bytes_left: int, now: Now) -> list[Record]:
+    def _letters(self, originals: Originals, bytes_max: int, now: Now) -> list[Record]:
         """Build as many dead-letter records as fit into one batch. A letter that is too large by itself is built
-        without the key and value of its original record."""
+        without the key and value of its original record, and says so in a header."""
         key, letters = self.partition.key, list[Record]()
+        self.omissions = {}
+        bytes_left = bytes_max
         for dead in self.round:
             fields = {
                 "topic": self.partition.leader.name,
@@ -205,12 +214,19 @@ class DeadLetters:
                 "message": dead.cause,
             }
             headers = tuple([(f"__dlq.errors.{name}".encode(), str(value).encode()) for name, value in fields.items()])
-            original = originals.get(dead.offset)
+            original = originals.get(dead.offset) if self.partition.settings.copies else None
             content = (None, None) if original is None else (original.key, original.value)
-            size = RECORD_OVERHEAD + sum([len(part or b"") for pair in (content, *headers) for part in pair])
+            omission = ""
+            if self.partition.settings.copies and (original is None or _size(content, *headers) > bytes_max):
+                omission = DELETED if dead.offset < self.partition.leader.log.earliest else TOO_LARGE
+                content = (None, None)
+                headers = (*headers, (COPY_OMITTED, omission.encode()))
+            size = _size(content, *headers)
             if size > bytes_left and letters:
                 break
-            letters.append(Record(len(letters), now.wall, *((None, None) if size > bytes_left else content), headers))
+            if omission:
+                self.omissions[dead.offset] = omission
+            letters.append(Record(len(letters), now.wall, *content, headers))
             bytes_left -= size
         return letters
 
@@ -236,15 +252,37 @@ class DeadLetters:
             return
         self._log_failure("records are archived without dead letters", "error", failure, out)
         partition.shares.letters["lost" if failure else "written"] += len(self.round)
+        if self.omissions and not failure:
+            self._report_omissions(out)
         for dead in self.round:
             partition.flight.archive(dead.offset, dead.offset + 1)
         self.round = []
         partition.changed(now, out)
 
+    def _report_omissions(self, out: Out) -> None:
+        partition = self.partition
+        partition.shares.letters["without copy"] += len(self.omissions)
+        first = min(self.omissions)
+        out.note(
+            "dead letters lack the key and the value of their records",
+            level="warning",
+            group=partition.key.group[:255],
+            topic=partition.leader.name,
+            partition=partition.key.partition,
+            offset=first,
+            letters=len(self.omissions),
+            why=self.omissions[first],
+        )
+
     def _log_failure(self, text: str, level: str, why: str, out: Out) -> None:
         if why and why != self.logged_reason:
             out.note(text, level=level, group=self.partition.key.group[:255], topic=self.partition.leader.name, why=why)
         self.logged_reason = why
+
+
+def _size(*pairs: tuple[bytes | None, bytes | None]) -> int:
+    """Estimate the bytes of a letter from its key with its value, and from its headers."""
+    return RECORD_OVERHEAD + sum([len(part or b"") for pair in pairs for part in pair])
 
 
 def _originals(

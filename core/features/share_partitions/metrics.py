@@ -64,6 +64,11 @@ TOTALS = Table(
             "Records that were archived without a dead letter, because its topic cannot take any.",
             lambda shares: shares.letters["lost"],
         ),
+        _counter(
+            "dead_letters_without_copy",
+            "Dead letters that should have the key and the value of their record, and lack them.",
+            lambda shares: shares.letters["without copy"],
+        ),
     ),
     role=BROKER_ROLE,
 )

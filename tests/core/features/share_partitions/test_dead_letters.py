@@ -69,7 +69,8 @@ def test_a_record_that_is_too_large_gets_a_letter_without_a_copy():
     produce(client, "t", batch(b"x" * 2000, b"small"))
     a.take()
     a.ack((0, 1, REJECT))
-    assert [value for value, _ in letters(client)] == [None, b"small"]
+    omissions = [(value, headers.get("copy.omitted")) for value, headers in letters(client)]
+    assert omissions == [(None, "the record is too large or unreadable"), (b"small", None)]
 
 
 def test_a_letter_that_a_kill_has_lost_is_written_by_the_next_leader():
