@@ -70,6 +70,11 @@ class GroupMember:
         self._generation = -1
         self._heartbeat_at = 0.0
 
+    def subscribe(self, topics: tuple[str, ...]) -> None:
+        """Change the topics of a consumer, from its next `join` on."""
+        metadata = encode_versioned(ConsumerProtocolSubscription(topics=topics), PROTOCOL_VERSION)
+        self._role = self._role._replace(metadata=metadata)
+
     def join(self) -> tuple[TopicPartition, ...]:
         """Join or rejoin the group, and return the assigned partitions. Blocks until the other members have joined too.
 

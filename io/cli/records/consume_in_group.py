@@ -6,7 +6,7 @@ Invariant: only printed records are committed.  The member leaves the group howe
 
 from time import monotonic, sleep
 
-from odradek.io.cli.records.consuming import Order, Output, complain, positions_of
+from odradek.io.cli.records.consuming import IDLE_S, Order, Output, Subscription, complain
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.groups import committed_offsets
 from odradek.io.client.admin.offsets import EARLIEST, LATEST
@@ -15,25 +15,30 @@ from odradek.io.client.member import GroupMember
 from odradek.io.tools.formats.moments import START
 
 COMMIT_S = 5.0
-IDLE_S = 0.1
 
 
-def read_as_member(connected: Client, group: str, order: Order, output: Output) -> None:
+def read_as_member(
+    connected: Client, group: str, order: Order, output: Output, subscription: Subscription | None = None
+) -> None:
     """Print the records of this member's partitions until the requested number is reached."""
     connected.topics(order.topics)
+    subscription = subscription or Subscription(order.topics)
     member = GroupMember(connected, group, order.topics)
     try:
-        while not _one_generation(connected, member, group, order, output):
+        while not _one_generation(connected, member, group, order, output, subscription):
             output.done.clear()
+            member.subscribe(subscription.topics)
     finally:
         member.leave()
 
 
-def _one_generation(connected: Client, member: GroupMember, group: str, order: Order, output: Output) -> bool:
+def _one_generation(
+    connected: Client, member: GroupMember, group: str, order: Order, output: Output, subscription: Subscription
+) -> bool:
     """Read until the next rebalance; returns whether everything requested was read."""
     member.join()
     restart = EARLIEST if order.begin.kind == START else LATEST
-    positions = _begin(connected, member, group, order)
+    positions = _begin(connected, member, group, order, subscription)
     output.assigned(positions)
     fetcher = Fetcher(connected, positions, committed=order.committed, restart=restart, columns=True)
     committed: dict[TopicPartition, int] = {}
@@ -41,6 +46,11 @@ def _one_generation(connected: Client, member: GroupMember, group: str, order: O
     try:
         while not output.is_full and not (order.exit_at_end and fetcher.at_end()):
             if not member.beat():
+                return False
+            if subscription.refresh():  # A topic that was deleted takes no commit.
+                output.done = {
+                    partition: at for partition, at in output.done.items() if partition.topic in subscription.topics
+                }
                 return False
             if not fetcher.positions:
                 sleep(IDLE_S)  # More members than partitions: this one waits until another leaves.
@@ -58,12 +68,14 @@ def _one_generation(connected: Client, member: GroupMember, group: str, order: O
         member.commit(_news(output.done, committed))
 
 
-def _begin(connected: Client, member: GroupMember, group: str, order: Order) -> dict[TopicPartition, int]:
+def _begin(
+    connected: Client, member: GroupMember, group: str, order: Order, subscription: Subscription
+) -> dict[TopicPartition, int]:
     if not member.assigned:
         return {}
     committed = committed_offsets(connected, group, member.assigned)
     new = [partition for partition in member.assigned if partition not in committed]
-    return {**committed, **(positions_of(connected, order, new) if new else {})}
+    return {**committed, **(subscription.positions(connected, order, new) if new else {})}
 
 
 def _news(done: dict[TopicPartition, int], committed: dict[TopicPartition, int]) -> dict[TopicPartition, int]:

@@ -10,13 +10,14 @@ from contextlib import suppress
 from odradek.io.base.errors import Failed
 from odradek.io.base.text import shown
 from odradek.io.cli.records.consuming import Order, Output
+from odradek.io.cli.records.pipe_reader import PipeReader
 from odradek.io.cli.shared.terminal import warn
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.configs import GROUP, change_configs, describe_configs
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
 from odradek.io.client.errors import ClientError, ServerError
 from odradek.io.client.fetcher import Chunk
-from odradek.io.client.share_consumer import ACCEPT, REJECT, Delivery, ShareConsumer
+from odradek.io.client.share_consumer import ACCEPT, REJECT, RELEASE, Delivery, ShareConsumer
 from odradek.io.client.unpack import weight
 from odradek.io.tools.formats.moments import START, Moment
 
@@ -69,11 +70,13 @@ def read_shared(
     """Print records until the requested number is reached.  `outcome` is the acknowledgement of those that were
     printed.  With `reject_errors`, a record that cannot be printed is rejected, and does not end the command."""
     consumer = ShareConsumer(connected, group, order.topics)
+    reader = PipeReader()
     try:
         while not output.is_full and not (order.exit_at_end and consumer.at_end()):
-            for partition, records in _portions(
-                consumer.poll(output.left), output, 1 if reject_errors else WRITE_BYTES
-            ):
+            # A record that is released has used up one of its deliveries, so few are acquired ahead of the reader.
+            wanted = min(output.left, max(1, reader.taken // 2)) if reader.is_followed else output.left
+            portion_bytes = 0 if reject_errors or reader.is_followed else WRITE_BYTES
+            for partition, records in _portions(consumer.poll(wanted), output, portion_bytes):
                 result = outcome
                 try:
                     output.write([Chunk(partition, [*records], records[-1].offset + 1)])
@@ -84,6 +87,12 @@ def read_shared(
                     result = REJECT
                 for record in records:
                     consumer.acknowledge(partition, record.offset, result)
+                if reader.is_followed:
+                    try:
+                        reader.await_read()
+                    except BrokenPipeError:
+                        consumer.acknowledge(partition, records[0].offset, RELEASE)
+                        raise
             _warn_of_failed_acknowledgements(consumer)
     finally:
         consumer.close()

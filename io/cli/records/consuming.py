@@ -4,7 +4,8 @@ Invariant: `Output.done` covers only records that were written to the output.
 """
 
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from time import monotonic, sleep
 from typing import NamedTuple
 
 from odradek.core.records.read import Record
@@ -16,6 +17,9 @@ from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
 from odradek.io.client.fetcher import Chunk, Fetcher
 from odradek.io.tools.formats.moments import AT, END, START, TIME, Moment, resolved
+
+REFRESH_S = 3.0
+IDLE_S = 0.1
 
 
 class Order(NamedTuple):
@@ -32,6 +36,36 @@ class Order(NamedTuple):
     """The partitions to read in each topic; empty means all."""
     committed: bool
     """Whether the isolation level is `read_committed`."""
+
+
+class Subscription:
+    """The topics that a consumer reads now. With `find_topics`, they are looked up again at intervals."""
+
+    def __init__(self, topics: tuple[str, ...], find_topics: Callable[[], tuple[str, ...]] | None = None) -> None:
+        self.topics = topics
+        self._initial = set(topics)
+        """The topics that have existed ever since the consumer started."""
+        self._find_topics = find_topics
+        self._refresh_at = monotonic() + REFRESH_S
+
+    def refresh(self) -> bool:
+        """Look the topics up if that is due, and return whether they have changed."""
+        if self._find_topics is None or monotonic() < self._refresh_at:
+            return False
+        before = self.topics
+        self.topics = self._find_topics()
+        self._initial.intersection_update(self.topics)
+        self._refresh_at = monotonic() + REFRESH_S
+        return self.topics != before
+
+    def positions(
+        self, connected: Client, order: Order, partitions: Sequence[TopicPartition]
+    ) -> dict[TopicPartition, int]:
+        """Return where to begin in each partition. A topic that has appeared since the start is read from its
+        beginning, because all its records are new."""
+        old = [partition for partition in partitions if partition.topic in self._initial]
+        new = {partition: EARLIEST for partition in partitions if partition.topic not in self._initial}
+        return positions_of(connected, order, old) | offsets_at(connected, new)
 
 
 class Output:
@@ -105,12 +139,21 @@ def _names_schema(record: Record, part: str) -> bool:
     return has_prefix or (bool(data) and f"__{part}_schema_id".encode() in dict(record.headers))
 
 
-def read_alone(connected: Client, order: Order, output: Output) -> None:
-    topic_partitions = partitions_to_read(connected, order)
-    fetcher = Fetcher(
-        connected, positions_of(connected, order, topic_partitions), committed=order.committed, columns=True
-    )
+def read_alone(connected: Client, order: Order, output: Output, subscription: Subscription | None = None) -> None:
+    """Print records without a group, until the requested number is reached."""
+    subscription = subscription or Subscription(order.topics)
+    positions = positions_of(connected, order, partitions_to_read(connected, order))
+    fetcher = Fetcher(connected, positions, committed=order.committed, columns=True)
     while not output.is_full and not (order.exit_at_end and fetcher.at_end()):
+        if subscription.refresh():
+            partitions = partitions_to_read(connected, order._replace(topics=subscription.topics))
+            kept = {
+                partition: fetcher.positions[partition] for partition in partitions if partition in fetcher.positions
+            }
+            added = offsets_at(connected, {partition: EARLIEST for partition in partitions if partition not in kept})
+            fetcher = Fetcher(connected, kept | added, committed=order.committed, columns=True)
+        if not fetcher.positions:
+            sleep(IDLE_S)
         chunks = fetcher.poll()
         complain(fetcher)
         output.write(chunks)

@@ -9,7 +9,7 @@ from time import monotonic, sleep
 from odradek.io.base.errors import Usage
 from odradek.io.cli.records.consume import EVERYTHING, ISOLATION
 from odradek.io.cli.records.consume_in_group import read_as_member
-from odradek.io.cli.records.consuming import Order, Output, read_alone
+from odradek.io.cli.records.consuming import Order, Output, Subscription, read_alone
 from odradek.io.cli.shared.terminal import int_range, pair
 from odradek.io.cli.shims.formatter import Formatter
 from odradek.io.cli.shims.options import (
@@ -48,10 +48,26 @@ def main(argv: list[str]) -> None:
     with connect(args, "console-consumer") as client:
         output = TimedOutput(order, args.timeout_ms, is_enabled(properties, "enable.auto.commit"))
         with session(client, args, formatter, order, output) as subscribed:
+            subscription = _subscription(client, args, formatter, subscribed.topics)
             if subscribed.topics and group:
-                read_as_member(client, group, subscribed, output)
+                read_as_member(client, group, subscribed, output, subscription)
             elif subscribed.topics:
-                read_alone(client, subscribed, output)
+                read_alone(client, subscribed, output, subscription)
+
+
+def _subscription(
+    client: Client, args: argparse.Namespace, formatter: Formatter, topics: tuple[str, ...]
+) -> Subscription:
+    """With `--include`, the consumer follows the topics that match, as they are created and deleted."""
+
+    def find_topics() -> tuple[str, ...]:
+        found = tuple(matching(all_topics(client, exclude_internal=True), args.include))
+        if found != subscription.topics:
+            formatter.learn(client, found)
+        return found
+
+    subscription = Subscription(topics, find_topics if args.include is not None and args.partition is None else None)
+    return subscription
 
 
 def _options(argv: list[str]) -> argparse.Namespace:

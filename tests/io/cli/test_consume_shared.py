@@ -9,7 +9,7 @@ from itertools import count
 import pytest
 from confluent_kafka import Producer
 
-from odradek.io.cli.records import consume
+from odradek.io.cli.records import consuming
 from odradek.io.cli.shims import tools
 from odradek.io.client import Client, TopicPartition, share_member
 from odradek.io.client.admin.configs import GROUP, change_configs
@@ -79,7 +79,7 @@ def test_a_record_that_could_not_be_written_is_delivered_again(odradek, monkeypa
         raise OSError(28, "No space left on device")
 
     with monkeypatch.context() as patch:
-        patch.setattr(consume, "put", full)
+        patch.setattr(consuming, "put", full)
         odradek("consume NAME --share NAME -o start -n 2", code=1)
 
     assert odradek("consume NAME --share NAME -n 2 -f %v/%D,")[0] == "0/2,1/2,"
@@ -294,3 +294,13 @@ def test_acknowledgements_are_sent_as_runs():
         (4, 4, ACCEPT),
         (7, 7, ACCEPT),
     ]
+
+
+def test_only_what_the_reader_of_a_pipe_takes_is_accepted(odradek, broker, name):
+    words = ["consume", name, "--share", name, "-o", "start", "-e", "-b", broker.bootstrap_servers]
+    with subprocess.Popen([sys.executable, "-P", "-m", "odradek.io.main", *words], stdout=subprocess.PIPE) as process:
+        taken = process.stdout.read1()
+        process.stdout.close()
+
+    assert (process.returncode, taken) == (0, b"0\n")
+    assert odradek("consume NAME --share NAME -e")[0].split() == ["1", "2", "3", "4", "5"]

@@ -15,6 +15,7 @@ from confluent_kafka import Consumer, KafkaException, Producer
 
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.io.base.errors import Usage
+from odradek.io.cli.records import consuming
 from odradek.io.cli.records.reading import BadInput
 from odradek.io.cli.shims.configs import added
 from odradek.io.cli.shims.options import Options
@@ -22,10 +23,12 @@ from odradek.io.cli.shims.producer import LineReader
 from odradek.io.cli.shims.tools import TOOLS
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.groups import commit, committed_offsets, list_groups
+from odradek.io.client.admin.topics import delete_topics
 from odradek.io.client.member import GroupMember, Role
 from odradek.io.main import COMMANDS
 from odradek.io.testing import Broker, Cluster, held_port
 from tests.io.cli.test_members import pair  # noqa: F401 - a fixture
+from tests.io.web.console import console_scene as scene
 from tests.support.scraping import wait_until
 
 
@@ -402,3 +405,22 @@ def test_a_controller_is_added_and_removed(kafka, pair, monkeypatch):  # noqa: F
     remove = f"metadata-quorum remove-controller -i 2 -d {re.search(r'directory id ([^ ]+)', added)[1]}"
     assert kafka(remove).out.startswith("Removed KRaft controller 2 ")
     assert "Follower" not in kafka("metadata-quorum describe --replication").out
+
+
+@pytest.mark.parametrize("group", ["", "--group NAME"])
+def test_include_follows_topics_that_are_created_and_deleted(kafka, at_broker, name, monkeypatch, group):
+    def replace_topic(output, chunks):
+        write(output, chunks)
+        if any(chunk.place.topic == f"{name}-old" for chunk in chunks):
+            scene.topic(other, f"unrelated-{name}", [scene.record(b"unrelated")])
+            scene.topic(other, f"{name}-new", [scene.record(b"second")])
+            delete_topics(other, [f"{name}-old"])
+
+    write = consuming.Output.write
+    monkeypatch.setattr(consuming.Output, "write", replace_topic)
+    monkeypatch.setattr(consuming, "REFRESH_S", 0.2)
+    with Client(at_broker.bootstrap_servers) as other:
+        scene.topic(other, f"{name}-old", [scene.record(b"first")])
+        line = f"console-consumer --include NAME-.* --from-beginning --max-messages 2 --timeout-ms 30000 {group}"
+
+        assert kafka(line.replace("NAME", name)).lines == ["first", "second"]
