@@ -41,6 +41,9 @@ def suggestion(word: str, known: Iterable[str]) -> str:
 
 
 def unrecognized(words: list[str], options: Iterable[str]) -> str:
-    """The error for the words that a parser has left over."""
+    """The error for the words that a parser has left over. A misspelled option may have a password."""
+    from odradek.io.base.masking import Secrets, secrets_in_command  # noqa: PLC0415 - start-up time
+
     first = next((word.partition("=")[0] for word in words if word.startswith("-")), "")
-    return f"unrecognized arguments: {' '.join(words)}{suggestion(first, options)}"
+    text = Secrets({}, known=secrets_in_command(words)).known_hidden_in(" ".join(words))
+    return f"unrecognized arguments: {text}{suggestion(first, options)}"

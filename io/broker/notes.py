@@ -136,9 +136,14 @@ def _json_value(value: Any) -> Any:
 
 
 def _text(value: Any) -> str:
-    return (
-        bytes(value[: VALUE_CHARS_MAX // 2]).hex() if isinstance(value, bytes | bytearray | memoryview) else str(value)
-    )
+    if isinstance(value, bytes | bytearray | memoryview):
+        return bytes(value[: VALUE_CHARS_MAX // 2]).hex()
+    text = str(value)
+    if "://" not in text or not ("@" in text or "?" in text):
+        return text
+    from odradek.io.base.masking import without_url_credentials  # noqa: PLC0415 - start-up time
+
+    return without_url_credentials(text[: 2 * VALUE_CHARS_MAX])  # The errors of libraries quote whole URLs.
 
 
 def _cut(text: str) -> str:

@@ -7,10 +7,11 @@ import argparse
 import os
 
 from odradek.io.base.errors import Failed, Usage
+from odradek.io.base.masking import is_secret_setting, without_url_credentials
 from odradek.io.base.text import shown
 from odradek.io.cli.shared import profile_files
 from odradek.io.cli.shared.listings import output_option, show_errors, show_result, show_rows
-from odradek.io.cli.shared.profile_files import SECRET, SERVERS
+from odradek.io.cli.shared.profile_files import SERVERS
 from odradek.io.cli.shared.terminal import Parser, client, run, security, security_options, verbs
 
 PROG = "odradek profile"
@@ -94,7 +95,8 @@ def describe(argv: list[str]) -> int:
     parser.add_argument("name", metavar="NAME")
     args = parser.parse_args(argv)
     properties = {
-        key: "[hidden]" if SECRET.search(key) else value for key, value in profile_files.load(args.name).items()
+        key: "[hidden]" if is_secret_setting(key) else without_url_credentials(value)
+        for key, value in profile_files.load(args.name).items()
     }
     path = str(profile_files.path_of(args.name))
     text = "\n".join(map(shown, [f"# {path}", *(f"{key}={value}" for key, value in properties.items())]))

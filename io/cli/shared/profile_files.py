@@ -9,13 +9,13 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from odradek.io.base.errors import Failed, Usage
+from odradek.io.base.masking import is_secret_setting
 from odradek.io.base.properties import BadProperties, read_properties
 from odradek.io.base.system_support import UNIX
 from odradek.io.base.words import suggestion
 from odradek.io.broker.process import escaped
 
 SERVERS = "bootstrap.servers"
-SECRET = re.compile(r"password|secret|jaas|\.key$|\.key\.pem$|token$|oauthbearer\.config|private")
 
 
 def directory() -> Path:
@@ -62,7 +62,7 @@ def load(name: str) -> dict[str, str]:
         properties = read_properties(str(path))
     except BadProperties as error:
         raise Failed(str(error)) from None
-    if UNIX and path.stat().st_mode & 0o077 and any(map(SECRET.search, properties)):
+    if UNIX and path.stat().st_mode & 0o077 and any(map(is_secret_setting, properties)):
         raise Failed(f"{path} has a secret, and other users can access it: run chmod 600 on it")
     if not properties.get(SERVERS):
         raise Failed(f"{path} names no brokers: add {SERVERS}=HOST:PORT")

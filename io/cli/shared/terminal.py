@@ -20,6 +20,7 @@ from math import inf
 from typing import NoReturn
 
 from odradek.io.base.errors import Failed, Usage
+from odradek.io.base.masking import is_secret_setting, without_url_credentials
 from odradek.io.base.properties import BadProperties, read_properties
 from odradek.io.base.repeated_options import warn_of_repeats
 from odradek.io.base.signals import endings
@@ -231,7 +232,7 @@ def connection_options(args: argparse.Namespace) -> list[tuple[str, str]]:
         options.append(("--command-config", args.command_config))
     for name, value in args.client_properties:
         if name.startswith(SECURITY):
-            options.append(("-X", f"{name}={'SECRET' if profile_files.SECRET.search(name) else value}"))
+            options.append(("-X", f"{name}={'SECRET' if is_secret_setting(name) else without_url_credentials(value)}"))
     return options
 
 

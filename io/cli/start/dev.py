@@ -9,9 +9,10 @@ import signal
 import socket
 from contextlib import ExitStack, closing
 from functools import partial
+from typing import TYPE_CHECKING
 
 from odradek.core.config.schemas import REGISTRY_URL
-from odradek.io.base.errors import Failed
+from odradek.io.base.errors import Failed, Usage
 from odradek.io.cli.shared.terminal import Parser, int_range, pair, run
 from odradek.io.cli.start.cluster_dev import NODES_MAX, check_size, watch
 from odradek.io.cli.start.starting import prepare, provide, ready_json, start_options
@@ -19,6 +20,9 @@ from odradek.io.client import Client
 from odradek.io.testing import Broker, BrokerFailed, Cluster
 from odradek.io.web.extras import require
 from odradek.io.web.site import Site, bound
+
+if TYPE_CHECKING:
+    from odradek.io.web.console.connect_client import ConnectClient
 
 INTERVAL_S = 3.0
 PATIENCE_S = 3.0
@@ -50,6 +54,7 @@ def _dev(argv: list[str]) -> int:
 
 
 def _serve(args: argparse.Namespace, stack: ExitStack) -> None:
+    kafka_connect = None if args.connect is None else _connect_client(args.connect)
     declared = prepare(args, registry=True)
     console_site = Site(stack.enter_context(_listening(args.console_port, "--console-port")))
     registry_site = Site(stack.enter_context(_listening(args.registry_port, "--registry-port")))
@@ -72,7 +77,8 @@ def _serve(args: argparse.Namespace, stack: ExitStack) -> None:
     registry = stack.enter_context(SchemaRegistry(connect, registry_site))
     options = Options(writable=True, interval_s=INTERVAL_S)
     impatient = partial(connect, patience_s=PATIENCE_S)
-    pages = stack.enter_context(console(impatient, console_site, options, RegistryClient(registry.url)))
+    workers = {options.name: kafka_connect} if kafka_connect else None
+    pages = stack.enter_context(console(impatient, console_site, options, RegistryClient(registry.url), (), workers))
     kept = f"the data stays in {args.data_dir}" if args.data_dir else "the data is then removed"
     provide(declared, brokers.bootstrap_servers, registry.url)
     if args.ready_json:
@@ -83,6 +89,15 @@ def _serve(args: argparse.Namespace, stack: ExitStack) -> None:
         print(f"Console          {pages.url}")
         print(f"Ready. ^C stops all three; {kept}.", flush=True)
     watch((brokers,) if isinstance(brokers, Broker) else brokers.nodes)
+
+
+def _connect_client(url: str) -> "ConnectClient":
+    from odradek.io.web.console.connect_client import ConnectClient  # noqa: PLC0415 - start-up time
+
+    try:
+        return ConnectClient(url)
+    except ValueError as error:
+        raise Usage(f"--connect: {error}") from None
 
 
 def _brokers(args: argparse.Namespace, registry_url: str) -> Broker | Cluster:
@@ -115,5 +130,6 @@ def _parser() -> Parser:
     port("--port", default=9092, help="for Kafka clients; further nodes use the next ones; 0: any free port (9092)")
     port("--registry-port", default=8081, help="for the schema registry (8081)")
     port("--console-port", default=8080, help="for the console (8080)")
+    add("--connect", metavar="URL", help="a worker of Kafka Connect for the console; may have USER:PASSWORD@")
     start_options(parser)
     return parser

@@ -4,6 +4,7 @@ import re
 from collections.abc import Mapping
 
 from odradek.io.base.errors import Failed
+from odradek.io.base.masking import is_secret_setting
 from odradek.io.base.quantities import is_size_setting
 from odradek.io.client.admin.configs import ALL_BROKERS, BROKER, TOPIC, ConfigEntry, change_configs
 from odradek.io.client.errors import ClientError
@@ -23,8 +24,6 @@ AGREED_SETTINGS = ("min.insync.replicas", "durability")
 """A cluster stores these among the defaults of its brokers by itself, and refuses to remove them."""
 CONNECTION_SETTING = re.compile(r"(listener|advertised\.listener|ssl\.|sasl\.|principal\.)")
 """The nodes and this command may need these settings of a broker to connect and to log in."""
-SECRET_SETTING = re.compile(r"(password|secret|jaas\.config|keystore\.key|user\.info|auth\.token|secret\.access\.key)$")
-"""A broker reports that a setting is sensitive only if it lists the setting. Otherwise the name has to show it."""
 QUOTED_CHARS_MIN = 16
 """A message that has this many characters from the beginning of a secret counts as quoting it."""
 UNCHANGED = "the declared value has not changed since the last run, so the cluster keeps the one that removes less"
@@ -132,7 +131,7 @@ def _is_quoted(secret: str, message: str) -> bool:
 def _difference(resource: str, name: str, entry: ConfigEntry | None, value: str, is_secret: bool) -> Difference | None:
     """An inherited value differs even if it is equal, because it would follow a later change of the default."""
     if entry is None:
-        return Difference(resource, name, None, HIDDEN if is_secret or SECRET_SETTING.search(name) else value)
+        return Difference(resource, name, None, HIDDEN if is_secret or is_secret_setting(name) else value)
     if entry.own and entry.value is not None and normalized(entry.value) == normalized(value):
         return None
     if is_secret or entry.sensitive:

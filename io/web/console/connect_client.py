@@ -8,6 +8,7 @@ cannot replace a password.
 """
 
 import json
+import re
 import threading
 from contextlib import suppress
 from functools import lru_cache, partial
@@ -17,14 +18,16 @@ from typing import NamedTuple
 from urllib.parse import quote
 
 from odradek.io.base.exchange import NoResponse, Reply, login_headers, send_request, send_with_retries, without_login
+from odradek.io.base.masking import Secrets
 from odradek.io.base.outages import Outage
-from odradek.io.web.console.connect_secrets import Secrets
 from odradek.io.web.console.errors import Rejected
 from odradek.io.web.registry.client import split_url, trusting
 
 TIMEOUT_S = 5.0
 RETRY_S = 5.0
 FRESH_S = 1.0
+STALE_S = 60.0
+GLANCE_S = 1.0
 CACHED_PLUGINS_MAX = 200
 FAILED = "FAILED"
 JSON_HEADERS = {"Accept": "application/json", "Content-Type": "application/json"}
@@ -53,6 +56,20 @@ class Connector(NamedTuple):
     @property
     def plugin(self) -> str:
         return self.settings.get("connector.class", "")
+
+    @property
+    def plugins(self) -> dict[str, str]:
+        """The classes of the connector and of its converters, transforms and predicates, by the prefix of their
+        settings."""
+        plugins = {"": self.plugin}
+        for name, value in self.settings.items():
+            if re.fullmatch(r"(key|value|header)\.converter|(transforms|predicates)\..+\.type", name):
+                plugins[f"{name.removesuffix('.type')}."] = value.strip()
+        return plugins
+
+    @property
+    def has_failed(self) -> bool:
+        return any(status.state == FAILED for status in self.statuses.values())
 
     @property
     def statuses(self) -> dict[int | None, Status]:
@@ -108,6 +125,22 @@ class ConnectClient:
         if isinstance(latest, Rejected):
             raise Rejected(str(latest), latest.status)
         return latest
+
+    def failed_connectors(self) -> list[str] | None:
+        """The names of the connectors that have failed, or None if Connect does not respond. A page about the cluster
+        must not wait for Connect, so after `GLANCE_S` this uses the previous response."""
+        if not self._lock.locked():
+            reader = threading.Thread(target=self._refresh, daemon=True)
+            reader.start()
+            reader.join(GLANCE_S)
+        latest = self._latest
+        if isinstance(latest, Rejected) or self._latest_at < monotonic() - STALE_S:
+            return None
+        return [name for name, connector in latest.items() if connector.has_failed]
+
+    def _refresh(self) -> None:
+        with suppress(Rejected):  # `_latest` keeps it.
+            self.connectors()
 
     def passwords_of(self, plugin: str) -> frozenset[str] | None:
         """The settings that a plug-in declares as passwords (KIP-769), or None if Connect does not respond. After such

@@ -14,11 +14,12 @@ from functools import cached_property, lru_cache
 from typing import Any, NamedTuple
 
 from odradek.core.records.read import Record, RecordHeader
+from odradek.io.base.masking import MASK
 from odradek.io.client.unpack import Omitted
 from odradek.io.tools.values.connect import decode_envelope
 from odradek.io.tools.values.model import Undecodable, json_text
 from odradek.io.web.console import jsontext
-from odradek.io.web.console.jsontext import INVALID, MASK
+from odradek.io.web.console.jsontext import INVALID
 
 VIEWS = {"auto": "Detect", "text": "Text", "hex": "Hex"}
 BINARY = re.compile(r"[\x00-\x08\x0e-\x1a]")

@@ -10,7 +10,8 @@ from collections.abc import Callable, Iterator
 from decimal import Decimal
 from typing import Any
 
-MASK = "••••••"
+from odradek.io.base.masking import MASK
+
 INVALID = object()
 """The result of `parsed` for a text that is not JSON."""
 INDENTS_MAX = 24

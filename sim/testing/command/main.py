@@ -21,9 +21,10 @@ from odradek.sim.testing.command.junit import Case, junit_xml
 from odradek.sim.testing.command.mechanism import first_foreign_program, is_traced
 from odradek.sim.testing.command.samples import read_file
 from odradek.sim.testing.command.sizes import sizes_of
-from odradek.sim.testing.command.system import System, system_file_of, system_of
+from odradek.sim.testing.command.system import System, redaction_of, system_file_of, system_of
 from odradek.sim.testing.command.verdict import FAILED, NO_VERDICT, other_targets, verdict_of
 from odradek.sim.testing.observing.observed import GROUP_PROMISES, NO_COMMIT
+from odradek.sim.testing.reporting.redaction import Redact
 from odradek.sim.testing.reporting.report import headline
 from odradek.sim.testing.running.search import Findings, Search
 from odradek.sim.testing.running.simulation import (
@@ -56,20 +57,23 @@ class _Invocation(NamedTuple):
     """What results and timelines are called: the name of the system file or of the service."""
     junit: str | None
     """The file of `--junit`."""
+    redact: Redact
+    """Masks the secrets of the service in a text that goes into a file."""
 
 
 def run(options: argparse.Namespace) -> int:
     """Run the command, and return its exit code. Raises ValueError for options that cannot work."""
     if not (path := system_file_of(options)):
         system = system_of(options)
-        return _test_system(system, _Invocation(options.words, "", options.junit))
+        return _test_system(system, _Invocation(options.words, "", options.junit, redaction_of(system)))
     from odradek.sim.testing.command.system_file import read_system  # noqa: PLC0415 - start-up time
 
     read_file(path)  # It raises the error for a file that is missing.
     junit = options.junit and os.path.abspath(options.junit)
     with chdir(os.path.dirname(path) or os.curdir):
         system = read_system(path, options.words[options.words.index("service") + 1 :])
-        return _test_system(system, _Invocation(options.words, Path(path).stem, junit or system.options.junit))
+        invocation = _Invocation(options.words, Path(path).stem, junit or system.options.junit, redaction_of(system))
+        return _test_system(system, invocation)
 
 
 def _test_system(system: System, invocation: _Invocation) -> int:
@@ -206,12 +210,13 @@ def _failed(invocation: _Invocation, real: bool, findings: Findings) -> Case:
     end = words.index("--") if "--" in words else len(words)
     command = shlex.join([*_without_seeds(words[:end]), "--seed"])
     report = failure_report(findings, command, real=real, note=note, tail=f" {shlex.join(words[end:])}".rstrip())
-    page = write_timeline(invocation.name, report, failure)
+    page = write_timeline(invocation.name, report, failure, invocation.redact)
     return Case(name, failure.processor_s, "failure", f"{report}\ntimeline: {page.as_uri()}")
 
 
 def _write_junit(invocation: _Invocation, cases: list[Case]) -> None:
     if invocation.junit:
+        cases = [case._replace(name=invocation.redact(case.name), text=invocation.redact(case.text)) for case in cases]
         try:
             Path(invocation.junit).parent.mkdir(parents=True, exist_ok=True)
             Path(invocation.junit).write_text(junit_xml(invocation.name, cases), "utf-8")

@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 
 from odradek.sim.testing.command.samples import read_file, samples_in
 from odradek.sim.testing.judging.model import Topic
+from odradek.sim.testing.reporting.redaction import Redact, redaction
 
 FILE_SUFFIXES: Final = (".yaml", ".yml")
 FULL: Final = {"nodes": 3, "instances": 2, "default_count": 200, "seconds": 15}
@@ -52,6 +53,16 @@ def with_defaults(system: System, defaults: dict[str, int]) -> System:
         services={name: completed(options) for name, options in system.services.items()},
         sources=[source._replace(options=completed(source.options)) for source in system.sources],
     )
+
+
+def redaction_of(system: System) -> Redact:
+    """Return the function that masks the secrets among the options of a system."""
+    namespaces = [system.options, *system.services.values(), *(source.options for source in system.sources)]
+    # `words` is the whole command line, in which `--header` would look like the name of a secret.
+    values = [value for options in namespaces for name, value in vars(options).items() if name != "words"]
+    values += [list(fields.values()) for fields in system.stores.values()]
+    texts = [list(map(str, value)) if isinstance(value, list) else [str(value)] for value in values]
+    return redaction(texts, [user.partition(":")[2] for options in namespaces for user in options.user])
 
 
 def system_file_of(options: Namespace) -> str:

@@ -23,6 +23,7 @@ from typing import Final
 
 from odradek.sim.testing.real.stage import LIMIT_S, RealCluster, in_real_time
 from odradek.sim.testing.real.warden import Warden
+from odradek.sim.testing.reporting.redaction import Redact, redaction
 from odradek.sim.testing.reporting.report import PROMISE_HEADLINES, explanation, headline, path_of
 from odradek.sim.testing.reporting.timeline import timeline
 from odradek.sim.testing.running.search import INTERIM_MARK, PROGRESS_FILE, Findings, Search
@@ -103,7 +104,7 @@ def simulate(
     run = findings.shrunk or findings.failure
     command = f"pytest {shlex.quote(test)} --kafka-seed" if test else ""
     report = failure_report(findings, command, real=real is not None)
-    page = write_timeline(test.rpartition("::")[2] or _name(scenario), report, run)
+    page = write_timeline(test.rpartition("::")[2] or _name(scenario), report, run, redaction())
     kept = f"\nkept:     {keep(folder, stem, run)}" if getattr(seeds, "keep", False) else ""
     raise ScenarioFailed(f"{report}\ntimeline: {page.as_uri()}{kept}", run, page)
 
@@ -215,10 +216,12 @@ def _in_turn(runs: list[Run], perform: Callable[[Run], Run]) -> Findings:
     return Findings(passed)
 
 
-def write_timeline(name: str, report: str, run: Run) -> Path:
+def write_timeline(name: str, report: str, run: Run, redact: Redact) -> Path:
     """Write the timeline of a failed run to a new temporary directory, and return the file."""
     page = Path(tempfile.mkdtemp(prefix="odradek-timeline-"), f"{stem_of(name)}-{run.seed}.html")
-    page.write_text(timeline(f"{name}, seed {run.seed}", report, run.events, path_of(run)), "utf-8", "backslashreplace")
+    events = [event._replace(text=redact(event.text)) for event in run.events]
+    path = {position: redact(text) for position, text in path_of(run).items()}
+    page.write_text(timeline(f"{name}, seed {run.seed}", redact(report), events, path), "utf-8", "backslashreplace")
     return page
 
 

@@ -1,6 +1,7 @@
 """`sim service` tests a service without a scenario."""
 
 import re
+from pathlib import Path
 from types import SimpleNamespace
 from xml.etree import ElementTree
 
@@ -231,3 +232,19 @@ def test_options_that_cannot_work_are_refused_at_once(options, text, capsys):
 
     assert ending.value.code == BAD_COMMAND
     assert text in capsys.readouterr().err
+
+
+@pytest.mark.usefixtures("one_core")
+def test_the_files_of_a_failure_have_no_password(tmp_path, capsys, monkeypatch):
+    monkeypatch.setenv("SHOP_TOKEN", "planted-inherited")
+    prints_secrets = "import os; print('logging in with', os.environ['SHOP_TOKEN'], os.environ['DB_PASS'])"
+    (tmp_path / "billing.py").write_text(prints_secrets + NEVER_FLUSHES)
+    options = "--user shop:planted-1 --env DB_PASS=planted'<2 --env=CACHE=redis://:planted-3@cache --junit ci.xml"
+
+    assert main([*COMMAND, *SMALL, *options.split()]) == 2
+
+    timeline = Path(re.search(r"timeline: file://(.*)", capsys.readouterr().out)[1]).read_text("utf-8")
+    assert "logging in with" in timeline
+    for text in (timeline, Path("ci.xml").read_text("utf-8")):
+        assert "--user shop:" in text
+        assert "planted" not in text

@@ -18,8 +18,10 @@ def overview(visit: Visit) -> Response:
     topics = [topic for topic in snapshot.topics.values() if not topic.internal]
     disks = [disk for node in snapshot.nodes for disk in node.disks]
     behind = [group for group in snapshot.groups.values() if group.lag or group.rebalancing]
+    connect = visit.backend.kafka_connect
     return visit.render(
         "overview",
+        failed_connectors=[] if connect is None else connect.failed_connectors(),
         snapshot=snapshot,
         health=health,
         history=visit.backend.watch.history,

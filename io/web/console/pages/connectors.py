@@ -15,8 +15,8 @@ from typing import NamedTuple
 
 from starlette.responses import RedirectResponse, Response
 
+from odradek.io.base.masking import Secrets
 from odradek.io.web.console.connect_client import FAILED, ConnectClient, Connector
-from odradek.io.web.console.connect_secrets import Secrets
 from odradek.io.web.console.errors import Rejected
 from odradek.io.web.console.listing import listing
 from odradek.io.web.console.rendering import url
@@ -27,6 +27,7 @@ CHANGE_WAIT_S = 3.0
 """After a change, the console waits this long for Connect to report another state."""
 RETRY_S = 0.2
 FAILURES_MAX = 20
+PLUGINS_MAX = 100
 NEVER_SECRET = re.compile(
     r"name|connector\.class|tasks\.max|topics(\.regex)?|(key|value|header)\.converter"
     r"|errors\.deadletterqueue\.topic\.name"
@@ -92,7 +93,7 @@ class ConnectorView:
         self.plugin = connector.plugin
         self.state = connector.status.state
         self.task_states = Counter(status.state for status in connector.tasks.values())
-        self.has_failed = any(status.state == FAILED for status in connector.statuses.values())
+        self.has_failed = connector.has_failed
         self.group: GroupRow | None = snapshot.groups.get(connector.group or "")
         self.topics = _existing(snapshot, connector.settings.get("topics", ""))
         self.letter_topics = _existing(snapshot, connector.settings.get("errors.deadletterqueue.topic.name", ""))
@@ -199,8 +200,20 @@ def _unavailable(visit: Visit, title: str, error: Rejected) -> Response:
     return response
 
 
+def _declared_passwords(connect: ConnectClient, connector: Connector) -> set[str] | None:
+    """The settings that any plug-in of the connector declares as passwords, or None if they are not all known."""
+    if len(plugins := connector.plugins) > PLUGINS_MAX:
+        return None
+    passwords: set[str] = set()
+    for prefix, plugin in plugins.items():
+        if (names := connect.passwords_of(plugin)) is None:
+            return None
+        passwords.update(prefix + name for name in names)
+    return passwords
+
+
 def _secrets(visit: Visit, connector: Connector) -> Secrets:
-    passwords = _client(visit).passwords_of(connector.plugin)
+    passwords = _declared_passwords(_client(visit), connector)
 
     def is_secret(name: str) -> bool:
         if passwords is None:

@@ -13,6 +13,7 @@ from odradek.io.cli.services.console import options_of, parser
 from odradek.io.cli.shared import profile_files
 from odradek.io.main import main
 from odradek.io.testing import Broker
+from tests.io.web.console.connect_mock import ConnectMock
 from tests.io.web.console.console_scene import WAIT_S, ask, register, until
 
 DEV = ("dev", "--port=0", "--registry-port=0", "--console-port=0")
@@ -43,8 +44,9 @@ def stop(process, how=signal.SIGINT):
 
 
 def test_dev_serves_all_three_and_leaves_nothing(tmp_path):
-    with running(tmp_path, *DEV) as dev:
+    with ConnectMock() as worker, running(tmp_path, *DEV, "--connect", worker.url) as dev:
         brokers, registry, pages = addresses(dev)
+        assert "warehouse" in ask(f"{pages}/connectors").text
         register(registry, "names-value", '"string"')
         assert "names-value" in ask(f"{pages}/schemas").text
         with running(tmp_path, "console", "-b", brokers, "--registry", registry, "--listen=127.0.0.1:0") as second:

@@ -16,7 +16,7 @@ from odradek.io.web.console.app import console
 from odradek.io.web.console.connect_client import ConnectClient
 from odradek.io.web.console.options import Options
 from odradek.io.web.site import Site, bound
-from tests.io.web.console.connect_mock import ConnectMock
+from tests.io.web.console.connect_mock import JDBC_SINK, ConnectMock
 from tests.io.web.console.console_scene import MARKUP, ask, record, topic, until
 
 PAGES = ("connectors", "connector?connector=warehouse")
@@ -191,3 +191,29 @@ def test_a_wrong_option_is_refused_without_its_password(odradek, at_broker, urls
     refused = odradek("console", "--listen", "127.0.0.1:0", *(f"--connect={url}" for url in urls))
 
     assert (refused.code, "--connect" in refused.err, "planted" in refused.err) == (2, True, False)
+
+
+@pytest.mark.parametrize("setting", ["transforms.seal.type", "predicates.seal.type", "value.converter"])
+def test_a_password_that_any_plugin_of_a_connector_declares_is_hidden(serve, mock, setting):
+    prefix = setting.removesuffix(".type")
+    mock.add("vault", "sink", {setting: JDBC_SINK, f"{prefix}.door": "planted", "other.door": "harmless"}, [""])
+
+    page = ask(f"{serve()}/connector?connector=vault").text
+
+    assert ("planted" in page, "harmless" in page) == (False, True)
+
+
+def test_a_password_within_the_name_of_a_class_does_not_hide_the_cause(serve, mock):
+    mock.connectors["warehouse"]["info"]["config"]["database.password"] = "postgres"
+
+    assert "PSQLException: password authentication failed" in ask(f"{serve()}/connectors").text
+
+
+def test_the_overview_names_failed_connectors_while_there_are_any(serve, mock):
+    url = f"{serve()}/"
+
+    until(lambda: re.search("1 failed connector: warehouse.*The brokers are healthy", ask(url).text))
+    del mock.connectors["warehouse"]
+    until(lambda: "Healthy." in ask(url).text)
+    mock.failure = (500, {})
+    until(lambda: "The state of the connectors is not known" in ask(url).text)

@@ -13,12 +13,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from odradek.core.records.read import Record
+from odradek.io.base.masking import MASK
 from odradek.io.tools.formats.jsonlines import BadLine, record_from
 from odradek.io.web.console.contents import Decoded, Lens
 from odradek.io.web.console.downloads import csv_lines, json_lines
 from odradek.io.web.console.errors import Rejected
 from odradek.io.web.console.filters import compiled
-from odradek.io.web.console.jsontext import MASK, indented, masked
+from odradek.io.web.console.jsontext import indented, masked
 from odradek.io.web.console.wording import highlighted, moment, visible
 from tests.io.web.console.console_scene import order, record
 

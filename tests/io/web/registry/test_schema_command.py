@@ -119,11 +119,19 @@ def test_a_level_is_set_shown_and_reset(schema):
         assert schema("config levelled --reset") == (0, "levelled: BACKWARD\n")
 
 
-def test_versions_and_subjects_are_deleted_softly_or_permanently(schema):
+def test_versions_and_subjects_are_deleted_softly_or_permanently(schema, schema_registry):
     for name in ("old", "new"):
         schema(f"register gone {name}.avsc")
-    assert schema("delete gone --version latest") == (0, "gone: deleted version 2\n")
-    assert schema("delete gone --version 2 --permanent") == (0, "gone: deleted version 2 permanently\n")
-    assert schema("delete gone") == (0, "gone: deleted version 1\n")
-    assert schema("delete gone --permanent") == (0, "gone: deleted version 1 permanently\n")
+    results = {
+        "--version latest": "2",
+        "--version 2 --permanent": "2 permanently",
+        "": "1",
+        "--permanent": "1 permanently",
+    }
+    for options, expected in results.items():
+        code, output = schema(f"delete gone {options}")
+        result, warning = output.splitlines()
+        assert (code, result) == (0, f"gone: deleted version {expected}")
+        assert warning.startswith(f"Warning: Registry {schema_registry.url}: ")
+        assert ("cannot be undone" in warning) == ("--permanent" in options)
     assert schema("delete gone --permanent")[0] == 1

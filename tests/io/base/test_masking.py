@@ -1,14 +1,16 @@
-"""The secrets of a connector are hidden in its settings, and in every text that repeats them."""
+"""The secrets of a program are hidden in its settings, and in every text that repeats them."""
 
 import json
+import shlex
+from io import StringIO
 from urllib.parse import quote, quote_plus
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from odradek.io.web.console.connect_secrets import TEXT_MAX, Secrets
-from odradek.io.web.console.jsontext import MASK
+from odradek.io.base.masking import MASK, TEXT_MAX, Secrets, secrets_in_command
+from odradek.io.broker.notes import Notes
 
 SECRET = "Zq7xW9vK"
 
@@ -27,6 +29,11 @@ SECRET = "Zq7xW9vK"
         ("connection.url", "jdbc:oracle:thin:ann/{}@db:1521/shop"),
         ("http.url", "https://example.com/in?id=1&key={}"),
         ("http.url", "https://{}@example.com/in"),
+        ("http.url", "https://example.com/api/in?code={}"),
+        ("http.url", "https://hooks.example.com/services/T01/B02/{}"),
+        ("http.url", "https://example.com/api/webhooks/12/{}"),
+        ("http.headers.additional", "X-Shop:{}"),
+        ("REDIS_AUTH", "{}"),
         ("body", '{{"user": "ann", "client_secret": "a {}"}}'),
         ("store", "Endpoint=sb://bus/;SharedAccessKey={}"),
         ("database.password", "${{env:A}}{}"),
@@ -79,3 +86,21 @@ def test_a_token_of_any_length_in_a_url_is_hidden(url):
     value = url.format(SECRET * 1000)
 
     assert Secrets({"http.url": value}).setting("http.url", value) == url.format(MASK)
+
+
+def test_the_secrets_of_a_command_are_hidden_and_a_record_stays():
+    words = ["serve", "--token", "one-1", "-Ddb.password=it's-2", "--url=redis://:three-3@cache", "--port", "8080"]
+    record = '{"token": "of-a-record"}'
+
+    hidden = Secrets({}, known=secrets_in_command(words)).known_hidden_in(f"{shlex.join(words)} {record}")
+
+    assert hidden == f"serve --token {MASK} '-Ddb.password={MASK}' --url=redis://:{MASK}@cache --port 8080 {record}"
+
+
+def test_the_log_of_a_node_has_no_password_of_a_url():
+    log = StringIO()
+
+    Notes(log, "info", "text").tell("it has failed", why=f"no response from https://ann:{SECRET}@bucket/a?sig={SECRET}")
+
+    assert SECRET not in log.getvalue()
+    assert "@bucket/a" in log.getvalue()
