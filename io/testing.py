@@ -21,6 +21,7 @@ from random import Random
 from types import TracebackType
 from typing import TYPE_CHECKING
 
+from odradek.io.base.private_files import DIRECTORY_MODE, private_opener
 from odradek.io.base.system_support import UNIX, USE_WSL
 from odradek.io.broker.process import ERROR_LOG_VARIABLE, SERVE, STOP_TIMEOUT_S, escaped
 
@@ -29,6 +30,7 @@ if TYPE_CHECKING:
 
 __all__ = ["SERVE", "Broker", "BrokerFailed", "Cluster", "held_port"]
 
+SETTINGS_HEAD = "# Odradek writes this file again at each start of the node.\n"
 WITH_FAULTS = {"testing.faults.enable": "true"}
 READY_TIMEOUT_S = 20.0
 SPREAD_TIMEOUT_S = 3.0
@@ -95,7 +97,7 @@ class Broker:
         """The directory that holds everything that this broker stores. It is created on first use. A temporary
         directory is removed when the `with` block ends."""
         if self._home is None and self._kept_home is not None:
-            os.makedirs(self._kept_home, exist_ok=True)
+            os.makedirs(self._kept_home, DIRECTORY_MODE, exist_ok=True)
             self._home = self._kept_home
         elif self._home is None:
             self._home = tempfile.mkdtemp(prefix="odradek-test-")
@@ -132,12 +134,13 @@ class Broker:
         assert self._process is None, "the broker runs already"
         if "listeners" in self.config:
             self._follow_listeners()
-        with open(os.path.join(self.home, "server.properties"), "w", encoding="utf-8") as file:
+        with open(self._settings_file(), "w", encoding="utf-8", opener=private_opener) as file:
+            file.write(SETTINGS_HEAD)
             file.writelines(f"{escaped(name)}={escaped(value)}\n" for name, value in self.config.items())
         environment = {k: v for k, v in os.environ.items() if not k.startswith("ODRADEK_") and k != "PYTHONOPTIMIZE"}
         if ERROR_LOG_VARIABLE in os.environ:
             environment[ERROR_LOG_VARIABLE] = os.environ[ERROR_LOG_VARIABLE]
-        with open(os.path.join(self.home, "stderr"), "ab") as stderr:
+        with open(os.path.join(self.home, "stderr"), "ab", opener=private_opener) as stderr:
             self._process = subprocess.Popen(
                 [*self.command, *self._options()],
                 stdin=subprocess.PIPE,
@@ -219,11 +222,19 @@ class Broker:
             where = self.bootstrap_servers if self.port else f"a free port of {self.host}"
             warnings.warn(f"listeners: this broker serves clients on {where}, and not on {entry}", stacklevel=3)
 
+    def _settings_file(self) -> str:
+        """The file to which the settings are written. A `server.properties` that may be the user's own is spared."""
+        path = os.path.join(self.home, "server.properties")
+        with suppress(FileNotFoundError), open(path, "rb") as file:
+            if file.read(len(SETTINGS_HEAD)) != SETTINGS_HEAD.encode():
+                return os.path.join(self.home, "odradek-generated.properties")
+        return path
+
     def _options(self) -> list[str]:
         return [
             f"--listen={self.host}:{self.port}",
             f"--data-dir={self.data_dir}",
-            f"--config={os.path.join(self.home, 'server.properties')}",
+            f"--config={self._settings_file()}",
             f"--durability={self.config.get('durability', self.durability).strip()}",
             f"--log-level={self.config.get('logger.level', self.log_level).strip()}",
             f"--owned={'' if self._kept_home else self.home}",  # The broker removes it if this process dies.

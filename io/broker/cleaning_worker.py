@@ -65,7 +65,7 @@ class WorkerFiles:
         if space.f_blocks and space.f_bavail * space.f_frsize - len(data) < spare:
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
         if self._output is None:
-            fd = os.open(self._temporary, FILE_FLAGS | os.O_CREAT | os.O_EXCL, 0o644, dir_fd=self._files.root)
+            fd = os.open(self._temporary, FILE_FLAGS | os.O_CREAT | os.O_EXCL, 0o640, dir_fd=self._files.root)
             self._output = OpenFile(file, fd, 0)
         write_all(self._output, [data])
         self._unsynced += len(data)

@@ -7,22 +7,31 @@ Invariant: nothing is written to a directory that contains other data, except pl
 import contextlib
 import fcntl
 import os
+import re
 from typing import NoReturn
 
+from odradek.core.errors import Refused
 from odradek.core.errors import Unusable as Unusable  # noqa: PLC0414 - re-exported
 from odradek.core.quorum.identity import Identity, id_bytes, id_text
 from odradek.core.security.sasl.records import UserScramCredentialRecord
 from odradek.core.wire.primitives import WireError
 from odradek.core.wire.structs import decode_struct, encode_struct
+from odradek.io.base.private_files import DIRECTORY_MODE, private_opener
 from odradek.io.base.properties import BadProperties, parse
 from odradek.io.base.system import system
 from odradek.io.broker.failed_sync import drop_unwritten_pages
-from odradek.io.broker.files import LOST_AND_FOUND
+from odradek.io.broker.files import LOST_AND_FOUND, is_temporary, temporary
 from odradek.io.broker.symbolic_links import link_in_place_of_data
 
 MARKER = "meta.properties"
 LOCK = ".lock"
 FORMAT = "odradek-1"
+INITIAL_SNAPSHOT = "00000000000000000000-0000000000.checkpoint"
+INITIAL_SNAPSHOT_BYTES_MAX = 1024 * 1024
+NODE_FILE_NAME = (
+    r"clean|disk-failed|high-watermarks|losses\.json|quorum\.state|reserve|scrub\.state|[0-9]{20}-[0-9]{10}\.checkpoint"
+)
+"""The names of the files that a running node replaces or removes in the root of its directory."""
 EMPTY_ONE = "choose an empty one with --data-dir or log.dirs"
 ANOTHER = "or choose another with --data-dir"
 
@@ -56,8 +65,8 @@ class DataDir:
         written last, so that an interrupted formatting can be repeated.
         """
         assert self.identity is None, self.identity
-        for name in _snapshots(self.path):
-            os.unlink(os.path.join(self.path, name))
+        if _has_initial_snapshot(self.path):
+            os.unlink(os.path.join(self.path, INITIAL_SNAPSHOT))
         if snapshot is not None:
             _write(self.path, *snapshot)
         marker = {
@@ -69,8 +78,6 @@ class DataDir:
         }
         if identity.users:
             marker["scram.users"] = " ".join(encode_struct(user, 0).hex() for user in identity.users)
-            with contextlib.suppress(OSError):  # Keys of SCRAM allow guessing passwords.
-                os.chmod(self.path, os.stat(self.path).st_mode & ~0o007)
         _write(self.path, MARKER, "".join(f"{name}={value}\n" for name, value in marker.items()).encode())
         self.identity = identity
 
@@ -99,7 +106,7 @@ def read_identity(path: str, node_id: int) -> Identity | None:
 
 def _make(path: str) -> None:
     try:
-        os.makedirs(path, exist_ok=True)
+        os.makedirs(path, DIRECTORY_MODE, exist_ok=True)
     except FileExistsError:
         raise Unusable(f"{path} is a file: choose a directory with --data-dir") from None
     except OSError as error:
@@ -130,29 +137,49 @@ def _undo_failed_sync(path: str) -> None:
 
 
 def _check_ours(path: str, allows_other_files: bool) -> None:
-    """Raise `Unusable` unless the directory is empty or has Odradek's marker. Hidden files and a snapshot, which an
-    interrupted formatting may leave, do not count, nor does the lost+found of a new disk.
-
-    With `allows_other_files`, plain files do not count either, as in Kafka: start scripts keep some on the volume. None
-    may be named like a snapshot, which formatting would delete.
-    """
-    try:
-        names = sorted(name for name in os.listdir(path) if not name.startswith(".") and name != LOST_AND_FOUND)
-    except OSError as error:
-        _refuse(path, error)
-    marker = _marker(path)
-    if marker is None and names == _snapshots(path):
-        return
-    has_only_files = all(os.path.isfile(os.path.join(path, name)) for name in names)
-    if marker is None and allows_other_files and has_only_files and not _snapshots(path):
-        return
-    if marker is None or marker.get("format") != FORMAT:
-        reason = "it has the data of another broker" if marker is not None else f"it contains {names[0]!r}"
+    """Raise `Unusable` unless the directory has Odradek's marker, or has nothing that is in a node's way."""
+    if (marker := _marker(path)) is not None:
+        reason = None if marker.get("format") == FORMAT else "it has the data of another broker"
+    else:
+        try:
+            names = [
+                name for name in sorted(os.listdir(path)) if not _may_precede_marker(path, name, allows_other_files)
+            ]
+        except OSError as error:
+            _refuse(path, error)
+        reason = f"it contains {names[0]!r}" if names else None
+    if reason is not None:
         raise Unusable(f"{path} is not a data directory of odradek ({reason}): {EMPTY_ONE}")
 
 
-def _snapshots(path: str) -> list[str]:
-    return sorted(name for name in os.listdir(path) if name.endswith(".checkpoint"))
+def _may_precede_marker(path: str, name: str, allows_other_files: bool) -> bool:
+    """Whether a directory with this entry may be formatted. That holds for what an interrupted formatting has left, and
+    for what a node never touches: hidden files, and the lost+found of a new disk.
+
+    With `allows_other_files` it also holds for plain files, as in Kafka: start scripts keep some on the volume.
+    """
+    if name == INITIAL_SNAPSHOT:
+        return _has_initial_snapshot(path)
+    if is_temporary(name):
+        return name.startswith((f".{MARKER}.", f".{INITIAL_SNAPSHOT}."))
+    if name.startswith(".") or name == LOST_AND_FOUND:
+        return True
+    return allows_other_files and os.path.isfile(os.path.join(path, name)) and not re.fullmatch(NODE_FILE_NAME, name)
+
+
+def _has_initial_snapshot(path: str) -> bool:
+    """Whether the directory has a snapshot that a formatting has written. The evidence is its content: Odradek's own
+    format, with a valid checksum and no records."""
+    file_path = os.path.join(path, INITIAL_SNAPSHOT)
+    if not os.path.isfile(file_path):
+        return False
+    from odradek.core.metadata.snapshots import decode  # noqa: PLC0415 - start-up time
+
+    try:
+        with open(file_path, "rb") as file:
+            return not decode(file.read(INITIAL_SNAPSHOT_BYTES_MAX))[1].records
+    except (OSError, Refused):
+        return False
 
 
 def _marker(path: str) -> dict[str, str] | None:
@@ -167,7 +194,7 @@ def _marker(path: str) -> dict[str, str] | None:
 
 def _lock(path: str) -> int:
     try:
-        fd = os.open(os.path.join(path, LOCK), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o644)
+        fd = os.open(os.path.join(path, LOCK), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o640)
     except OSError as error:
         _refuse(path, error)
     try:
@@ -180,16 +207,17 @@ def _lock(path: str) -> int:
     except OSError as error:  # Some network file systems have no locks.
         os.close(fd)
         _refuse(path, error)
-    os.ftruncate(fd, 0)
-    os.pwrite(fd, f"{os.getpid()}\n".encode(), 0)
+    if re.fullmatch(rb"[0-9\0]{0,10}\n?", os.pread(fd, 32, 0)):  # Any other content is that of another program.
+        os.ftruncate(fd, 0)
+        os.pwrite(fd, f"{os.getpid()}\n".encode(), 0)
     return fd
 
 
 def _write(path: str, name: str, data: bytes) -> None:
     """Write a file atomically and durably. Raises `Unusable`."""
-    temporary_path = os.path.join(path, f".{name}.tmp")
+    temporary_path = os.path.join(path, temporary(name))
     try:
-        with open(temporary_path, "wb") as file:
+        with open(temporary_path, "wb", opener=private_opener) as file:
             file.write(data)
             file.flush()
             system.sync_file(file.fileno())

@@ -8,6 +8,7 @@ Invariant: nothing outside the root is ever opened: names are checked, and every
 import contextlib
 import errno
 import os
+import re
 import stat
 from collections.abc import Container
 from itertools import islice
@@ -170,7 +171,7 @@ class Files:
             above, _, last = directory.rpartition("/")
             fd = self.open_directory(above)
             try:
-                os.mkdir(last, 0o755, dir_fd=fd)
+                os.mkdir(last, 0o750, dir_fd=fd)
             except FileExistsError:
                 continue
             finally:
@@ -333,7 +334,7 @@ class Files:
         except FileNotFoundError:
             return None
         try:
-            fd = os.open(last, FILE_FLAGS | flags, 0o644, dir_fd=directory)
+            fd = os.open(last, FILE_FLAGS | flags, 0o640, dir_fd=directory)
         except FileNotFoundError:
             return None
         finally:
@@ -349,6 +350,9 @@ nodes on the same host (see `supervisor/`)."""
 LOST_AND_FOUND = "lost+found"
 """The root of a new ext4 file system has this directory, which only root may read."""
 
+TEMPORARY_NAME = r"\.(.+\.odradek|repair|cleaning-[0-9]+|[0-9]{20}[.-].+|[0-9a-f]{24})\.tmp"
+"""The names that `temporary` makes, and the unmarked names under which releases before 0.7.0 may have left records."""
+
 DRIVERS_OWN = frozenset({"meta.properties", NODES, LOST_AND_FOUND})
 """The names in the root of the data directory that the I/O layer (the driver) reserves for itself. The node's state
 machine neither sees nor uses them. Hidden names are reserved too."""
@@ -356,12 +360,12 @@ machine neither sees nor uses them. Hidden names are reserved too."""
 
 def temporary(base_name: str) -> str:
     """The name under which the new content of a file is written before it is renamed."""
-    return f".{base_name}.tmp"
+    return f".{base_name}.odradek.tmp"
 
 
 def is_temporary(base_name: str) -> bool:
-    """Whether a file was left by a `Replace` that a crash interrupted."""
-    return base_name.startswith(".") and base_name.endswith(".tmp")
+    """Whether a file was left by a `Replace` that a crash interrupted. Other programs have hidden `.tmp` files too."""
+    return base_name.startswith(".") and re.fullmatch(TEMPORARY_NAME, base_name) is not None
 
 
 def parents(name: str) -> tuple[str, ...]:

@@ -332,7 +332,7 @@ class Syncer:
     def _write_anew(self, directory: int, base_name: str, data: bytes) -> None:
         temporary_name = temporary(base_name)
         flags = os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_NOFOLLOW | os.O_CLOEXEC
-        fd = os.open(temporary_name, flags, 0o644, dir_fd=directory)
+        fd = os.open(temporary_name, flags, 0o640, dir_fd=directory)
         try:
             view = memoryview(data)
             try:

@@ -6,9 +6,10 @@ Invariant: only the module of the chosen subcommand is imported.
 import gc
 import signal
 import sys
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from importlib import import_module
 
+from odradek.io.base.private_files import private_umask
 from odradek.io.base.program import hide_python_warnings
 from odradek.io.base.signals import endings
 from odradek.io.base.system_support import UNIX, USE_WSL
@@ -22,6 +23,9 @@ NEED_UNIX = (
     *(["cluster", "dev"], ["cluster", "serve"], ["cluster", "add-controller"]),
 )
 """The commands that work only on Unix, because they run a node or use its data directory."""
+
+WRITE_DATA_FILES = ("backup", "export", "log", "restore", "sql")
+"""The commands that write records into files. A node gives its files their modes itself."""
 
 STARTING_GC_THRESHOLDS = (2_000, 1_000_000)
 """The thresholds of the garbage collector until a node is ready: it checks each new object once, and no old ones.
@@ -73,7 +77,8 @@ def main(argv: list[str] | None = None) -> int:
         command = import_module(COMMANDS[name][0])
     except KeyboardInterrupt:
         return 128 + signal.SIGINT
-    code: int = command.main(argv[1:])
+    with private_umask() if name in WRITE_DATA_FILES else nullcontext():
+        code: int = command.main(argv[1:])
     return code
 
 

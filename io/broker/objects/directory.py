@@ -14,6 +14,7 @@ from itertools import islice
 
 from odradek.core.events import DENIED, MISSING, UNAVAILABLE
 from odradek.core.types import Buffer
+from odradek.io.base.private_files import DIRECTORY_MODE, private_opener
 from odradek.io.base.system import system
 from odradek.io.broker.files import is_temporary, parents, temporary
 from odradek.io.broker.objects.store import StoreFailure
@@ -53,7 +54,7 @@ class DirectoryStore:
         with self._failures():
             self._make(DRAFTS)
             try:
-                with open(draft, "xb") as file:
+                with open(draft, "xb", opener=private_opener) as file:
                     file.writelines(pieces)
                     file.flush()
                     system.sync_file(file.fileno())
@@ -125,7 +126,7 @@ class DirectoryStore:
 
     def _make(self, folder: str) -> None:
         with suppress(FileExistsError):
-            os.mkdir(self._path(folder))
+            os.mkdir(self._path(folder), DIRECTORY_MODE)
 
     def _path(self, name: str) -> str:
         return os.path.join(self.root, name)

@@ -10,6 +10,7 @@ from contextlib import ExitStack
 from random import Random
 
 from odradek.core.quorum.identity import new_identity
+from odradek.io.base.private_files import DIRECTORY_MODE
 from odradek.io.broker.datadir import MARKER, DataDir, Unusable
 from odradek.io.broker.files import NODES
 from odradek.io.broker.process import escaped
@@ -44,7 +45,7 @@ def prepare(nodes: Sequence[NodeSettings]) -> str:
                 claim.format(new_identity(rng)._replace(cluster_id=cluster_id))
             elif claim.identity.cluster_id != cluster_id:
                 raise Unusable(f"{claim.path} belongs to the cluster {claim.identity.cluster_id}, not to {cluster_id}")
-        os.makedirs(os.path.join(root, NODES), exist_ok=True)
+        os.makedirs(os.path.join(root, NODES), DIRECTORY_MODE, exist_ok=True)
         for node in nodes:
             _write_settings(settings_file(root, node.config.node_id), node)
     return cluster_id

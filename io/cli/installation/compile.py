@@ -42,6 +42,8 @@ def _compile(argv: list[str]) -> int:
 
     try:
         home.mkdir(parents=True, exist_ok=True)
+        if (home / MANIFEST).exists() and b"\nodradek." not in (home / MANIFEST).read_bytes():
+            raise Failed(f"{home / MANIFEST} is not the list of an earlier build: name another directory")
         with tempfile.TemporaryDirectory(prefix="build-", dir=home) as work:
             print(f"compiling {len(MODULES)} modules; this takes a few minutes", file=sys.stderr)
             _build(Path(work))

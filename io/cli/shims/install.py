@@ -1,15 +1,16 @@
 """The command `odradek shims DIR` writes a small shell script for each of Kafka's tools.
 
-Invariant: a file that this command did not write is replaced only with --force.
+Invariant: a file that this command did not write, or that was edited since, is replaced only with --force.
 """
 
 import os
+import re
 import shlex
 import sys
 from pathlib import Path
 
 from odradek.io.base.errors import Failed
-from odradek.io.cli.shared.terminal import Parser, run
+from odradek.io.cli.shared.terminal import Parser, run, warn
 from odradek.io.cli.shims.tools import TOOLS
 
 HEAD = b"#!/bin/sh\n# Written by odradek.\n"
@@ -35,9 +36,17 @@ def shims(argv: list[str]) -> int:
         if not args.force and path.exists() and not path.read_bytes().startswith(HEAD):
             raise Failed(f"{path} is another program: name another directory, or replace it with --force")
     for path, tool in paths.items():
-        write_script(path, "odradek.io.cli.shims.tools", tool)
+        if args.force or not os.path.lexists(path) or _is_unedited(path):
+            write_script(path, "odradek.io.cli.shims.tools", tool)
+        else:
+            warn([f"{path} is not as this command writes it, so it stays: --force replaces it"])
     print(f"Wrote {len(TOOLS)} tools to {args.home}.")
     return 0
+
+
+def _is_unedited(path: Path) -> bool:
+    script = re.escape(HEAD) + rb"""exec (\S+|'.*') (-P )?-m odradek[\w.]+ [\w-]+ "\$@"\n"""
+    return path.exists() and re.fullmatch(script, path.read_bytes()) is not None
 
 
 def write_script(path: Path, module: str, *arguments: str) -> None:

@@ -99,6 +99,8 @@ def _inherited(entry: ConfigEntry | None) -> str | None:
 def _ended_protections(old: Mapping[str, str], new: Changes) -> Iterator[str]:
     """Yield a sentence for each protection that ends. An unknown value counts as one with which it ends."""
     for name, value in new.items():
+        if old and name not in old:  # Brokers list some settings only where they are set.
+            continue
         if name in PROTECTIVE_SWITCHES:
             protective, consequence = PROTECTIVE_SWITCHES[name]
             ends = normalized(old.get(name, protective)) == [protective] and normalized(value or "") != [protective]

@@ -23,10 +23,10 @@ from odradek.core.types import Buffer, FileName, NodeId, Now
 from odradek.io.base.properties import parse
 from odradek.io.base.system import page_cache_id, system
 from odradek.io.broker.datadir import LOCK, MARKER, DataDir, Unusable, read_identity
-from odradek.io.broker.files import DRIVERS_OWN
+from odradek.io.broker.files import DRIVERS_OWN, temporary
 from odradek.io.tools.formats.jsonlines import row_line
 
-DRAFT = ".repair.tmp"
+DRAFT = temporary("repair")
 
 
 def owner(root: Path) -> tuple[NodeId, Identity]:

@@ -7,8 +7,11 @@ from random import Random
 
 import pytest
 
+from odradek.core.metadata.snapshots import encode, file_of
 from odradek.core.quorum.identity import new_identity
-from odradek.io.broker.datadir import DataDir, Unusable
+from odradek.core.raft.ports import SnapshotId
+from odradek.core.raft.voters import VoterSet
+from odradek.io.broker.datadir import INITIAL_SNAPSHOT, DataDir, Unusable
 from odradek.io.broker.files import Files
 
 
@@ -37,13 +40,31 @@ def test_the_identity_of_a_directory_stays(tmp_path):
 
 
 def test_a_formatting_that_was_cut_short_leaves_nothing_of_it(tmp_path):
-    (tmp_path / "old.checkpoint").write_text("voters of yesterday")
-    claim = DataDir(str(tmp_path), 1)
-    assert claim.identity is None
-    claim.format(new_identity(Random(1)), ("new.checkpoint", b"voters"))
-    claim.release()
+    first = SnapshotId(0, 0)
+    (tmp_path / file_of(first)).write_bytes(encode(first, VoterSet(()), 1, ()))
 
-    assert sorted(name for name in os.listdir(tmp_path) if name[0] != ".") == ["meta.properties", "new.checkpoint"]
+    claimed(str(tmp_path), 1).release()
+
+    assert [name for name in os.listdir(tmp_path) if name[0] != "."] == ["meta.properties"]
+
+
+@pytest.mark.parametrize(
+    ("name", "allows_other_files"),
+    [
+        ("epoch-1.checkpoint", False),
+        (".repair.tmp", False),
+        (INITIAL_SNAPSHOT, False),
+        (INITIAL_SNAPSHOT, True),
+        ("clean", True),
+    ],
+)
+def test_the_name_of_a_file_does_not_make_it_ours(tmp_path, name, allows_other_files):
+    (tmp_path / name).write_text("a week of work")
+
+    with pytest.raises(Unusable, match=name):
+        DataDir(str(tmp_path), 1, allows_other_files=allows_other_files)
+
+    assert {path.name: path.read_text() for path in tmp_path.iterdir()} == {name: "a week of work"}
 
 
 def test_a_damaged_marker_is_refused(tmp_path):

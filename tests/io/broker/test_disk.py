@@ -125,7 +125,7 @@ def test_a_sync_after_a_truncate_covers_it(bench):
 def test_a_replace_syncs_the_new_content_before_it_takes_the_name_and_the_directory_after(bench):
     bench.perform(Replace("d/f", b"new", 1))
 
-    assert bench.fresh() == ["d/.f.tmp", "d", "."]
+    assert bench.fresh() == ["d/.f.odradek.tmp", "d", "."]
 
 
 def test_consecutive_appends_to_a_file_leave_in_one_call(bench, monkeypatch):
@@ -318,7 +318,7 @@ def test_a_link_in_the_place_of_a_directory_is_not_followed(bench, tmp_path):
 
 
 def test_what_an_interrupted_replace_left_is_not_listed_and_goes_away(bench, tmp_path):
-    (tmp_path / ".f.tmp").write_bytes(b"half")
+    (tmp_path / ".f.odradek.tmp").write_bytes(b"half")
     (tmp_path / "meta.properties").write_bytes(b"the driver's")
     (tmp_path / ".lock").write_bytes(b"")
 

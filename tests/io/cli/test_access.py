@@ -54,7 +54,7 @@ def test_a_quota_on_request_time_delays_a_busy_client(odradek, guarded):
         ("acl add --allow-principal User:a --deny-host 127.0.0.2 --cluster --operation All", "--deny-principal"),
         ("acl remove", "ACLs of all"),
         ("quota set producer_byte_rate=1", "name an entity"),
-        ("quota set --user a producer_byte_rate=1MB", "without a unit"),
+        ("quota set --user a producer_byte_rate=1M", "use 1MB or 1MiB"),
         ("quota list --user User:a", "without User:"),
     ],
 )

@@ -93,7 +93,7 @@ def test_a_restore_waits_for_a_running_consumer_and_an_erasure_leaves_no_byte(tm
         consumer.close()
         odradek(broker, "trash restore customers --execute")
 
-        assert odradek(broker, "topic delete customers --json").stderr == ""
+        assert broker.bootstrap_servers in odradek(broker, "topic delete customers --json").stderr
         odradek(broker, "trash empty customers --execute")
         deadline = time.monotonic() + 60
         while files_with_records() and time.monotonic() < deadline:
