@@ -236,7 +236,7 @@ class Limits:
     reader fetches them."""
 
     fetch_partitions_max: int = 20_000
-    """Partitions in one fetch or one fetch session."""
+    """Partitions in one fetch or one fetch session. A follower may name all of its replicas in addition."""
 
     fetch_sessions: int = 1_000
     """Incremental fetch sessions: Kafka's `max.incremental.fetch.session.cache.slots`."""
@@ -249,8 +249,8 @@ class Limits:
     step."""
 
     fetch_session_partitions: int = 200_000
-    """Partitions in all fetch sessions of clients together, and the same number in those of brokers; a fetch beyond it
-    is served without a session."""
+    """Partitions in all fetch sessions of clients together; a fetch beyond it is served without a session. The sessions
+    of brokers have the same bound, in addition to what replication needs."""
 
     parked_requests: int = 100_000
     """Requests that wait for data, replication or a rebalance, over all connections."""
@@ -281,6 +281,10 @@ class Limits:
 
     partitions_per_request: int = 10_000
     """Partitions that one CreateTopics or CreatePartitions may create."""
+
+    partitions_per_step: int = 1_000
+    """When a broker fails, stops or returns, its partitions change in portions of this size. It bounds a decision of
+    the controller, an AlterPartition request, the paused leaders of a node, and what a fetch adds to its session."""
 
     elections_per_balance: int = 1_000
     """Leaders elected in one decision to give leadership to preferred replicas; the others follow in the next

@@ -3,12 +3,13 @@
 It corresponds to Kafka's `AlterPartitionManager`.  The reasons for a change are in `replica`, and the controller's
 decision is in `quorum.in_sync`.
 
-Invariant: one AlterPartition is in flight at a time, with all changes that waited when it was sent.  Each change gets a
+Invariant: one AlterPartition is in flight at a time, with a bounded number of the waiting changes.  Each change gets a
 response, or is sent again.
 """
 
 from __future__ import annotations
 
+from itertools import islice
 from typing import Final
 
 from odradek.core.base.facts import IsrProposed
@@ -55,9 +56,10 @@ class IsrChanges:
             self._broker.timers.set(self, max(now.mono, self._backoff_until))
 
     def expire(self, now: Now, out: Out) -> None:
-        """Send all queued ISR changes in one AlterPartition request, so that the changes of one step share a
+        """Send the queued ISR changes in one AlterPartition request, so that the changes of one step share a
         request."""
-        self._in_flight, self._waiting = self._waiting, {}
+        portion = list(islice(self._waiting, self._broker.limits.partitions_per_step))
+        self._in_flight = {partition: self._waiting.pop(partition) for partition in portion}
         topics: dict[bytes, list[AlterPartitionRequestPartitionData]] = {}
         for partition, proposal in self._in_flight.items():
             topics.setdefault(partition.topic_id, []).append(

@@ -14,11 +14,12 @@ from random import Random
 from typing import Any, Final, NamedTuple, Protocol
 
 from odradek.core.base.machine import Out
+from odradek.core.base.timers import Timers
 from odradek.core.base.traffic import Traffic
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.progress import Progress
-from odradek.core.types import Instant, TopicId, TopicPartition
+from odradek.core.types import Instant, NodeId, Now, TopicId, TopicPartition
 from odradek.core.wire.fetch import FetchPartition, FetchRequest
 
 NO_SESSION: Final = 0
@@ -28,6 +29,8 @@ EPOCH_MAX: Final = 2**31 - 1
 EVICT_AFTER_NS: Final = 120_000_000_000
 """A session that was not used for two minutes may be replaced by a new one: Kafka's
 `min.incremental.fetch.session.eviction.ms`."""
+EXPIRE_AFTER_NS: Final = 600_000_000_000
+"""A session that was not used for ten minutes is removed even if the cache has room."""
 
 Key = tuple[str, TopicId, int]
 """Topic name ("" if the client uses ids), topic id (zeroes if it uses names), partition."""
@@ -70,6 +73,17 @@ class Slot(NamedTuple):
     """The counters to which the bytes that are sent are added."""
 
 
+class SessionOwner(NamedTuple):
+    """The follower that opens a session. The bounds of a cache must never stop replication, so they grow by what the
+    metadata assigns."""
+
+    node: NodeId
+    partitions: int
+    """The most partitions that this follower can have to fetch from this broker."""
+    partitions_of_all: int
+    """The most partitions that all followers together can have to fetch from this broker."""
+
+
 class CachedPartition:
     """One partition of a fetch session: the client's request for it, and what the client was last sent about it."""
 
@@ -89,13 +103,15 @@ class CachedPartition:
 class FetchSession:
     """The partitions that one consumer fetches, kept between its requests."""
 
-    __slots__ = ("by_id", "cached", "dirty", "epoch", "id", "tail_fetch", "used", "waiting", "watched")
+    __slots__ = ("by_id", "cached", "dirty", "epoch", "id", "owner", "tail_fetch", "used", "waiting", "watched")
 
     def __init__(self, session_id: int, by_id: bool) -> None:
         self.id = session_id
         self.by_id = by_id
         """Whether the client names topics by id."""
         self.epoch = 1
+        self.owner: NodeId | None = None
+        """The follower that has opened the session; None for a consumer."""
         self.used: Instant = 0
         """When the session was last used."""
         self.cached: dict[Key, CachedPartition] = {}
@@ -187,11 +203,24 @@ class FetchSession:
 
 
 class FetchSessions:
-    """All sessions of this broker: at most `slots`, with at most `partitions_total` partitions together."""
+    """All sessions of this broker: at most `slots`, with at most `partitions_total` partitions together. With
+    `timers`, sessions expire."""
 
-    __slots__ = ("_by_use", "_partitions_max", "_partitions_total", "_rng", "_slots", "evicted", "partitions")
+    __slots__ = (
+        "_by_use",
+        "_partitions_max",
+        "_partitions_total",
+        "_rng",
+        "_slots",
+        "_timers",
+        "evicted",
+        "partitions",
+    )
 
-    def __init__(self, slots: int, partitions_max: int, partitions_total: int, rng: Random) -> None:
+    def __init__(
+        self, slots: int, partitions_max: int, partitions_total: int, rng: Random, timers: Timers | None = None
+    ) -> None:
+        self._timers = timers
         self._slots = slots
         self._partitions_max = partitions_max
         self._partitions_total = partitions_total
@@ -205,7 +234,9 @@ class FetchSessions:
     def __len__(self) -> int:
         return len(self._by_use)
 
-    def open(self, request: FetchRequest, by_id: bool, now: Instant) -> tuple[FetchSession, bool]:
+    def open(
+        self, request: FetchRequest, by_id: bool, now: Instant, owner: SessionOwner | None = None
+    ) -> tuple[FetchSession, bool]:
         """Find or create the session of a request, and apply the request to it. Returns the session, and whether the
         response is incremental.
 
@@ -216,25 +247,38 @@ class FetchSessions:
         count = 0
         for topic in request.topics:
             count += len(topic.partitions)
-        if count > self._partitions_max:
-            raise Refused(
-                ErrorCode.INVALID_REQUEST,
-                f"{count} partitions in one fetch, at most {self._partitions_max} are allowed",
-            )
+        size_max = self._partitions_max
+        total_max = self._partitions_total
+        if owner is not None:
+            size_max += owner.partitions
+            total_max += 2 * owner.partitions_of_all  # Each follower may also have one outdated session.
+        if count > size_max:
+            raise Refused(ErrorCode.INVALID_REQUEST, f"{count} partitions in one fetch, at most {size_max} are allowed")
         if request.session_epoch not in (FINAL_EPOCH, INITIAL_EPOCH):
-            return self._continue(request, by_id, count, now), True
+            return self._continue(request, by_id, count, size_max, total_max, now), True
 
         if request.session_id != NO_SESSION:
             self._forget(request.session_id)
-        session = None if request.session_epoch == FINAL_EPOCH else self._create(by_id, count, now)
+        if owner is not None:
+            self._forget_outdated(owner.node)
+        session = None if request.session_epoch == FINAL_EPOCH else self._create(by_id, count, total_max, now)
         if session is None:
             session = FetchSession(NO_SESSION, by_id)
             session.update(request)
         else:
+            session.owner = None if owner is None else owner.node
             self._update(session, request)
         return session, False
 
-    def _continue(self, request: FetchRequest, by_id: bool, count: int, now: Instant) -> FetchSession:
+    def _forget_outdated(self, follower: NodeId) -> None:
+        """Remove the sessions of a follower that begins a new one. The one that it used last stays, because the request
+        for the new one may be a delayed one."""
+        for session in [session for session in self._by_use.values() if session.owner == follower][:-1]:
+            self._forget(session.id)
+
+    def _continue(
+        self, request: FetchRequest, by_id: bool, count: int, size_max: int, total_max: int, now: Instant
+    ) -> FetchSession:
         session = self._by_use.get(request.session_id)
         if session is None:
             raise Refused(ErrorCode.FETCH_SESSION_ID_NOT_FOUND)
@@ -242,7 +286,7 @@ class FetchSessions:
             raise Refused(ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR)
         if request.session_epoch != session.epoch:
             raise Refused(ErrorCode.INVALID_FETCH_SESSION_EPOCH)
-        growth_max = min(self._partitions_max - len(session.cached), self._partitions_total - self.partitions)
+        growth_max = min(size_max - len(session.cached), total_max - self.partitions)
         # A request that would fit even if all its partitions were new needs no exact count.
         if count > growth_max and session.growth(request) > growth_max:
             self._forget(session.id)
@@ -262,10 +306,10 @@ class FetchSessions:
         self._by_use[session.id] = self._by_use.pop(session.id)
         return True
 
-    def _create(self, by_id: bool, count: int, now: Instant) -> FetchSession | None:
+    def _create(self, by_id: bool, count: int, total_max: int, now: Instant) -> FetchSession | None:
         """Create a session for `count` partitions. If the cache is full, evict the least recently used sessions that
         have been idle for `EVICT_AFTER_NS`. Returns None if the session still does not fit."""
-        while len(self._by_use) >= self._slots or self.partitions + count > self._partitions_total:
+        while len(self._by_use) >= self._slots or self.partitions + count > total_max:
             oldest = next(iter(self._by_use.values()), None)
             if oldest is None or now - oldest.used < EVICT_AFTER_NS:
                 return None
@@ -277,7 +321,19 @@ class FetchSessions:
         session = FetchSession(session_id, by_id)
         session.used = now
         self._by_use[session_id] = session
+        self._schedule(now)
         return session
+
+    def _schedule(self, now: Instant) -> None:
+        if self._timers is not None and self._by_use and self not in self._timers:
+            self._timers.set(self, now + EVICT_AFTER_NS)
+
+    def expire(self, now: Now, out: Out) -> None:
+        """Remove the sessions whose clients have gone without closing them."""
+        for session in list(self._by_use.values()):
+            if now.mono - session.used >= EXPIRE_AFTER_NS and not session.waiting:
+                self._forget(session.id)
+        self._schedule(now.mono)
 
     def _update(self, session: FetchSession, request: FetchRequest) -> None:
         before = len(session.cached)
@@ -289,3 +345,5 @@ class FetchSessions:
         if session is not None:
             self.partitions -= len(session.cached)
             session.close()
+        if self._timers is not None and not self._by_use:
+            self._timers.cancel(self)

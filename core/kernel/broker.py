@@ -219,7 +219,7 @@ class Broker:
         """The scheduler for work that takes too long for one step."""
         self.topics: dict[str, Topic] = {}
         self.topics_by_id: dict[TopicId, Topic] = {}
-        self.fetch_sessions, self.replica_sessions = _fetch_sessions(limits, Random(rng.getrandbits(64)))
+        self.fetch_sessions, self.replica_sessions = _fetch_sessions(limits, Random(rng.getrandbits(64)), self.timers)
         self.commit_priority = CommitPriority(self)
         self.read_ahead = ReadAhead(self)
         self.deleted_traffic = Traffic()
@@ -459,10 +459,10 @@ Handler = Callable[[Broker, Call, Now, Out], None]
 """A request handler from `requests`. It responds to a call at once, or parks it and responds later."""
 
 
-def _fetch_sessions(limits: Limits, randomness: Random) -> tuple[FetchSessions, FetchSessions]:
+def _fetch_sessions(limits: Limits, randomness: Random, timers: Timers) -> tuple[FetchSessions, FetchSessions]:
     """Create the fetch session caches for clients and for followers, separate so that clients cannot fill both."""
     per_session_max, total_max = limits.fetch_partitions_max, limits.fetch_session_partitions
     return (
-        FetchSessions(limits.fetch_sessions, per_session_max, total_max, randomness),
-        FetchSessions(limits.replica_fetch_sessions, per_session_max, total_max, randomness),
+        FetchSessions(limits.fetch_sessions, per_session_max, total_max, randomness, timers),
+        FetchSessions(limits.replica_fetch_sessions, per_session_max, total_max, randomness, timers),
     )

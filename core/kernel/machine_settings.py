@@ -36,6 +36,7 @@ def replica_config(config: BrokerConfig, limits: Limits) -> ReplicaConfig:
         backoff_ms=config.replica_fetch_backoff_ms,
         timeout_ms=config.replica_socket_timeout_ms,
         batches_per_step=limits.replica_batches_per_step,
+        partitions_per_step=limits.partitions_per_step,
     )
 
 

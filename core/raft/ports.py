@@ -30,7 +30,8 @@ class RaftConfig:
     retry_backoff_ms: int = 20
     fetch_wait_ms: int = 500
     """How long a leader may hold a fetch when there are no new records."""
-    fetch_bytes_max: int = 8 << 20
+    fetch_bytes_max: int = 64 << 10
+    """Kafka fetches 8 MiB. A node decodes and applies a response in one step, and this is about 1,500 elections."""
     snapshot_chunk_bytes: int = 1 << 20
     observer_session_ms: int = 300_000
     """An observer that has not fetched for this long is removed from the leader's table."""

@@ -39,6 +39,8 @@ class ReplicaConfig:
     batches_per_step: int = Limits().replica_batches_per_step
     """After appending this many batches of one fetch response, a follower lets the node do other work before it
     processes the remaining partitions."""
+    partitions_per_step: int = Limits().partitions_per_step
+    """The most partitions that one fetch adds to its session, and the most leaders that pause for a hand-over."""
 
     def backoff_ns(self, errors: int) -> Instant:
         """How long to pause after this many errors in a row, in nanoseconds.  The first pauses are short, since a new

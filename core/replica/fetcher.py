@@ -210,6 +210,7 @@ class Fetcher:
                     label(follower.log, out, SEND_FETCH, position)
         self._changed.clear()
         self._awaiting_write.clear()
+        subscription.admit(self._context.config.partitions_per_step)
         if not subscription.positions:
             self._waiting_since = None
             return

@@ -3,12 +3,15 @@
 Only the first partition of a response may exceed its limit of bytes (KIP-74). A leader without a session keeps the
 order of the request, so the follower then names last the partitions that got records.
 
+One fetch adds only a bounded number of partitions to a session, so that neither side has a long step. The others wait,
+and follow in fetches that the leader does not hold. A session can therefore have any size.
+
 Invariant: the session at the leader has the same positions as `Subscription.positions`. Otherwise a new session begins,
-with a fetch that names every partition.
+to which every partition is added again.
 """
 
 from collections.abc import Iterable
-from itertools import groupby
+from itertools import groupby, islice
 from typing import Final, NamedTuple
 
 from odradek.core.replica.context import ReplicaContext
@@ -22,6 +25,9 @@ NO_SESSION: Final = 0
 BEGIN: Final = 0
 """The session epoch of a full fetch, which begins a session and names every partition."""
 EPOCH_MAX: Final = 2**31 - 1
+
+HELD_ADDITIONS_MAX: Final = 100
+"""The leader may hold a fetch that adds at most this many partitions to its session."""
 
 _partition: Final = maker(FetchPartition)
 
@@ -39,7 +45,19 @@ class PartitionRequest(NamedTuple):
 class Subscription:
     """A subscription holds the state of the fetch session with one leader, and builds the requests."""
 
-    __slots__ = ("_changed", "_dropped", "_form", "_form_key", "epoch", "id", "positions", "sent", "sessionless")
+    __slots__ = (
+        "_changed",
+        "_dropped",
+        "_form",
+        "_form_key",
+        "_is_growing",
+        "epoch",
+        "id",
+        "positions",
+        "sent",
+        "sessionless",
+        "waiting",
+    )
 
     def __init__(self) -> None:
         self.id = NO_SESSION
@@ -48,6 +66,11 @@ class Subscription:
         """How many fetches were sent."""
         self.positions: dict[TopicPartition, PartitionRequest] = {}
         """The current position of each partition in the session."""
+        self.waiting: dict[TopicPartition, tuple[Follower, FetchPosition]] = {}
+        """The partitions that are not in the session yet, each with its current position (see `admit`)."""
+        self._is_growing = False
+        """Whether the next fetch adds so many partitions that the leader should respond at once. If it held the fetch,
+        and another one superseded it, it would have to read all of them again."""
         self._changed: dict[TopicPartition, None] = {}
         """The partitions in `positions` that the next fetch must name."""
         self._dropped: dict[TopicPartition, None] = {}
@@ -60,18 +83,37 @@ class Subscription:
         """The session id, broker epoch and settings from which `_form` was made."""
 
     def set_position(self, follower: Follower, position: FetchPosition) -> None:
-        """Send this position for a partition from the next fetch on."""
+        """Send this position for a partition from the next fetch on. A new follower must wait for `admit`."""
         partition = follower.partition
         known = self.positions.get(partition)
-        if known is None or known.follower is not follower or known.position != position:
-            if self.sessionless and known is not None and known.position.fetch_offset != position.fetch_offset:
+        if known is None or known.follower is not follower:
+            self.drop(partition)
+            self.waiting[partition] = (follower, position)
+        elif known.position != position:
+            if self.sessionless and known.position.fetch_offset != position.fetch_offset:
                 del self.positions[partition]
+            self.positions[partition] = made(PartitionRequest, (follower, position, self.sent + 1))
+            self._changed[partition] = None
+
+    def admit(self, count_max: int) -> None:
+        """Add up to `count_max` waiting partitions to the next fetch. A new session begins with at most that many."""
+        if self.epoch == BEGIN and not self.sessionless:
+            for partition in list(islice(self.positions, count_max, None)):
+                known = self.positions.pop(partition)
+                self.waiting[partition] = (known.follower, known.position)
+            count_max -= len(self.positions)
+        self._is_growing = len(self.waiting) > min(count_max, HELD_ADDITIONS_MAX)
+        if not self.waiting:
+            return
+        for partition in list(islice(self.waiting, count_max)):
+            follower, position = self.waiting.pop(partition)
             self.positions[partition] = made(PartitionRequest, (follower, position, self.sent + 1))
             self._changed[partition] = None
             self._dropped.pop(partition, None)
 
     def drop(self, partition: TopicPartition) -> None:
         """Remove a partition from the fetch session."""
+        self.waiting.pop(partition, None)
         if self.positions.pop(partition, None) is not None:
             self._changed.pop(partition, None)
             self._dropped[partition] = None
@@ -81,6 +123,8 @@ class Subscription:
         otherwise only the partitions that changed."""
         begins = self.epoch == BEGIN
         body = self._empty_request(context)
+        if self._is_growing:
+            body.max_wait_ms = 0
         body.topics = self._fetch_topics(self.positions if begins else self._changed)
         body.forgotten_topics_data = () if begins else self._forgotten()
         self.count_as_sent()
@@ -89,7 +133,7 @@ class Subscription:
     def plain_request(self, context: ReplicaContext) -> bytes | None:
         """Return the encoded body of the next Fetch request if that request is plain (see `wire/plain_fetch.py`), and
         otherwise None. If the caller sends it, it must call `count_as_sent`."""
-        if self.epoch == BEGIN or self._dropped:
+        if self.epoch == BEGIN or self._dropped or self._is_growing:
             return None
         key = (self.id, context.epoch, context.config)
         if self._form is None or key != self._form_key:

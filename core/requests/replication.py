@@ -8,7 +8,7 @@ rejected.
 """
 
 from odradek.core.base.machine import Out
-from odradek.core.connections.fetch_sessions import FetchSession
+from odradek.core.connections.fetch_sessions import FetchSession, SessionOwner
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.kernel.broker import Broker
@@ -37,8 +37,10 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
 def _serve(broker: Broker, call: Call, view: ReplicaView, now: Now, out: Out) -> None:
     _count(broker, call)
+    replica_counts = broker.metadata.image.replica_counts
+    owner = SessionOwner(view.node, replica_counts.get(view.node, 0), sum(replica_counts.values()))
     try:
-        session, incremental = broker.replica_sessions.open(call.body, call.version >= 13, now.mono)
+        session, incremental = broker.replica_sessions.open(call.body, call.version >= 13, now.mono, owner)
     except Refused as refused:
         broker.reply(call, FetchResponse(error_code=refused.code, session_id=0), out)
         return

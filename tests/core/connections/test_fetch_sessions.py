@@ -6,9 +6,16 @@ from random import Random
 import pytest
 
 from odradek.core.base.machine import Out
-from odradek.core.connections.fetch_sessions import EPOCH_MAX, FetchSession, FetchSessions
+from odradek.core.base.timers import Timers
+from odradek.core.connections.fetch_sessions import (
+    EPOCH_MAX,
+    EXPIRE_AFTER_NS,
+    FetchSession,
+    FetchSessions,
+    SessionOwner,
+)
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.types import TopicId, TopicPartition
+from odradek.core.types import NodeId, Now, TopicId, TopicPartition
 from odradek.core.wire.fetch import FetchPartition, FetchRequest, FetchTopic, ForgottenTopic
 
 ZERO = bytes(16)
@@ -165,3 +172,25 @@ def test_a_change_of_a_forgotten_partition_is_ignored() -> None:
     sessions.open(request(session=session.id, epoch=1, forget=(0,)), False, 0)
     session.poke(leader.partition, Out())
     assert (loud(session), wanted(session), leader.listeners) == ([], [1], [])
+
+
+def test_a_dead_session_expires_and_one_in_use_stays() -> None:
+    timers = Timers()
+    sessions = FetchSessions(10, 100, 1000, Random(1), timers)
+    opened(sessions, 0, 1)
+    used = opened(sessions, 2)
+    while (due := timers.first) is not None and due <= EXPIRE_AFTER_NS:
+        assert timers.pop_due(due) is sessions
+        sessions.expire(Now(due, 0), Out())
+        assert sessions.advance(used, used.epoch, due)
+
+    assert (len(sessions), sessions.partitions) == (1, 1)
+
+
+def test_a_follower_may_exceed_the_bounds_by_its_replicas_and_keeps_one_outdated_session() -> None:
+    sessions, owner = cache(partitions=1, total=1), SessionOwner(NodeId(2), 5, 5)
+    for _ in range(4):
+        assert sessions.open(request(*range(5)), False, 0, owner)[0].id
+
+    assert len(sessions) == 2
+    assert refusal(lambda: sessions.open(request(*range(7)), False, 0, owner)) is ErrorCode.INVALID_REQUEST

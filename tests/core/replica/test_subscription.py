@@ -19,6 +19,7 @@ class Asked(Subscription):
     def want(self, partition: TopicPartition, offset: int) -> None:
         follower = FOLLOWERS.setdefault(partition, SimpleNamespace(partition=partition))
         self.set_position(follower, FetchPartition(partition=partition.partition, fetch_offset=offset))  # type: ignore[arg-type]
+        self.admit(1000)
 
 
 FOLLOWERS: dict[TopicPartition, SimpleNamespace] = {}
@@ -93,3 +94,17 @@ def test_a_fetch_carries_the_replica_its_epoch_and_its_bounds() -> None:
     body = Subscription().request(MEMBER)
     assert body.replica_state == ReplicaState(replica_id=ME, replica_epoch=7)
     assert (body.max_wait_ms, body.min_bytes, body.max_bytes) == (500, 1, 10_485_760)
+
+
+def test_a_large_session_is_built_in_portions_that_the_leader_does_not_hold() -> None:
+    session = Asked()
+    for partition in (A0, A1, B0):
+        session.want(partition, 1)
+    session.lost()
+    requests = []
+    for _ in range(2):
+        session.admit(2)
+        requests.append(session.request(MEMBER))
+        session.session_confirmed(99)
+
+    assert [(len(said(request)[0]), request.max_wait_ms) for request in requests] == [(2, 0), (1, 500)]
