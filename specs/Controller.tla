@@ -42,7 +42,8 @@ CONSTANTS
     First,      \* the replicas at the beginning
     Target,     \* the small model: those that a reassignment wants
                 \* Acts (see Elections) has some of "learn", "restart", "fence", "leave", "isr", "elect",
-                \* "reassign", "failover", "return", "damage", "ease", "replace", "force", "recover", "compare", "depose"
+                \* "reassign", "failover", "return", "damage", "ease", "replace", "force", "recover", "compare", "depose",
+                \* "withdraw"
     MaxLog      \* bound of the small model: decisions
 
 VARIABLES
@@ -108,12 +109,13 @@ LastResort(d) ==
           [] d.replicas \ d.empty # {}              -> d.replicas \ d.empty
           [] OTHER                                  -> d.replicas
 
-(* The possible states of d with the new ISR isr.  A reassignment is complete when the awaited replicas are in sync. *)
-Becomes(d, isr, lost, live) ==
+(* The possible states of d with the new ISR isr.  A reassignment is complete when the awaited replicas are in sync,
+   unless it waits. *)
+Outcomes(d, isr, lost, live, waits) ==
     LET moves == d.adding \union d.removing # {}
         stay  == d.replicas \ d.removing
         awaited == IF Cardinality(d.adding) < Cardinality(d.removing) THEN stay ELSE stay \intersect d.adding
-        done  == moves /\ stay \intersect isr # {} /\ awaited \subseteq isr
+        done  == moves /\ ~waits /\ stay \intersect isr # {} /\ awaited \subseteq isr
         all   == IF done THEN stay ELSE d.replicas
         sync  == isr \intersect all
         fresh == (d.fresh \intersect all) \ sync
@@ -128,6 +130,10 @@ Becomes(d, isr, lost, live) ==
         \* A fresh replica does not take the place of a last leader that has returned.
         barred == IF Whole(new, sync, all, lost) = {} /\ new.last \intersect live # {} THEN fresh \ new.last ELSE {}
     IN  {Lead(l) : l \in IF undecided THEN {None} ELSE Leaders(new, sync, all, lost, live) \ barred}
+
+(* A reassignment that removes a running leader may wait for its hand-over (see the module HandOver). *)
+Becomes(d, isr, lost, live) ==
+    UNION {Outcomes(d, isr, lost, live, waits) : waits \in {FALSE, d.leader \in d.removing \intersect isr \intersect live}}
 
 (* b leaves the ISR and stops leading.  If it is in neither ISR nor ELR, nothing changes. *)
 Without(b, d, lost) == IF b \in d.isr \union d.elr THEN Becomes(d, d.isr \ {b}, lost, Live(d)) ELSE {d}
@@ -169,6 +175,12 @@ Fence(b) ==
     /\ b \notin Draft.fenced     \* defensive: else nothing changes
     /\ \E s \in Without(b, [Draft EXCEPT !.fenced = @ \union {b}], {}) : Decide(s)
 
+(* A broker with many partitions leaves most of them in decisions of their own, before it is fenced, stops or registers
+   again.  whole: its log is complete.  wiped: it has another disk. *)
+Withdraw(b, whole, wiped) ==
+    LET d == IF wiped THEN [Draft EXCEPT !.fresh = @ \union {b}, !.empty = @ \union {b}] ELSE Draft
+    IN  \E s \in Becomes(d, d.isr \ {b}, IF whole THEN {} ELSE {b}, Live(d) \ {b}) : Decide(s)
+
 KnowsItself(b) == log[seen[b]].reg[b] = Draft.reg[b]
 
 (* b has applied its own registration, and says so. *)
@@ -176,6 +188,12 @@ Unfence(b) ==
     /\ b \in Draft.fenced     \* defensive: else nothing changes
     /\ KnowsItself(b)     \* defensive: it would be waited for before it can do anything
     /\ \E s \in Led([Draft EXCEPT !.fenced = @ \ {b}]) : Decide(s)
+
+(* The same with too many waiting partitions for one decision: this one is left to Elect. *)
+Admit(b) ==
+    /\ b \in Draft.fenced     \* defensive: as in Unfence
+    /\ KnowsItself(b)     \* defensive: as in Unfence
+    /\ Decide([Draft EXCEPT !.fenced = @ \ {b}])
 
 (* b wants to stop, and hands over its partitions.  A broker that leads none is fenced at once (Fence). *)
 Leave(b) ==
@@ -332,6 +350,7 @@ NextBroker ==
         \/ "return" \in Acts /\ Return(b, Len(log) + 1)
         \/ "replace" \in Acts /\ \E own \in BOOLEAN : Replace(b, Len(log) + 1, own)
         \/ Unfence(b)
+        \/ "withdraw" \in Acts /\ (Admit(b) \/ Withdraw(b, TRUE, FALSE) \/ \E wiped \in BOOLEAN : Withdraw(b, FALSE, wiped))
         \/ "fence" \in Acts /\ b \notin Draft.leaving /\ Fence(b)     \* defensive: else followers may still fetch from it
         \/ "leave" \in Acts /\ (Leave(b) \/ Go(b))
 NextPartition ==

@@ -42,6 +42,8 @@ TraceAllows(k) ==
         \/ name = "Return"   /\ Return(w(1), w(2))
         \/ name = "Replace"  /\ Replace(w(1), w(2), w(3))
         \/ name = "Unfence"  /\ Unfence(w(1))
+        \/ name = "Admit"    /\ Admit(w(1))
+        \/ name = "Withdraw" /\ Withdraw(w(1), w(2), w(3))
         \/ name = "Fence"    /\ Fence(w(1))
         \/ name = "Leave"    /\ Leave(w(1))
         \/ name = "Go"       /\ Go(w(1))

@@ -38,6 +38,8 @@ class IsrProposed(NamedTuple):
     leader_epoch: int
     partition_epoch: int
     isr: tuple[IsrMember, ...]
+    successor: NodeId | None = None
+    """If set, the ISR stays as it is, and the leader hands over to this replica. Only metadata reports the result."""
 
 
 class LeaderDisputed(NamedTuple):

@@ -71,6 +71,7 @@ class IsrChanges:
                         for replica in proposal.isr
                     ),
                     partition_epoch=proposal.partition_epoch,
+                    successor=-1 if proposal.successor is None else proposal.successor,
                 )
             )
         broker = self._broker
@@ -93,6 +94,8 @@ class IsrChanges:
                 partition = TopicPartition(bytes(topic.topic_id), result.partition_index)
                 proposal = self._in_flight.pop(partition, None)
                 leader = self._broker.replicas.by_partition.get(partition)
+                if proposal is not None and proposal.successor is not None:
+                    continue  # A hand-over learns its result from the metadata, and repeats its request by itself.
                 if result.error_code:
                     self._back_off(now)
                 if proposal is None or not isinstance(leader, Leader):

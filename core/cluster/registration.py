@@ -1,8 +1,8 @@
 """This module manages the broker's membership in the cluster: registration, heartbeats and controlled shutdown.
 
 It corresponds to Kafka's `BrokerLifecycleManager`.  A broker registers and gets a broker epoch.  It stays fenced until
-its heartbeats show that it has caught up with the metadata.  To shut down, it says so in its heartbeats, and waits
-until the controller has moved the leadership of its partitions.
+its heartbeats show that it has caught up with the metadata.  To shut down, it says so in its heartbeats, hands its
+partitions over (`replica.hand_over`), and waits until the controller has moved those that are left.
 
     AWAY ──registered──▶ FENCED ──caught up──▶ IN ──leave──▶ LEAVING ──▶ GONE
 
@@ -26,8 +26,10 @@ from odradek.core.errors import ErrorCode
 from odradek.core.quorum.brokers import EMPTY_DIRECTORY, FATAL_REGISTRATION_ERRORS, rejection_message
 from odradek.core.quorum.features import supported
 from odradek.core.quorum.log_ends import REPORTS_LOGS
+from odradek.core.quorum.partitions import HANDS_OVER
 from odradek.core.quorum.placement import machine_feature
 from odradek.core.raft.leader import RaftLeader
+from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, NO_OFFSET, Instant, NodeId, Now
 from odradek.core.wire.brokers import (
     BrokerHeartbeatRequest,
@@ -173,17 +175,21 @@ class BrokerRegistration:
 
     def leave(self, within_ms: int, now: Now, out: Out) -> None:
         """Hand over the partitions that this broker leads, and stop: when the controller allows it, or after
-        `within_ms`."""
+        `within_ms`. The hand-overs get two thirds of that time."""
         if self.state not in (RegistrationState.IN, RegistrationState.FENCED):
             self._stop(now, out)
             return
         self.state = RegistrationState.LEAVING
         self._leave_by = now.mono + within_ms * MS
         self._no_response_since = now.mono
+        replicas = self._broker.replicas
+        leaders = [replica for replica in replicas.by_partition.values() if isinstance(replica, Leader)]
+        replicas.context.hand_overs.stop(leaders, now.mono + within_ms * MS * 2 // 3, now, out)
         self.poke(now, out)
 
     def _stop(self, now: Now, out: Out) -> None:
         self.state = RegistrationState.GONE
+        self._broker.replicas.context.hand_overs.force_all(now, out)
         self._broker.timers.cancel(self)
         self._host.left(now, out)
 
@@ -202,6 +208,10 @@ class BrokerRegistration:
                 log_ends=self.log_reports.take(),
                 stalled_leaders=self._stalled_leaders.take(),
             )
+        if self.state is RegistrationState.LEAVING:
+            hand_overs = self._broker.replicas.context.hand_overs
+            body.is_handing_over = hand_overs.are_pending
+            body.offsets_at_risk = 0 if body.is_handing_over else hand_overs.offsets_at_risk()
         self._broker.controllers.send_request(body, config.broker_session_timeout_ms // 2, self, now, out)
         if self.state is RegistrationState.LEAVING:
             self._schedule(RETRY_MS, now)  # A response may never arrive: the broker must stop anyway.
@@ -307,7 +317,7 @@ def registration(broker: ClusterServices, directory_id: bytes, whole: bool, rng:
         and {*directory.names, *broker.store.logs} <= {broker.metadata.log.name}
     ):
         previous_epoch = EMPTY_DIRECTORY
-    features = (*supported(broker.limits), *machine_feature(config.broker_machine), REPORTS_LOGS)
+    features = (*supported(broker.limits), *machine_feature(config.broker_machine), HANDS_OVER, REPORTS_LOGS)
     return BrokerRegistrationRequest(
         broker_id=config.node_id,
         cluster_id=broker.cluster_id,

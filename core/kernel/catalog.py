@@ -29,6 +29,7 @@ from odradek.core.quorum import level
 from odradek.core.quorum.image import BROKER_RESOURCE, NO_LEADER, TOPIC_RESOURCE, Image, PartitionImage
 from odradek.core.quorum.image import TopicImage as Described
 from odradek.core.quorum.names import INTERNAL_TOPICS
+from odradek.core.quorum.partitions import awaited_successors
 from odradek.core.quorum.records import (
     ConfigRecord,
     EraseTopicRecord,
@@ -41,6 +42,7 @@ from odradek.core.quorum.records import (
     TopicRecord,
 )
 from odradek.core.replica.context import ReplicaContext
+from odradek.core.replica.hand_over import copied_end
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.replicas import Replicas
 from odradek.core.replica.throttle import throttled
@@ -195,7 +197,17 @@ class Catalog:
             owner.record_applied(self._broker, record, now, out)
         if brokers_changed:
             self._broker.replicas.review(now, out)
+        self._begin_hand_overs(records, now, out)
         self._broker.replicas.following.settle(now, out)
+
+    def _begin_hand_overs(self, records: tuple[Metadata, ...], now: Now, out: Out) -> None:
+        """Begin the hand-overs that these records request of the leaders on this node."""
+        for record in records:
+            if isinstance(record, PartitionChangeRecord) and record.requested_leader != NO_LEADER:
+                partition = TopicPartition(bytes(record.topic_id), record.partition_id)
+                leader = self._broker.replicas.by_partition.get(partition)
+                if isinstance(leader, Leader):
+                    self._context.hand_overs.requested(leader, NodeId(record.requested_leader), now, out)
 
     def _abandon_fetches(self, registration: RegisterBrokerRecord, now: Now, out: Out) -> None:
         """Give up the fetches that wait at the addresses of a broker that has registered again.
@@ -232,6 +244,9 @@ class Catalog:
                 self._log_shrunken_isr(topic, index, state, out)
                 leads = self._assign(topic_image, index, topic, config.min_insync_replicas, log_settings, now, out)
             else:
+                if before is not None:
+                    self._context.hand_overs.replaced(before, state.leader, out)
+                    self._context.hand_overs.report_cut(before, copied_end(before, state.leader), now, out)
                 self._remove_replica(TopicPartition(topic_image.topic_id, index), now, out)
                 leads = None
             topic.leaders[index] = leads
@@ -323,6 +338,7 @@ class Catalog:
         if state.recovering and state.unclean_epoch >= 0 and replica is not previous and not seems_unused:
             broker.open_trash().losses.elected(replica, state.unclean_epoch, now, out)
         log.traffic = topic.traffic
+        self._context.hand_overs.assigned(replica, awaited_successors(state), now, out)
         return replica
 
     def _assign_again(self, partition: TopicPartition, now: Now, out: Out) -> None:

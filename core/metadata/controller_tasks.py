@@ -4,7 +4,7 @@
   does not fetch metadata again in time, or its address refuses connections (`process_probe`).
 * It compares the logs that brokers report, for the partitions without an ISR (`log_comparison`).
 * It replaces the leaders from which other brokers cannot replicate (`leader_reports`).
-* It periodically moves leadership back to the preferred replicas.
+* It periodically moves leadership back to the preferred replicas (`elections`).
 * It tracks how much of the metadata each broker knows, so that a response or a controlled shutdown can wait until all
   live brokers know a decision.
 
@@ -15,27 +15,31 @@ process needs no session.
 from __future__ import annotations
 
 from collections import deque
+from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from odradek.core.base.disk_faults import HEALED_FAULT_MS
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import BROKER_FENCED, NODE_GONE
+from odradek.core.base.observations import Observed
 from odradek.core.errors import Refused
+from odradek.core.metadata.elections import Elections
 from odradek.core.metadata.leader_reports import LeaderReports
 from odradek.core.metadata.log_comparison import LogComparison
 from odradek.core.metadata.ports import MetadataServices
 from odradek.core.metadata.process_probe import ProcessProbe
 from odradek.core.quorum.leaders import Reporters
 from odradek.core.quorum.liveness import Liveness
+from odradek.core.quorum.view import Decision
+from odradek.core.quorum.withdrawal import WithdrawalNeeded
 from odradek.core.raft.leader import RaftLeader
+from odradek.core.replica.hand_overs import FORCED_HAND_OVER
 from odradek.core.types import MS, ConnId, Instant, NodeId, Now, Offset
+from odradek.core.wire.brokers import BrokerHeartbeatRequest, BrokerHeartbeatResponse
 
 if TYPE_CHECKING:
     from odradek.core.metadata.metadata_log import MetadataLog
     from odradek.core.metadata.waiting import DecisionWaiter
-    from odradek.core.wire.brokers import BrokerHeartbeatRequest
-
-ELECTION_PAUSE_MS: Final = 100
-"""The pause between two batches of leader elections, when one batch is not enough."""
 
 REFETCH_DIVISOR: Final = 2
 """After its connection has closed, a node must fetch metadata again within the heartbeat interval divided by this
@@ -60,15 +64,16 @@ class ControllerTasks:
         "_balance_at",
         "_broker",
         "_conns",
-        "_fenced_below",
         "_fetch_deadlines",
         "_heartbeat_conns",
         "_leader_reports",
         "_leaving",
         "_liveness",
         "_metadata",
+        "_offsets_at_risk",
         "_propagation_waits",
         "_term_start_offset",
+        "elections",
         "log_comparison",
     )
 
@@ -84,18 +89,20 @@ class ControllerTasks:
         self._leaving: dict[NodeId, tuple[int, Offset]] = {}
         """For each broker in controlled shutdown: its broker epoch, and the end offset of the metadata records that
         move its leaderships to other brokers."""
+        self._offsets_at_risk: dict[NodeId, int] = {}
+        """For each broker whose stop has forced hand-overs: the most offsets that it has reported as not replicated."""
         self._conns: dict[ConnId, NodeId] = {}
         """The node that fetches metadata on each connection."""
         self._heartbeat_conns: dict[NodeId, ConnId] = {}
         """The newest connection on which each broker registered or sent a heartbeat."""
         self._term_start_offset = metadata.log.end
         """The end of the metadata log when this term began."""
-        self._fenced_below: dict[NodeId, Offset] = {}
-        """For each broker that was fenced or deposed in this term: the end of the records that last did so."""
+        self.elections = Elections(broker, metadata)
+        self.elections.elect_missing_leaders(now)
         self._fetch_deadlines: dict[NodeId, Instant] = {}
         """The time by which each node must fetch metadata again, if its connection has closed or was not opened yet.
         This detects a killed process early: the kernel closes its connections at once, and no fetch follows."""
-        self._leader_reports = LeaderReports(metadata)
+        self._leader_reports = LeaderReports(metadata, self.elections)
         self.log_comparison = LogComparison(metadata, has_served=broker.ready)
         for node in metadata.image.live_brokers():
             if node != config.node_id:
@@ -115,7 +122,7 @@ class ControllerTasks:
         try:
             self._fence(now, out)
             if self._balance_at <= now.mono:
-                self._balance(now, out)
+                self._balance(now)
         except Refused as refused:
             out.note("the controller cannot write", level="warning", why=str(refused))
             self.start_sessions(now)
@@ -128,6 +135,7 @@ class ControllerTasks:
         """
         self._broker.timers.cancel(self)
         self._fetch_deadlines.clear()
+        self.elections.close(now, out)
         waits, self._propagation_waits = self._propagation_waits, deque()
         for wait in waits:
             wait.waiter.committed(now, out)
@@ -160,7 +168,7 @@ class ControllerTasks:
     def knows_its_fencing(self, node: NodeId, applied: Offset) -> bool:
         """Return whether a broker that has applied the metadata below the offset `applied` has seen every record that
         fenced or deposed it, in this controller term or earlier."""
-        return applied >= min(self._fenced_below.get(node, self._term_start_offset), self._metadata.log.end)
+        return applied >= min(self.elections.deposed_below.get(node, self._term_start_offset), self._metadata.log.end)
 
     def is_overtaken(self, node: NodeId, conn: ConnId) -> bool:
         """Return whether a broker's request on `conn` may be outdated: the broker's registered process has used a newer
@@ -193,48 +201,70 @@ class ControllerTasks:
 
     def _fence(self, now: Now, out: Out) -> None:
         """Fence brokers whose sessions have expired: they lose the leadership of their partitions."""
-        metadata = self._metadata
-        assert metadata.controller is not None
         for node in [node for node, due in self._fetch_deadlines.items() if due <= now.mono]:
             del self._fetch_deadlines[node]
             out.note(NODE_GONE, level="warning", node=node)
             self._liveness.end(node, now.mono)
         for node, epoch in self._liveness.overdue(now.mono):
-            decision = metadata.controller.fence(node, epoch)
-            if decision.reply:
-                out.note(BROKER_FENCED, level="warning", broker=node)
-                self._fenced_below[node] = metadata.log.end + len(decision.records)
-                metadata.propose(decision.records, None, now, out)
+            try:
+                self._fence_broker(node, epoch, now, out)
+            except WithdrawalNeeded as needed:
+                self.elections.withdraw(needed.withdrawal, now, partial(self._fence_broker, node, epoch))
+
+    def _fence_broker(self, node: NodeId, broker_epoch: int, now: Now, out: Out) -> None:
+        decision = self.elections.controller.fence(node, broker_epoch)
+        if decision.reply:
+            out.note(BROKER_FENCED, level="warning", broker=node)
+            self.elections.deposed_below[node] = self._metadata.log.end + len(decision.records)
+            self._metadata.propose(decision.records, None, now, out)
+
+    def decide_heartbeat(
+        self, heartbeat: BrokerHeartbeatRequest, now: Now, out: Out
+    ) -> Decision[BrokerHeartbeatResponse]:
+        """Decide a heartbeat (see `Controller.heartbeat`), and begin the work that does not fit into its decision."""
+        controller, node = self.elections.controller, NodeId(heartbeat.broker_id)
+        try:
+            decision = controller.heartbeat(heartbeat, self.handover_known(node, heartbeat.broker_epoch))
+        except WithdrawalNeeded as needed:
+            self.elections.withdraw(needed.withdrawal, now)
+            decision = Decision((), BrokerHeartbeatResponse(is_caught_up=True, is_fenced=False))
+        if heartbeat.want_shut_down:
+            self._follow_shutdown(heartbeat, len(decision.records), out)
+        elif not heartbeat.want_fence:
+            controller.stopping_brokers -= {node}
+            self._offsets_at_risk.pop(node, None)
+            self.elections.readmit(node, now)
+            if decision.records:
+                self.elections.elect_missing_leaders(now)
+        return decision
+
+    def _follow_shutdown(self, heartbeat: BrokerHeartbeatRequest, record_count: int, out: Out) -> None:
+        """Track a broker that wants to stop. Report its forced hand-overs, because health cannot reach it later."""
+        controller, node = self.elections.controller, NodeId(heartbeat.broker_id)
+        if heartbeat.is_handing_over:
+            controller.stopping_brokers |= {node}
+        if record_count or controller.image.brokers[node].in_controlled_shutdown:
+            self.begin_shutdown(node, heartbeat.broker_epoch, self._metadata.log.end + record_count)
+        if heartbeat.offsets_at_risk > self._offsets_at_risk.get(node, 0):
+            self._offsets_at_risk[node] = heartbeat.offsets_at_risk
+            detail = f"has stopped before its followers had {heartbeat.offsets_at_risk} offsets of records with acks=1"
+            out.emit(Observed(node, FORCED_HAND_OVER, detail, HEALED_FAULT_MS))
 
     # Elections ---------------------------------------------------------------------------------------------------
 
     def depose_stalled_leaders(self, heartbeat: BrokerHeartbeatRequest, now: Now, out: Out) -> None:
-        """Act on the stalled leaders that a heartbeat reports. Until a deposed broker has read the decision, its own
-        heartbeats must not confirm that it still leads (see `replica.leadership`)."""
-        for node in self._leader_reports.on_heartbeat(heartbeat, now, out):
-            self._fenced_below[node] = self._metadata.log.end
+        """Act on the stalled leaders that a heartbeat reports."""
+        self._leader_reports.on_heartbeat(heartbeat, now, out)
 
     def depose(self, reporters: Reporters, now: Now, out: Out) -> None:
         """Act likewise on the brokers that the judgement over all links blames (see `watchdog.network`)."""
-        for node in self._leader_reports.depose(reporters, now, out):
-            self._fenced_below[node] = self._metadata.log.end
+        self._leader_reports.depose(reporters, now, out)
 
-    def _balance(self, now: Now, out: Out) -> None:
+    def _balance(self, now: Now) -> None:
         """Move leadership back to the preferred replicas."""
         config = self._broker.config
         self._balance_at = now.mono + config.leader_imbalance_check_interval_seconds * 1000 * MS
-        self._elect(now, out, config.auto_leader_rebalance_enable)
-
-    def _elect(self, now: Now, out: Out, preferred: bool) -> None:
-        """Elect leaders for the partitions that have none and, with `preferred`, the preferred replicas elsewhere."""
-        metadata = self._metadata
-        assert metadata.controller is not None
-        decision = metadata.controller.balance_leaders(preferred)
-        if decision.records:
-            out.note("leaders elected", partitions=len(decision.records))
-            metadata.propose(decision.records, None, now, out)
-        if decision.reply:
-            self._balance_at = now.mono + ELECTION_PAUSE_MS * MS
+        self.elections.balance(config.auto_leader_rebalance_enable, now)
 
     # Which metadata the brokers know -----------------------------------------------------------------------------
 

@@ -12,14 +12,15 @@ Invariant: a report counts only in the broker epoch in which it was made, and wh
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from odradek.core.base.machine import Out
 from odradek.core.base.observations import FaultKind, Observed
-from odradek.core.errors import Refused
+from odradek.core.metadata.elections import Elections
 from odradek.core.quorum import level
 from odradek.core.quorum.image import Image
-from odradek.core.quorum.leaders import Reporters, depose_stalled
+from odradek.core.quorum.leaders import Reporters, depose_stalled, stalled_moves
 from odradek.core.quorum.sites import broker_sites, failure_domains
 from odradek.core.types import NodeId, Now, Offset
 from odradek.core.wire.brokers import BrokerHeartbeatRequest
@@ -35,6 +36,9 @@ STALLED_LEADER: Final = FaultKind(
     "Until then it leads only the partitions that no other replica can take over.",
 )
 
+HAND_OVER_MS: Final = 2_000
+"""A leader gets this long to hand over before it is deposed, so that a wrong judgement costs no record."""
+
 LEADERS_DEPOSED: Final = "other brokers cannot replicate from a leader, which loses its partitions"
 
 
@@ -48,47 +52,48 @@ class Report(NamedTuple):
 class LeaderReports:
     """This machine handles the reports of stalled leaders during one term of the active controller."""
 
-    __slots__ = ("_decided", "_metadata", "_reports")
+    __slots__ = ("_decided", "_elections", "_is_deposing", "_metadata", "_reports")
 
-    def __init__(self, metadata: MetadataLog) -> None:
+    def __init__(self, metadata: MetadataLog, elections: Elections) -> None:
+        self._elections = elections
+        self._is_deposing = False
         self._metadata = metadata
         self._reports: dict[NodeId, Report] = {}
         """The report of each broker that names any leader."""
         self._decided: tuple[Offset, Reporters] | None = None
         """The end of the metadata log and the reporters when a search last found no partition to move."""
 
-    def on_heartbeat(self, heartbeat: BrokerHeartbeatRequest, now: Now, out: Out) -> list[NodeId]:
-        """Store the report of a heartbeat, and decide what follows. Returns the brokers that have lost partitions."""
+    def on_heartbeat(self, heartbeat: BrokerHeartbeatRequest, now: Now, out: Out) -> None:
+        """Store the report of a heartbeat, and decide what follows."""
         controller = self._metadata.controller
         if controller is None or not (heartbeat.stalled_leaders or self._reports):
-            return []
+            return
         if level.current(controller.image) != level.STALLED_LEADERS:
-            return []
+            return
         self._store(controller.image, heartbeat)
         reporters = self._reporters(controller.image)
         controller.stalled_leaders = frozenset(reporters)
         for leader, nodes in reporters.items():
             detail = f"runs, but nodes {', '.join(map(str, nodes))} cannot replicate from it"
             out.emit(Observed(leader, STALLED_LEADER, detail, controller.config().broker_session_timeout_ms))
-        return self.depose(reporters, now, out)
+        self.depose(reporters, now, out)
 
-    def depose(self, reporters: Reporters, now: Now, out: Out) -> list[NodeId]:
-        """Move the partitions of the stalled leaders. Returns the brokers that have lost some."""
+    def depose(self, reporters: Reporters, now: Now, out: Out) -> None:
+        """Move the partitions of the stalled leaders."""
         metadata, controller = self._metadata, self._metadata.controller
-        if controller is None or not reporters or self._decided == (metadata.log.end, reporters):
-            return []
-
-        records, deposed = controller.decide(depose_stalled, reporters)
-        if not records:
+        if controller is None or not reporters or self._is_deposing or self._decided == (metadata.log.end, reporters):
+            return
+        wanted = stalled_moves(controller.image, reporters)
+        if not wanted:
             self._decided = (metadata.log.end, reporters)
-            return []
-        try:
-            metadata.propose(records, None, now, out)
-        except Refused as refused:  # The brokers repeat their reports.
-            out.note("the controller cannot write", level="warning", why=str(refused))
-            return []
-        out.note(LEADERS_DEPOSED, level="warning", brokers=deposed, partitions=len(records))
-        return list(deposed)
+            return
+        self._is_deposing = True
+        self._elections.hand_over(wanted, HAND_OVER_MS, partial(depose_stalled, reporters), self._deposed, now)
+        brokers = sorted({move.leader for move in wanted})
+        out.note(LEADERS_DEPOSED, level="warning", brokers=brokers, partitions=len(wanted))
+
+    def _deposed(self, now: Now, out: Out) -> None:
+        self._is_deposing = False
 
     def _store(self, image: Image, heartbeat: BrokerHeartbeatRequest) -> None:
         node = NodeId(heartbeat.broker_id)

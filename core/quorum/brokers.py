@@ -1,6 +1,7 @@
 """This module decides the life cycle of brokers: registration, heartbeats, fencing and controlled shutdown.
 
-Each decision includes the changes to the broker's partitions. `liveness` tracks the timeouts of the sessions.
+Each decision includes the changes to the broker's partitions, or raises `WithdrawalNeeded` if they are too many (see
+`withdrawal`). `liveness` tracks the timeouts of the sessions.
 
 The `previous_broker_epoch` of a registration shows whether the broker's logs are complete (KIP-966). It is the last
 epoch of the broker if the logs have everything that they ever acknowledged: after a clean stop, or after a kill if the
@@ -11,16 +12,16 @@ replica eligible. Its log is still compared with the others before it leads (`co
 Invariant: a broker that is fenced or shutting down leads no partition and is in no ISR.
 """
 
-from collections.abc import Container, Iterator
 from typing import Final
 
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.quorum import features
 from odradek.core.quorum import records as r
 from odradek.core.quorum.agreed import agree
-from odradek.core.quorum.image import NO_LEADER, Image, PartitionImage, RegisteredBroker, TopicImage, feature_ranges
+from odradek.core.quorum.image import NO_LEADER, Image, RegisteredBroker, feature_ranges
 from odradek.core.quorum.partitions import PartitionChanges
 from odradek.core.quorum.view import Decision, View
+from odradek.core.quorum.withdrawal import LogsKept, Withdrawal, affected, remove
 from odradek.core.types import NodeId
 from odradek.core.wire.brokers import (
     BrokerHeartbeatRequest,
@@ -71,6 +72,8 @@ def register(
     node_id = NodeId(request.broker_id)
     old = view.image.brokers.get(node_id)
     caught_up = caught_up and not view.image.era.is_reconciling  # During an inventory, all brokers stay fenced.
+    if not _is_alone(view.image, node_id) and view.image.partition_count > view.limits.partitions_per_step:
+        caught_up = False  # Its first heartbeat unfences it, and its elections then follow in portions.
     same = old is not None and old.incarnation == request.incarnation_id
     _check(view, request, old, alive and not same)
 
@@ -161,16 +164,22 @@ def _restart(
         view.label(None, "Replace", node_id, broker_epoch, caught_up)
     else:
         view.label(None, "Return" if caught_up else "Register", node_id, broker_epoch)
-    kept = old is not None and not is_emptied and _covers_all_writes(view.image, old, request.previous_broker_epoch)
-    live = _other_live_brokers(view.image, node_id)
-    for topic, number, partition in _having(view.image, node_id, is_emptied):
-        if is_emptied:
-            changes.emptied(topic, number, node_id, live)
-        elif not (kept and caught_up and partition.replicas == (node_id,) and partition.leader == node_id):
-            whole = kept or (old is not None and changes.election_settings(topic).synced)
-            changes.leave(topic, number, node_id, live, whole)
+    if is_emptied or old is None:
+        kept = LogsKept.NONE if is_emptied else LogsKept.UNKNOWN
+    else:
+        kept = LogsKept.ALL if _covers_all_writes(view.image, old, request.previous_broker_epoch) else LogsKept.SYNCED
+    withdrawal = Withdrawal(node_id, kept)
+    partitions = affected(view, changes, withdrawal, is_bounded=not caught_up)
+    if kept is LogsKept.ALL and caught_up:
+        partitions = [(topic, number) for topic, number in partitions if len(topic.partitions[number].replicas) > 1]
+    remove(view, changes, withdrawal, partitions)
     if caught_up:
-        _elect_missing_leaders(view.image, changes, live | {node_id})
+        _elect_missing_leaders(view, changes, node_id, view.image.partition_count)
+
+
+def _is_alone(image: Image, node_id: NodeId) -> bool:
+    """Return whether no other node is registered, so that a long decision about this broker delays no other."""
+    return not image.controllers and image.brokers.keys() <= {node_id}
 
 
 def has_new_disk(image: Image, request: BrokerRegistrationRequest) -> bool:
@@ -191,26 +200,20 @@ def _covers_all_writes(image: Image, old: RegisteredBroker, previous_epoch: int)
     return image.last_served_epochs.get(old.node_id, old.epoch) <= previous_epoch <= old.epoch
 
 
-def _other_live_brokers(image: Image, node_id: NodeId) -> frozenset[NodeId]:
-    """Return the live brokers other than `node_id`."""
-    return frozenset(broker for broker in image.live_brokers() if broker != node_id)
-
-
-def _having(image: Image, node_id: NodeId, every: bool = False) -> Iterator[tuple[TopicImage, int, PartitionImage]]:
-    """Yield the partitions that have the broker in their ISR or among their eligible leader replicas (ELR); with
-    `every`, all of which it has a replica."""
-    for entry in image.partitions():
-        partition = entry[2]
-        if node_id in partition.isr or node_id in partition.elr or (every and node_id in partition.replicas):
-            yield entry
-
-
-def _elect_missing_leaders(image: Image, changes: PartitionChanges, live: Container[NodeId]) -> None:
-    """Elect leaders for partitions without one."""
-    for topic, number, _ in image.partitions():
+def _elect_missing_leaders(view: View, changes: PartitionChanges, node_id: NodeId, count_max: int) -> None:
+    """Elect leaders for up to `count_max` partitions without one, now that the broker `node_id` is live. The others
+    are left to `metadata.elections`."""
+    live = {*view.image.live_brokers(), node_id}
+    tried = 0
+    for topic, number, _ in view.image.partitions():
         partition = changes.partition(topic, number)
-        if partition.leader == NO_LEADER:
+        if partition.leader != NO_LEADER:
+            continue
+        tried += 1
+        if tried <= count_max:
             changes.change(topic, number, partition, live)
+        else:
+            changes.label(topic, number, "Admit", node_id)
 
 
 def heartbeat(view: View, request: BrokerHeartbeatRequest, followed: bool) -> Decision[BrokerHeartbeatResponse]:
@@ -225,37 +228,38 @@ def heartbeat(view: View, request: BrokerHeartbeatRequest, followed: bool) -> De
         may_serve = caught_up and not image.era.is_reconciling
         if may_serve and not leaves and not request.want_fence and not broker.in_controlled_shutdown:
             records, fenced = _unfence(view, broker), False
-    elif request.want_fence or (leaves and _may_shut_down(image, broker, followed)):
+    elif request.want_fence or (leaves and _may_shut_down(view, broker, followed)):
         in_order = leaves and broker.in_controlled_shutdown
         records, fenced = fence(view, broker, "Go" if in_order else "Fence"), True
-    elif leaves and not broker.in_controlled_shutdown:
-        records = _hand_over(view, broker)
+    elif leaves and not broker.in_controlled_shutdown and not request.is_handing_over:
+        records = _begin_shutdown(view, broker)
     response = BrokerHeartbeatResponse(is_caught_up=caught_up, is_fenced=fenced, should_shut_down=fenced and leaves)
     return Decision(records, response)
 
 
-def _may_shut_down(image: Image, broker: RegisteredBroker, handover_known: bool) -> bool:
+def _may_shut_down(view: View, broker: RegisteredBroker, handover_known: bool) -> bool:
     """Whether a broker may stop: it leads no partition, and the other brokers know the new leaders."""
-    if any(partition.leader == broker.node_id for _, _, partition in image.partitions()):
+    if any(partition.leader == broker.node_id for _, _, partition in view.image.partitions()):
         return False
-    return handover_known or not broker.in_controlled_shutdown
+    has_led = broker.node_id in view.stopping_brokers or broker.node_id in view.withdrawn_brokers
+    return handover_known if broker.in_controlled_shutdown else not has_led
 
 
-def _hand_over(view: View, broker: RegisteredBroker) -> tuple[r.Metadata, ...]:
+def _begin_shutdown(view: View, broker: RegisteredBroker) -> tuple[r.Metadata, ...]:
     """Return the records that begin a broker's controlled shutdown and elect other leaders for its partitions. The
     broker keeps serving until all live brokers know the new leaders."""
     view.label(None, "Leave", broker.node_id)
     change = r.BrokerRegistrationChangeRecord(
         broker_id=broker.node_id, broker_epoch=broker.epoch, in_controlled_shutdown=1
     )
-    return (change, *_remove_from_isrs(view, broker.node_id, whole=True))
+    return (change, *_remove_from_isrs(view, Withdrawal(broker.node_id)))
 
 
 def _unfence(view: View, broker: RegisteredBroker) -> tuple[r.Metadata, ...]:
     """Return the records that unfence a broker, and elect it for the leaderless partitions that it can lead."""
     view.label(None, "Unfence", broker.node_id)
     changes = PartitionChanges(view)
-    _elect_missing_leaders(view.image, changes, _other_live_brokers(view.image, broker.node_id) | {broker.node_id})
+    _elect_missing_leaders(view, changes, broker.node_id, view.limits.partitions_per_step)
     change = r.BrokerRegistrationChangeRecord(broker_id=broker.node_id, broker_epoch=broker.epoch, fenced=r.UNFENCE)
     return (change, *changes.records())
 
@@ -265,7 +269,7 @@ def fence(view: View, broker: RegisteredBroker, why: str = "Fence") -> tuple[r.M
     is the name of the action (see `view.DecisionAction`)."""
     view.label(None, why, broker.node_id)
     change = r.BrokerRegistrationChangeRecord(broker_id=broker.node_id, broker_epoch=broker.epoch, fenced=r.FENCE)
-    return (*_remove_from_isrs(view, broker.node_id, whole=True), change)
+    return (*_remove_from_isrs(view, Withdrawal(broker.node_id)), change)
 
 
 def unregister(view: View, node_id: NodeId) -> Decision[None]:
@@ -281,14 +285,11 @@ def unregister(view: View, node_id: NodeId) -> Decision[None]:
     if not broker.fenced:
         raise Refused(ErrorCode.INVALID_REQUEST, f"Broker {node_id} is running; stop it before it is unregistered")
     gone = r.UnregisterBrokerRecord(broker_id=node_id, broker_epoch=broker.epoch)
-    return Decision((*_remove_from_isrs(view, node_id, whole=False), gone), None)
+    return Decision((*_remove_from_isrs(view, Withdrawal(node_id, LogsKept.UNKNOWN), is_bounded=False), gone), None)
 
 
-def _remove_from_isrs(view: View, node_id: NodeId, whole: bool) -> list[r.Metadata]:
-    """Return the records that remove the broker from every ISR. If `whole` is true, its logs are complete, and it stays
-    eligible for leadership."""
+def _remove_from_isrs(view: View, withdrawal: Withdrawal, is_bounded: bool = True) -> list[r.Metadata]:
+    """Return the records that remove a broker from every ISR. Raises like `withdrawal.affected`."""
     changes = PartitionChanges(view)
-    live = _other_live_brokers(view.image, node_id)
-    for topic, number, _ in _having(view.image, node_id):
-        changes.leave(topic, number, node_id, live, whole)
+    remove(view, changes, withdrawal, affected(view, changes, withdrawal, is_bounded))
     return changes.records()

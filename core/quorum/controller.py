@@ -8,7 +8,7 @@ they are committed.
 Invariant: a decision changes only the state of `rng`, so a decision that is never committed has no effect.
 """
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from random import Random
 from typing import Any, Final, NamedTuple
 
@@ -21,7 +21,7 @@ from odradek.core.quorum.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image, fe
 from odradek.core.quorum.log_ends import LogEnds
 from odradek.core.quorum.settings import Altered, Replacement, ResourceChange
 from odradek.core.quorum.view import Decision, DecisionAction, View
-from odradek.core.types import NodeId, WallMs
+from odradek.core.types import NodeId, TopicPartition, WallMs
 from odradek.core.wire.brokers import (
     BrokerHeartbeatRequest,
     BrokerHeartbeatResponse,
@@ -82,6 +82,8 @@ class Controller:
         "labels",
         "log_ends",
         "stalled_leaders",
+        "stopping_brokers",
+        "withdrawn_brokers",
     )
 
     def __init__(
@@ -104,6 +106,9 @@ class Controller:
         """The brokers that should lead only if no other can. The watchdog keeps this current."""
         self.stalled_leaders: frozenset[NodeId] = frozenset()
         """The brokers from which at least two others cannot replicate. Each heartbeat brings this up to date."""
+        self.stopping_brokers: frozenset[NodeId] = frozenset()
+        self.withdrawn_brokers: frozenset[NodeId] = frozenset()
+        """The controller's tasks keep these two sets current (see `View`)."""
         self.log_ends: LogEnds | None = None
         """What the brokers have reported about their logs. The caller updates this; decisions only read it."""
         self._static = config
@@ -268,22 +273,26 @@ class Controller:
         """
         return damage.assign(self._view(), request)
 
-    def elect_leaders(self, request: ElectLeadersRequest) -> Decision[ElectLeadersResponse]:
+    def elect_leaders(
+        self, request: ElectLeadersRequest, moved: Container[TopicPartition] = ()
+    ) -> Decision[ElectLeadersResponse]:
         """ElectLeaders v0-2: elect the preferred replica or, with type 1, any live replica of a partition without a
-        leader (KIP-460).
+        leader (KIP-460). The partitions in `moved` were handed over for this request, and so count as elected.
 
         Raises INVALID_REQUEST for another type, POLICY_VIOLATION if that would be too many elections at once.
         """
-        return leaders.elect(self._view(), request)
+        return leaders.elect(self._view(), request, moved)
 
-    def balance_leaders(self, preferred: bool = True) -> Decision[bool]:
+    def balance_leaders(
+        self, preferred: bool = True, first: leaders.PartitionName | None = None
+    ) -> Decision[leaders.PartitionName | None]:
         """Elect leaders for partitions that have none and could have one, which matters after unclean elections were
-        allowed.  With `preferred` (`auto.leader.rebalance.enable`), also elect the first replica where another one
-        leads.
+        allowed.  With `preferred` (`auto.leader.rebalance.enable`), also request a hand-over to the first replica
+        where another one leads.
 
-        To be called periodically; the reply says whether there is more to do at once.
+        To be called periodically; the reply is the `first` partition of the next call, or None after the last one.
         """
-        return leaders.balance(self._view(), preferred)
+        return leaders.balance(self._view(), preferred, first)
 
     def alter_reassignments(
         self, request: AlterPartitionReassignmentsRequest
@@ -322,4 +331,15 @@ class Controller:
             self.labels.clear()  # The last decision was written to the log, or never will be.
         stalled = self.stalled_leaders  # The watchdog adds them to the impaired brokers only at its next check.
         impaired = self.impaired_brokers | stalled
-        return View(self.image, self.config(), self._limits, self._rng, self.labels, self.log_ends, impaired, stalled)
+        return View(
+            self.image,
+            self.config(),
+            self._limits,
+            self._rng,
+            self.labels,
+            self.log_ends,
+            impaired,
+            stalled,
+            self.stopping_brokers,
+            self.withdrawn_brokers,
+        )

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.quorum.brokers import registration_of
-from odradek.core.quorum.image import Image, PartitionImage, TopicImage
+from odradek.core.quorum.image import NO_LEADER, Image, PartitionImage, TopicImage
 from odradek.core.quorum.partitions import PartitionChanges
 from odradek.core.quorum.view import Decision, View
 from odradek.core.types import NodeId
@@ -42,7 +42,7 @@ def alter(view: View, request: AlterPartitionRequest) -> Decision[AlterPartition
             try:
                 if topic is None:
                     raise Refused(ErrorCode.UNKNOWN_TOPIC_ID)
-                results.append(_alter_one(view.image, changes, topic, leader, partition, live))
+                results.append(_alter_one(view, changes, topic, leader, partition, live))
             except Refused as refused:
                 results.append(
                     AlterPartitionResponsePartitionData(
@@ -54,7 +54,7 @@ def alter(view: View, request: AlterPartitionRequest) -> Decision[AlterPartition
 
 
 def _alter_one(
-    image: Image,
+    view: View,
     changes: PartitionChanges,
     topic: TopicImage,
     leader: NodeId,
@@ -72,7 +72,11 @@ def _alter_one(
     recovering = bool(wanted.leader_recovery_state)
     _check_epochs(old, leader, wanted)
     _check_isr(old, isr, recovering)
-    _check_eligible(image, states)
+    if wanted.successor != NO_LEADER:
+        return _hand_over(view, changes, topic, number, NodeId(wanted.successor), live)
+    _check_eligible(view.image, states)
+    if any(node in view.withdrawn_brokers and node not in old.isr for node in isr):
+        raise Refused(ErrorCode.INELIGIBLE_REPLICA)
 
     changes.label(topic, number, "AlterIsr", leader, wanted.partition_epoch, states)
     lost = () if leader in isr else (leader,)
@@ -91,6 +95,20 @@ def _alter_one(
         leader_recovery_state=int(new.recovering),
         partition_epoch=new.partition_epoch,
     )
+
+
+def _hand_over(
+    view: View, changes: PartitionChanges, topic: TopicImage, number: int, successor: NodeId, live: frozenset[NodeId]
+) -> AlterPartitionResponsePartitionData:
+    """Elect the successor that a leader has prepared (see `replica.hand_over`). A refusal begins a new partition epoch,
+    so that no delayed copy of the request is accepted after the leader has resumed."""
+    old = changes.partition(topic, number)
+    is_leaving = successor in view.stopping_brokers or successor in view.withdrawn_brokers
+    if is_leaving or successor not in old.isr or successor == old.leader:
+        changes.renew(topic, number)
+        raise Refused(ErrorCode.INELIGIBLE_REPLICA)
+    changes.elect(topic, number, successor, live)
+    return AlterPartitionResponsePartitionData(partition_index=number, error_code=ErrorCode.NEW_LEADER_ELECTED)
 
 
 def _check_epochs(old: PartitionImage, leader: NodeId, wanted: AlterPartitionRequestPartitionData) -> None:

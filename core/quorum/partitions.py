@@ -18,14 +18,18 @@ Invariants:
 from collections.abc import Callable, Container, Mapping, Sequence
 from enum import Enum
 from functools import partial
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from odradek.core.configs import BrokerConfig, topic_config, with_dynamic
 from odradek.core.quorum import records as r
-from odradek.core.quorum.image import BROKER_RESOURCE, NO_LEADER, TOPIC_RESOURCE, PartitionImage, TopicImage
+from odradek.core.quorum.image import BROKER_RESOURCE, NO_LEADER, TOPIC_RESOURCE, Image, PartitionImage, TopicImage
 from odradek.core.quorum.log_ends import REPORTS_LOGS
 from odradek.core.quorum.view import View
 from odradek.core.types import NodeId, TopicId, TopicPartition
+
+HANDS_OVER: Final = ("odradek.hand.over", 1, 1)
+"""A broker registers with this feature (name, lowest and highest level) if its leaders hand over on request (see
+`replica.hand_over`). Those of releases up to 0.6.0 do not, and are replaced at once."""
 
 LongestLog = Callable[[NodeId, Sequence[NodeId]], NodeId]
 """A function that takes the preferred replica and others, and returns the one that is known to have most records."""
@@ -56,7 +60,15 @@ class PartitionChanges:
     """This class collects the changes that one decision makes to partitions. It produces one record for each partition,
     however often the decision changed that partition. `has_compared` is set by `comparison`."""
 
-    __slots__ = ("_after", "_default_settings", "_has_compared", "_reporting", "_settings_by_topic", "_view")
+    __slots__ = (
+        "_after",
+        "_default_settings",
+        "_has_compared",
+        "_reporting",
+        "_requested",
+        "_settings_by_topic",
+        "_view",
+    )
 
     def __init__(self, view: View, has_compared: bool = False) -> None:
         self._view = view
@@ -64,6 +76,8 @@ class PartitionChanges:
         self._reporting = {node for node, broker in view.image.brokers.items() if REPORTS_LOGS in broker.features}
         """The brokers that report their logs, so that their election can wait for a comparison."""
         self._after: dict[tuple[TopicId, int], PartitionImage] = {}
+        self._requested: dict[tuple[TopicId, int], NodeId] = {}
+        """The successor of each leader from which this decision requests a hand-over."""
         self._settings_by_topic: dict[TopicId, ElectionSettings] = {}
         self._default_settings = terms_of({}, view.config)
 
@@ -112,7 +126,10 @@ class PartitionChanges:
         longest_log = None
         if self._view.log_ends is not None and old.leader == NO_LEADER:
             longest_log = partial(self._view.log_ends.longest, self._view.image, TopicPartition(topic.topic_id, number))
-        new = settled(old, wanted, settings.min_insync, live, election, lost, longest_log, uncompared)
+        waits = (
+            bool(awaited_successors(wanted)) and wanted.leader in live and hands_over(self._view.image, wanted.leader)
+        )
+        new = settled(old, wanted, settings.min_insync, live, election, lost, longest_log, uncompared, waits)
         if new != old:
             first = topic.partitions[number]
             elected = new.leader_epoch > first.leader_epoch
@@ -124,9 +141,19 @@ class PartitionChanges:
 
     def renew(self, topic: TopicImage, number: int) -> None:
         """Begin a new partition epoch without another change, as a reassignment to the same replicas does."""
-        old = topic.partitions[number]
+        old = self.partition(topic, number)
         self.label(topic, number, "Reassign", frozenset(old.replicas) - frozenset(old.removing))
-        self._after[topic.topic_id, number] = old._replace(partition_epoch=old.partition_epoch + 1)
+        self._after[topic.topic_id, number] = old._replace(partition_epoch=topic.partitions[number].partition_epoch + 1)
+
+    def request_hand_over(self, topic: TopicImage, number: int, successor: NodeId) -> None:
+        """Request that the leader hand over to `successor`."""
+        self.renew(topic, number)
+        self._requested[topic.topic_id, number] = successor
+
+    def elect(self, topic: TopicImage, number: int, successor: NodeId, live: Container[NodeId]) -> PartitionImage:
+        """Make another member of the ISR the leader, and return the new state."""
+        self.label(topic, number, "Elect")
+        return self.change(topic, number, self.partition(topic, number)._replace(leader=successor), live)
 
     def leave(self, topic: TopicImage, number: int, node_id: NodeId, live: Container[NodeId], whole: bool) -> None:
         """Remove a broker from the ISR of a partition.
@@ -155,10 +182,25 @@ class PartitionChanges:
     def records(self) -> list[r.Metadata]:
         """Return the metadata records that apply the collected changes."""
         topics = self._view.image.topics_by_id
-        return [
-            _difference(topic_id, number, topics[topic_id].partitions[number], new)
-            for (topic_id, number), new in self._after.items()
-        ]
+        records: list[r.Metadata] = []
+        for (topic_id, number), new in self._after.items():
+            record = _difference(topic_id, number, topics[topic_id].partitions[number], new)
+            record.requested_leader = self._requested.get((topic_id, number), NO_LEADER)
+            records.append(record)
+        return records
+
+
+def hands_over(image: Image, node: NodeId) -> bool:
+    """Return whether the leaders on a broker hand over on request."""
+    return node in image.brokers and HANDS_OVER in image.brokers[node].features
+
+
+def awaited_successors(partition: PartitionImage) -> tuple[NodeId, ...]:
+    """If a reassignment lacks only the hand-over of a leader that it removes, return the possible successors."""
+    if partition.leader not in partition.removing or partition.leader not in partition.isr:
+        return ()
+    isr, replicas, _, removing = _reassigned(partition)
+    return () if removing else tuple([node for node in replicas if node in isr])
 
 
 def terms_of(overrides: Mapping[str, str], config: BrokerConfig) -> ElectionSettings:
@@ -206,6 +248,7 @@ def settled(
     lost: Container[NodeId],
     longest_log: LongestLog | None = None,
     uncompared: Container[NodeId] = (),
+    awaits_hand_over: bool = False,
 ) -> PartitionImage:
     """Return the new state of the partition `old` after its ISR, replicas or leader recovery state are changed to those
     of `wanted`.
@@ -214,8 +257,10 @@ def settled(
     leave it become eligible leader replicas (ELR), except for those in `lost`, whose logs may lack records. The leader
     is chosen from the brokers in `live`. A change of the leader, or the removal of a replica, begins a new leader
     epoch. If the ISR is empty and the choice falls on a broker in `uncompared`, the partition gets no leader yet.
+
+    The leader of `wanted` is chosen if possible. With `awaits_hand_over`, a reassignment is not completed yet.
     """
-    isr, replicas, adding, removing = _reassigned(wanted)
+    isr, replicas, adding, removing = _reassigned(wanted, awaits_hand_over)
     enough = min(min_insync, len(replicas))
     elr: tuple[NodeId, ...] = ()
     if len(isr) < enough:
@@ -227,7 +272,7 @@ def settled(
     last = wanted.last_known_elr or (old.leader,)
     new = PartitionImage(replicas, isr, NO_LEADER, 0, 0, (), (), elr, last, False, catching_up, empty)
     new = new._replace(last_known_elr=_last_resort(new))
-    leader, clean = _elected(old.leader, new, live, election, longest_log)
+    leader, clean = _elected(wanted.leader, new, live, election, longest_log)
     if not isr and leader in uncompared:
         leader, clean = NO_LEADER, True
 
@@ -256,7 +301,7 @@ def settled(
     )
 
 
-def _reassigned(wanted: PartitionImage) -> tuple[tuple[NodeId, ...], ...]:
+def _reassigned(wanted: PartitionImage, must_wait: bool = False) -> tuple[tuple[NodeId, ...], ...]:
     """Return the ISR, the replicas, and the replicas being added and removed, after the end of a reassignment that is
     complete.
 
@@ -265,7 +310,7 @@ def _reassigned(wanted: PartitionImage) -> tuple[tuple[NodeId, ...], ...]:
     all remaining replicas must be in sync (KAFKA-19975).
     """
     isr, replicas, adding, removing = wanted.isr, wanted.replicas, wanted.adding, wanted.removing
-    if adding or removing:
+    if (adding or removing) and not must_wait:
         target = tuple([node for node in replicas if node not in removing])
         target_isr = tuple([node for node in isr if node in target])
         shrinks = len(adding) < len(removing)

@@ -1,6 +1,7 @@
 """This module decides the beginning and the cancellation of partition reassignments (KIP-455).
 
-A reassignment is complete when its new replicas are in the ISR; `partitions` handles that step.
+A reassignment is complete when its new replicas are in the ISR, and a leader that it removes has handed over;
+`partitions` handles that step.
 
 Invariant: during a reassignment, `replicas` has the new replicas in their order, followed by those to be removed.
 Without the replicas in `adding`, it has the replicas from before.
@@ -11,11 +12,12 @@ from collections.abc import Sequence
 from odradek.core.config.setting import shown
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.quorum import topic_policy
-from odradek.core.quorum.image import PartitionImage, TopicImage
+from odradek.core.quorum.image import Image, PartitionImage, TopicImage
+from odradek.core.quorum.moves import LeaderMove
 from odradek.core.quorum.partitions import Electable, PartitionChanges
 from odradek.core.quorum.placement import check_assignment
 from odradek.core.quorum.view import Decision, View
-from odradek.core.types import NodeId
+from odradek.core.types import NodeId, TopicPartition
 from odradek.core.wire.placement import (
     AlterPartitionReassignmentsRequest,
     AlterPartitionReassignmentsResponse,
@@ -67,6 +69,22 @@ def alter(view: View, request: AlterPartitionReassignmentsRequest) -> Decision[A
         responses=tuple(topics),
     )
     return Decision(tuple(changes.records()), response)
+
+
+def cancelling_moves(image: Image, request: AlterPartitionReassignmentsRequest) -> list[LeaderMove]:
+    """Return the changes of leader that this request would make by cancelling the addition of a replica that leads."""
+    found: dict[LeaderMove, None] = {}
+    for wanted in request.topics:
+        for target in wanted.partitions:
+            if target.replicas is not None or wanted.name not in image.topics:
+                continue
+            partition = TopicPartition(image.topics[wanted.name].topic_id, target.partition_index)
+            state = image.partition(partition)
+            if state is not None and state.leader in state.adding:
+                staying = [node for node in state.replicas if node in state.isr and node not in state.adding]
+                if staying:
+                    found[LeaderMove(partition, state.leader, staying[0])] = None
+    return list(found)
 
 
 def _alter_one(

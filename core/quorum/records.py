@@ -153,6 +153,8 @@ class PartitionChangeRecord:
     empty: tuple[int, ...] | None = array(int32, since=2, nullable=True, default=None, tag=1001)
     unclean_epoch: int = int32(since=2, default=-1, tag=1002)
     last_leader_returned: bool = boolean(since=2, tag=1003)
+    requested_leader: int = int32(since=2, default=-1, tag=1004)
+    """The replica to which the leader should hand over, or -1. It is a message, which the image does not keep."""
 
 
 @record(versions=(0, 0), flexible=0)

@@ -52,6 +52,10 @@ class View(NamedTuple):
     """The brokers that should lead only if no other can (see `watchdog/`), which include `stalled_leaders`."""
     stalled_leaders: frozenset[NodeId] = frozenset()
     """The brokers from which at least two others cannot replicate (see `metadata.leader_reports`)."""
+    stopping_brokers: frozenset[NodeId] = frozenset()
+    """The brokers that hand over their partitions before a controlled shutdown. No leader may hand over to them."""
+    withdrawn_brokers: frozenset[NodeId] = frozenset()
+    """The brokers that are being taken out of their partitions (see `withdrawal`). They may join no ISR."""
 
     def label(self, partition: TopicPartition | None, action: str, *witnesses: Any) -> None:
         """Record which action of `specs/Controller.tla` is being decided. Does nothing if `labels` is None."""

@@ -12,6 +12,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final, Protocol
 
 from odradek.core.replica.config import ReplicaConfig
+from odradek.core.replica.hand_overs import HandOvers
 from odradek.core.types import NodeId, Offset
 
 if TYPE_CHECKING:
@@ -42,6 +43,7 @@ class ReplicaContext:
         "config",
         "disk_full",
         "epoch",
+        "hand_overs",
         "id",
         "impaired",
         "is_better_as_follower",
@@ -67,6 +69,7 @@ class ReplicaContext:
         self.brokers = brokers
         """The registrations by node id. This is the table of the metadata image itself, never a copy."""
         self.config = config
+        self.hand_overs = HandOvers(config.partitions_per_step)
         self.isr_shrinks = 0
         self.isr_expands = 0
         self.left_isr: set[NodeId] = set()

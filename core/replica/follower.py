@@ -59,6 +59,7 @@ class Follower:
         "_probe",
         "_reads",
         "_start_to_follow",
+        "acked_end",
         "backoff_until",
         "context",
         "copied_before",
@@ -96,6 +97,8 @@ class Follower:
         """The high watermark as far as it is known and written here. Consumers may read up to it (KIP-392)."""
         self.leader_high_watermark: Offset = log.start
         """The high watermark in the leader's last response while the logs agreed."""
+        self.acked_end: Offset = 0
+        """The `Leader.acked_end` of an earlier epoch on this node, if those records were not known to be committed."""
         self.failure: ErrorCode | None = None
         self.throttle: Throttle | None = None
         """The replication throttle, if the topic's settings name this replica. It applies while the replica is not in
@@ -507,6 +510,7 @@ class Follower:
         if self.keep_records is not None and not self._kept and max(to, log.start) < log.end:
             self.keep_records(self, now, out)
             return
+        self.context.hand_overs.report_cut(self, to, now, out)
         if empties_log:
             self.cut_to = None
             self._begin_at(min(to, log.start), now, out)

@@ -75,6 +75,9 @@ class Followers:
             for node in replicas
             if node != self.context.id
         }
+        for node in self.proposed_isr or self.isr:
+            if node in self.isr and node not in isr and node in self.by_node and self._may_join(self.by_node[node]):
+                self.by_node[node].withdrawn_at = now
         self.isr = isr
         self.proposed_isr = ()
         self.weigh(now)
@@ -105,8 +108,11 @@ class Followers:
             follower.accepts_records
             and follower.node not in self.context.impaired
             and follower.caught_up_at >= since
-            and self.context.may_join(follower.node, follower.broker_epoch)
+            and self._may_join(follower)
         )
+
+    def _may_join(self, follower: Progress) -> bool:
+        return self.context.may_join(follower.node, follower.broker_epoch) and not follower.is_withdrawn
 
     # Progress ----------------------------------------------------------------------------------------------------
 
@@ -183,15 +189,17 @@ class Followers:
     def _belongs(self, follower: Progress, high_watermark: Offset) -> bool:
         """Whether a follower outside of the ISR has everything that is committed: all below the high watermark, and all
         that the leader had when its epoch began, since the leader's high watermark may lag then (KAFKA-7128)."""
-        return follower.end >= max(high_watermark, self.epoch_start_offset) and self.context.may_join(
-            follower.node, follower.broker_epoch
-        )
+        return follower.end >= max(high_watermark, self.epoch_start_offset) and self._may_join(follower)
 
     def propose(self, isr: tuple[NodeId, ...], now: Instant) -> tuple[IsrMember, ...]:
         """Note that this ISR was requested from the controller; returns its replicas with their broker epochs."""
         assert not self.proposed_isr, "one ISR change is open at a time"
         self.proposed_isr = isr
         self.weigh(now)
+        return self.members(isr)
+
+    def members(self, isr: tuple[NodeId, ...]) -> tuple[IsrMember, ...]:
+        """Return these replicas with their broker epochs."""
         return tuple([self._isr_member(node) for node in isr])
 
     def _isr_member(self, node: NodeId) -> IsrMember:

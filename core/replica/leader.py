@@ -24,6 +24,7 @@ from odradek.core.records.batch import parse
 from odradek.core.records.build import Record, build
 from odradek.core.replica.context import ReplicaContext
 from odradek.core.replica.followers import Followers, PartitionState
+from odradek.core.replica.hand_over import Cause
 from odradek.core.replica.labels import label
 from odradek.core.replica.progress import NEVER, Clock, Progress
 from odradek.core.replica.throttle import Throttle
@@ -69,15 +70,18 @@ class Leader:
     """A leader serves one partition in one leader epoch. After an election there is a new object."""
 
     __slots__ = (
+        "acked_end",
         "consumed_at",
         "consumer",
         "context",
+        "defers_acks",
         "epoch",
         "epoch_start_offset",
         "failure",
         "followers",
         "high_watermark",
         "high_watermark_waits",
+        "is_paused",
         "isr",
         "leading_since",
         "listeners",
@@ -139,6 +143,12 @@ class Leader:
         self.throttle: Throttle | None = None
         """The replication throttle, if the topic's settings name this replica. Followers that are not in sync wait for
         it."""
+        self.acked_end: Offset = 0
+        """The end of the last records whose producer does not wait for their commit (acks=1 or 0), or else 0."""
+        self.is_paused = False
+        """Whether a hand-over holds back Produce requests (see `hand_over`)."""
+        self.defers_acks = False
+        """Whether acks=1 waits for the commit, because a hand-over lets another replica be elected at any moment."""
         self.failure: ErrorCode | None = None
         self.high_watermark_waits: list[Wait] = []
         self.write_waits: list[Wait] = []
@@ -312,7 +322,8 @@ class Leader:
         first attempt got, so its wait is queued ahead of those for later offsets.
         """
         log = self.log
-        if acks == 1:
+        if acks == 1 and not self.defers_acks:
+            self.acked_end = wait.upto if wait.upto > self.acked_end else self.acked_end
             if len(self.isr) == 1 and log.config.durability is SYNC:
                 self.promise(wait.upto)
             if wait.upto <= log.written:
@@ -339,6 +350,7 @@ class Leader:
         assert base >= self.high_watermark, (self.log.name, base, self.high_watermark)
         self._begin_epoch()
         self.epoch_start_offset = min(self.epoch_start_offset, base)
+        self.acked_end = min(self.acked_end, base)
         if self.followers is not None:
             self.followers.epoch_start_offset = min(self.followers.epoch_start_offset, base)
         if self.context.promised.pop(self, None) is not None:
@@ -495,7 +507,7 @@ class Leader:
     def review(self, now: Now, out: Out) -> None:
         """Request another ISR if it should change, and determine for which followers the high watermark waits (see
         `Replicas.review`).  A leader with a damaged log requests an ISR without itself, so that another replica is
-        elected.  So does an impaired leader, if the others can do better."""
+        elected.  So does an impaired leader, if the others can do better and a hand-over has not replaced it."""
         followers = self.followers
         if followers is None:
             return
@@ -507,6 +519,11 @@ class Leader:
             return
         target_isr = followers.target_isr(self.high_watermark, self.log.kept_earliest, now.mono)
         target_isr = self.context.without_impaired(target_isr, self.isr, self._effective_min_isr)
+        if self.context.id not in target_isr:
+            if not self.context.hand_overs.give_way(self, target_isr, now, out):
+                target_isr = self.isr
+        elif not followers.proposed_isr:
+            self.context.hand_overs.cancel(self, Cause.IMPAIRMENT, now)
         if followers.proposed_isr or target_isr == self.isr:
             followers.weigh(now.mono)
         else:

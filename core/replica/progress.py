@@ -39,6 +39,7 @@ class Progress:
         "node",
         "session",
         "start",
+        "withdrawn_at",
     )
 
     def __init__(self, node: NodeId, caught_up: Instant) -> None:
@@ -62,6 +63,16 @@ class Progress:
         reached a record of the current leader epoch since."""
         self.accepts_records = True
         """Whether the follower has disk space for records; if not, it requests no bytes."""
+        self.withdrawn_at: Instant = NEVER
+        """When the controller removed the follower from the ISR although its broker was live, as it does before it
+        fences a broker with many partitions."""
+
+    @property
+    def is_withdrawn(self) -> bool:
+        """Whether the follower has not fetched since `withdrawn_at`. It may be dead, although it lacks no record."""
+        return self.withdrawn_at > self.last_fetch_at and (
+            self.session is None or self.withdrawn_at > self.session.used
+        )
 
     def fetched(self, end: Offset, start: Offset, leader_end: Offset, now: Instant) -> None:
         """Record a fetch from the offset `end`, and update the time at which the follower was last caught up.

@@ -120,6 +120,8 @@ class Replicas:
 
         high_watermark = log.committed if current is None else current.high_watermark
         followed = self.following.by_partition.get(partition)
+        if isinstance(current, Leader):
+            self.context.hand_overs.replaced(current, state.leader, out)
         self._end_role(partition, ErrorCode.NOT_LEADER_OR_FOLLOWER, out)
         replica: Leader | Follower
         if state.leader == self.context.id:
@@ -131,6 +133,8 @@ class Replicas:
             replica = Follower(partition, name, log, state.leader_epoch, self.context, self._reads)
             if isinstance(current, Follower):
                 replica.succeed(current, now.mono)
+        if current is not None and current.acked_end > high_watermark:
+            replica.acked_end = min(current.acked_end, log.end)
         assert log.name not in self.by_log, log.name
         self.by_partition[partition] = self.by_log[log.name] = replica
         if log.latest_epoch > state.leader_epoch:
@@ -140,6 +144,8 @@ class Replicas:
             replica.failure = ErrorCode.KAFKA_STORAGE_ERROR
         replica.start(now, out, high_watermark)
         if isinstance(replica, Leader):
+            if not self.context.impaired.isdisjoint(state.isr) and self.context.id not in self.context.impaired:
+                replica.review(now, out)  # An impaired leader that hands over stays in the ISR.
             self._schedule_review(replica, now)
             return replica
         label(log, out, "LearnFollower", state.partition_epoch, replica.high_watermark)
@@ -214,6 +220,8 @@ class Replicas:
             del self.by_log[replica.log.name]
             self.following.leave(partition)
             replica.fail(code, out)
+        if isinstance(replica, Leader):
+            self.context.hand_overs.ended(replica)
 
     def moved(self, log: str, now: Now, out: Out) -> None:
         """Notify the leader or follower of the log named `log` that more of it has been written or made durable
@@ -249,11 +257,17 @@ class Replicas:
     def deadline(self) -> Instant | None:
         """When `wake` must be called next; None for never."""
         due, other = self._continue_at or self._review_at, self.leadership.deadline
+        hand_overs_due = self.context.hand_overs.deadline
+        if hand_overs_due is not None and (due is None or hand_overs_due < due):
+            due = hand_overs_due
         return self.following.earliest(other if due is None or (other is not None and other < due) else due)
 
     def wake(self, now: Now, out: Out) -> None:
-        """Continue to fetch, and check which followers lag."""
+        """Continue to fetch and to hand over, and check which followers lag."""
         self.following.wake(now, out)
+        hand_overs = self.context.hand_overs
+        if hand_overs.deadline is not None and hand_overs.deadline <= now.mono:
+            hand_overs.wake(now, out)
         if self.leadership.deadline is not None and self.leadership.deadline <= now.mono:
             self.leadership.wake(now, out)
         if self._review_at is not None and self._review_at <= now.mono:

@@ -17,6 +17,7 @@ from odradek.core.quorum.controller import Controller
 from odradek.core.quorum.image import Image
 from odradek.core.quorum.records import Metadata
 from odradek.core.quorum.view import Decision
+from odradek.core.quorum.withdrawal import WithdrawalNeeded
 from odradek.core.requests.decisions import SPREAD_MS, respond
 from odradek.core.types import NodeId, Now, TopicPartition
 from odradek.core.wire.brokers import (
@@ -48,7 +49,11 @@ def register(broker: Broker, call: Call, now: Now, out: Out) -> None:
         if restarts and controller_tasks.is_overtaken(node, call.session.conn):
             # The network delayed the request of a process that has ended.  It must not replace its successor.
             raise Refused(ErrorCode.DUPLICATE_BROKER_REGISTRATION, f"A later process of broker {node} is registered.")
-        decision = controller.register(body, metadata.log.end, controller_tasks.alive(node), is_local)
+        try:
+            decision = controller.register(body, metadata.log.end, controller_tasks.alive(node), is_local)
+        except WithdrawalNeeded as needed:
+            controller_tasks.elections.withdraw(needed.withdrawal, now)
+            raise  # The broker repeats its request.
         controller_tasks.renew_session(node, decision.reply.broker_epoch, call.session.conn, now)
         controller_tasks.log_comparison.on_registration(controller.image, body, out)
         out.note("broker registers", broker=body.broker_id, broker_epoch=decision.reply.broker_epoch)
@@ -100,15 +105,13 @@ def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
         assert controller_tasks is not None
         assert controller.log_ends is not None
         reported.extend(controller.log_ends.receive(controller.image, body, now.mono))
-        decision = controller.heartbeat(body, controller_tasks.handover_known(node, body.broker_epoch))
+        decision = controller_tasks.decide_heartbeat(body, now, out)
         decision.reply.stalled_leaders = tuple(sorted(controller.stalled_leaders))
         controller_tasks.renew_session(node, body.broker_epoch, call.session.conn, now)
         if not controller_tasks.knows_its_fencing(node, body.current_metadata_offset + 1):
             decision.reply.is_caught_up = False
             out.note("broker may not have read that it was fenced", level="debug", broker=node)
         metadata.era_opening.on_heartbeat(now)
-        if body.want_shut_down:
-            controller_tasks.begin_shutdown(node, body.broker_epoch, metadata.log.end + len(decision.records))
         return decision
 
     respond(broker, call, decide, now, out)

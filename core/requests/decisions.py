@@ -80,19 +80,23 @@ def settle(
     now: Now,
     out: Out,
     spread_ms: int = SPREAD_MS,
+    has_written: bool = False,
 ) -> None:
     """Run `decide` on the active controller, and append the resulting records to the metadata log. When they are
     committed and have reached the live brokers, `responder` sends the decision's reply (see `DecisionCall`).
 
     If the request is rejected as a whole, for example because this node is not the active controller, `responder` gets
-    the error code, and the placeholder `blank` in place of the reply.
+    the error code, and the placeholder `blank` in place of the reply. `has_written` means that earlier decisions were
+    made for this request, which the brokers must know too.
     """
     try:
         decision = decide(controller_of(broker))
     except Refused as refused:
         responder(broker, call, blank, refused.code, out)
         return
-    deciding = DecisionCall(broker, call, responder, decision.reply, spread_ms if decision.records else 0)
+    deciding = DecisionCall(
+        broker, call, responder, decision.reply, spread_ms if decision.records or has_written else 0
+    )
     _propose(deciding, decision, now, out)
 
 

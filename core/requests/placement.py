@@ -4,10 +4,14 @@ These are AlterPartition, AssignReplicasToDirs, ElectLeaders, AlterPartitionReas
 ListPartitionReassignments.  Each handler passes its request to the active controller, whose rules are in `quorum`.
 """
 
+from typing import Final
+
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.kernel.broker import Broker
+from odradek.core.metadata.elections import Callback
+from odradek.core.quorum import leaders, moves, reassign
 from odradek.core.raft.reconfig import FEATURE as QUORUM_FEATURE
 from odradek.core.requests.decisions import SPREAD_MS, controller_of, respond, settle
 from odradek.core.types import Now
@@ -18,6 +22,10 @@ from odradek.core.wire.placement import (
     PartitionResult,
     ReplicaElectionResult,
 )
+
+HAND_OVER_MS_MIN: Final = 1_000
+HAND_OVER_MS_MAX: Final = 30_000
+"""A request waits for hand-overs for at most half of its timeout, within these bounds."""
 
 
 def alter_partition(broker: Broker, call: Call, now: Now, out: Out) -> None:
@@ -32,7 +40,36 @@ def assign_directories(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
 def elect_leaders(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Handle an ElectLeaders request (key 43)."""
-    settle(broker, call, lambda controller: controller.elect_leaders(call.body), None, _elected, now, out)
+    draft = broker.metadata.controller
+    wanted = [] if draft is None else leaders.preferred_moves(draft.image, call.body)
+    moved = {move.partition for move in wanted}
+
+    def decide(now: Now, out: Out) -> None:
+        settle(
+            broker,
+            call,
+            lambda controller: controller.elect_leaders(call.body, moved),
+            None,
+            _elected,
+            now,
+            out,
+            has_written=bool(moved),
+        )
+
+    _after_hand_overs(broker, call, wanted, decide, now, out)
+
+
+def _after_hand_overs(
+    broker: Broker, call: Call, wanted: list[moves.LeaderMove], decide: Callback, now: Now, out: Out
+) -> None:
+    """Move these leaders, by hand-overs or else by force, and then decide the request. One with too many is decided at
+    once, and so refused."""
+    tasks = broker.metadata.controller_tasks
+    if tasks is None or not 0 < len(wanted) <= broker.limits.partitions_per_request:
+        decide(now, out)
+        return
+    within_ms = min(max(HAND_OVER_MS_MIN, call.body.timeout_ms // 2), HAND_OVER_MS_MAX)
+    tasks.elections.hand_over(wanted, within_ms, moves.force, decide, now)
 
 
 def _elected(broker: Broker, call: Call, reply: ElectLeadersResponse | None, code: ErrorCode | None, out: Out) -> None:
@@ -54,7 +91,13 @@ def _elected(broker: Broker, call: Call, reply: ElectLeadersResponse | None, cod
 
 def alter_reassignments(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Handle an AlterPartitionReassignments request (key 45)."""
-    respond(broker, call, lambda controller: controller.alter_reassignments(call.body), now, out, SPREAD_MS)
+    draft = broker.metadata.controller
+    wanted = [] if draft is None else reassign.cancelling_moves(draft.image, call.body)
+
+    def decide(now: Now, out: Out) -> None:
+        respond(broker, call, lambda controller: controller.alter_reassignments(call.body), now, out, SPREAD_MS)
+
+    _after_hand_overs(broker, call, wanted, decide, now, out)
 
 
 def list_reassignments(broker: Broker, call: Call, now: Now, out: Out) -> None:

@@ -30,6 +30,7 @@ from odradek.core.records.validate import (
     quick_check,
     walk_required,
 )
+from odradek.core.replica.hand_over import PAUSE_MS
 from odradek.core.replica.leader import Leader, Wait
 from odradek.core.replica.topic import Topic
 from odradek.core.requests.new_leaders import name_leaders
@@ -75,6 +76,9 @@ ROUTINE: Final = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.CONCURRENT_TRANSAC
 SOLE_REPLICA_TIMEOUT_MS_MIN: Final = 1_000
 """The least time for which a request waits if its partitions have no followers. In Kafka the client's timeout bounds
 only the wait for followers, so such a request succeeds even with a timeout of 0. Here it must wait for the disk."""
+
+HELD_MS_MAX: Final = PAUSE_MS
+"""A request that has waited this long is not held for a further hand-over."""
 
 PARTITION_WORK: Final = 25
 WRITTEN_BYTES_PER_WORK: Final = 1000
@@ -220,8 +224,8 @@ class ProduceTask:
     """This is the task that validates and appends the batches of one Produce request (see `work.Task`)."""
 
     __slots__ = (
-        "body", "broker", "crowded", "guard", "lane", "partial", "pending", "record_errors", "results", "schemas",
-        "timeout_ms_min", "work",
+        "body", "broker", "crowded", "guard", "is_timed", "lane", "partial", "pending", "record_errors", "results",
+        "schemas", "timeout_ms_min", "work",
     )  # fmt: skip
 
     def __init__(self, broker: Broker, call: Call, guard: TxnGuard | None) -> None:
@@ -239,6 +243,8 @@ class ProduceTask:
         """Whether too many requests are waiting on this node. The remaining batches are then rejected."""
         self.work = self.record_errors = 0
         self.timeout_ms_min = SOLE_REPLICA_TIMEOUT_MS_MIN
+        self.is_timed = self.body.acks == -1
+        """Whether the request waits for a commit, so that the client's timeout applies."""
         self.schemas: SchemaCheck | None = None
         """The check of schema ids, from the first batch that needs it."""
 
@@ -282,6 +288,8 @@ class ProduceTask:
         leader = broker.leader_at(topic, data.index)
         if topic.internal:
             raise Refused(ErrorCode.INVALID_TOPIC_EXCEPTION, f"only the broker writes to {topic.name}")
+        if leader.is_paused or leader.defers_acks:
+            acks = self._during_hand_over(leader, now)
         if leader.under_min_isr and acks == -1:
             raise Refused(
                 ErrorCode.NOT_ENOUGH_REPLICAS,
@@ -329,7 +337,23 @@ class ProduceTask:
             if header[5] & TRANSACTIONAL_BIT and not isinstance(staged, int):
                 # A newer leader may have ended the transaction, and then this batch is no retry (`producers.check`).
                 broker.replicas.leadership.confirm(leader, pending, pending.await_partition(result), now, out)
+        elif not leader.defers_acks:
+            leader.acked_end = log.end
         return result
+
+    def _during_hand_over(self, leader: Leader, now: Now) -> int:
+        """Return the `acks` that applies to a leader that hands over (see `replica.hand_over`). If the leader is
+        paused, hold this request and the later ones of its connection, and raise `Interrupted`."""
+        if not leader.is_paused:
+            self.is_timed = True
+            return -1 if self.pending.acks else 0
+        if now.mono - self.pending.call.received >= HELD_MS_MAX * MS:
+            raise Refused(ErrorCode.NOT_LEADER_OR_FOLLOWER, "the leader is handing over, try again")
+        scheduler, lane = self.broker.scheduler, self.lane
+        self.partial = None
+        scheduler.suspend(lane)
+        leader.context.hand_overs.hold(leader, lambda: scheduler.resume(lane))
+        raise Interrupted
 
     def _refusal(self, topic: Topic | None) -> Refused:
         """Return the error for an unknown topic, an overloaded node or invalid `acks`, none of which depends on the
@@ -435,7 +459,7 @@ class ProduceTask:
             pending.respond(out)
         else:
             timeout_ms = self.body.timeout_ms if self.body.timeout_ms > self.timeout_ms_min else self.timeout_ms_min
-            if not broker.park(call, pending, now.mono + timeout_ms * MS if pending.acks == -1 else None):
+            if not broker.park(call, pending, now.mono + timeout_ms * MS if self.is_timed else None):
                 pending.expire(now, out)
 
     def expire(self, now: Now, out: Out) -> None:

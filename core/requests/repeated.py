@@ -137,7 +137,7 @@ class ExpectedProduce:
                         break
                 else:
                     scheduler.left -= work
-                if leader.under_min_isr or header[5] & TRANSACTIONAL_BIT:
+                if leader.under_min_isr or leader.is_paused or leader.defers_acks or header[5] & TRANSACTIONAL_BIT:
                     break
                 first = leader.log.stage(records, header, leader.epoch, now, out)
             except (Refused, Interrupted):

@@ -87,6 +87,10 @@ class BrokerHeartbeatRequest:
     log_ends: tuple[ReportedLogEnd, ...] = array(ReportedLogEnd, since=2, tag=1000)
     stalled_leaders: tuple[int, ...] = array(int32, since=2, tag=1001)
     """The brokers from which the sender cannot replicate. Kafka has no such field."""
+    is_handing_over: bool = boolean(since=2, tag=1010)
+    """Whether the controlled shutdown must wait for the sender's hand-overs. Kafka has no such field."""
+    offsets_at_risk: int = int64(since=2, tag=1011)
+    """How many offsets of records with acks=1 the controlled shutdown may cut. Kafka has no such field."""
 
 
 @message(key=63, versions=(0, 2), flexible=0)

@@ -145,6 +145,8 @@ class AlterPartitionRequestPartitionData:
     new_isr_with_epochs: tuple[BrokerState, ...] = array(BrokerState, since=3)
     leader_recovery_state: int = int8()
     partition_epoch: int = int32()
+    successor: int = int32(since=3, default=-1, tag=1000)
+    """The replica to which the leader hands over, or -1. Kafka has no such field."""
 
 
 @struct

@@ -11,8 +11,8 @@ leader knows when it requests an ISR change, are checked against PartitionReplic
 what AlterIsr needs. When a replica loses its log, `ctl.last` is taken from the controller.
 
 Replicas is the set of all brokers; a broker without a replica is in neither the ISR nor the ELR. Elr has no action for
-a reassignment, a preferred election, a recovered quorum, or a change of settings. In those cases its invariants check
-the new state, and Controller checks the step.
+a reassignment, a preferred election, a recovered quorum, a change of settings, or a portion of a decision about a
+broker. In those cases its invariants check the new state, and Controller checks the step.
 
 The controller may find that an eligible replica lacks committed records only if an injected fault can have taken them
 (`rot`). `restored.py` checks that the replica really lacks them.
@@ -140,7 +140,7 @@ class Eligible:
         state = {"ctl": Fn({**walk["ctl"], **seen["ctl"]}), "fenced": seen["fenced"]}
         if label.action in ("Register", "Return", "Replace"):
             state |= {name: walk[name] | {label.witnesses[0]} for name in ("up", "sure")}
-        if label.action in ("Replace", "RecoverQuorum", "Compare"):
+        if label.action in ("Replace", "RecoverQuorum", "Compare", "Withdraw"):
             # Each replica that is no longer eligible counts as crashed.
             lost = (walk["ctl"]["isr"] | walk["ctl"]["elr"]) - seen["ctl"]["isr"] - seen["ctl"]["elr"]
             state["count"] = Fn({**walk["count"], "crashes": walk["count"]["crashes"] + len(lost)})

@@ -320,7 +320,7 @@ def _refuse_proposals(led: LedPartition, isr: set[int]) -> None:
 def _isr_holds_who_keeps_up(sandbox: Sandbox) -> None:
     """A follower leaves the ISR when it has not caught up for `replica.lag.time.max.ms`, has lost its log, or has a
     full disk, and the high watermark waits for it until the controller agrees. A follower that is always one fetch
-    behind stays. Invalid fetches do not count. A leader with a full disk resigns."""
+    behind stays. Invalid fetches do not count. A leader with a full disk hands over."""
     led = LedPartition(sandbox, LAG_MS)
     everyone = set(led.isr)
     _send_fetches_that_do_not_count(led)
@@ -367,7 +367,8 @@ def _isr_holds_who_keeps_up(sandbox: Sandbox) -> None:
     led.client.expect(led.produce_request(-1), ErrorCode.KAFKA_STORAGE_ERROR)
     led.expect_none(AlterPartitionRequest)  # One follower is too few to commit.
     led.client.expect(led.fetch_at(0, end))
-    led.expect_proposal(set(BROKERS))
+    hand_over = led.expect_proposal({NODE, 2}).body.topics[0].partitions[0]
+    sandbox.expect("the successor of a leader with a full disk", hand_over.successor, 2)
 
 
 def _confirm(led: LedPartition, node: int, error: ErrorCode = ErrorCode.OFFSET_OUT_OF_RANGE) -> None:
