@@ -112,7 +112,8 @@ class HandOver:
 
     def next_check(self, now: Instant) -> Instant:
         """Return when to call `check` again. The interval grows with the time that the current wait has taken."""
-        return max(self._since, now + min(max(CHECK_MS_MIN * MS, (now - self._since) // 4), CHECK_MS_MAX * MS))
+        due = now + min(max(CHECK_MS_MIN * MS, (now - self._since) // 4), CHECK_MS_MAX * MS)
+        return min(due, self._since + PAUSE_MS * MS) if self.phase is HandOverPhase.PAUSED else max(due, self._since)
 
     def add_goal(self, cause: Cause, goal: HandOverGoal, now: Now, out: Out) -> None:
         """Add a cause. If it is urgent, a leader without records with acks=1 may be released at once."""

@@ -18,7 +18,7 @@ LEFT_ALONE: Final = " left alone: "
 
 COMPARABLE: Final = (
     *("LogStorage", "IdempotentProducer", "GroupClassic"),
-    *("PartitionReplication", "RestoredReplica", "Controller", "Elr"),
+    *("PartitionReplication", "RestoredReplica", "Controller", "Elr", "HandOver"),
     *("KRaft", "KRaftReconfig", "KRaftSnapshot", "RestoredVoter"),
     *("TxnCoordinator", "TxnPartition", "TxnOffsets", "GroupConsumer", "SharePartition"),
     *("Compaction", "Tiering", "Mirror"),

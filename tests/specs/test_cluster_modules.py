@@ -26,11 +26,12 @@ COUNTS = {
     "Controller_failover": (6755, 1063, 11),
     "Controller_force": (519, 161, 7),
     "Controller_leave": (925, 255, 13),
-    "Controller_reassign": (4883, 830, 7),
+    "Controller_reassign": (5667, 917, 7),
     "Controller_recover": (951, 150, 9),
     "Controller_replace": (17_459, 2046, 9),
     "Controller_return": (22_323, 3082, 12),
-    "Controller_shrink": (2063, 305, 5),
+    "Controller_shrink": (2358, 341, 5),
+    "Controller_withdraw": (25_827, 2388, 7),
     "Elr": (38_577, 3726, 21),
     "Elr_depose_alone": (348, 51, 8),
     "Elr_compare": (2859, 340, 12),
@@ -44,6 +45,7 @@ COUNTS = {
     "Elr_short": (15_870, 1619, 15),
     "Elr_sync": (2467, 459, 15),
     "Elr_three": (5195, 626, 12),
+    "HandOver": (7358, 1173, 16),
     "KRaft": (70_850, 6257, 29),
     "KRaft_again": (98_870, 9664, 27),
     "KRaft_back": (16_721, 1568, 15),
@@ -311,6 +313,17 @@ def test_without_this_guard_of_the_cluster_something_breaks(module, action, text
 
     assert result.found is not None
     assert result.found.what == breaks
+
+
+def test_a_hand_over_loses_records_without_any_of_its_guards():
+    parsed = parse_file(HOME / "HandOver.tla")
+    guards = [guard for guard in mutate.guards(spec_of("HandOver", parsed)) if not guard.defensive]
+    found = [
+        (guard.text, bfs.check(spec_of("HandOver", mutate.deleted(parsed, guard)), None).found) for guard in guards
+    ]
+
+    assert len(guards) == 11
+    assert [text for text, violation in found if violation is None or violation.what != "NoSilentLoss"] == []
 
 
 def test_a_guard_of_kraft_is_needed_or_says_why_it_is_there():

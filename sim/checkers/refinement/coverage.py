@@ -33,7 +33,8 @@ AFTER_A_STALL: Final = "a leader must stall for 15 s; `tests/sim/test_bad_machin
 AFTER_A_SNAPSHOT: Final = "it needs a restored disk; `tests/sim/checkers/test_restored.py` has such runs"
 WITH_A_BUCKET: Final = "only the workload `tiering` has a bucket"
 BY_OPERATOR: Final = "only the workload `operator` does that"
-RARE: Final = (AFTER_DAMAGE, AFTER_A_SNAPSHOT, WITH_A_BUCKET, BY_OPERATOR)
+IN_PORTIONS: Final = "only the workload `portions` has more partitions than one decision may change"
+RARE: Final = (AFTER_DAMAGE, AFTER_A_SNAPSHOT, WITH_A_BUCKET, BY_OPERATOR, IN_PORTIONS)
 """The reasons that also excuse the branches of an action."""
 
 UNSEEN: Final[dict[str, dict[str, str]]] = {
@@ -83,6 +84,7 @@ UNSEEN: Final[dict[str, dict[str, str]]] = {
         "GiveWay": AFTER_A_SNAPSHOT,
         "short # {}": AFTER_A_SNAPSHOT,
         "Depose": AFTER_A_STALL,
+        **dict.fromkeys(("Withdraw", "Admit"), IN_PORTIONS),
         "Ease": "only the workload `insync` lowers min.insync.replicas",
         "Unclean \\/ isr # {}": "simulated clusters have unclean elections switched off",
     },

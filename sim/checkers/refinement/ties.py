@@ -19,6 +19,7 @@ from odradek.sim.checkers.refinement.controllers import Decided
 from odradek.sim.checkers.refinement.damage import Damage
 from odradek.sim.checkers.refinement.decisions import Decisions
 from odradek.sim.checkers.refinement.eligible import Eligible
+from odradek.sim.checkers.refinement.hand_overs import HandOverTie
 from odradek.sim.checkers.refinement.quorum.quorum_tie import QuorumTie
 from odradek.sim.checkers.refinement.replication import Replication
 from odradek.sim.checkers.refinement.restored import RestoredReplicas
@@ -65,7 +66,7 @@ class Ties:
         replication = Replication(world, knowledge, sum(node.is_broker for node in plan.nodes), marks, self.damage)
         decisions.on_state = replication.decided
         self.add(QuorumTie(self.faults, self.damage))
-        self.all += [decisions, restored, replication]
+        self.all += [decisions, restored, replication, HandOverTie(world, len(plan.nodes))]
 
     def abandon(self, why: str) -> None:
         """End all comparisons, because the run has reached a state that no specification describes."""

@@ -1,0 +1,216 @@
+"""A change of leader that the cluster chooses costs no record with acks=1, or says what it has cut."""
+
+import pytest
+
+from odradek.core.base.notes import ACKNOWLEDGED_CUT, HAND_OVER_FORCED
+from odradek.core.errors import ErrorCode
+from odradek.core.metadata.elections import STALLED_MS
+from odradek.core.replica.hand_over import PAUSE_MS, PUT_OFF, RETRY_MS
+from odradek.core.wire import placement
+from odradek.core.wire.keys import ApiKey
+from tests.support.bad_machines import BadMachines
+from tests.support.exchanges import batch, produced, production
+from tests.support.lab import Act
+
+OLD, NEW, THIRD = 2, 3, 4
+
+
+class Cluster(BadMachines):
+    """Node 1 is the controller. OLD leads the topic "t", which has one record with acks=1."""
+
+    def __init__(self, **settings):
+        self.is_delayed = lambda node, conn, target, frame: False
+        """Decides whether a frame, and all behind it, stay in the network for now."""
+        super().__init__(4, roles={1: "controller", OLD: "broker", NEW: "broker", THIRD: "broker"}, **settings)
+        self.create("t", [OLD, NEW, THIRD])
+        self.acknowledge()
+        self.run(100)
+
+    def _deliver(self, node, lab, conn):
+        frames, other = lab.sent[conn], self.pairs.get((node, conn))
+        is_delayed = frames and other and self.is_delayed(node, conn, other[0], frames[0])
+        return not is_delayed and super()._deliver(node, lab, conn)
+
+    def delay_records(self, *followers):
+        self.is_delayed = lambda node, conn, target, frame: node == OLD and target in followers and b"value" in frame
+
+    def delay_election(self):
+        self.is_delayed = lambda node, conn, target, frame: conn < 0 and frame[5] == ApiKey.ALTER_PARTITION
+
+    def send(self):
+        client = self.client(OLD)
+        client.send(production("t", batch(b"value"), acks=1, timeout_ms=30_000), 12)
+        return client
+
+    def acknowledge(self):
+        assert produced(self.send().take()).error_code == ErrorCode.NONE
+
+    @property
+    def leader(self):
+        return self.partition("t").leader
+
+    def replica(self, node):
+        return self.labs[node].node.broker.topics["t"].leaders[0]
+
+    def reassign(self, replicas):
+        target = placement.ReassignablePartition(partition_index=0, replicas=replicas)
+        topic = placement.ReassignableTopic(name="t", partitions=(target,))
+        client = self.client(THIRD)
+        client.send(placement.AlterPartitionReassignmentsRequest(topics=(topic,)))
+        self.run(0)
+
+    def elect(self):
+        client = self.client(THIRD)
+        client.send(placement.ElectLeadersRequest(topic_partitions=None))
+        return client
+
+    def begin(self, cause):
+        """Give OLD a cause to hand over."""
+        if cause == "stop":
+            self.stop(OLD)
+        elif cause == "impairment":
+            broker = self.labs[OLD].node.broker
+            broker.timers.set(Act(lambda now, out: broker.replicas.space_changed(True, now, out)), self.mono)
+        elif cause == "reassignment":
+            self.reassign((NEW, THIRD))
+        else:
+            self.reassign((NEW, OLD, THIRD))
+        return self.elect() if cause == "request" else None
+
+
+def lagging(cause, followers=(NEW, THIRD)):
+    """Return a cluster in which OLD should hand over, while these followers lack its second record."""
+    cluster = Cluster(leader_imbalance_check_interval_seconds="1" if cause == "balance" else "300")
+    cluster.delay_records(*followers)
+    cluster.acknowledge()
+    cluster.begin(cause)
+    return cluster
+
+
+@pytest.mark.parametrize("cause", ["stop", "impairment", "request", "reassignment", "balance"])
+def test_writes_go_on_until_the_successor_is_close_and_none_is_lost(cause):
+    cluster = lagging(cause)
+    assert not cluster.run(1500, lambda: cluster.leader != OLD)
+    cluster.acknowledge()
+    cluster.delay_records()
+
+    assert cluster.run(500, lambda: cluster.leader == NEW)
+    assert cluster.replica(NEW).log.end == 3
+    assert not cluster.labs[OLD].noted(HAND_OVER_FORCED)
+    assert not cluster.partition("t").removing
+
+
+@pytest.mark.parametrize("cause", ["stop", "impairment", "request", "reassignment"])
+def test_an_idle_partition_moves_at_once(cause):
+    cluster = Cluster()
+    cluster.begin(cause)
+
+    assert cluster.run(5, lambda: cluster.leader == NEW)
+
+
+def test_a_requested_election_reports_its_hand_over_as_a_success():
+    cluster = Cluster()
+    client = cluster.begin("request")
+
+    assert cluster.run(50, client.responses_waiting)
+    assert [result.error_code for result in client.take().replica_election_results[0].partition_result] == [0]
+
+
+def test_a_stopping_leader_chooses_the_follower_that_has_everything():
+    cluster = lagging("stop", [NEW])
+
+    assert cluster.run(500, lambda: cluster.leader == THIRD)
+    assert cluster.replica(THIRD).log.end == 2
+
+
+@pytest.mark.parametrize(("cause", "limit_ms"), [("stop", 10_000), ("impairment", 3000), ("request", STALLED_MS)])
+def test_a_forced_hand_over_says_what_it_cuts(cause, limit_ms):
+    cluster = lagging(cause)
+    assert not cluster.run(limit_ms - 100, lambda: cluster.leader != OLD)
+    assert cluster.run(500, lambda: cluster.leader == NEW)
+    cluster.run(500)
+
+    (forced,) = cluster.labs[OLD].noted(HAND_OVER_FORCED)
+    assert [forced.fields[name] for name in ("first_offset", "last_offset", "reason")] == [1, 1, cause]
+    assert len(cluster.labs[OLD].noted(ACKNOWLEDGED_CUT)) == 1
+    observer = cluster.labs[1 if cause == "stop" else OLD]
+    assert (OLD, "forced-hand-over") in observer.node.broker.observations.current
+
+
+@pytest.mark.parametrize("cause", ["reassignment", "balance"])
+def test_a_pause_that_fails_ends_by_itself_and_the_move_is_put_off(cause):
+    cluster = lagging(cause)
+    assert cluster.run(1100, lambda: cluster.replica(OLD).context.hand_overs.by_leader)
+    cluster.delay_records()
+    cluster.run(0)
+    cluster.delay_records(NEW, THIRD)
+    cluster.acknowledge()
+    assert cluster.run(100, lambda: cluster.replica(OLD).is_paused)
+    held = cluster.send()
+
+    assert not cluster.run(PAUSE_MS - 1, held.responses_waiting)
+    assert cluster.run(2, held.responses_waiting)
+    assert produced(held.take()).base_offset == 3
+    assert cluster.labs[OLD].noted(PUT_OFF)
+    assert not cluster.run(STALLED_MS + 1000, lambda: cluster.leader != OLD)
+    cluster.delay_records()
+    assert cluster.run(RETRY_MS, lambda: cluster.leader == NEW)
+    assert cluster.replica(NEW).log.end == 4
+
+
+def test_a_held_request_is_sent_to_the_successor():
+    cluster = Cluster()
+    cluster.delay_election()
+    cluster.begin("reassignment")
+    cluster.run(100)
+    held = cluster.send()
+    cluster.delay_records()
+
+    assert cluster.run(100, held.responses_waiting)
+    result = produced(held.take())
+    assert (result.error_code, result.current_leader.leader_id) == (ErrorCode.NOT_LEADER_OR_FOLLOWER, NEW)
+
+
+def test_while_the_controller_may_still_elect_only_committed_records_are_acknowledged():
+    cluster = Cluster()
+    cluster.delay_election()
+    cluster.begin("reassignment")
+    cluster.run(PAUSE_MS + 100)
+    committed = cluster.send()
+    assert cluster.run(100, committed.responses_waiting)
+    assert produced(committed.take()).base_offset == 1
+
+    uncommitted = cluster.send()
+    cluster.delay_records(NEW, THIRD)
+    assert cluster.run(100, uncommitted.responses_waiting)
+    assert produced(uncommitted.take()).error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+    assert cluster.replica(NEW).log.end == 2
+
+
+def test_brokers_that_stop_together_do_not_wait_for_each_other():
+    cluster = Cluster()
+    for node in (OLD, NEW, THIRD):
+        cluster.stop(node)
+
+    assert cluster.run(1000, lambda: all(cluster.labs[node].node.life.halted for node in (OLD, NEW, THIRD)))
+    assert not any(lab.noted(HAND_OVER_FORCED) for lab in cluster.labs.values())
+
+
+def test_cancelling_the_addition_of_the_leader_loses_nothing():
+    cluster = Cluster(min_insync_replicas="1")
+    cluster.reassign((THIRD,))
+    cluster.run(100)
+    cluster.kill(NEW)
+    cluster.reassign((OLD, NEW))
+    cluster.run(2000)
+    cluster.elect()
+    assert cluster.run(100, lambda: cluster.leader == OLD)
+    cluster.run(100)
+    cluster.delay_records(THIRD)
+    cluster.acknowledge()
+
+    cluster.reassign(None)
+    assert not cluster.run(500, lambda: cluster.leader != OLD)
+    cluster.delay_records()
+    assert cluster.run(500, lambda: cluster.partition("t").replicas == (THIRD,))
+    assert cluster.replica(THIRD).log.end == 2
