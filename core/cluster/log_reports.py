@@ -61,7 +61,7 @@ class LogReports:
             self._pass.extend(self._leader_epochs)
             self._has_news = False
         reports: list[ReportedLogEnd] = []
-        while self._pass and len(reports) < REPORTED_LOGS_MAX:
+        while self._pass and len(reports) < min(REPORTED_LOGS_MAX, self._broker.limits.partitions_per_step):
             partition = self._pass.popleft()
             if partition in self._leader_epochs:
                 log = self._broker.store.logs.get(log_name(partition))

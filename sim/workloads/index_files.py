@@ -5,6 +5,7 @@ The default of the core gives every segment one, while a real broker leaves out 
 Invariant: each process of a node has its own limit, so that it meets the files that another limit has left.
 """
 
+from collections.abc import Callable
 from random import Random
 from typing import Final
 
@@ -19,9 +20,14 @@ SEGMENT_BYTES_MIN: Final = (1, 1500, 8000, 64 << 10)
 
 def extend(plan: Plan, rng: Random) -> Plan:
     """Give each process a value of the limit `indexed_segment_bytes_min`."""
+    return with_limits(plan, lambda: {"indexed_segment_bytes_min": chosen(rng, SEGMENT_BYTES_MIN)})
+
+
+def with_limits(plan: Plan, limits: Callable[[], dict[str, int]]) -> Plan:
+    """Return the plan in which each process also has the limits of one call of `limits`."""
 
     def with_limit(life: Life) -> Life:
-        return attrs.evolve(life, limits=life.limits | {"indexed_segment_bytes_min": chosen(rng, SEGMENT_BYTES_MIN)})
+        return attrs.evolve(life, limits=life.limits | limits())
 
     nodes = tuple(attrs.evolve(node, lives=tuple(map(with_limit, node.lives))) for node in plan.nodes)
     return attrs.evolve(plan, nodes=nodes)

@@ -39,6 +39,7 @@ from odradek.sim.workloads import (
     oauth,
     operator,
     ordinary_day,
+    portions,
     quotas,
     racks,
     reactions,
@@ -97,7 +98,7 @@ class Workload(NamedTuple):
 SHARES_IF_DENSE: Final = {
     **{"dense": 1.0, "fast-ending": 1.0, "transactions": 0.25, "zombies": 0.2, "controllers": 0.15},
     **{"compaction": 0.1, "tiering": 0.1, "crowd": 0.05, "mixed": 0.05, "shares": 0.05, "walkthroughs": 0.0},
-    **{"erasure": 0.05, "error-responses": 0.3, "reactions": 0.3, "index-files": 0.3},
+    **{"erasure": 0.05, "error-responses": 0.3, "reactions": 0.3, "index-files": 0.3, "portions": 0.1},
     **{"lost-disks": 0.3, "wrong-clocks": 0.2, "bandwidth": 0.15, "defaults": 0.2},
 }
 """The workloads that fit a dense plan, each with the share of the dense seeds that draw it. The others take most of
@@ -146,6 +147,7 @@ WORKLOADS: Final[dict[str, Workload]] = {
         is_first=True,
         others=ordinary_day.others,
     ),
+    "portions": Workload(portions.extend, share=0.1, fits=portions.fits),
     "quotas": Workload(quotas.extend, quotas.attach, share=0.4, fits=quotas.fits),
     "racks": Workload(racks.extend, racks.attach, share=0.3, fits=racks.fits),
     "reactions": Workload(reactions.extend, share=0.3, is_last=True),

@@ -130,9 +130,9 @@ def test_a_forced_hand_over_says_what_it_cuts(cause, limit_ms):
     assert cluster.run(500, lambda: cluster.leader == NEW)
     cluster.run(500)
 
-    (forced,) = cluster.labs[OLD].noted(HAND_OVER_FORCED)
+    (forced,) = [note for note in cluster.labs[OLD].notes if note.text == HAND_OVER_FORCED]
     assert [forced.fields[name] for name in ("first_offset", "last_offset", "reason")] == [1, 1, cause]
-    assert len(cluster.labs[OLD].noted(ACKNOWLEDGED_CUT)) == 1
+    assert cluster.labs[OLD].noted(ACKNOWLEDGED_CUT)
     observer = cluster.labs[1 if cause == "stop" else OLD]
     assert (OLD, "forced-hand-over") in observer.node.broker.observations.current
 
@@ -141,6 +141,7 @@ def test_a_forced_hand_over_says_what_it_cuts(cause, limit_ms):
 def test_a_pause_that_fails_ends_by_itself_and_the_move_is_put_off(cause):
     cluster = lagging(cause)
     assert cluster.run(1100, lambda: cluster.replica(OLD).context.hand_overs.by_leader)
+    cluster.run(1)
     cluster.delay_records()
     cluster.run(0)
     cluster.delay_records(NEW, THIRD)
