@@ -1,13 +1,18 @@
 """The send queue of a connection, with responses that alternate between buffers and slices of a file."""
 
 import os
+import socket
+import ssl
+from contextlib import suppress
 from random import Random
 from types import SimpleNamespace
 
 import pytest
 
 from odradek.core.effects import FileSlice
-from odradek.io.broker.outbox import Outbox
+from odradek.io.broker.outbox import NotCached, Outbox
+from odradek.io.broker.tls.stream import Engine, TlsStream
+from tests.support.pki import Authority
 
 DATA = Random(1).randbytes(200_000)
 
@@ -28,6 +33,10 @@ class OneFile:
 
     def is_cached(self, file, at, size):
         return True
+
+    def load(self, job):
+        job.perform()
+        job.on_done(job)
 
     def scarce(self, file):
         return False
@@ -94,3 +103,48 @@ def test_a_slow_peer_gets_each_byte_once_and_in_order(shelf):
 
         assert b"".join(stream.sends) == expected
         assert (outbox.size, outbox.memory, outbox.slices, shelf.pins) == (0, 0, 0, 0)
+
+
+def tls_engines(folder):
+    """Return a server and a client that have completed their handshake."""
+    authority = Authority(folder)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(authority.issue("node"))
+    server = Engine(context, None)
+    client = Engine(ssl.create_default_context(cafile=authority.file), "127.0.0.1")
+    for sender, receiver in [(client, server), (server, client)] * 2:
+        sender.shake()
+        receiver.incoming.write(sender.outgoing.read())
+    return server, client
+
+
+@pytest.mark.parametrize("has_tls", [False, True])
+def test_each_byte_is_sent_once_although_pages_enter_and_leave_the_cache(shelf, tmp_path, has_tls):
+    random = Random(3)
+    shelf.is_cached = lambda file, at, size: random.random() < 0.7
+    outbox = Outbox()
+    expected = b"".join(put_response(outbox, shelf, random.choice((1, 5000, 40_000, 190_000))) for _ in range(30))
+    server, client = tls_engines(tmp_path)
+    sending, receiving = socket.socketpair()
+    sending.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 20_000)
+    sending.setblocking(False)
+    receiving.setblocking(False)
+    stream = TlsStream(sending, server) if has_tls else sending
+
+    received = bytearray()
+    with sending, receiving:
+        while outbox.queue:
+            try:
+                outbox.flush(stream, shelf, 1 << 20)
+            except NotCached:
+                outbox.load(shelf, lambda job: outbox.loaded(job, shelf))
+            with suppress(BlockingIOError):
+                received += receiving.recv(1 << 20)
+    if has_tls:
+        client.incoming.write(received)
+        received.clear()
+        while client.incoming.pending:
+            received += client.tls.read(1 << 16)
+
+    assert received == expected
+    assert (outbox.size, outbox.memory, outbox.slices, shelf.pins) == (0, 0, 0, 0)
