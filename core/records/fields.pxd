@@ -88,6 +88,25 @@ cpdef record_ends(const unsigned char[::1] body, i64 at, i64 count)
 @cython.locals(body="const unsigned char[::1]", index=i64, at=i64, raw=i64, start=i64, end=i64, keys=list)
 cpdef record_keys(bytes data, i64 count)
 
+@cython.final
+cdef class KeyTable:
+    cdef object new_hash
+    cdef u64[::1] halves
+    cdef unsigned int[::1] numbers
+    cdef readonly u64 slots, used
+
+    @cython.locals(digests="unsigned long long[::1]", number=i64, index=i64, low=u64, high=u64, slot=u64, older=i64)
+    cpdef add(self, list keys, bytearray stays)
+
+    @cython.locals(digests="unsigned long long[::1]", index=i64)
+    cpdef mark_older(self, list keys, bytearray stays)
+
+    @cython.locals(digests=list)
+    cdef _digests(self, list keys)
+
+    @cython.locals(slot=u64)
+    cdef u64 _find(self, u64 low, u64 high)
+
 @cython.locals(body="const unsigned char[::1]", at=i64, raw=i64, start=i64, end=i64, raw_time=u64, time_last=i64,
                parts=list, deltas=list)
 cpdef kept_records(bytes data, stays, shift_ms)

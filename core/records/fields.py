@@ -21,8 +21,9 @@ integers.  Every index is checked in the compiled code too, so a read beyond the
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from struct import unpack_from
+from typing import Any
 
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.records.varint import VARINTS
@@ -513,6 +514,70 @@ def record_keys(data: bytes, count: int) -> tuple[list[bytes | None], list[int]]
         at = end
     check_end(at, len(data), count)
     return keys, tombstones
+
+
+class KeyTable:
+    """This hash table, with open addressing, maps the digest of a key to the number of its newest record.
+
+    `new_hash` returns a hash object whose digests have 16 bytes. The methods get `stays`, which has a byte for each
+    record, and set the byte to 0 if the record has no key or is replaced by a newer one. The caller must keep at least
+    one slot free.
+    """
+
+    def __init__(self, slots: int, new_hash: Callable[[], Any]) -> None:
+        self.slots = slots
+        self.new_hash = new_hash
+        self.used = 0
+        """The number of occupied slots, which is the number of distinct keys."""
+        self.halves = memoryview(bytearray(16 * slots)).cast("Q")
+        """The two halves of each slot's digest."""
+        self.numbers = memoryview(bytearray(4 * slots)).cast("I")
+        """The number of each slot's record. Records are counted from 1; a free slot has 0."""
+
+    def add(self, keys: list[bytes | None], stays: bytearray) -> None:
+        """Add records with these keys. `stays` is for all records that were ever added, and ends with the new ones."""
+        number = len(stays) - len(keys)
+        digests = self._digests(keys)
+        for index, key in enumerate(keys):
+            number += 1
+            if key is None:
+                stays[number - 1] = 0
+                continue
+            low = digests[2 * index]
+            high = digests[2 * index + 1]
+            slot = self._find(low, high)
+            if older := self.numbers[slot]:
+                stays[older - 1] = 0
+            else:
+                self.halves[2 * slot] = low
+                self.halves[2 * slot + 1] = high
+                self.used += 1
+            self.numbers[slot] = number
+
+    def mark_older(self, keys: list[bytes | None], stays: bytearray) -> None:
+        """Look up records that are older than all those in the table. `stays` is for these records only."""
+        digests = self._digests(keys)
+        for index, key in enumerate(keys):
+            if key is None or self.numbers[self._find(digests[2 * index], digests[2 * index + 1])]:
+                stays[index] = 0
+
+    def _digests(self, keys: list[bytes | None]) -> memoryview:
+        """Return the two halves of each key's digest. All keys are hashed before any is looked up, because the
+        processor can overlap its waits for memory only in a short loop."""
+        digests = []
+        new_hash = self.new_hash
+        for key in keys:
+            state = new_hash()
+            state.update(key or b"")
+            digests.append(state.digest())
+        return memoryview(bytearray().join(digests)).cast("Q")
+
+    def _find(self, low: int, high: int) -> int:
+        """Return the slot that has the digest with these halves, or else the free slot in which it belongs."""
+        slot = low % self.slots
+        while self.numbers[slot] and (self.halves[2 * slot] != low or self.halves[2 * slot + 1] != high):
+            slot = (slot or self.slots) - 1
+        return slot
 
 
 def kept_records(data: bytes, stays: Iterable[int], shift_ms: int) -> tuple[bytes, list[int]]:

@@ -143,6 +143,13 @@ groups:
         annotations:
           summary: "The bucket fails for {{ $value }} brokers, whose disks fill."
           runbook: docs/operating/tiered-storage.md#when-the-bucket-fails
+      - alert: OdradekCompactionBehind
+        expr: max by (cluster) (odradek_health_findings{finding="compaction-behind"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Compaction does not keep up on {{ $value }} brokers."
+          runbook: docs/operating/health.md#compaction-is-behind
       - alert: OdradekBucketBehind
         expr: max by (cluster) (odradek_health_findings{finding="bucket-behind"}) > 0
         for: 5m

@@ -1,6 +1,7 @@
 """This module runs the installed record kernel beside its interpreted source, and compares all that they return."""
 
 import sys
+from hashlib import blake2b
 from importlib.util import module_from_spec, spec_from_file_location
 from pathlib import Path
 from unittest.mock import patch
@@ -59,6 +60,17 @@ def outcome(function, *arguments):
         return str(error)
 
 
+def mapped(kernel, body):
+    """Take some bytes as keys, and return which of them stay: the newer half, and the older half."""
+    keys = [None if byte == 1 else bytes(byte % 11) for byte in body[:16]]
+    table = kernel.KeyTable(9, blake2b(digest_size=16).copy)
+    newer = bytearray(b"\1" * len(keys[8:]))
+    older = bytearray(b"\1" * len(keys[:8]))
+    table.add(keys[8:], newer)
+    table.mark_older(keys[:8], older)
+    return newer, older, table.used
+
+
 def readings(kernel, body, count):
     scan = kernel.SchemaIdScan(body, count)
     return {
@@ -70,6 +82,7 @@ def readings(kernel, body, count):
         "headers": outcome(kernel.decode_headers, body),
         "keys": outcome(kernel.record_keys, body, count),
         "kept": outcome(kernel.kept_records, body, [index % 3 for index in range(1, count + 1)], 1 << 63),
+        "table": mapped(kernel, body),
         "hash": kernel.murmur2(body),
         "schemas": (outcome(scan.advance, 100), scan.prefixes),
     }

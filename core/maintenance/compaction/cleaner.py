@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import LOG_COMPACTED
+from odradek.core.base.observations import Observed
 from odradek.core.base.work import Sweep
 from odradek.core.effects import Clean, Remove, StopCleaning
 from odradek.core.log.config import CompactionConfig
@@ -21,6 +22,7 @@ from odradek.core.log.log import Log
 from odradek.core.log.segment import Segment, index_file, log_file
 from odradek.core.log.tokens import Copied, Dropped
 from odradek.core.maintenance.compaction import choice
+from odradek.core.maintenance.compaction.backlog import BEHIND, GRACE_MS, Backlog, judged
 from odradek.core.maintenance.compaction.job import CleaningJob, CleaningResult
 from odradek.core.maintenance.ports import MaintenanceServices
 from odradek.core.maintenance.retention import retain
@@ -73,6 +75,10 @@ class Cleaner:
         self.running: PassInFlight | None = None
         self.backoffs: dict[str, PassBackoff] = {}
         """The logs whose last pass failed, by name."""
+        self._backlogs: dict[str, Backlog] = {}
+        """The backlog of each log that needed a pass at the last check, by name."""
+        self._is_behind = False
+        """Whether the last check has reported that compaction does not keep up."""
         self.dirtiest = 0.0
         """The largest dirty ratio of any log at the last check."""
         self.late_ms = 0
@@ -131,12 +137,34 @@ class Cleaner:
         if replica is None or replica.log.config.compaction is None or not self._broker.ready:
             return 1
         dirtiness_by_log[name] = self._measure(replica, now, out)
+        self._judge(replica.log, dirtiness_by_log[name], now, out)
         return LOG_WORK + len(replica.log.segments)
+
+    def _judge(self, log: Log, dirtiness: choice.Dirtiness, now: Now, out: Out) -> None:
+        """Update the backlog of a log, and log a warning when compaction falls behind in it."""
+        before = self._backlogs.pop(log.name, None)
+        if not dirtiness.due:
+            return
+        failures = self.backoffs.get(log.name, PassBackoff(0, 0)).failures
+        backlog = self._backlogs[log.name] = judged(before, log, dirtiness, failures, self._backoff // MS, now.mono)
+        if backlog.reason is not None and (before is None or before.reason is None):
+            out.note("compaction does not keep up", level="warning", log=log.name, why=backlog.reason.value)
+
+    def _report_backlogs(self, out: Out) -> None:
+        """Begin, renew or end the observation from which `odradek cluster health` learns that compaction is behind."""
+        reasons = [backlog.reason.value for backlog in self._backlogs.values() if backlog.reason is not None]
+        if reasons or self._is_behind:
+            detail = f"is behind with the compaction of {len(reasons)} of its logs: {'; '.join(sorted(set(reasons)))}"
+            lasts_ms = GRACE_MS + self._backoff // MS if reasons else 0
+            out.emit(Observed(self._broker.config.node_id, BEHIND, detail, lasts_ms))
+        self._is_behind = bool(reasons)
 
     def _logs_checked(self, dirtiness_by_log: dict[str, choice.Dirtiness], now: Now, out: Out) -> None:
         """All logs are checked: update the metrics and begin a pass.  The queue is refilled only when it is empty, so
         that no log starves."""
         self.backoffs = {name: backoff for name, backoff in self.backoffs.items() if name in dirtiness_by_log}
+        self._backlogs = {name: backlog for name, backlog in self._backlogs.items() if name in dirtiness_by_log}
+        self._report_backlogs(out)
         self.dirtiest = max((dirtiness.ratio for dirtiness in dirtiness_by_log.values()), default=0.0)
         self.late_ms = max((dirtiness.late_ms for dirtiness in dirtiness_by_log.values()), default=0)
         if dirtiness_by_log:

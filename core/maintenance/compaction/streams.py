@@ -42,6 +42,7 @@ def batches(
     the damaged records a valid CRC."""
     epochs = Epochs(job.epochs)
     position, offset, wanted = 0, summary.base, job.read_bytes
+    epoch, epoch_end = epochs.around(offset)
     while position < summary.size:
         size = min(max(wanted, HEADER_BYTES), summary.size - position)
         data = memoryview(files.read(file, position, size))
@@ -56,7 +57,10 @@ def batches(
             if end > size:
                 wanted = header.size + (job.read_bytes if 4 * header.size < job.read_bytes else HEADER_BYTES)
                 break
-            if crc_of(data, at, end) != header.crc or not _belongs(header, offset, job.start, epochs):
+            if offset >= epoch_end:
+                epoch, epoch_end = epochs.around(offset)
+            is_expected = header.base_offset == offset >= job.start and header.leader_epoch == epoch  # Saves a call.
+            if crc_of(data, at, end) != header.crc or not (is_expected or _belongs(header, offset, job.start, epochs)):
                 raise DamagedInput(f"{file} has a damaged batch at byte {position + at}")
             yield header, data[at:end]
             at, offset = end, header.next_offset

@@ -8,12 +8,12 @@ from odradek.core.metadata.leader_reports import STALLED_LEADER
 from odradek.core.quorum.sites import Site, machines_of
 from odradek.core.types import NodeId
 from odradek.io.tools.health.evidence import NodeEvidence, Observation
-from odradek.io.tools.health.findings import MACHINE_FAULT, Finding
+from odradek.io.tools.health.findings import COMPACTION_BEHIND, MACHINE_FAULT, Finding
 
 
 def machine_faults(nodes: Sequence[NodeEvidence]) -> Iterator[Finding]:
     """Yield one finding for each machine and kind of fault, however many nodes have observed it. The faulty node's own
-    description is preferred."""
+    description is preferred. A node that is behind with compaction has a finding of another kind."""
     reports: dict[tuple[int, str], dict[int, Observation]] = {}
     for observer in nodes:
         if observer.state is not None:
@@ -21,6 +21,9 @@ def machine_faults(nodes: Sequence[NodeEvidence]) -> Iterator[Finding]:
                 reports.setdefault((observation.node, observation.kind), {})[observer.id] = observation
     for (node, kind), by_observer in sorted(reports.items()):
         observation = by_observer.get(node) or by_observer[min(by_observer)]
+        if kind == COMPACTION_BEHIND.name:
+            yield Finding(COMPACTION_BEHIND, f"node {node} {observation.detail}", observation.advice, [node])
+            continue
         observers = f"node{'s' if len(by_observer) > 1 else ''} {', '.join(map(str, by_observer))}"
         text = f"node {node} {observation.detail} ({kind}, observed by {observers})"
         yield Finding(MACHINE_FAULT, text, observation.advice, [node])

@@ -6,6 +6,7 @@ from random import Random
 import pytest
 
 from odradek.core.config.address import Address
+from odradek.core.maintenance.compaction.backlog import BEHIND
 from odradek.io.client import Partition, Topic, TopicPartition
 from odradek.io.client.admin.cluster import Feature, Quorum, Replica
 from odradek.io.tools.health.evidence import (
@@ -16,6 +17,7 @@ from odradek.io.tools.health.evidence import (
     Gap,
     NodeEvidence,
     NodeState,
+    Observation,
     UnreadableOffsets,
     parse_state,
 )
@@ -81,6 +83,10 @@ CASES = {
     "a bucket that is gone": (
         cluster(reporting(3, bucket=BucketState(failing=[("put", "unavailable", "")], behind_ms=9))),
         "warning bucket-failing",
+    ),
+    "slow compaction": (
+        cluster(reporting(3, observations=[Observation(3, BEHIND.name, "is behind", BEHIND.advice)])),
+        "warning compaction-behind",
     ),
     "a fenced broker": (cluster(node(3, fenced=True)), "warning node-down"),
     "a replica that is being added": (cluster(isr=(1, 2), adding={TopicPartition("t", 0): (3,)}), "healthy"),
