@@ -154,6 +154,7 @@ def table(results: list[SeedResult], jobs: int, nodes: int, wall_s: float) -> li
         ),
         *known_limit_rows(results),
         ("commit", commit()),
+        *([("not tested", "replication and elections, which need --nodes 3 or --nodes 6")] if nodes == 1 else []),
         *profile_rows(results),
         ("seeds / CPU-hour", f"{len(results) / cpu_h:,.0f}   (aim: >= 1,000)"),
         (

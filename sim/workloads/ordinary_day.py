@@ -44,6 +44,8 @@ BYTES_PER_S: Final = (250_000, 500_000, 1_000_000)
 FETCHES_MAX: Final = 40
 """The fetches of one consumer of old records. They end the load even if routine work waits for that."""
 LOAD_BEGINS_MS: Final = 5000
+UNTIL_THE_END: Final = 1_000_000
+"""More operations than a client can begin in one run."""
 STANDARD_CLIENTS: Final = ("plain", "idempotent", "consumer", "member", "admin")
 
 DRAWN_TIMEOUTS: Final = (
@@ -97,10 +99,10 @@ def with_day(plan: Plan, load: str, tasks: list[str], bytes_per_s: int, rng: Ran
 
 
 def _standard_client(client: ClientPlan) -> ClientPlan:
-    """Let the producer that waits for no commit use `acks=1`, and write often enough to meet each change of leader."""
+    """Let the producer that waits for no commit use `acks=1`, and write often until all routine work is done."""
     if client.options.get("acks", -1) == -1:
         return client
-    return attrs.evolve(client, gap_ms=client.gap_ms // 4, ops=client.ops * 4, options=client.options | {"acks": 1})
+    return attrs.evolve(client, gap_ms=client.gap_ms // 4, ops=UNTIL_THE_END, options=client.options | {"acks": 1})
 
 
 def _bulk_clients(load: str, capacity_bytes: int, rng: Random) -> list[ClientPlan]:

@@ -3,6 +3,8 @@
 import attrs
 import pytest
 
+from odradek.core.maintenance.retention import ProducerExpiry
+from odradek.core.types import Now
 from odradek.sim.canaries.edits import Edit, edited
 from odradek.sim.canaries.scene_builder import Scene
 from odradek.sim.run import perform
@@ -45,3 +47,19 @@ def test_a_node_that_misjudges_its_clock_is_found(jump_at_ms, old, new, rule):
         outcome = perform(expiring(jump_at_ms), hashed=False)
 
     assert outcome.rule == rule, outcome.what
+
+
+@pytest.mark.parametrize(("waits", "rule"), [(True, ""), (False, "StateEqualsReplayOfLog")])
+def test_producers_may_not_expire_during_the_wait_after_a_jump(waits, rule, monkeypatch):
+    scene = Scene("clocks", 1, 12_000, 1, {"retention.bytes": "-1"})
+    scene.configure({"producer.id.expiration.check.interval.ms": "200"})
+    scene.client("idempotent", 100)
+    scene.fault(4000, "skew", on="n1", by_ms=48 * HOUR_MS)
+    visit = ProducerExpiry._visit
+
+    def visit_by_the_new_time(self, partition, now, out):
+        return visit(self, partition, Now(now.mono, self._broker.watchdog.clock.own_time(now)), out)
+
+    monkeypatch.setattr(ProducerExpiry, "_visit", visit if waits else visit_by_the_new_time)
+
+    assert perform(attrs.evolve(scene.plan, short_ending=True), hashed=False).rule == rule
