@@ -32,6 +32,7 @@ WAIT_MS: Final = 40_000
 """The longest wait for a node to stop, or to be in sync again."""
 CLOCK_JUMP_WAIT_MS: Final = 12_000
 """The `clock.jump.wait.ms` of plans with these faults. It is short, so that a run also sees the deletions go on."""
+TRICKLE_BYTES_PER_S: Final = (1000, 4000)
 YEAR_MS: Final = 365 * 86_400_000
 
 
@@ -216,6 +217,14 @@ def loses_large_messages(episode: Episode, is_outbound: bool, is_inbound: bool) 
     client.net.heal()
 
 
+def has_slow_link(episode: Episode) -> Program:
+    """Let the link of the machine carry a trickle, in which no large record arrives before its producer gives up."""
+    client, _, host, endure = episode
+    client.net.slow_down(host.plan.machine, chosen(client.rng, TRICKLE_BYTES_PER_S))
+    yield from endure(padding_bytes=5 * max(TRICKLE_BYTES_PER_S), must_move=True)
+    client.net.heal()
+
+
 def accepts_no_connections(episode: Episode) -> Program:
     """Refuse or ignore new connections to the machine, while the open ones work. The checking client has none open."""
     client, _, host, endure = episode
@@ -228,6 +237,7 @@ def accepts_no_connections(episode: Episode) -> Program:
 LINK_FAULTS: Final[dict[str, Callable[[Episode], Program]]] = {
     "large messages lost both ways": partial(loses_large_messages, is_outbound=True, is_inbound=True),
     "large messages lost inbound": partial(loses_large_messages, is_outbound=False, is_inbound=True),
+    "slow link": has_slow_link,
 }
 """The faults after which a leader only looks idle or busy. A plan draws them separately, as its first episode."""
 

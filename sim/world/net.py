@@ -83,6 +83,7 @@ class Pipe:
         "queue",
         "sent",
         "sent_bytes",
+        "sliced_at",
         "to",
         "to_server",
         "unsent",
@@ -116,6 +117,8 @@ class Pipe:
         """The bytes that the links have not carried yet."""
         self.sent_bytes = 0
         """How many bytes the links have carried."""
+        self.sliced_at: Instant = 0
+        """When the links last carried a slice and left further bytes unsent."""
         self.is_transmitting = False
         """Whether the links are carrying the first slice of `unsent`."""
         self.closes_when_sent = False
@@ -136,6 +139,8 @@ class Pipe:
         piece = bytes(self.unsent[:size])
         del self.unsent[:size]
         self.sent_bytes += len(piece)
+        if self.unsent:
+            self.sliced_at = self.conn.net.world.now
         if piece:
             self.conn.propagate(self.to_server, piece)
         if self.closes_when_sent and not self.unsent:
@@ -187,7 +192,7 @@ class Conn:
     Methods identify an end by a boolean, which is true for the server's end.
     """
 
-    __slots__ = ("client", "net", "number", "pipes", "port", "rng", "server")
+    __slots__ = ("client", "net", "number", "opened_at", "pipes", "port", "rng", "server")
 
     def __init__(self, net: "Net", number: int, client: str, server: str, port: int) -> None:
         self.net = net
@@ -195,6 +200,7 @@ class Conn:
         self.client = client
         self.server = server
         self.port = port
+        self.opened_at = net.world.now
         self.rng = net.world.stream("link", client, server, str(net.dialled[client, server]))
         self.pipes = {True: Pipe(self, True), False: Pipe(self, False)}
         """The two directions, by whether the server is the end that reads."""

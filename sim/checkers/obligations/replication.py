@@ -3,17 +3,21 @@ rule and the deadline of each."""
 
 from collections.abc import Iterator
 from functools import partial
+from typing import Final
 
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.quorum.image import TOPIC_RESOURCE
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
-from odradek.core.types import MS, NodeId
+from odradek.core.types import MS, Instant, NodeId
 from odradek.sim.checkers.obligations.bucket_waits import after_reading_back
 from odradek.sim.checkers.obligations.deadlines import Pending
 from odradek.sim.checkers.obligations.subject import Subject
 from odradek.sim.world.disturbances import Part
 from odradek.sim.world.host import Host
+
+LASTING_CONNECTION_MS: Final = 35_000
+"""A connection of this age has outlasted the timeout of a fetch."""
 
 # Nodes ---------------------------------------------------------------------------------------------------------------
 
@@ -95,11 +99,22 @@ def _followers(subject: Subject) -> Iterator[tuple[Follower, Leader]]:
 
 
 def missing_records(subject: Subject) -> Iterator[Pending]:
-    """A follower that lacks records of its leader copies some."""
+    """A follower that lacks records of its leader copies some. A long response counts while its bytes arrive."""
     for follower, leader in _followers(subject):
         log = follower.log
         if log.end < leader.log.written:
-            yield Pending((log, log.generation, log.end), f"has not copied offset {log.end} of {log.name}")
+            what = f"has not copied offset {log.end} of {log.name}"
+            received_at = partial(_last_slice_at, subject.host, subject.hosts[leader.context.id])
+            yield Pending((log, log.generation, log.end), what, excused_until=received_at)
+
+
+def _last_slice_at(follower: Host, leader: Host) -> Instant:
+    """Return when the links last carried a part of a long response to a follower. Only lasting connections count: a
+    follower that gives up each response and requests it again makes no progress."""
+    opened_before = follower.world.now - LASTING_CONNECTION_MS * MS
+    lasting = [conn for conn in follower.net.conns.values() if conn.opened_at <= opened_before]
+    responses = [conn.pipes[False] for conn in lasting if (conn.client, conn.server) == (follower.name, leader.name)]
+    return max([pipe.sliced_at for pipe in responses], default=0)
 
 
 def absent_from_isr(subject: Subject) -> Iterator[Pending]:
