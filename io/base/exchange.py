@@ -84,7 +84,7 @@ def send_request(
     try:
         parts = urlsplit(url)
         path = parts.path + target
-        headers = {"User-Agent": user_agent(), **headers, **({"Content-Length": str(len(body))} if body else {})}
+        headers = {"User-Agent": user_agent(), **({"Content-Length": str(len(body))} if body else {}), **headers}
         if proxy is not None and parts.scheme == "http":
             path = f"http://{parts.netloc}{path}"
             headers |= _proxy_login(proxy)

@@ -66,6 +66,7 @@ def _default_files(root: Path) -> dict[str, str]:
     server = f"{SINGLE_NODE}log.dirs={root / image.KAFKAS_DATA[0]}\n"
     client = "bootstrap.servers=localhost:9092\n"
     files = {"etc/kafka/docker/server.properties": server, f"{bitnami.CONFIG}/kraft/server.properties": server}
+    files[f"{bitnami.CONFIG}/server.properties.original"] = server
     for directory in CONFIG_DIRECTORIES:
         files[f"{directory}/server.properties"] = files[f"{directory}/kraft/server.properties"] = server
         files[f"{directory}/producer.properties"] = client

@@ -182,7 +182,9 @@ def promote(argv: list[str]) -> int:
         nullcontext() if args.force else options.source_client(args) as source,
     ):
         rounds = {} if source is None else options.extra_rounds(args, source, target)
-        forecast = [] if source is None else options.sampled_forecast(args, source, target)
+        forecast = []
+        if source is not None:
+            forecast = options.sampled_forecast(args, source, target, _mirrored(target, args, partitions=False))
         warn(map(shown, forecast))
         with StatusLine() as line:
             drive(promotion, source, target, lambda: line.show(shown(promotion.waits_for)[:150]))

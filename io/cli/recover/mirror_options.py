@@ -5,7 +5,7 @@ Invariant: the credentials of one side are never sent to the other.
 
 import argparse
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -139,11 +139,12 @@ def extra_rounds(args: argparse.Namespace, source: Client, target: Client) -> Ro
     return rounds | {ONCE: access.leftovers}
 
 
-def sampled_forecast(args: argparse.Namespace, source: Client, target: Client) -> list[str]:
-    """Return warnings about what will fail after the move, judged by the newest batches of the chosen topics."""
+def sampled_forecast(args: argparse.Namespace, source: Client, target: Client, topics: Iterable[str]) -> list[str]:
+    """Return warnings about what will fail after the move, judged by the newest batches of those `topics` that the
+    options choose."""
     from odradek.io.tools.mirror.forecast import Forecast  # noqa: PLC0415 - start-up time
 
-    forecast = Forecast(source, target, filter(topics_of(args).has, source.metadata().topics))
+    forecast = Forecast(source, target, filter(topics_of(args).has, topics))
     forecast.sample()
     return forecast.warnings()
 

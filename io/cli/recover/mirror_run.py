@@ -45,7 +45,9 @@ def run_mirror(argv: list[str]) -> int:
         watch = _Watch(mirror, line, Notes(sys.stderr, "info", args.log_format))
         rounds = options.extra_rounds(args, source, target)
         leftovers = rounds[options.ONCE]
-        rounds[options.ONCE] = lambda: leftovers() + options.sampled_forecast(args, source, target)
+        rounds[options.ONCE] = lambda: (
+            leftovers() + options.sampled_forecast(args, source, target, source.metadata().topics)
+        )
         where = f", metrics on http://{_serve(args.listen, watch)}/metrics" if args.listen else ""
         Thread(target=watch.repeat, args=(rounds, args.interval), name="extras", daemon=True).start()
         print(f"mirror ready from {source.addresses[0]} to {target.addresses[0]}{where}", flush=True)

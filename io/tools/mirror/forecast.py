@@ -1,12 +1,13 @@
 """This module names what works at the source of a mirror, and will fail at the target after the promotion.
 
 A mirror copies every batch, also one that the target would refuse from a producer. And it copies no settings of
-brokers. So both are judged here, by the same code with which a node would judge them.
+brokers. So these, and ACLs, are judged here, by the same code with which a node would judge them.
 
-Invariant: it only reads, and a check that cannot be made is reported, unless the user lacks the right for it.
+Invariant: it only reads, and batches or settings that cannot be read are reported, unless a right is lacking.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
 from time import monotonic
 
 from odradek.core.base.work import finished
@@ -94,7 +95,15 @@ class Forecast:
 
     def warnings(self) -> list[str]:
         settings = list(unsupported(self._broker_settings(self._source)))
-        return list(dict.fromkeys([*self._refusals.values(), *settings, *self._gaps]))
+        return list(dict.fromkeys([*self._refusals.values(), *settings, *self._refused_acls(), *self._gaps]))
+
+    def _refused_acls(self) -> Iterator[str]:
+        with suppress(ClientError):  # The source may have no authorizer, and the user may lack the right.
+            for acl in self._source.list_acls():
+                try:
+                    acl.check()
+                except Refused as refused:
+                    yield f"after the move, an ACL of {acl.principal} will be missing: {refused.message}"
 
     def _broker_settings(self, client: Client) -> list[ConfigEntry]:
         try:

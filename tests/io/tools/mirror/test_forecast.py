@@ -1,6 +1,7 @@
 """What will fail after a move is named before the promotion, and nothing else is."""
 
 import gzip
+from unittest.mock import MagicMock
 
 import pytest
 
@@ -8,9 +9,10 @@ from odradek.core.records.batch import GZIP, HEADER_BYTES, parse
 from odradek.core.records.build import build, with_packed
 from odradek.core.records.read import Record
 from odradek.core.records.validate import Rules
+from odradek.core.security.acl import Acl
 from odradek.io.client.admin.configs import ConfigEntry
 from odradek.io.testing import Broker
-from odradek.io.tools.mirror.forecast import refusal_of, unsupported
+from odradek.io.tools.mirror.forecast import Forecast, refusal_of, unsupported
 from tests.support.mirroring import MirrorProcess
 from tests.support.scraping import wait_until
 
@@ -58,3 +60,16 @@ def test_a_setting_that_clients_will_miss_is_named(name, missed, innocent):
     (warning,) = unsupported(entries)
 
     assert f"{name}={missed}" in warning
+
+
+def test_an_acl_that_only_kafka_stores_is_named(monkeypatch):
+    monkeypatch.setattr(Forecast, "_broker_settings", lambda self, client: [])
+    source = MagicMock()
+    source.list_acls.return_value = [
+        Acl(resource_type=2, name="orders", pattern_type=3, principal="User:shop", host=host, operation=3, permission=3)
+        for host in ("*", "shop-1")
+    ]
+
+    (warning,) = Forecast(source, source, ()).warnings()
+
+    assert "'shop-1' is not an IP address" in warning
