@@ -7,23 +7,28 @@ import argparse
 import sys
 from collections import Counter
 from collections.abc import Iterator
+from contextlib import ExitStack
 from functools import partial
 from itertools import groupby, islice
 from time import time
 
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.text import plural, shown
+from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.letter_options import add_letter_option
 from odradek.io.cli.shared.listings import output_option, show_rows
 from odradek.io.cli.shared.places import FORM, partitions_named
+from odradek.io.cli.shared.progress import StatusLine
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, warn
 from odradek.io.client import Client, TopicPartition
-from odradek.io.client.admin.groups import commit, committed_offsets, read_commits
+from odradek.io.client.admin.groups import Committed, read_commits
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
 from odradek.io.client.errors import ClientError
+from odradek.io.tools.destructive.steps import DestructiveStep
 from odradek.io.tools.formats.moments import FORMS, TIME, BadMoment, moment, resolved
 from odradek.io.tools.replay.conflicts import Conflict
 from odradek.io.tools.replay.dead_letters import REPEATED, Letter, Replay
+from odradek.io.tools.replay.group_lock import GroupLock
 from odradek.io.tools.replay.progress import SentOffsets
 
 EXAMPLES = """examples:
@@ -37,6 +42,8 @@ ROWS_AT_ONCE = 1000
 EXCERPT_CHARACTERS = 40
 STEP_LETTERS = 1000
 """With `--group`, the progress is committed after this many letters."""
+
+Commits = dict[TopicPartition, Committed]
 
 
 class _Totals:
@@ -62,21 +69,32 @@ class _Totals:
             condition = "with --overwrite, " if conflict.holds_back and not overwrite else ""
             yield f"{condition}{plural(count, 'record')} would {conflict.consequence}: {conflict.finding}"
 
+    def destructive_step(self, overwrite: bool) -> DestructiveStep | None:
+        count = sum(count for conflict, count in self.conflicts.items() if overwrite or not conflict.holds_back)
+        what = f"This sends {plural(count, 'record')} that can replace the latest value of a key in a compacted topic."
+        return DestructiveStep(what) if count else None
+
 
 def replay(argv: list[str]) -> int:
     """Run `odradek topic replay`, which lists the letters, and sends them with `--execute`."""
     args = _arguments(argv)
-    with client(args) as connected:
+    with client(args) as connected, ExitStack() as stack:
         partitions = partitions_named(connected, [args.topic])
         topic = partitions[0].topic
         if args.to:
             connected.topics([args.to])
-        ranges = _ranges(connected, partitions, args)
+        lock = None
+        if args.group and args.execute:
+            lock = stack.enter_context(GroupLock(connected, args.group, topic, StatusLine()))
+        commits = read_commits(connected, args.group, partitions) if args.group else {}
+        ranges = _ranges(connected, partitions, commits, args)
         new_job = partial(Replay, connected, topic, args.to, conventions=args.letter_headers, overwrite=args.overwrite)
         totals = _show(new_job().in_ranges(ranges), args.output)
         if args.offset is not None and not totals.listed:
             raise Failed(f"{partitions[0]} has no committed record at offset {args.offset}")
         warn(totals.consequences(args.overwrite))
+        warn(_doubts(commits))
+        announce(connected, totals.destructive_step(args.overwrite), preview=not args.execute)
         if not args.execute:
             if totals.sendable:
                 print("A record cannot be taken back, and every group that reads its target gets it.", file=sys.stderr)
@@ -86,7 +104,7 @@ def replay(argv: list[str]) -> int:
         if totals.unsendable and not args.skip_unsendable:
             advice = "the list shows why; --to names a target, and --skip-unsendable sends the others"
             raise Failed(f"nothing was sent, because {plural(totals.unsendable, 'record')} cannot be sent: {advice}")
-        sent = _send(connected, new_job(), topic, ranges, args.group)
+        sent = _send(new_job(), topic, ranges, lock, commits)
     print(f"Sent {plural(sent, 'record')}. The letters stay in {shown(topic)}.", file=sys.stderr)
     if sent < totals.sendable:
         reason = "they were deleted in the meantime, or their keys got newer values in a compacted target"
@@ -118,7 +136,9 @@ def _arguments(argv: list[str]) -> argparse.Namespace:
     return args
 
 
-def _ranges(connected: Client, partitions: list[TopicPartition], args: argparse.Namespace) -> dict[int, range]:
+def _ranges(
+    connected: Client, partitions: list[TopicPartition], commits: Commits, args: argparse.Namespace
+) -> dict[int, range]:
     if args.offset is not None:
         if len(partitions) > 1:
             raise Usage(f"--offset needs one partition, as in {partitions[0].topic}:0")
@@ -138,7 +158,7 @@ def _ranges(connected: Client, partitions: list[TopicPartition], args: argparse.
 
     starts = offsets("--from", args.start or "start")
     stops = offsets("--until", args.until or "end")
-    done = committed_offsets(connected, args.group, partitions) if args.group else {}
+    done = {partition: committed.offset for partition, committed in commits.items()}
     return {at.partition: range(max(first[at], starts[at], done.get(at, 0)), stops[at]) for at in partitions}
 
 
@@ -173,18 +193,29 @@ def _excerpt(data: bytes | None) -> str | None:
     return text[:EXCERPT_CHARACTERS] + "…" * (len(text) > EXCERPT_CHARACTERS)
 
 
-def _send(connected: Client, job: Replay, topic: str, ranges: dict[int, range], group: str | None) -> int:
+def _doubts(commits: Commits) -> Iterator[str]:
+    """Yield a warning for each partition in which an interrupted replay may have sent more than it has committed."""
+    for partition, committed in commits.items():
+        if (last := SentOffsets(committed.metadata).sending_up_to) is not None:
+            which = f"the first {STEP_LETTERS:,}" if last - committed.offset >= STEP_LETTERS else "these"
+            yield (
+                f"an earlier replay has not finished the offsets {committed.offset} to {last} of {partition}, so "
+                f"{which} letters may arrive twice"
+            )
+
+
+def _send(job: Replay, topic: str, ranges: dict[int, range], group: GroupLock | None, commits: Commits) -> int:
     """Send the letters in steps, and return their number. `group` commits before and after each step, so nothing is
-    sent if it cannot commit."""
-    earlier = read_commits(connected, group) if group else {}
-    sent = {at.partition: SentOffsets(found.metadata) for at, found in earlier.items() if at.topic == topic}
+    sent if it cannot commit. `commits` are its earlier commits."""
+    sent = {partition.partition: SentOffsets(committed.metadata) for partition, committed in commits.items()}
     positions = {number: offsets.start for number, offsets in ranges.items() if offsets}
 
-    def commit_progress(number: int) -> None:
+    def commit_progress(number: int, position: int) -> None:
+        positions[number] = position
         if group:
-            partition = TopicPartition(topic, number)
-            metadata = sent.setdefault(number, SentOffsets()).metadata()
-            commit(connected, group, {partition: positions[number]}, metadata={partition: metadata})
+            progress = sent.setdefault(number, SentOffsets())
+            progress.sending_up_to = ranges[number][-1] if position in ranges[number] else None
+            group.commit(TopicPartition(topic, number), position, progress.metadata())
 
     def noting(letters: Iterator[Letter]) -> Iterator[Letter]:
         for letter in letters:
@@ -195,13 +226,12 @@ def _send(connected: Client, job: Replay, topic: str, ranges: dict[int, range], 
     number = next(iter(positions), 0)
     try:
         for number, letters in groupby(job.in_ranges(ranges), key=lambda letter: letter.partition):
-            commit_progress(number)
+            commit_progress(number, positions[number])
             while (last := job.send(noting(islice(letters, STEP_LETTERS)))) is not None:
-                positions[number] = last.offset + 1
-                commit_progress(number)
-        for number in positions:  # A partition may end with offsets that have no letter.
-            positions[number] = ranges[number].stop
-            commit_progress(number)
+                commit_progress(number, last.offset + 1)
+        for number, position in positions.items():
+            if position in ranges[number]:  # The partition ends with offsets that have no letter.
+                commit_progress(number, ranges[number].stop)
     except ClientError as error:
         where = f"it had reached offset {positions[number]} of partition {number}, and may have sent some later letters"
         raise Failed(f"{error}. The replay has sent {plural(job.sent, 'record')}: {where}") from None

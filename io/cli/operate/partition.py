@@ -10,13 +10,14 @@ import json
 import sys
 from collections.abc import Iterable, Mapping, Sequence
 from time import monotonic, sleep
-from typing import Any, TextIO
+from typing import Any
 
 from odradek.core.errors import ErrorCode
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_errors, show_gaps, show_result, show_rows
 from odradek.io.cli.shared.places import FORM, partitions_named, topic_names
+from odradek.io.cli.shared.progress import StatusLine
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, run, verbs
 from odradek.io.cli.shared.value_types import rate
 from odradek.io.client import Client, Partition, TopicPartition
@@ -30,9 +31,11 @@ from odradek.io.client.admin.partitions import (
     reassign,
     reassignments,
 )
-from odradek.io.client.admin.throttles import throttle, unthrottle
-from odradek.io.client.errors import ClientError
+from odradek.io.client.admin.throttles import throttled
+from odradek.io.client.errors import ClientError, is_denied
 from odradek.io.client.retries import Results
+from odradek.io.tools.balance.throttling import Throttle
+from odradek.io.tools.balance.watching import CopyWatch, verify
 from odradek.io.tools.destructive import steps
 from odradek.io.tools.formats.json_files import json_rows, whole_number
 
@@ -149,35 +152,53 @@ def reassigning(argv: list[str]) -> int:
         raise Usage("--throttle needs a number of at least 1, and --wait, which removes the throttle at the end")
     args.streams = args.wait
     with client(args) as connected:
-        if args.cancel:
-            partitions = partitions_named(connected, args.moves)
-            outcomes = reassign(connected, dict.fromkeys(partitions))
-            return _report(args.output, outcomes, "cancelled", "Successfully cancelled partition reassignment{} for")
-        targets = reassignment_file(args.file) if args.file else dict(map(_move, args.moves))
-        before = _current_assignment(connected, targets)
-        remark = sys.stderr if args.output == "json" else sys.stdout
-        nodes = _throttle(connected, targets, args.throttle, remark)
-        outcomes = reassign(connected, targets)
-        if None in outcomes.values():
-            print(f"Current partition replica assignment\n\n{before}\n", file=remark)
-        code = _report(args.output, outcomes, "started", "Successfully started partition reassignment{} for")
-        if args.wait and code == 0:
-            _wait(connected, targets, bool(nodes), args.output)
-        if nodes:
-            unthrottle(connected, dict.fromkeys(partition.topic for partition in targets), nodes)
-            print("The throttle was removed.", file=remark)
+        remarks = StatusLine(results=sys.stderr if args.output == "json" else None)
+        return _cancel(connected, args, remarks) if args.cancel else _start(connected, args, remarks)
+
+
+def _cancel(connected: Client, args: argparse.Namespace, remarks: StatusLine) -> int:
+    """Cancel reassignments, and remove the throttle that an interrupted command has left for them."""
+    partitions = partitions_named(connected, args.moves)
+    outcomes = reassign(connected, dict.fromkeys(partitions))
+    code = _report(args.output, outcomes, "cancelled", "Successfully cancelled partition reassignment{} for")
+    if outcomes.succeeded:
+        announce(connected, steps.cancelling_moves(steps.named("partition", outcomes.succeeded)))
+    try:
+        if Throttle(connected, None, remarks).release(set(partitions)):
+            remarks.warn("The throttle was removed.")
+        elif outcomes.succeeded and (nodes := throttled(connected)[1]):
+            remarks.warn(f"Warning: the throttled rates of {steps.named('broker', nodes)} stay: others may need them.")
+    except ClientError as error:
+        if not is_denied(error):
+            raise
+        remarks.warn(f"Warning: any throttle stays: {error}")
     return code
 
 
-def _throttle(
-    connected: Client, targets: Mapping[TopicPartition, Sequence[int] | None], rate: int | None, remark: TextIO
-) -> tuple[int, ...]:
-    """Throttle the reassignment, if requested, before it begins; returns the brokers whose settings were changed."""
-    if rate is None:
-        return ()
-    nodes = throttle(connected, {partition: replicas or () for partition, replicas in targets.items()}, rate)
-    print(f"The inter-broker throttle limit was set to {rate} B/s", file=remark)
-    return nodes
+def _start(connected: Client, args: argparse.Namespace, remarks: StatusLine) -> int:
+    targets = reassignment_file(args.file) if args.file else dict(map(_move, args.moves))
+    before = _current_assignment(connected, targets)
+    shrinking = [at for at, replicas in before.items() if len(targets[at]) < len(replicas)]
+    if shrinking:  # A partition that is being moved lists its old and its new replicas.
+        moves = reassignments(connected)
+        shrinking = [at for at in shrinking if at not in moves or len(targets[at]) < len(moves[at].target)]
+    throttle = Throttle(connected, args.throttle, remarks)
+    if args.throttle is not None:
+        throttle.apply(targets)
+        remarks.say(f"The inter-broker throttle limit was set to {args.throttle} B/s")
+    outcomes = reassign(connected, targets)
+    started = {partition: targets[partition] for partition in outcomes.succeeded}
+    announce(connected, steps.removing_replicas([partition for partition in shrinking if partition in started]))
+    if started:
+        rows = [{**partition._asdict(), "replicas": replicas} for partition, replicas in before.items()]
+        remarks.say(f"Current partition replica assignment\n\n{json.dumps({'version': 1, 'partitions': rows})}\n")
+    code = _report(args.output, outcomes, "started", "Successfully started partition reassignment{} for")
+    if args.wait and started:
+        _wait(connected, started, args.throttle is not None, args.output)
+    if args.throttle is not None:
+        throttle.release(targets)
+        remarks.say("The throttle was removed.")
+    return code
 
 
 def _move(text: str) -> tuple[TopicPartition, tuple[int, ...]]:
@@ -203,35 +224,37 @@ def _target(row: Mapping[str, Any]) -> tuple[TopicPartition, tuple[int, ...]]:
     return TopicPartition(str(row["topic"]), whole_number(row["partition"])), tuple(map(whole_number, row["replicas"]))
 
 
-def _current_assignment(connected: Client, targets: Iterable[TopicPartition]) -> str:
-    """The current replicas, in the format that `--file` accepts."""
+def _current_assignment(connected: Client, targets: Iterable[TopicPartition]) -> dict[TopicPartition, tuple[int, ...]]:
     topics = connected.topics(dict.fromkeys(target.topic for target in targets))
-    rows = [
-        {"topic": target.topic, "partition": target.partition, "replicas": list(partition.replicas)}
+    return {
+        target: partition.replicas
         for target in sorted(targets)
         for partition in topics[target.topic].partitions
         if partition.number == target.partition
-    ]
-    return json.dumps({"version": 1, "partitions": rows})
+    }
 
 
-def _wait(connected: Client, targets: Mapping[TopicPartition, Sequence[int]], throttled: bool, output: str) -> None:
+def _wait(connected: Client, targets: Mapping[TopicPartition, Sequence[int]], is_throttled: bool, output: str) -> None:
     """Wait until all reassignments are complete, and the brokers report the new replicas."""
     try:
         _watch(connected, targets, output)
         await_replicas(connected, targets)
-    except KeyboardInterrupt:
-        if throttled:
+    except (KeyboardInterrupt, SystemExit, ClientError):
+        if is_throttled:
             print("odradek: the throttle stays; run the same command again to wait and to remove it", file=sys.stderr)
         raise
 
 
-def _watch(connected: Client, targets: Iterable[TopicPartition], output: str) -> None:
+def _watch(connected: Client, targets: Mapping[TopicPartition, Sequence[int]], output: str) -> None:
     waiting = sorted(targets)
     reported_at = monotonic()
+    watch = CopyWatch(connected)
     while waiting:
         moves = reassignments(connected)
-        for partition in [partition for partition in waiting if partition not in moves]:
+        ended = {partition: targets[partition] for partition in waiting if partition not in moves}
+        if ended:
+            verify(connected, ended)
+        for partition in ended:
             waiting.remove(partition)
             show_result(
                 output,
@@ -241,7 +264,9 @@ def _watch(connected: Client, targets: Iterable[TopicPartition], output: str) ->
             )
         if waiting and monotonic() - reported_at > 10:
             reported_at = monotonic()
-            print(f"{len(waiting)} partitions are still being copied.", file=sys.stderr)
+            watch.look({partition: moves[partition] for partition in waiting})
+            obstacle = f" But {watch.obstacle}." if watch.obstacle else ""
+            print(f"{len(waiting)} partitions are still being copied.{obstacle}", file=sys.stderr)
         if waiting:
             sleep(POLL_S)
 

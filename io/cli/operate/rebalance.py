@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.text import sized
 from odradek.io.cli.operate.partition import reassignment_file
+from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_result
 from odradek.io.cli.shared.progress import StatusLine
 from odradek.io.cli.shared.tables import table
@@ -21,9 +22,11 @@ from odradek.io.tools.balance.execution import Execution, cancel
 from odradek.io.tools.balance.model import CAPACITY, LOADS, Change, Impossible, Plan, Wishes
 from odradek.io.tools.balance.planner import plan
 from odradek.io.tools.balance.survey import survey
+from odradek.io.tools.destructive.steps import cancelling_moves, removing_replicas
 from odradek.io.tools.formats.jsonlines import row_line
 
 ROWS_MAX = 50
+CANCELLING = cancelling_moves("all partitions", "All replication throttles end, also those that were set by hand.")
 
 
 def rebalance(argv: list[str]) -> int:
@@ -32,6 +35,7 @@ def rebalance(argv: list[str]) -> int:
     with client(args) as connected, StatusLine(sys.stderr if args.output == "json" else None) as status:
         if args.cancel:
             count = cancel(connected)
+            announce(connected, CANCELLING)
             text = f"Cancelled {count} reassignments, and removed all replication throttles."
             show_result(args.output, text, reassignments=count, result="cancelled")
         elif args.execute:
@@ -66,6 +70,10 @@ def _proposed(args: argparse.Namespace, connected: Client, status: StatusLine) -
     """Compute the plan, or read it from `--plan`; print its changes, and return them."""
     proposal = None if args.plan else _planned(args, connected, status)
     changes = _from_file(connected, args.plan) if proposal is None else proposal.changes
+    shrinking = [
+        TopicPartition(*change.load[:2]) for change in changes if len(change.replicas) < len(change.load.replicas)
+    ]
+    announce(connected, removing_replicas(shrinking), preview=not args.execute)
     if args.output == "json":
         rows = [
             {

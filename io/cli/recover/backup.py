@@ -3,12 +3,11 @@
 import sys
 from pathlib import Path
 
-from odradek.io.base.errors import Failed
 from odradek.io.base.text import shown, sized
 from odradek.io.cli.shared.listings import output_option, show_errors, show_result
 from odradek.io.cli.shared.progress import Progress, StatusLine
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, run, warn
-from odradek.io.tools.backup.archive import read_manifest
+from odradek.io.tools.backup.archive import read_manifest, require_unused
 from odradek.io.tools.backup.increments import EarlierBackup
 from odradek.io.tools.backup.save import save
 
@@ -32,8 +31,7 @@ def backup(argv: list[str]) -> int:
     output_option(parser, "one object")
     add_cluster_options(parser, streams=True)
     args = parser.parse_args(argv)
-    if args.home.exists() and any(entry.name != "lost+found" for entry in args.home.iterdir()):
-        raise Failed(f"{args.home} is not empty: name a new directory")
+    require_unused(args.home)
     earlier = None if args.since is None else EarlierBackup(args.since, read_manifest(args.since))
     progress = Progress("saved", quiet=not sys.stderr.isatty())
     with client(args) as connected:

@@ -8,21 +8,22 @@ from odradek.core.offline.restore.damage import DamageReport
 from odradek.io.base.text import shown
 from odradek.io.cli.recover.backup import topic_option
 from odradek.io.cli.recover.restore_report import WITH_DAMAGE, damage_lines, damage_summary, resumable
-from odradek.io.cli.shared.listings import output_option, show_result
+from odradek.io.cli.shared.destructive import announce
+from odradek.io.cli.shared.listings import output_option, show_errors, show_result
 from odradek.io.cli.shared.progress import Progress, StatusLine
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, pair, run, warn
-from odradek.io.tools.backup.archive import read_manifest
+from odradek.io.tools.backup.archive import Manifest, read_manifest
 from odradek.io.tools.backup.keeping import keepable
 from odradek.io.tools.backup.restore import (
     Choice,
-    check_cluster,
     check_files,
     dropped_dead_letters,
     load,
     wanted,
     without_own_settings,
 )
-from odradek.io.tools.backup.rules import SavedRules, check_rules, write_rules
+from odradek.io.tools.backup.rules import SavedRules
+from odradek.io.tools.backup.target import Target
 
 
 def main(argv: list[str]) -> int:
@@ -45,26 +46,26 @@ def restore(argv: list[str]) -> int:
     with StatusLine(results=sys.stderr if args.output == "json" else None) as status:
         checked = check_files(args.home, manifest, damage, status)
     warn(f"the backup is not complete: {shown(omission)}" for omission in manifest.omitted)
-    counts = {"topics": len(manifest.topics), "groups": len(manifest.groups)}
-    content = f"{len(manifest.topics)} topics and {len(manifest.groups)} groups"
     if args.verify:
         warn(damage_lines(damage))
-        text = f"The backup is {'damaged' if damage else 'intact'}: {content}."
-        return _conclude(args.output, text, counts, "intact", damage)
+        text = f"The backup is {'damaged' if damage else 'intact'}: {_content(manifest)}."
+        return _conclude(args.output, text, _counts(manifest), "intact", damage)
     rules = SavedRules(manifest.rules.acls if args.acls else (), manifest.rules.quotas if args.quotas else {})
     with client(args) as connected:
-        manifest = without_own_settings(connected, manifest, status)
-        missing = check_cluster(connected, manifest, args.resume)
-        check_rules(connected, rules)
-        kept = keepable(connected, manifest, missing, not args.new_offsets, status)
+        target = Target(connected, status, args.resume)
+        manifest = target.accept(without_own_settings(connected, manifest, status))
+        target.check_rules(rules)
+        kept = keepable(target, manifest, not args.new_offsets)
+        announce(connected, target.replaced_quotas(rules))
         progress = Progress("restored", quiet=not sys.stderr.isatty())
         try:
             with resumable(progress):
-                load(connected, manifest, checked, missing, progress, status, kept)
-                write_rules(connected, rules)
+                load(target, manifest, checked, progress, kept)
+                target.write_rules(rules)
         finally:
             warn(damage_lines(damage))
-    text = f"Restored {content}; {progress.records} records were written."
+    counts = _counts(manifest)
+    text = f"Restored {_content(manifest)}; {progress.records} records were written."
     for flag, what, rules_of_kind in (
         ("acls", "ACLs", manifest.rules.acls),
         ("quotas", "quotas", manifest.rules.quotas),
@@ -74,7 +75,18 @@ def restore(argv: list[str]) -> int:
             text += f" Restored {len(rules_of_kind)} {what}."
         elif rules_of_kind:
             status.warn(f"The backup also has {len(rules_of_kind)} {what}: --{flag} restores them.")
-    return _conclude(args.output, text, counts | {"records": progress.records}, "restored", damage)
+    if target.errors:
+        text += " The errors name the exceptions."
+    code = _conclude(args.output, text, counts | {"records": progress.records}, "restored", damage)
+    return show_errors(target.errors) or code
+
+
+def _counts(manifest: Manifest) -> dict[str, int]:
+    return {"topics": len(manifest.topics), "groups": len(manifest.groups)}
+
+
+def _content(manifest: Manifest) -> str:
+    return f"{len(manifest.topics)} topics and {len(manifest.groups)} groups"
 
 
 def _conclude(output: str, text: str, counts: dict[str, int], result: str, damage: DamageReport) -> int:
@@ -106,7 +118,7 @@ def _options(argv: list[str]) -> argparse.Namespace:
     add("--acls", action="store_true", help="also create the saved ACLs, with the names that they had")
     add("--quotas", action="store_true", help="also set the saved quotas")
     add("--new-offsets", action="store_true", help="number the records from 0, as in a broker that cannot keep offsets")
-    add("--resume", action="store_true", help="continue an interrupted restore")
+    add("--resume", action="store_true", help="continue an interrupted restore; it only adds what is missing")
     add("--verify", action="store_true", help="only check the files, or the objects; needs no cluster")
     add("--from-bucket", metavar="URL", help="in place of DIR: make the cluster again that had this remote.storage.url")
     add("--store-config", metavar="FILE", help="for a bucket: a node's file, with the endpoint and the keys")
@@ -119,8 +131,10 @@ def _options(argv: list[str]) -> argparse.Namespace:
     args = parser.parse_args(argv)
     if (args.home is None) == (args.from_bucket is None):
         parser.error("name either DIR or --from-bucket URL")
+    if args.acls and args.no_acls:
+        parser.error("use either --acls or --no-acls")
     for_bucket = ("store-config", "incarnation", "list", "all-uploads", "no-acls")
-    for flag in for_bucket if args.home else ("acls", "quotas", "new-offsets"):
+    for flag in for_bucket if args.home else ("quotas", "new-offsets"):
         if getattr(args, flag.replace("-", "_")):
             parser.error(f"--{flag} needs {'--from-bucket' if args.home else 'DIR'}")
     return args

@@ -21,7 +21,8 @@ from odradek.io.broker.objects.opening import open_store
 from odradek.io.broker.objects.store import ObjectStore
 from odradek.io.broker.providers import PROVIDERS, resolved
 from odradek.io.cli.recover.restore_report import WITH_DAMAGE, damage_lines, damage_summary, resumable
-from odradek.io.cli.shared.listings import show_result
+from odradek.io.cli.shared.destructive import announce
+from odradek.io.cli.shared.listings import show_errors, show_result
 from odradek.io.cli.shared.progress import Progress, StatusLine
 from odradek.io.cli.shared.tables import table
 from odradek.io.cli.shared.terminal import client, warn
@@ -31,6 +32,7 @@ from odradek.io.tools.backup.bucket import Bucket
 from odradek.io.tools.backup.from_bucket import Restoration
 from odradek.io.tools.backup.lost_cluster import LostCluster
 from odradek.io.tools.backup.restore import Choice
+from odradek.io.tools.backup.target import Target
 
 
 class Part(NamedTuple):
@@ -51,6 +53,7 @@ def restore(args: argparse.Namespace, choice: Choice) -> int:
     """Run `odradek restore --from-bucket URL`, which lists, verifies or restores the cluster in the bucket."""
     bucket = Bucket(*_store(args))
     progress = Progress("verified" if args.verify else "restored", quiet=not sys.stderr.isatty())
+    errors: list[str] = []
     with ExitStack() as stack:
         status = stack.enter_context(StatusLine(results=sys.stderr))
         stack.callback(progress.end)
@@ -63,9 +66,12 @@ def restore(args: argparse.Namespace, choice: Choice) -> int:
             elif connected is None:
                 from_bucket.check_sizes(plan)
             else:
-                from_bucket.check(connected, plan, args.resume)
+                target = Target(connected, status, args.resume)
+                plan = from_bucket.accepted(target, plan, args.acls)
+                announce(connected, target.replaced_quotas(plan.rules))
                 with resumable(progress):
-                    from_bucket.apply(connected, plan, progress, status)
+                    from_bucket.apply(target, plan, progress)
+                errors = target.errors
         finally:
             progress.end()
             status.show("")
@@ -74,7 +80,7 @@ def restore(args: argparse.Namespace, choice: Choice) -> int:
         warn([f"no intact description names the topics {RECOVERED}ID: check their settings and replicas"])
     result = "intact" if args.verify else "listed" if args.list else "restored"
     _report(args.output, plan, result, progress.records)
-    return 1 if plan.damage and not args.list else 0
+    return show_errors(errors) or int(bool(plan.damage) and not args.list)
 
 
 def _store(args: argparse.Namespace) -> tuple[ObjectStore, float]:

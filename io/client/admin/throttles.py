@@ -9,6 +9,7 @@ from typing import Final
 from odradek.core.errors import ErrorCode
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.configs import BROKER, TOPIC, change_request, describe_configs
+from odradek.io.client.admin.groups import by_topic
 from odradek.io.client.admin.partitions import Move, reassignments
 from odradek.io.client.admin.topics import alter_configs
 from odradek.io.client.errors import ADMIN_RETRIABLE, check
@@ -22,27 +23,32 @@ TAKERS: Final = "follower.replication.throttled.replicas"
 def throttle(client: Client, targets: Mapping[TopicPartition, Sequence[int]], rate: int) -> tuple[int, ...]:
     """Limit the replication of these reassignments, which may have begun, to `rate` bytes per second on each broker
     involved, for sending and for receiving. Returns these brokers. Raises `ServerError`."""
+    replicas = throttled_replicas(client, targets)
+    for name, numbers in by_topic(replicas):
+        entries = {
+            key: [f"{number}:{node}" for number in numbers for node in replicas[TopicPartition(name, number)][key]]
+            for key in (SENDERS, TAKERS)
+        }
+        alter_configs(client, name, {key: ",".join(listed) for key, listed in entries.items()}, ())
+    nodes = dict.fromkeys(node for lists in replicas.values() for node in (*lists[SENDERS], *lists[TAKERS]))
+    for node in nodes:
+        alter_broker(client, node, dict.fromkeys(RATES, str(rate)))
+    return tuple(nodes)
+
+
+def throttled_replicas(
+    client: Client, targets: Mapping[TopicPartition, Sequence[int]]
+) -> dict[TopicPartition, dict[str, list[int]]]:
+    """Return for each reassignment its old replicas under `SENDERS`, and its new ones under `TAKERS`."""
     topics = client.topics(dict.fromkeys(partition.topic for partition in targets))
     moves = reassignments(client)
-    senders: dict[str, list[str]] = {name: [] for name in topics}
-    receivers: dict[str, list[str]] = {name: [] for name in topics}
-    nodes: dict[int, None] = {}
-    for reassigned in sorted(targets):
-        adding = moves.get(reassigned, Move((), (), ())).adding
-        replicas = [
-            info.replicas for info in topics[reassigned.topic].partitions if info.number == reassigned.partition
-        ]
-        present = [node for ids in replicas for node in ids if node not in adding]
-        senders[reassigned.topic] += [f"{reassigned.partition}:{node}" for node in present]
-        receivers[reassigned.topic] += [
-            f"{reassigned.partition}:{node}" for node in targets[reassigned] if node not in present
-        ]
-        nodes |= dict.fromkeys((*present, *targets[reassigned]))
-    for name in topics:
-        alter_configs(client, name, {SENDERS: ",".join(senders[name]), TAKERS: ",".join(receivers[name])}, ())
-    for node in nodes:
-        _alter_broker(client, node, dict.fromkeys(RATES, str(rate)))
-    return tuple(nodes)
+    replicas = {}
+    for partition in sorted(targets):
+        adding = moves.get(partition, Move((), (), ())).adding
+        states = [state for state in topics[partition.topic].partitions if state.number == partition.partition]
+        old = [node for state in states for node in state.replicas if node not in adding]
+        replicas[partition] = {SENDERS: old, TAKERS: [node for node in targets[partition] if node not in old]}
+    return replicas
 
 
 def throttled(client: Client) -> tuple[list[str], list[int]]:
@@ -62,10 +68,10 @@ def unthrottle(client: Client, topics: Iterable[str], nodes: Iterable[int]) -> N
     for name in topics:
         alter_configs(client, name, {}, (SENDERS, TAKERS))
     for node in nodes:
-        _alter_broker(client, node, dict.fromkeys(RATES))
+        alter_broker(client, node, dict.fromkeys(RATES))
 
 
-def _alter_broker(client: Client, node: int, values: Mapping[str, str | None]) -> None:
+def alter_broker(client: Client, node: int, values: Mapping[str, str | None]) -> None:
     """Change settings of one broker. A value of None removes the setting.
 
     Apache Kafka accepts the request only on that same broker. If the broker is not running, the request goes to another

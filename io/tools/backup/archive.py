@@ -21,6 +21,8 @@ from odradek.io.tools.backup.rules import SavedRules, as_rows, of_rows
 from odradek.io.tools.formats.json_files import json_file
 
 MANIFEST = "manifest.json"
+DRAFT = f"{MANIFEST}.part"
+"""The first file of a backup, which becomes its manifest at the end."""
 FORMAT, WITH_PARTS = 1, 2
 """The second is written only where it is needed: earlier releases read the first."""
 
@@ -118,6 +120,28 @@ def files_of(path: Path, log: SavedLog) -> list[tuple[Path, SavedPart]]:
     return [*((part_path(path, part), part) for part in log.parts), *own]
 
 
+def require_unused(home: Path, own_file: str = "") -> None:
+    """Raise `Failed` unless a new backup may be written into `home`."""
+    names = {entry.name for entry in home.iterdir()} - {"lost+found", own_file} if home.exists() else set()
+    if DRAFT in names:
+        raise Failed(f"{home} is not empty, because another backup runs there or was interrupted: name a new directory")
+    if names:
+        raise Failed(f"{home} is not empty: name a new directory")
+
+
+def claim(home: Path) -> None:
+    """Reserve an empty directory for one backup. Of two backups that begin at once, one gets `Failed`."""
+    try:
+        (home / DRAFT).touch(exist_ok=False)
+    except FileExistsError:
+        raise Failed(f"another backup is writing into {home}: name a new directory") from None
+    try:
+        require_unused(home, DRAFT)
+    except Failed:
+        (home / DRAFT).unlink()
+        raise
+
+
 def write_manifest(home: Path, manifest: Manifest) -> None:
     """Write the manifest, which completes a backup. All other files of the backup must already be synced."""
     groups = {
@@ -143,7 +167,7 @@ def write_manifest(home: Path, manifest: Manifest) -> None:
         del content["omitted"]
     if not shares:
         del content["shares"]
-    draft = home / f"{MANIFEST}.part"
+    draft = home / DRAFT
     with draft.open("w", encoding="ascii") as file:
         json.dump(content, file, indent=1)
         file.flush()

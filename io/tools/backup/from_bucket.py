@@ -8,19 +8,18 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from odradek.core.config.tiering import ENABLE
-from odradek.core.errors import ErrorCode
 from odradek.core.offline.restore.damage import DamageReport, PartitionDamage
 from odradek.core.offline.restore.lost_logs import LostLog, newest_description
 from odradek.core.offline.restore.remains import Remains
 from odradek.core.quorum.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE, Image, Resource
 from odradek.core.security.sasl.records import UserScramCredentialRecord
 from odradek.core.security.sasl.scram import BY_CODE
+from odradek.core.wire.mirrors import PROMOTED
 from odradek.io.base.errors import Failed
 from odradek.io.base.reporting import Reporter, Tally
 from odradek.io.base.text import shown
 from odradek.io.client import Client
-from odradek.io.client.admin.configs import change_configs
-from odradek.io.client.admin.groups import commit
+from odradek.io.client.admin.acl_copy import describe
 from odradek.io.client.admin.mirrors import describe_mirrors, has_mirrors
 from odradek.io.client.admin.users import import_credential, users
 from odradek.io.client.errors import ClientError
@@ -28,9 +27,11 @@ from odradek.io.tools.backup.archive import Manifest
 from odradek.io.tools.backup.bucket import Bucket
 from odradek.io.tools.backup.lost_cluster import LostCluster
 from odradek.io.tools.backup.placing import LogToPlace, NewTopic, id_of, place_topic
-from odradek.io.tools.backup.restore import Choice, check_cluster, dropped_dead_letters, restore_share_group, wanted
+from odradek.io.tools.backup.restore import Choice, dropped_dead_letters, wanted
 from odradek.io.tools.backup.resumed import report_earlier_losses
-from odradek.io.tools.backup.rules import SavedRules, check_rules, write_rules
+from odradek.io.tools.backup.rules import SavedRules
+from odradek.io.tools.backup.target import Target
+from odradek.io.tools.destructive.steps import named
 from odradek.io.tools.health.examination import state_at
 
 
@@ -122,51 +123,59 @@ def check_sizes(plan: Restoration) -> None:
             log.check_sizes()
 
 
-def check(connected: Client, plan: Restoration, resume: bool) -> None:
-    """Check that the new cluster can accept everything in the plan. Raises `Failed` or `ClientError` if it cannot."""
-    if not has_mirrors(connected):
+def accepted(target: Target, plan: Restoration, names_acls: bool) -> Restoration:
+    """Return the part of the plan that the new cluster can take. `names_acls` means that the user has given `--acls`.
+    Raises `Failed` or `ClientError` if the restore cannot begin."""
+    if not has_mirrors(target.client):
         raise Failed(
             "this cluster cannot keep offsets: it must be Odradek, after `odradek cluster upgrade`, "
             "which ends the way back to the earlier release"
         )
-    try:
-        missing = check_cluster(connected, plan.manifest, resume)
-    except ClientError as error:
-        if error.code != ErrorCode.INVALID_CONFIG or not _fits_without_tiering(connected, plan.manifest, resume):
-            raise
-        raise Failed(f"{error}; or restore to local disks with -c remote.storage.enable=false") from None
-    begun = describe_mirrors(connected, plan.manifest.topics, partitions=False)
-    for name in plan.manifest.topics:
-        if name not in missing and (name not in begun or begun[name].source_topic_id != id_of(plan.origin(name))):
+    _require_tiering(target, plan.manifest)
+    plan = plan._replace(manifest=target.accept(plan.manifest))
+    begun = describe_mirrors(target.client, plan.manifest.topics, partitions=False)
+    for name in sorted(target.existing_topics):
+        if name not in begun or begun[name].source_topic_id != id_of(plan.origin(name)):
             raise Failed(
                 f"topic {name} exists, and was not restored from this bucket: "
                 "delete it with its records, or use --prefix"
             )
     try:
-        check_rules(connected, plan.rules)
+        target.check_rules(plan.rules)
     except ClientError as error:
         raise Failed(f"{error}; --no-acls leaves out the {len(plan.rules.acls)} ACLs") from None
+    may_have_finished = all(name in begun and begun[name].state == PROMOTED for name in plan.manifest.topics)
+    if begun and may_have_finished and plan.rules.acls and not names_acls:
+        plan = plan._replace(rules=_without_revoked(target, plan.rules))
+    return plan._replace(logs={name: plan.logs[name] for name in plan.manifest.topics})
 
 
-def _fits_without_tiering(connected: Client, manifest: Manifest, resume: bool) -> bool:
-    local = {name: topic._replace(configs=topic.configs | {ENABLE: "false"}) for name, topic in manifest.topics.items()}
-    try:
-        check_cluster(connected, manifest._replace(topics=local, groups={}), resume)
-    except (ClientError, Failed):
-        return False
-    return True
+def _require_tiering(target: Target, manifest: Manifest) -> None:
+    """Raise `Failed` if the cluster refuses a topic only because it is tiered, which an option can change."""
+    for name, error in target.refused_topics(manifest).items():
+        topic = manifest.topics[name]
+        if not target.create_topic(name, topic._replace(configs=topic.configs | {ENABLE: "false"}), dry=True):
+            raise Failed(f"{error}; or restore to local disks with -c remote.storage.enable=false")
 
 
-def apply(connected: Client, plan: Restoration, progress: Tally, reporter: Reporter) -> None:
+def _without_revoked(target: Target, rules: SavedRules) -> SavedRules:
+    """Leave out the ACLs if the cluster has only some of them. An earlier run has then reached its last step, and an
+    operator may have removed the others since."""
+    missing = sorted(set(rules.acls) - set(target.client.list_acls()))
+    if len(missing) in (0, len(rules.acls)):
+        return rules
+    which = named("rule", [describe(acl) for acl in missing])
+    target.errors.append(f"only --acls creates what may have been removed since an earlier run: {which}")
+    return rules._replace(acls=())
+
+
+def apply(target: Target, plan: Restoration, progress: Tally) -> None:
     """Carry out the restore in the new cluster. Quotas and ACLs are restored last, so that they do not throttle or
     block this client."""
+    connected = target.client
     for (kind, name), values in plan.settings.items():
-        try:
-            change_configs(connected, kind, name, values)
-        except ClientError as error:
-            if error.retriable:
-                raise
-            reporter.warn(f"Warning: settings were not restored: {error}")
+        if kind != GROUP_RESOURCE or name not in plan.manifest.shares:  # A share group brings its settings itself.
+            target.write_settings(kind, name, values)
     earlier_ends = {}
     for name, topic in plan.manifest.topics.items():
         new_topic = NewTopic(name, topic.replicas, topic.configs, list(map(_to_place, plan.logs[name])))
@@ -176,33 +185,32 @@ def apply(connected: Client, plan: Restoration, progress: Tally, reporter: Repor
         numbers = {
             at: max(committed.offset, plan.logs[at.topic][at.partition].new_start) for at, committed in offsets.items()
         }
-        if group in plan.manifest.shares:
-            configs = {} if (GROUP_RESOURCE, group) in plan.settings else plan.manifest.shares[group]
-            restore_share_group(connected, group, configs, numbers, reporter)
-        else:
-            commit(connected, group, numbers, metadata={at: committed.metadata for at, committed in offsets.items()})
-    _add_users(connected, plan.rest.credentials.users.values(), reporter)
+        target.write_group(plan.manifest, group, numbers)
+    _add_users(target, plan.rest.credentials.users.values())
     for name, topic in plan.manifest.topics.items():
         for number, (log, end) in enumerate(zip(plan.logs[name], earlier_ends[name], strict=True)):
             damage = PartitionDamage(plan.damage, name, number)
             report_earlier_losses(connected, _to_place(log), min(end, log.saved), topic.is_compacted, damage)
-    write_rules(connected, plan.rules)
+    target.write_rules(plan.rules)
 
 
 def _to_place(log: LostLog) -> LogToPlace:
     return LogToPlace(log.new_start, log.end, log.batches)
 
 
-def _add_users(connected: Client, credentials: Collection[UserScramCredentialRecord], reporter: Reporter) -> None:
+def _add_users(target: Target, credentials: Collection[UserScramCredentialRecord]) -> None:
     """Import the SCRAM credentials that the new cluster does not have yet.
 
     An existing password is never replaced, because this client or the brokers may log in with it.
     """
-    present, kept = users(connected) if credentials else {}, set()
+    present, kept = users(target.client) if credentials else {}, set()
     for credential in credentials:
         if BY_CODE[credential.mechanism].name in present.get(credential.name, ()):
             kept.add(shown(credential.name))
         else:
-            import_credential(connected, credential)
+            with target.entry(f"user {credential.name}"):
+                import_credential(target.client, credential)
+                if target.existing_topics:
+                    target.reporter.warn(f"Warning: user {shown(credential.name)} was missing, and can log in again.")
     if kept:
-        reporter.warn(f"Users that exist in this cluster keep their passwords: {', '.join(sorted(kept))}")
+        target.reporter.warn(f"Users that exist in this cluster keep their passwords: {', '.join(sorted(kept))}")

@@ -12,7 +12,7 @@ from odradek.core.records.batch import HEADER_BYTES, TRANSACTIONAL_BIT, pack, se
 from odradek.core.types import NO_EPOCH, NO_PRODUCER, NO_SEQUENCE, Buffer
 from odradek.core.wire.mirrors import MIRRORING, RESET, MirrorChange
 from odradek.io.base.errors import Failed
-from odradek.io.base.reporting import Reporter, Tally
+from odradek.io.base.reporting import Tally
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.mirrors import alter_mirrors, describe_mirrors, has_mirrors
 from odradek.io.client.admin.offsets import LATEST, offsets_at
@@ -21,15 +21,17 @@ from odradek.io.tools.backup.archive import Manifest, SavedLog
 from odradek.io.tools.backup.backup_log import BackupLog
 from odradek.io.tools.backup.placing import LogToPlace, NewTopic, id_of, place_topic
 from odradek.io.tools.backup.resumed import report_earlier_losses
+from odradek.io.tools.backup.target import Target
+
+FOREIGN = "has records that are not from this backup"
 
 
-def keepable(
-    connected: Client, manifest: Manifest, missing: list[str], keep_offsets: bool, reporter: Reporter
-) -> list[str]:
+def keepable(target: Target, manifest: Manifest, keep_offsets: bool) -> list[str]:
     """Return the topics that will be restored with their original offsets. These are the topics that an earlier attempt
-    began to restore in that way and, if `keep_offsets` is true, the `missing` topics for which this client has the
+    began to restore in that way and, if `keep_offsets` is true, the missing topics for which this client has the
     permission. The result is empty if the cluster cannot keep offsets.
     """
+    connected = target.client
     if not has_mirrors(connected):
         return []
     begun = []
@@ -37,34 +39,32 @@ def keepable(
         if known.source_topic_id == id_of(_origin(manifest, name)):
             begun.append(name)
             if known.state != MIRRORING:
-                _require_unwritten(connected, name, manifest.topics[name].logs)
+                _report_use(target, name, manifest.topics[name].logs)
         elif known.state == MIRRORING:
             raise Failed(
                 f"topic {name} is a copy of {known.source_cluster_id}, not of this backup: delete it with its records"
             )
+    missing = [name for name in manifest.topics if name not in target.existing_topics]
     # A reset of a missing topic changes nothing, and needs the same rights.
     tried = alter_mirrors(connected, [MirrorChange(name=name, operation=RESET) for name in missing if keep_offsets])
     denied = [name for name, error in tried.errors.items() if is_denied(error)]
     if denied:
-        reporter.warn(f"Warning: {len(denied)} topics cannot keep their offsets: {tried[denied[0]]}")
+        target.reporter.warn(f"Warning: {len(denied)} topics cannot keep their offsets: {tried[denied[0]]}")
     return [*begun, *(name for name in tried if name not in denied)]
 
 
-def _require_unwritten(connected: Client, name: str, logs: list[SavedLog]) -> None:
-    """Raise `Failed` if a partition of the topic has records beyond the end of the backup.
-
-    Such a topic is in use, so the offsets of its groups must not be set back to those in the backup.
-    """
+def _report_use(target: Target, name: str, logs: list[SavedLog]) -> None:
+    """Report a restored topic that producers have written to since, because it no longer equals the backup."""
     ends = {TopicPartition(name, number): log.end for number, log in enumerate(logs)}
-    for partition, end in offsets_at(connected, dict.fromkeys(ends, LATEST)).items():
-        if end > ends[partition]:
-            raise foreign(partition)
+    if any(end > ends[at] for at, end in offsets_at(target.client, dict.fromkeys(ends, LATEST)).items()):
+        target.errors.append(f"topic {name} {FOREIGN}: it was restored earlier and is in use, so it stays as it is")
 
 
 def foreign(partition: TopicPartition) -> Failed:
     """Return the error for a partition that has records which did not come from this backup."""
     return Failed(
-        f"{partition} has records that are not from this backup: stop its producers, and delete it with its records"
+        f"{partition} {FOREIGN}, or that a second restore has written at the same time: if they are not needed, stop "
+        "its producers, and delete it with its records"
     )
 
 

@@ -17,22 +17,19 @@ from odradek.core.config.topic import DECOMPRESSED_MAX, is_odradek_only
 from odradek.core.offline.restore.damage import DamageReport, PartitionDamage
 from odradek.core.records.read import Record
 from odradek.core.wire.schema import INT32_MAX
-from odradek.io.base.errors import Failed
 from odradek.io.base.reporting import Reporter, Tally
 from odradek.io.base.text import shown
 from odradek.io.client import Client, TopicPartition
-from odradek.io.client.admin.configs import GROUP, TOPIC, change_configs
-from odradek.io.client.admin.groups import commit
+from odradek.io.client.admin.configs import TOPIC, change_configs
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
 from odradek.io.client.admin.topics import create_topics
-from odradek.io.client.errors import ClientError
 from odradek.io.client.fetcher import first_record
 from odradek.io.client.producer import Delivery, Producer
 from odradek.io.tools.backup.archive import RECORD_BYTES_MAX, Manifest, SavedTopic, log_path
 from odradek.io.tools.backup.backup_log import BackupLog, Contents
 from odradek.io.tools.backup.keeping import foreign, keep
 from odradek.io.tools.backup.save import selected
-from odradek.io.tools.groups.offset_reset import require_empty
+from odradek.io.tools.backup.target import Target
 
 FOREVER = str(2**63 - 1)
 WHILE_LOADING = {
@@ -45,6 +42,8 @@ WHILE_LOADING = {
 }
 """The settings that a topic has while it is being restored. With them it accepts every old record unchanged, and
 deletes none."""
+LOADING_MARKS = ("message.timestamp.before.max.ms", "message.timestamp.after.max.ms")
+"""A topic that has `FOREVER` as its own value of these settings is one that a restore has not finished."""
 
 DEAD_LETTERS = "errors.deadletterqueue.topic.name"
 RETENTION_MS_DEFAULT = 7 * 86_400_000
@@ -130,36 +129,6 @@ def without_own_settings(connected: Client, manifest: Manifest, reporter: Report
     return manifest._replace(topics=topics)
 
 
-def check_cluster(connected: Client, manifest: Manifest, resume: bool) -> list[str]:
-    """Check that the cluster can take the topics and groups. Returns the topics that must be created."""
-    cluster = connected.metadata()
-    for name, topic in manifest.topics.items():
-        there = cluster.topics.get(name)
-        if there is None and topic.replicas > len(cluster.nodes):
-            count = len(cluster.nodes)
-            raise Failed(f"topic {name} has {topic.replicas} replicas, but {count} brokers run: use -r {count}")
-        if there is None:
-            _create(connected, name, topic, topic.configs, dry=True)
-        elif not resume:
-            raise Failed(
-                f"topic {name} exists: delete it with its records, "
-                "use --prefix, or --resume after an interrupted restore"
-            )
-        elif len(there.partitions) != len(topic.logs):
-            raise Failed(f"topic {name} has {len(there.partitions)} partitions, and {len(topic.logs)} in the backup")
-    for name in manifest.groups:
-        require_empty(connected, name, share=name in manifest.shares)
-    return [name for name in manifest.topics if name not in cluster.topics]
-
-
-def _create(connected: Client, name: str, topic: SavedTopic, configs: Mapping[str, str], dry: bool) -> None:
-    errors = create_topics(
-        connected, [name], partitions=len(topic.logs), replicas=topic.replicas, configs=configs, dry=dry
-    )
-    if (error := errors[name]) is not None:
-        raise error
-
-
 def _loading(name: str, topic: SavedTopic, checked: Mapping[TopicPartition, BackupLog]) -> dict[str, str]:
     """Return the settings that a topic has until all its records are written. The largest record must fit into a batch
     even if it compresses less than it did for its producer, which may have used another codec or level."""
@@ -180,90 +149,87 @@ def _loading(name: str, topic: SavedTopic, checked: Mapping[TopicPartition, Back
 
 
 def load(
-    connected: Client,
+    target: Target,
     manifest: Manifest,
     checked: Mapping[TopicPartition, BackupLog],
-    missing: list[str],
     progress: Tally,
-    reporter: Reporter,
-    kept: Collection[str] = (),
+    kept: Collection[str],
 ) -> None:
-    """Create the `missing` topics, write all records, and commit the offsets of the groups. `checked` is the result of
+    """Create the missing topics, write all records, and commit the offsets of the groups. `checked` is the result of
     `check_files`. In the topics of `kept`, the records keep their original offsets."""
-    loading = {name: _loading(name, topic, checked) for name, topic in manifest.topics.items() if name not in kept}
     marks: dict[TopicPartition, set[int]] = {}
     for offsets in manifest.groups.values():
-        for topic_partition, committed in offsets.items():
-            marks.setdefault(topic_partition, set()).add(committed.offset)
-    for name in (topic_name for topic_name in missing if topic_name in loading):
-        _create(connected, name, manifest.topics[name], manifest.topics[name].configs | loading[name], dry=False)
+        for partition, committed in offsets.items():
+            marks.setdefault(partition, set()).add(committed.offset)
+    loading = {
+        name: _LoadingTopic(target, name, topic, _loading(name, topic, checked))
+        for name, topic in manifest.topics.items()
+        if name not in kept
+    }
     loaded: dict[TopicPartition, _Load] = {}
     for name, topic in manifest.topics.items():
         partitions = [TopicPartition(name, number) for number in range(len(topic.logs))]
         if name in kept:
-            keep(connected, manifest, name, [checked[partition] for partition in partitions], progress)
+            keep(target.client, manifest, name, [checked[partition] for partition in partitions], progress)
             continue
         for partition in partitions:
-            loaded[partition] = _Load(connected, partition, progress, None if name in missing else loading[name])
+            loaded[partition] = _Load(target.client, partition, progress, loading[name])
             loaded[partition].run(checked[partition], marks.get(partition, ()))
 
-    def new_offset(topic_partition: TopicPartition, old: int) -> int:
-        log = manifest.topics[topic_partition.topic].logs[topic_partition.partition]
-        return (
-            loaded[topic_partition].translated[old] if topic_partition in loaded else min(max(old, log.start), log.end)
-        )
+    def new_offset(partition: TopicPartition, old: int) -> int:
+        log = checked[partition].saved
+        return loaded[partition].translated[old] if partition in loaded else min(max(old, log.start), log.end)
 
     for group, offsets in manifest.groups.items():
-        translated = {
-            topic_partition: new_offset(topic_partition, commit_entry.offset)
-            for topic_partition, commit_entry in offsets.items()
-        }
-        if group in manifest.shares:
-            restore_share_group(connected, group, manifest.shares[group], translated, reporter)
-        else:
-            commit(
-                connected,
-                group,
-                translated,
-                metadata={topic_partition: position.metadata for topic_partition, position in offsets.items()},
-            )
+        target.write_group(manifest, group, {at: new_offset(at, saved.offset) for at, saved in offsets.items()})
     progress.end()
     for name, topic in manifest.topics.items():
-        topic_partitions = [TopicPartition(name, number) for number in range(len(topic.logs))]
+        partitions = [TopicPartition(name, number) for number in range(len(topic.logs))]
         if name in loading:
-            change_configs(connected, TOPIC, name, {key: topic.configs.get(key) for key in loading[name]})
-            if any(
-                loaded[topic_partition].count != log.end
-                for topic_partition, log in zip(topic_partitions, topic.logs, strict=True)
-            ):
-                reporter.say(f"Topic {name} has new offsets: they begin at 0 and have no gaps.")
-        _warn_of_age(name, topic, [checked[topic_partition].contents for topic_partition in topic_partitions], reporter)
+            loading[name].finish()
+            if any(loaded[partition].count != checked[partition].saved.end for partition in partitions):
+                target.reporter.say(f"Topic {name} has new offsets: they begin at 0 and have no gaps.")
+        _warn_of_age(name, topic, [checked[partition].contents for partition in partitions], target.reporter)
 
 
-def restore_share_group(
-    connected: Client, name: str, configs: Mapping[str, str], offsets: Mapping[TopicPartition, int], reporter: Reporter
-) -> None:
-    """Set the start offsets and the settings of a share group. This cluster may have other bounds for a setting, so
-    each is sent alone, and a rejected one costs no other."""
-    connected.set_share_offsets(name, offsets)
-    for key, value in configs.items():
-        try:
-            change_configs(connected, GROUP, name, {key: value})
-        except ClientError as error:
-            if error.retriable or error.code is None:
-                raise
-            reporter.warn(f"Warning: {key} was not restored: {error}")
+class _LoadingTopic:
+    """A topic that has the settings `loading` while its records are written. The constructor creates a missing topic.
+
+    Invariant: `finish` changes only settings that still have the value which a restore gave them.
+    """
+
+    def __init__(self, target: Target, name: str, saved: SavedTopic, loading: Mapping[str, str]) -> None:
+        self._target = target
+        self._name = name
+        self._saved = saved.configs
+        self._loading = loading
+        self._present: Mapping[str, str | None] = loading
+        if name in target.existing_topics:
+            self._present = target.own_settings(TOPIC, name)
+        elif error := target.create_topic(name, saved._replace(configs={**saved.configs, **loading})):
+            raise error
+        self._final: dict[str, str | None] = {}
+        """The settings that `finish` applies. There are none while the topic is not loading."""
+        if all(self._present.get(key) == FOREVER for key in LOADING_MARKS):
+            self._final = {key: self._saved.get(key) for key in loading if self._present.get(key) == loading[key]}
+
+    def before_writing(self) -> None:
+        """Prepare a topic that the user has created in advance. It gets its own settings back afterwards."""
+        if not self._final:
+            self._final = {key: self._present.get(key, self._saved.get(key)) for key in self._loading}
+            self._target.reporter.warn(f"Warning: no restore has begun topic {self._name}, but --resume fills it.")
+            change_configs(self._target.client, TOPIC, self._name, self._loading)
+
+    def finish(self) -> None:
+        if self._final:
+            change_configs(self._target.client, TOPIC, self._name, self._final)
 
 
 class _Load:
-    """A `_Load` writes the saved records of one partition with an ordinary producer, so that they get new offsets.
-    `settings` is given for a topic that an earlier, interrupted restore created; they are applied to it before the
-    first record is written."""
+    """A `_Load` writes the saved records of one partition with an ordinary producer, so that they get new offsets."""
 
-    def __init__(
-        self, connected: Client, partition: TopicPartition, progress: Tally, settings: Mapping[str, str] | None
-    ) -> None:
-        self._settings = settings
+    def __init__(self, connected: Client, partition: TopicPartition, progress: Tally, topic: _LoadingTopic) -> None:
+        self._topic = topic
         self.translated: dict[int, int] = {}
         """After `run`, the new offset for each old offset that a group had."""
         self.count = 0
@@ -278,8 +244,8 @@ class _Load:
         for record in log.records():
             while waiting and waiting[-1] <= record.offset:
                 self.translated[waiting.pop()] = self.count
-            if self.count == present and self._settings is not None:
-                change_configs(self._client, TOPIC, self._place.topic, self._settings)
+            if self.count == present:
+                self._topic.before_writing()
             if self.count >= present:
                 producer.put(*self._place, record)
             elif self.count == present - 1:

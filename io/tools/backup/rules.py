@@ -1,7 +1,4 @@
-"""This module saves and restores the ACLs and quotas of a cluster, and converts them to entries of a manifest.
-
-Invariant: a restore adds rules, and removes none.
-"""
+"""This module reads the ACLs and quotas of a cluster, and converts them to entries of a manifest."""
 
 from collections.abc import Callable, Mapping
 from math import isfinite
@@ -9,16 +6,14 @@ from types import MappingProxyType
 from typing import Any, NamedTuple, TypeVar
 
 from odradek.core.errors import ErrorCode
-from odradek.core.security.acl import Acl, ResourceType
+from odradek.core.security.acl import Acl
 from odradek.core.security.quota import Entity
 from odradek.core.wire.acls import DescribeAclsRequest
 from odradek.core.wire.quotas import DescribeClientQuotasRequest
 from odradek.io.client import Client
-from odradek.io.client.admin.acls import create_acls, list_acls
-from odradek.io.client.admin.quotas import alter_quotas, list_quotas
+from odradek.io.client.admin.acls import list_acls
+from odradek.io.client.admin.quotas import list_quotas
 from odradek.io.client.errors import ServerError
-
-ACLS_PER_REQUEST = 500
 
 T = TypeVar("T")
 
@@ -43,24 +38,6 @@ def read_rules(connected: Client, omitted: list[str]) -> SavedRules:
 
     acls = attempt("ACLs", DescribeAclsRequest, list_acls)
     return SavedRules(tuple(acls or ()), attempt("quotas", DescribeClientQuotasRequest, list_quotas) or {})
-
-
-def check_rules(connected: Client, rules: SavedRules) -> None:
-    """Raises `ClientError` if the cluster has no authorizer for the ACLs, or would refuse a quota."""
-    if rules.acls:
-        list_acls(connected)
-    for entity, values in rules.quotas.items():
-        alter_quotas(connected, entity, values, dry=True)
-
-
-def write_rules(connected: Client, rules: SavedRules) -> None:
-    """Create the quotas and ACLs. The ACLs come last, and those on the cluster resource after all others: they may take
-    away this client's own rights."""
-    for entity, values in rules.quotas.items():
-        alter_quotas(connected, entity, values)
-    acls = sorted(rules.acls, key=lambda acl: acl.resource_type == ResourceType.CLUSTER)
-    for end in reversed(range(len(acls), 0, -ACLS_PER_REQUEST)):
-        create_acls(connected, acls[max(0, end - ACLS_PER_REQUEST) : end])
 
 
 def as_rows(rules: SavedRules) -> dict[str, list[Any]]:

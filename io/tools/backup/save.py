@@ -33,7 +33,7 @@ from odradek.io.client.admin.topics import replication_factors
 from odradek.io.client.errors import RETRIABLE, ClientError, ServerError, TimedOut, error_of, is_denied
 from odradek.io.client.fetcher import Fetcher
 from odradek.io.client.retries import Results
-from odradek.io.tools.backup.archive import Manifest, SavedLog, SavedTopic, folder_for, log_path, write_manifest
+from odradek.io.tools.backup.archive import Manifest, SavedLog, SavedTopic, claim, folder_for, log_path, write_manifest
 from odradek.io.tools.backup.increments import EarlierBackup, take_over
 from odradek.io.tools.backup.rules import read_rules
 
@@ -89,6 +89,7 @@ def save(
     spans = _spans(connected, partitions, errors)
     at_ms = int(time() * 1000)
     home.mkdir(mode=0o700, parents=True, exist_ok=True)
+    claim(home)
     saved: dict[str, SavedTopic] = {}
     for number, (name, topic) in enumerate(topics.items()):
         entries = configs[name]

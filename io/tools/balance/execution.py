@@ -13,13 +13,15 @@ from odradek.io.base.errors import Failed
 from odradek.io.base.reporting import Reporter
 from odradek.io.base.text import sized
 from odradek.io.client import Client, TopicPartition
-from odradek.io.client.admin.logs import log_dirs, replica_sizes
-from odradek.io.client.admin.partitions import Move, Outcomes, elect, reassign, reassignments
-from odradek.io.client.admin.throttles import throttle, throttled, unthrottle
-from odradek.io.client.errors import ClientError
+from odradek.io.client.admin.partitions import Outcomes, elect, reassign, reassignments
+from odradek.io.client.admin.throttles import throttled, unthrottle
 from odradek.io.tools.balance.model import Change
+from odradek.io.tools.balance.throttling import Throttle
+from odradek.io.tools.balance.watching import CopyWatch, verify
 
 WAVE_MAX = 500
+REPORT_S = 30.0
+"""Without a terminal, a wait is reported at this interval."""
 LOOK_S_FIRST, LOOK_S_MAX = 0.05, 2.0
 
 
@@ -48,15 +50,17 @@ class Execution:
         self._client = client
         self._rate = rate
         self._status = status
+        self._throttle = Throttle(client, rate, status)
 
     def finish_running(self) -> None:
         """Wait for the reassignments that an earlier run left."""
         running = {partition: move.target for partition, move in reassignments(self._client).items()}
         if running:
             self._status.say(f"Waiting for {len(running)} reassignments that have begun.")
-            self._throttle(running)
+            self._throttle.apply(running)
             self._wait(running, "", 0, 0)
-            self._verify(running)
+            verify(self._client, running)
+            self._release_throttle()
 
     def run(self, changes: Sequence[Change], per_broker: int, elections: bool = True) -> None:
         """Carry out the changes, and then remove the replication throttle. With `elections`, also elect the preferred
@@ -67,14 +71,15 @@ class Execution:
             targets = {
                 TopicPartition(*change.load[:2]): change.replicas for change in wave if change.load.topic in existing
             }
-            self._throttle(targets)
+            self._throttle.apply(targets)
             _require(reassign(self._client, targets), ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
             self._wait(targets, f"{done} of {len(changes)} partitions done, ", copied, total)
-            self._verify(targets)
+            verify(self._client, targets)
+            self._release_throttle()
             done, copied = done + len(wave), copied + sum(change.copied for change in wave)
             self._status.say(f"{done} of {len(changes)} partitions done, {sized(copied)} of {sized(total)}.")
-        if self._rate is not None:
-            unthrottle(self._client, *throttled(self._client))
+        if not changes:  # An earlier run may have been killed after its last move.
+            self._release_throttle()
         for error in elect(self._client, None).values() if elections else ():
             if error is not None and error.code != ErrorCode.ELECTION_NOT_NEEDED:
                 self._status.say(f"The preferred replica does not lead yet: {error}")
@@ -83,58 +88,28 @@ class Execution:
         topics = self._client.metadata(sorted({change.load.topic for change in wave})).topics
         return [name for name, topic in topics.items() if topic.partitions]
 
-    def _throttle(self, targets: Mapping[TopicPartition, Sequence[int]]) -> None:
+    def _release_throttle(self) -> None:
         if self._rate is not None:
-            throttle(self._client, targets, self._rate)
+            self._throttle.release()
 
     def _wait(self, targets: Mapping[TopicPartition, Sequence[int]], prefix: str, copied: int, total: int) -> None:
-        pause, healthy_at = LOOK_S_FIRST, monotonic()
-        begun: dict[TopicPartition, Move] = {}
-        while moving := {
-            partition: move for partition, move in reassignments(self._client).items() if partition in targets
-        }:
-            begun |= moving
-            obstacle = self._obstacle(moving)
-            if not obstacle:
-                healthy_at = monotonic()
-            elif monotonic() - healthy_at > self._client.patience_s:
-                raise Failed(f"{obstacle}: run this command again when that is repaired, or use --cancel")
-            if self._status.visible:
-                amount = sized(copied + self._arrived(begun)) + (f" of {sized(total)}" if total else "")
-                self._status.show(obstacle or f"{prefix}{len(moving)} being copied, {amount}")
+        pause = LOOK_S_FIRST
+        reported_at = monotonic()
+        watch = CopyWatch(self._client)
+        while moving := {at: move for at, move in reassignments(self._client).items() if at in targets}:
+            watch.look(moving)
+            if watch.obstructed_s > self._client.patience_s:
+                advice = "run this command again when that is repaired, or use `odradek cluster rebalance --cancel`"
+                raise Failed(f"{watch.obstacle}: {advice}")
+            amount = sized(copied + watch.copied_bytes) + (f" of {sized(total)}" if total else "")
+            line = watch.obstacle or f"{prefix}{len(moving)} being copied, {amount}"
+            self._status.show(line)
+            if not self._status.visible and monotonic() - reported_at >= REPORT_S:
+                reported_at = monotonic()
+                self._status.warn(f"Waiting: {line}.")
             sleep(pause)
             pause = min(1.5 * pause, LOOK_S_MAX)
         self._status.show("")
-
-    def _obstacle(self, moving: Mapping[TopicPartition, Move]) -> str:
-        cluster = self._client.metadata(sorted({moved.topic for moved in moving}))
-        for name, topic in cluster.topics.items():
-            for state in topic.partitions:
-                if (partition := TopicPartition(name, state.number)) in moving:
-                    down = [node for node in moving[partition].adding if node not in cluster.nodes]
-                    if down or state.leader < 0:
-                        why = f"broker {down[0]} is down" if down else "it has no leader"
-                        return f"{partition} cannot be copied because {why}"
-        return ""
-
-    def _arrived(self, moves: Mapping[TopicPartition, Move]) -> int:
-        takers = {node for move in moves.values() for node in move.adding} & self._client.nodes().keys()
-        sizes = replica_sizes(log_dirs(self._client, takers))
-        return sum(sizes.get(partition, {}).get(node, 0) for partition, move in moves.items() for node in move.adding)
-
-    def _verify(self, targets: Mapping[TopicPartition, tuple[int, ...]]) -> None:
-        """Check that the partitions have their target replicas, because a reassignment also ends when it is cancelled.
-        A broker may learn the result a moment later, so the check is retried."""
-
-        def act() -> None:
-            for name, topic in self._client.cluster(sorted({partition.topic for partition in targets})).topics.items():
-                for state in topic.partitions:
-                    if targets.get(TopicPartition(name, state.number), state.replicas) != state.replicas:
-                        error = ClientError(f"another command cancelled or changed the move of {name}-{state.number}")
-                        error.retriable = True
-                        raise error
-
-        self._client.retry(act)
 
 
 def cancel(client: Client) -> int:

@@ -78,6 +78,21 @@ def electing_uncleanly(partitions: Collection[TopicPartition]) -> DestructiveSte
     )
 
 
+def removing_replicas(partitions: Collection[TopicPartition]) -> DestructiveStep | None:
+    if not partitions:
+        return None
+    return DestructiveStep(
+        f"This leaves fewer replicas of {named('partition', partitions)}.",
+        "A higher number of replicas copies them again.",
+        ("Until then, the records survive the loss of fewer brokers.",),
+    )
+
+
+def cancelling_moves(partitions: str, *ended_protections: str) -> DestructiveStep:
+    what = f"This discards the unfinished copies of {partitions}."
+    return DestructiveStep(what, "A new reassignment copies them again.", ended_protections)
+
+
 def deleting_groups(names: Collection[str]) -> DestructiveStep:
     return _losing_offsets(f"{named('group', names)} with all committed offsets")
 

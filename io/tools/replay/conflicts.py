@@ -52,7 +52,9 @@ UNDECIDED = Conflict("a newer record for its key waits for an open transaction i
 UNREADABLE = Conflict("the target is compacted, and this user may not read it to look for newer values", MAY_REPLACE)
 TOO_SLOW = Conflict("the target is compacted, and could not be read in time to look for newer values", MAY_REPLACE)
 UNKNOWN_POLICY = Conflict(
-    "the target may be compacted and have a newer value: this user may not read its settings", MAY_REPLACE
+    "the target may be compacted and have a newer value: this user may not read its settings",
+    MAY_REPLACE,
+    holds_back=False,  # A replay needs no DESCRIBE_CONFIGS, and in an ordinary topic a newer value is no obstacle.
 )
 NOT_CHECKED = Conflict(
     "this user may read neither the target nor its settings, so a compacted target was not ruled out",

@@ -7,7 +7,7 @@ Connect and Spring always copy the record into its letter. The letters of share 
 key and the value. Invariant: such a letter is never sent as it is, because it would be a tombstone.
 
 Invariant: a letter that could replace a newer value or a tombstone in a compacted topic is sent only with `overwrite`.
-The exception is a user who may read neither the target nor its settings, and who gets a warning.
+The exception is a user who may not read the target's settings, and who gets a warning.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -20,7 +20,8 @@ from typing import NamedTuple
 from odradek.core.errors import ErrorCode
 from odradek.core.records.read import Record
 from odradek.io.client import Client, TopicPartition
-from odradek.io.client.errors import ClientError, is_denied
+from odradek.io.client.admin.offsets import LATEST, offsets_at
+from odradek.io.client.errors import ClientError, ServerError, is_denied
 from odradek.io.client.fetcher import Fetcher
 from odradek.io.client.producer import Delivery, Producer, partition_of_key
 from odradek.io.client.unpack import weight
@@ -220,16 +221,18 @@ class Replay:
     def _fetch(self, partition: TopicPartition, offset: int, last: int | None = None) -> list[Record]:
         """Some committed records from an offset on. There are none at the end, or if all up to `last` are gone."""
         fetcher = Fetcher(self._client, {partition: offset}, committed=True, wait_ms=0)
+        backoff = self._client.backoff()
         while last is None or fetcher.positions[partition] <= last:
             before = fetcher.positions[partition]
             fetcher.ends.clear()
             records = [record for chunk in fetcher.poll() for record in chunk.records]
-            if (
-                records
-                or fetcher.positions[partition] < before
-                or (fetcher.ends and fetcher.positions[partition] == before)
-            ):
+            if records or fetcher.positions[partition] < before:
                 return records
+            if fetcher.ends and fetcher.positions[partition] == before:
+                # A new leader's fetches may end too early for a moment. Its ListOffsets never does (KIP-207).
+                if offsets_at(self._client, {partition: LATEST}, committed=True)[partition] <= before:
+                    break
+                backoff.wait(ServerError(ErrorCode.OFFSET_NOT_AVAILABLE, f"offset {before} of {partition}"))
         return []
 
     def _partition_count_of(self, topic: str) -> int:

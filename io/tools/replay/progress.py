@@ -2,6 +2,9 @@
 
 The committed offset alone says where the next replay begins. The letters before it may also have been skipped, so the
 metadata of the commit lists those that were sent, as in `replayed 0-4,7-7`. The console marks them in its lists.
+
+While a replay sends, the metadata ends like `sending up to 19`. If the next replay finds that, the earlier one was
+interrupted, and may have sent letters that it has not committed.
 """
 
 import re
@@ -10,6 +13,7 @@ PREFIX = "replayed "
 RANGES_MAX = 100
 """Older ranges are forgotten, so that the text fits into `offset.metadata.max.bytes` (4,096 by default)."""
 RANGE = re.compile(r"([0-9]{1,19})-([0-9]{1,19})")
+SENDING = re.compile(r"sending up to ([0-9]{1,19})$")
 
 
 class SentOffsets:
@@ -18,6 +22,9 @@ class SentOffsets:
     def __init__(self, metadata: str = "") -> None:
         pairs = RANGE.findall(metadata) if metadata.startswith(PREFIX) else []
         self._ranges = [range(int(first), int(last) + 1) for first, last in pairs[-RANGES_MAX:]]
+        sending = SENDING.search(metadata)
+        self.sending_up_to = int(sending[1]) if sending else None
+        """The last offset that a replay is going to send; None if that replay has finished."""
 
     def __contains__(self, offset: int) -> bool:
         return any(offset in offsets for offsets in self._ranges)
@@ -31,4 +38,5 @@ class SentOffsets:
 
     def metadata(self) -> str:
         ranges = ",".join(f"{offsets.start}-{offsets.stop - 1}" for offsets in self._ranges)
-        return PREFIX + ranges if ranges else ""
+        sending = "" if self.sending_up_to is None else f" sending up to {self.sending_up_to}"
+        return ((PREFIX + ranges if ranges else "") + sending).strip()

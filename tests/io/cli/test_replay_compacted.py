@@ -147,7 +147,9 @@ def test_a_target_that_is_not_read_in_time_is_not_called_safe(client, name):
     assert found.obstacle == replay_conflicts.TOO_SLOW.finding
 
 
-def test_a_user_without_the_rights_to_check_sends_only_what_is_seen_to_be_safe(odradek, monkeypatch):
+def test_a_user_with_one_of_the_rights_to_check_is_held_back_only_from_a_target_that_is_known_to_be_compacted(
+    odradek, monkeypatch
+):
     settings = {"authorizer.class.name": STANDARD_AUTHORIZER, "allow.everyone.if.no.acl.found": "true"}
     with Broker(config=settings) as broker, Client(broker.bootstrap_servers) as client:
         monkeypatch.setenv("ODRADEK_BROKERS", broker.bootstrap_servers)
@@ -159,7 +161,7 @@ def test_a_user_without_the_rights_to_check_sends_only_what_is_seen_to_be_safe(o
             found[right] = actions(odradek, right)
 
     assert found == {
-        "read": [f"skip: {replay_conflicts.UNKNOWN_POLICY.finding}", "send"],
+        "read": [f"send, and {replay_conflicts.UNKNOWN_POLICY.consequence}", "send"],
         "describe-configs": [f"skip: {replay_conflicts.UNREADABLE.finding}"] * 2,
     }
 

@@ -30,6 +30,7 @@ WORK = "work"
 """The working directory of the commands, within the directory of the run."""
 FILE_CALLS = ("pwrite64", "ftruncate", "fsync", "fdatasync", "mkdir", "rmdir", "rename", "link", "unlink", "unlinkat")
 POLL_S = 0.1
+LOGGED_LINES = 5
 
 
 class Step(NamedTuple):
@@ -78,7 +79,7 @@ class Command:
 
     def __str__(self) -> str:
         ending = "runs" if self.is_running else "was killed" if self.code is None else f"exited with {self.code}"
-        return f"`{' '.join(self.words)}` {ending}:\n{self.output[-1500:]}"
+        return "\n".join([f"`{' '.join(self.words)}` {ending}", *self.output.splitlines()[-LOGGED_LINES:]])
 
     def send_signal(self, number: int) -> None:
         for thread in self.process.threads[:1]:

@@ -1,0 +1,192 @@
+"""The cluster that a restore writes into: what it can take, and what it has already.
+
+A restore with `--resume` cannot know whether the earlier run has finished, so the cluster may have been in use since.
+
+Invariant: a resumed restore adds what is missing, and replaces no offset, setting or quota. An entry that the cluster
+refuses stops no other one.
+"""
+
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
+from typing import TypeVar
+
+from odradek.core.errors import ErrorCode
+from odradek.io.base.errors import Failed
+from odradek.io.base.reporting import Reporter
+from odradek.io.base.text import shown
+from odradek.io.client import Client, TopicPartition
+from odradek.io.client.admin.acl_copy import AclCopy, describe
+from odradek.io.client.admin.configs import GROUP, describe_configs
+from odradek.io.client.errors import ClientError, ServerError
+from odradek.io.tools.backup.archive import Manifest, SavedTopic
+from odradek.io.tools.backup.rules import SavedRules
+from odradek.io.tools.destructive.steps import DestructiveStep, named
+from odradek.io.tools.groups.offset_reset import require_empty
+
+K = TypeVar("K")
+V = TypeVar("V")
+
+
+class Target:
+    """The cluster of one run of a restore. Call `accept` first. The methods raise `Failed` and `ClientError`."""
+
+    def __init__(self, client: Client, reporter: Reporter, resume: bool) -> None:
+        self.client = client
+        self.reporter = reporter
+        self.existing_topics: set[str] = set()
+        """The topics of the restore that the cluster had before this run. If there is one, the restore is resumed."""
+        self.errors: list[str] = []
+        """A sentence for each entry that is not restored."""
+        self._resume = resume
+
+    def accept(self, manifest: Manifest) -> Manifest:
+        """Check the topics and groups without changing anything, and return those that the cluster can take. If it
+        refuses every topic, the first refusal is raised."""
+        refused = self.refused_topics(manifest)
+        if refused and len(refused) == len(manifest.topics):
+            raise next(iter(refused.values()))
+        self.errors += [f"topic {shown(name)} was not restored: {error}" for name, error in refused.items()]
+        groups = {}
+        for name, offsets in manifest.groups.items():
+            kept = {partition: offset for partition, offset in offsets.items() if partition.topic not in refused}
+            with self.entry(f"group {name}"):
+                if not self.existing_topics or kept.keys() - self._present_offsets(name).keys():
+                    require_empty(self.client, name, share=name in manifest.shares)
+                if kept or not offsets:
+                    groups[name] = kept
+        topics = {name: topic for name, topic in manifest.topics.items() if name not in refused}
+        return manifest._replace(topics=topics, groups=groups)
+
+    def refused_topics(self, manifest: Manifest) -> dict[str, ClientError]:
+        """Find `existing_topics`, and return the error of each other topic that the cluster would not create."""
+        cluster = self.client.metadata()
+        self.existing_topics = manifest.topics.keys() & cluster.topics.keys()
+        refused = {}
+        for name, topic in manifest.topics.items():
+            if name in cluster.topics:
+                self._check_existing(name, topic, len(cluster.topics[name].partitions))
+            elif topic.replicas > (count := len(cluster.nodes)):
+                raise Failed(f"topic {name} has {topic.replicas} replicas, but {count} brokers run: use -r {count}")
+            elif error := self.create_topic(name, topic, dry=True):
+                refused[name] = error
+        return refused
+
+    def _check_existing(self, name: str, topic: SavedTopic, partition_count: int) -> None:
+        if not self._resume:
+            advice = "delete it with its records, use --prefix, or --resume after an interrupted restore"
+            raise Failed(f"topic {name} exists: {advice}")
+        if partition_count != len(topic.logs):
+            raise Failed(f"topic {name} has {partition_count} partitions, and {len(topic.logs)} in the backup")
+
+    def create_topic(self, name: str, topic: SavedTopic, *, dry: bool = False) -> ClientError | None:
+        """Create a topic, or return the error with which the cluster refuses it."""
+        error = self.client.create_topics(
+            [name], partitions=len(topic.logs), replicas=topic.replicas, configs=topic.configs, dry=dry
+        )[name]
+        if error is not None and error.code == ErrorCode.TOPIC_ALREADY_EXISTS:
+            raise Failed(f"topic {name} has just been created by another client, perhaps by a second restore")
+        if error is not None and not _is_refusal(error):
+            raise error
+        return error
+
+    def check_rules(self, rules: SavedRules) -> None:
+        """Raise `ClientError` if the cluster has no authorizer for the ACLs."""
+        if rules.acls:
+            self.client.list_acls()
+
+    def replaced_quotas(self, rules: SavedRules) -> DestructiveStep | None:
+        """Describe the values of quotas that `write_rules` replaces, if there are any."""
+        replaced = []
+        with suppress(ServerError):  # `write_rules` reports a missing right.
+            present = self.client.list_quotas() if rules.quotas and not self.existing_topics else {}
+            for entity, values in present.items():
+                saved = rules.quotas.get(entity, {})
+                changed = [key for key in values if saved.get(key, values[key]) != values[key]]
+                replaced += [f"{key}={values[key]:.15g} of {dict(entity)}" for key in changed]
+        step = DestructiveStep(f"This replaces {named('quota', replaced)}.", "`odradek quota set` sets them again.")
+        return step if replaced else None
+
+    def write_group(self, manifest: Manifest, name: str, offsets: Mapping[TopicPartition, int]) -> None:
+        """Restore a group of the manifest. `offsets` are its offsets in the restored topics."""
+        with self.entry(f"group {name}"):
+            missing = self._missing(offsets, self._present_offsets(name), f"group {name}", "offset")
+            if name not in manifest.shares:
+                metadata = {partition: saved.metadata for partition, saved in manifest.groups[name].items()}
+                self.client.commit(name, missing, metadata=metadata)
+                return
+            if missing or not offsets:
+                self.client.set_share_offsets(name, missing)
+            self.write_settings(GROUP, name, manifest.shares[name])
+
+    def _present_offsets(self, group: str) -> dict[TopicPartition, int]:
+        """Return the offsets of a group in `existing_topics`. Any others are left over from a deleted topic."""
+        if not self.existing_topics:
+            return {}
+        try:
+            _, _, positions, _ = self.client.group_state(group)
+        except ServerError as error:
+            if error.code != ErrorCode.GROUP_ID_NOT_FOUND:
+                raise
+            return {}
+        return {at: position.offset for at, position in positions.items() if at.topic in self.existing_topics}
+
+    def own_settings(self, kind: int, name: str) -> dict[str, str | None]:
+        """Return the settings that a resource has itself, and does not inherit."""
+        return {entry.name: entry.value for entry in describe_configs(self.client, kind, [name])[name] if entry.own}
+
+    def write_settings(self, kind: int, name: str, values: Mapping[str, str]) -> None:
+        """Restore the settings of a resource. They may depend on each other, so they are sent together. This cluster
+        may have other bounds, so after a refusal each is sent alone."""
+        owner = name or "the cluster"
+        with self.entry(f"the configuration of {owner}", is_optional=True):
+            present = self.own_settings(kind, name) if values and self.existing_topics else {}
+            missing = self._missing(values, present, owner, "setting")
+            try:
+                if missing:
+                    self.client.change_configs(kind, name, missing)
+            except ServerError:
+                for key, value in missing.items():
+                    with self.entry(key, is_optional=True):
+                        self.client.change_configs(kind, name, {key: value})
+
+    def write_rules(self, rules: SavedRules) -> None:
+        """Restore the quotas and the ACLs. The ACLs come last, because they may end this client's own rights."""
+        with self.entry("the list of quotas"):
+            present = self.client.list_quotas() if rules.quotas and self.existing_topics else {}
+            for entity, values in rules.quotas.items():
+                for key, value in self._missing(values, present.get(entity, {}), str(dict(entity)), "quota").items():
+                    with self.entry(f"the quota {key} of {dict(entity)}"):
+                        self.client.alter_quotas(entity, {key: value})
+        if rules.acls:
+            copy = AclCopy(self.client, rules.acls)
+            if self.existing_topics and (missing := [describe(acl) for acl in rules.acls if acl not in copy.present]):
+                self.reporter.warn(f"Warning: even if they were revoked since, this creates {named('rule', missing)}")
+            copy.create()
+            self.errors += map(shown, copy.errors)
+            for warning in copy.warnings:
+                self.reporter.warn(f"Warning: {shown(warning)}")
+
+    def _missing(self, saved: Mapping[K, V], present: Mapping[K, object], owner: str, noun: str) -> dict[K, V]:
+        """Return the saved values that the cluster lacks, and warn of those in which it differs."""
+        if changed := [f"{key}={present[key]}" for key in saved if key in present and present[key] != saved[key]]:
+            self.reporter.warn(f"Warning: {shown(owner)} keeps its {named(noun, changed)}, in place of what was saved")
+        return {key: value for key, value in saved.items() if key not in present}
+
+    @contextmanager
+    def entry(self, what: str, *, is_optional: bool = False) -> Iterator[None]:
+        """Report a refusal within the block, and go on after it. For an optional entry it is only a warning."""
+        try:
+            yield
+        except ClientError as error:
+            if not _is_refusal(error):
+                raise
+            message = f"{shown(what)} was not restored: {error}"
+            if is_optional:
+                self.reporter.warn(f"Warning: {message}")
+            else:
+                self.errors.append(message)
+
+
+def _is_refusal(error: ClientError) -> bool:
+    """Whether a broker has rejected one entry for good. Other errors would meet the following entries too."""
+    return isinstance(error, ServerError) and not error.retriable
