@@ -16,12 +16,15 @@ from tests.support.patches import patch_for_own_threads
 
 TIMED_MODULES = (
     "cli.manage.lag_status",
+    "cli.operate.partition",
     "client.fetcher",
     "client.link",
     "client.member",
     "client.retries",
     "client.share_consumer",
     "client.share_member",
+    "tools.balance.execution",
+    "tools.balance.watching",
     "tools.lag.reading",
     "tools.topics.retention",
 )

@@ -34,7 +34,7 @@ COMPUTING = (
     *("tests/security/test_frames.py", "tests/security/test_settings.py"),
 )
 """The tests in these folders and files do not depend on real time, except those in `NOT_COMPUTING`."""
-NOT_COMPUTING = ("tests/sim/testing/",)
+NOT_COMPUTING = ("tests/sim/testing/", "tests/sim/commands/")
 
 LONG_FILES = (
     *("tests/shipping/", "tests/wheel/", "tests/first/", "tests/walkthroughs/"),

@@ -5,6 +5,7 @@ import pytest
 from odradek.io.client import TopicPartition
 from odradek.io.client.admin.groups import read_commits
 from odradek.io.client.fetcher import Fetcher
+from odradek.io.client.member import GroupMember
 from tests.io.web.console.console_scene import record, topic, write
 
 OWN = (b"trace", b"\xff")
@@ -130,3 +131,38 @@ def test_a_group_commits_which_letters_were_sent(odradek, client, name):
 
     commits = read_commits(client, name)
     assert [commits[partition] for partition in sorted(commits)] == [(4, "replayed 0-1,3-3"), (3, "")]
+
+
+def test_only_the_replay_after_an_interrupted_one_warns_of_duplicates(odradek, client, name, monkeypatch):
+    def interrupt(*_):
+        raise KeyboardInterrupt
+
+    topic(client, name, [record(b"first"), record(b"second")])
+    topic(client, f"{name}-again")
+    command = ("topic", "replay", name, "--to", f"{name}-again", "--group", name, "--execute")
+    with monkeypatch.context() as patch:
+        patch.setattr("odradek.io.tools.replay.conflicts.ConflictCheck.note_write", interrupt)
+        assert "twice" not in odradek(*command).err
+
+    assert f"offsets 0 to 1 of {name}-0, so these letters may arrive twice" in odradek.ok(*command).err
+    assert "twice" not in odradek.ok(*command).err
+
+
+def test_a_group_with_consumers_is_left_alone(odradek, client, name):
+    topic(client, name, [record(b"letter")])
+    member = GroupMember(client, name, (name,))
+    member.join()
+
+    done = odradek("topic", "replay", name, "--to", name, "--group", name, "--execute")
+
+    assert (done.code, "has consumers" in done.err, client.describe_group(name).state) == (1, True, "Stable")
+    member.leave()
+
+
+def test_a_cluster_that_refuses_the_membership_gets_its_letters_with_a_warning(odradek, client, name, monkeypatch):
+    monkeypatch.setattr("odradek.io.tools.replay.group_lock.SESSION_TIMEOUT_MS", 2**30)
+    topic(client, name, [record(b"letter")])
+
+    messages = odradek.ok("topic", "replay", name, "--to", name, "--group", name, "--execute").err
+
+    assert ("INVALID_SESSION_TIMEOUT" in messages, "Sent 1 record." in messages) == (True, True)

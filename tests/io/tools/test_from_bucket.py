@@ -14,13 +14,14 @@ from odradek.core.offline.restore.holes import JoinedLog, whole_run
 from odradek.core.quorum.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
 from odradek.core.records.batch import scan
 from odradek.core.records.build import Record, build
+from odradek.core.security.acl import AclFilter
 from odradek.core.wire.offsets import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
 from odradek.core.wire.scram import AlterUserScramCredentialsRequest
 from odradek.io.base.errors import Failed
 from odradek.io.broker.objects.store import StoreFailure
 from odradek.io.cli.recover.restore_report import damage_lines
 from odradek.io.cli.shared.progress import Progress
-from odradek.io.client import Client
+from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.acls import list_acls
 from odradek.io.client.admin.configs import describe_configs
 from odradek.io.client.admin.groups import commits_at
@@ -176,6 +177,29 @@ def test_a_restore_is_checked_before_it_begins_and_continues_after_an_interrupti
         assert "exists" in odradek(*words).err
         odradek.ok(*words, "--resume")
         assert odradek.ok("consume", "my-old", "-e", "-f", "%o ", *at).out.split() == list(map(str, range(7, 40)))
+
+
+def test_a_finished_restore_takes_back_no_later_change(odradek, bucket, monkeypatch):
+    def with_second_acl(*arguments):
+        plan = planned(*arguments)
+        return plan._replace(rules=plan.rules._replace(acls=(*plan.rules.acls, revoked)))
+
+    revoked = secured.acl("READ TOPIC old")
+    monkeypatch.setattr("odradek.io.tools.backup.from_bucket.planned", with_second_acl)
+    with Broker(config=secured.SETTINGS | ONE_LOG) as new, Client(new.bootstrap_servers) as client:
+        words = restoring(bucket, "-c", "remote.storage.enable=false", "--resume", "-b", new.bootstrap_servers)
+        odradek.ok(*words)
+        client.commit("g", {TopicPartition("t", 0): 5})
+        client.change_configs(BROKER_RESOURCE, "", {"message.max.bytes": "123456"})
+        client.delete_acls([AclFilter(*revoked)])
+
+        assert "only --acls creates" in odradek(*words).err
+
+        assert client.committed_offsets("g")[TopicPartition("t", 0)] == 5
+        assert "123456" in [entry.value for entry in describe_configs(client, BROKER_RESOURCE, [""])[""]]
+        assert revoked not in list_acls(client)
+        odradek.ok(*words, "--acls")
+        assert revoked in list_acls(client)
 
 
 def test_users_of_the_new_cluster_keep_their_passwords(odradek, bucket):

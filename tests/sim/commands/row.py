@@ -16,6 +16,7 @@ SETTINGS = {
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "super.users": "User:ANONYMOUS",
     "offsets.topic.num.partitions": "1",
+    "replica.fetch.max.bytes": "10000",  # A throttled copy of little data then takes several fetches.
 }
 """The settings of all nodes."""
 TWO_PARTITIONS = ((1, 2, 3), (2, 3, 1))

@@ -13,6 +13,7 @@ ROWS: dict[str, type[Row]] = {
     "restore": backups.Restore,
     "restore-new-offsets": backups.RestoreWithNewOffsets,
     "apply-prune": apply.ApplyPrune,
+    "apply-unattended": apply.ApplyUnattended,
     "rebalance": replicas.Rebalance,
     "reassign": replicas.Reassign,
     "replay": groups.Replay,

@@ -1,7 +1,7 @@
 """The row for `odradek apply --prune`."""
 
 from odradek.io.client.admin.configs import TOPIC
-from tests.sim.commands.facts import Facts
+from tests.sim.commands.facts import Facts, matching
 from tests.sim.commands.row import Row, create_topic, may_read, produce
 
 BANK = """
@@ -57,3 +57,15 @@ class ApplyPrune(Row):
 
     def move_on(self) -> None:
         self.client.change_configs(TOPIC, "shop.orders", {"retention.ms": "-1"})
+
+
+class ApplyUnattended(ApplyPrune):
+    """The first run of a file that declares a shorter retention than an operator has set. The command must refuse that
+    each time, although the other team's job has stored its values, and must make the other changes."""
+
+    expected = matching(ApplyPrune.expected, "topic shop.new *", "acl * User:shop *", "quota *")
+
+    def prepare(self) -> None:
+        super().prepare()
+        self.write_file("shop.yaml", SHOP.replace("shop.ledger", "shop.ledger, config: {retention.ms: 7d}"))
+        self.client.change_configs(TOPIC, "shop.ledger", {"retention.ms": "-1"})

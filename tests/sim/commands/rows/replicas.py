@@ -13,7 +13,7 @@ THROTTLES = ("topic events setting *.throttled.replicas", "broker * setting *.th
 class Reassign(Row):
     """A throttled move to the third broker. An operator's own throttle of another topic is a bystander."""
 
-    line = "partition reassign events:0=3,1 events:1=2,3 --throttle 20000 --wait"
+    line = "partition reassign events:0=3,1 events:1=2,3 --throttle 8000 --wait"
     changes = ("topic events partition [01] replicas", *THROTTLES)
     expected = {"topic events partition 0 replicas": (3, 1), "throttles": {}}
 
@@ -33,7 +33,7 @@ class Reassign(Row):
 class Rebalance(Reassign):
     """Many plans are equally good, so the result has only the number of replicas of each partition and broker."""
 
-    line = "cluster rebalance --add-broker 3 --sample 0 --tolerance 0 --parallel 1 --throttle 20000 --execute"
+    line = "cluster rebalance --add-broker 3 --sample 0 --tolerance 0 --parallel 1 --throttle 8000 --execute"
     changes = ("topic * replicas", *THROTTLES)
     expected = {"replicas of brokers": {1: 3, 2: 3, 3: 3}, "throttles": {}}
 

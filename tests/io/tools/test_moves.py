@@ -1,0 +1,104 @@
+"""The throttles and the waits of `odradek partition reassign` and `odradek cluster rebalance`, on simulated time."""
+
+import json
+
+import pytest
+
+from odradek.io.cli.operate import partition
+from odradek.io.client import TopicPartition
+from odradek.io.client.admin.configs import BROKER, TOPIC
+from odradek.io.client.admin.throttles import RATES, SENDERS, TAKERS
+from odradek.io.tools.balance import watching
+from tests.sim.commands.facts import cluster_facts, matching
+from tests.sim.commands.row import SETTINGS, create_topic, produce
+from tests.support.lab_cluster import LabCluster
+from tests.support.lab_sockets import connect
+
+REASSIGN = ("partition", "reassign")
+SLOWLY = ("--throttle", "1000", "--wait")
+
+
+@pytest.fixture
+def cluster():
+    return LabCluster(3, **SETTINGS)
+
+
+@pytest.fixture
+def client(monkeypatch, cluster):
+    """At 1,000 bytes per second, the copy of each partition of the topic `events` takes about a minute."""
+    client = connect(monkeypatch, cluster)
+    create_topic(client, "events", [(1,), (1,)], min_insync_replicas="1", message_timestamp_type="LogAppendTime")
+    for _ in range(6):
+        produce(client, "events", range(2), template=b"%10000d")
+    return client
+
+
+@pytest.fixture
+def throttles(cluster, client):
+    def read():
+        cluster.run(500)
+        return matching(cluster_facts(client), "*.throttled.*")
+
+    return read
+
+
+@pytest.fixture
+def rebalance(tmp_path):
+    plan = tmp_path / "plan.json"
+    plan.write_text(json.dumps({"partitions": [{"topic": "events", "partition": 0, "replicas": [2]}]}))
+    return ("cluster", "rebalance", "--plan", plan, "--execute", "--throttle", "1000", "--timeout", "5")
+
+
+def start_and_interrupt(odradek, monkeypatch, move):
+    def interrupt(seconds):
+        raise KeyboardInterrupt
+
+    with monkeypatch.context() as patch:
+        patch.setattr(partition, "sleep", interrupt)
+        assert "the throttle stays" in odradek(*REASSIGN, move, *SLOWLY).err
+
+
+def test_a_cancellation_removes_the_throttle_of_its_own_partitions(odradek, monkeypatch, throttles):
+    start_and_interrupt(odradek, monkeypatch, "events:0=2")
+    of_first_move = throttles()
+    start_and_interrupt(odradek, monkeypatch, "events:1=3")
+    assert throttles()[f"topic events setting {TAKERS}"] == "0:2,1:3"
+
+    odradek.ok(*REASSIGN, "--cancel", "events:1")
+    assert throttles() == of_first_move
+
+    assert "The throttle was removed." in odradek.ok(*REASSIGN, "--cancel", "events:0").err
+    assert throttles() == {}
+
+
+def test_an_operators_throttle_is_back_after_a_move(odradek, client, throttles):
+    client.change_configs(TOPIC, "events", {SENDERS: "*"})
+    client.change_configs(BROKER, "1", {RATES[0]: "777777"})
+    before = throttles()
+
+    assert "777777" in odradek.ok(*REASSIGN, "events:0=2", "--throttle", "9000000", "--wait").err
+
+    assert throttles() == before
+
+
+def test_a_move_that_another_command_cancels_is_not_called_completed(odradek, client, monkeypatch):
+    monkeypatch.setattr(partition, "sleep", lambda seconds: client.reassign({TopicPartition("events", 0): None}))
+
+    done = odradek(*REASSIGN, "events:0=2", *SLOWLY, "--timeout", "2")
+
+    assert (done.code, "is completed" in done.out) == (1, False)
+    assert "another command cancelled or changed the move of events-0" in done.err
+
+
+def test_a_rebalance_names_a_copy_that_does_not_grow_and_ends(odradek, client, monkeypatch, rebalance):
+    monkeypatch.setattr(watching, "replica_sizes", lambda directories: {TopicPartition("events", 0): {2: 0}})
+
+    done = odradek(*rebalance)
+
+    assert done.code == 1
+    assert "the copy of events-0 on broker 2" in done.err.splitlines()[-1]
+
+
+def test_a_rebalance_waits_for_a_slow_copy_and_reports_that(odradek, throttles, rebalance):
+    assert "Waiting: 0 of 1 partitions done, 1 being copied" in odradek.ok(*rebalance).err
+    assert throttles() == {}

@@ -1,0 +1,28 @@
+"""One seed of each command, and the former faults that the harness must catch."""
+
+import pytest
+
+from tests.sim.commands.harness import SEEDS, run_seeds
+from tests.sim.commands.table import ROWS
+
+
+@pytest.mark.parametrize("name", ROWS)
+def test_a_disturbed_command_ends_like_an_undisturbed_one(name):
+    (outcome,) = run_seeds(ROWS[name], SEEDS[:1])
+
+    assert not outcome.problem, str(outcome)
+    assert outcome.struck
+
+
+@pytest.mark.parametrize(
+    ("name", "relapse", "fact"),
+    [
+        ("restore", "restore_rewinds_groups", "group r.billing r.shop.orders-0: 3 in place of 4"),
+        ("apply-prune", "apply_prunes_the_protection", "topic shop.ledger setting deletion.protection: None"),
+        ("apply-unattended", "apply_takes_unknown_for_changed", "topic shop.ledger setting retention.ms: '604800000'"),
+    ],
+)
+def test_a_fault_that_is_put_back_is_caught(name, relapse, fact):
+    (outcome,) = run_seeds(ROWS[name], SEEDS[:1], f"tests.sim.commands.relapses:{relapse}")
+
+    assert (outcome.seed, fact in outcome.problem) == (SEEDS[0], True), str(outcome)
