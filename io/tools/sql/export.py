@@ -12,7 +12,7 @@ import json
 import os
 import re
 from collections.abc import Callable, Generator, Iterator
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
@@ -53,6 +53,7 @@ from odradek.io.tools.values.shapes import (
 FILE = re.compile(r"(\d+)-(\d{20})-(\d{20})\.parquet")
 SOURCE, UNFINISHED = "_topic.json", "_unfinished.tmp"
 """Spark and Hive skip names that begin with `_`."""
+SOURCE_BEGINNING = b'{"topic": '
 
 FILE_BYTES = 64 * 1024 * 1024
 LAST_ROW = """select _offset, coalesce(epoch_ms(_timestamp), -1) from read_parquet($1, hive_partitioning = false)
@@ -211,8 +212,23 @@ class Export:
                 return
             if not stored.startswith(text.rpartition(b'"id"')[0]) or not is_copy():
                 raise Failed(f"{self._home} has the export of another topic, or of a deleted one: use a new directory")
+        else:
+            self._check_first_use(is_copy)
         (self._home / UNFINISHED).write_bytes(text)
         self._publish(SOURCE)
+
+    def _check_first_use(self, is_copy: Callable[[], bool]) -> None:
+        """Raise `Failed` if a directory without `SOURCE` has files that only have the names of this export's files.
+        The export would overwrite them, or skip the offsets in their names."""
+        foreign = [path.name for path in self._home.iterdir() if FILE.fullmatch(path.name)]
+        if foreign and is_copy():
+            return
+        with suppress(FileNotFoundError), (self._home / UNFINISHED).open("rb") as file:
+            if not SOURCE_BEGINNING.startswith(file.read(len(SOURCE_BEGINNING))):
+                foreign.append(UNFINISHED)
+        if foreign:
+            why = f"has no {SOURCE}, and nothing shows that {min(foreign)} is from this topic"
+            raise Failed(f"{self._home} {why}: use a new directory")
 
     def _has_last_records(self, database: duckdb.DuckDBPyConnection) -> bool:
         """Whether the last row of each partition is the topic's last record before the offset at which the export

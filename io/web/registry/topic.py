@@ -16,6 +16,7 @@ from odradek.io.client.fetcher import Fetcher
 from odradek.io.web.registry.errors import Code, RegistryError
 from odradek.io.web.registry.rules.state import State
 
+COMPACTED = {"cleanup.policy": "compact"}
 REPLICAS = 3
 FETCH_WAIT_MS = 1000
 SKIPS_REPORTED_MAX = 20
@@ -25,10 +26,8 @@ def prepare(client: Client, name: str) -> None:
     """Create the topic, or check the one that exists.  Raises `Failed` and `ClientError`."""
     cluster = client.retry(lambda: client.cluster([name]))
     if name not in cluster.topics or cluster.topics[name].error == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-        replicas = min(REPLICAS, len(cluster.nodes))
-        error = create_topics(client, [name], partitions=1, replicas=replicas, configs={"cleanup.policy": "compact"})[
-            name
-        ]
+        replicas = _replication_factor(client, name, len(cluster.nodes))
+        error = create_topics(client, [name], partitions=1, replicas=replicas, configs=COMPACTED)[name]
         if error is None:
             return
         if error.code != ErrorCode.TOPIC_ALREADY_EXISTS:
@@ -43,6 +42,15 @@ def prepare(client: Client, name: str) -> None:
                 f"topic {name} has cleanup.policy={setting.value}, which would lose schemas: run `{remedy}`. "
                 "If the topic has other data, that deletes all but the last record of each key"
             )
+
+
+def _replication_factor(client: Client, name: str, live_count: int) -> int:
+    """Return `REPLICAS`, or less in a smaller cluster. Metadata omits a broker that is down, but the controller gives
+    it replicas, so a first start during an outage does not leave the schemas with fewer copies for good."""
+    for replicas in range(REPLICAS, live_count, -1):
+        if create_topics(client, [name], partitions=1, replicas=replicas, configs=COMPACTED, dry=True)[name] is None:
+            return replicas
+    return min(REPLICAS, live_count)
 
 
 class Tail:

@@ -163,6 +163,26 @@ def test_an_export_continues_after_a_kill(odradek, spawned, write, name, tmp_pat
     assert exported(home.rename(tmp_path / "lake")) == list(range(6))
 
 
+@pytest.mark.parametrize("file", ["_unfinished.tmp", f"0-{0:020}-{1:020}.parquet"])
+def test_an_export_takes_no_file_for_its_own_by_the_name_alone(odradek, write, name, tmp_path, file):
+    write(*numbered(range(3)))
+    (tmp_path / file).write_text("of another program")
+
+    assert f"nothing shows that {file} is from this topic" in odradek("export", name, tmp_path).err
+    assert (tmp_path / file).read_text() == "of another program"
+
+
+def test_an_export_recognises_its_files_by_their_last_records(odradek, write, name, tmp_path):
+    write(*numbered(range(3)))
+    odradek.ok("export", name, tmp_path)
+    (tmp_path / "_topic.json").unlink()
+    write(*numbered([3]))
+
+    odradek.ok("export", name, tmp_path)
+
+    assert exported(tmp_path) == list(range(4))
+
+
 def test_an_export_that_ends_between_two_files_leaves_no_gap(at_broker, write, name, tmp_path):
     write(*[json.dumps({"n": n, "pad": "x" * 400_000}) for n in range(6)])
     with Client(at_broker.bootstrap_servers) as client:

@@ -2,8 +2,16 @@
 
 import pytest
 
+from odradek.sim.testing.traced.probe import why_impossible
 from tests.sim.commands.harness import SEEDS, run_seeds
 from tests.sim.commands.table import ROWS
+from tests.support.peers import unavailable
+
+
+@pytest.fixture(autouse=True)
+def tracing():
+    if reason := why_impossible():
+        unavailable(reason)
 
 
 @pytest.mark.parametrize("name", ROWS)
