@@ -12,7 +12,7 @@ FIRST_BACKOFF_MS: Final = 20
 """The backoff after a first error. It doubles with each further error, up to `ReplicaConfig.backoff_ms`."""
 
 STALL_MS: Final = 15_000
-"""A leader is stalled if a follower cannot replicate from it for this long (see `cluster.stalled_leaders`). That is
+"""A leader is stalled if a follower cannot replicate from it for this long (see `watchdog.link_observer`). That is
 half of the default `replica.lag.time.max.ms`, so it is known while the followers are still in the ISR."""
 
 

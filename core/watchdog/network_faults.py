@@ -1,4 +1,4 @@
-"""This module names the faults of the network, and describes them for the operator."""
+"""This module names the faults of the network, with the advice for the operator."""
 
 from collections.abc import Iterable
 from typing import Final

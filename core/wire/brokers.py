@@ -103,7 +103,7 @@ class BrokerHeartbeatResponse:
     is_fenced: bool = boolean(default=True)
     should_shut_down: bool = boolean()
     stalled_leaders: tuple[int, ...] = array(int32, since=2, tag=1000)
-    """The brokers from which at least two others cannot replicate. Kafka has no such field."""
+    """The nodes that the controller blames for failed links. Kafka has no such field."""
 
 
 @message(key=64, versions=(0, 0), flexible=0)

@@ -24,6 +24,7 @@ from odradek.sim.canaries.omissions import OMISSION_CANARIES
 from odradek.sim.canaries.planted import SINGLE_NODE_CANARIES, TIED, Canary, planted
 from odradek.sim.canaries.schemas import SCHEMA_CANARIES
 from odradek.sim.canaries.scripted import SCRIPTED_CANARIES
+from odradek.sim.canaries.self_harm import SELF_HARM_CANARIES
 from odradek.sim.canaries.share_waits import SHARE_WAIT_CANARIES
 from odradek.sim.canaries.shares import SHARE_CANARIES
 from odradek.sim.canaries.tiering import TIERING_CANARIES
@@ -52,6 +53,7 @@ CANARIES: Final = (
     *SHARE_WAIT_CANARIES,
     *SCHEMA_CANARIES,
     *OMISSION_CANARIES,
+    *SELF_HARM_CANARIES,
 )
 SURVIVED: Final = 2
 STEPS_MAX: Final = 25_000

@@ -2,6 +2,7 @@
 
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
@@ -13,6 +14,12 @@ def test_an_overloaded_cluster_moves_no_leader_and_loses_no_record():
     need("unshare")
     need("tc")
 
-    run = subprocess.run([sys.executable, "-m", "tests.soak.overload"], capture_output=True, text=True, check=False)
+    run = subprocess.run(
+        [sys.executable, "-m", "tests.soak.overload"],
+        cwd=Path(__file__).parents[2],
+        capture_output=True,
+        text=True,
+        check=False,
+    )
 
     assert run.returncode == 0, run.stdout + run.stderr

@@ -1,0 +1,66 @@
+"""This module lists planted bugs by which a cluster deposes healthy leaders. Release 0.6.0 had both."""
+
+from collections.abc import Sequence
+from typing import Any, Final
+
+import attrs
+
+from odradek.core.types import NodeId
+from odradek.core.watchdog import network
+from odradek.core.watchdog.blame import Link, Verdict, judge
+from odradek.sim.canaries.edits import Edit
+from odradek.sim.canaries.planted import Canary, Patch
+from odradek.sim.plans.draw import draw_plan
+from odradek.sim.plans.plan import Plan
+from odradek.sim.workloads import bad_machine, ordinary_day
+from odradek.sim.world.randomness import stream
+
+
+def _backfill(plan: Plan) -> Plan:
+    """Return a day without faults, on which consumers of old records fill the link of a leader."""
+    drawn = draw_plan(plan.seed, 50_000, within=True, nodes=3)
+    day = ordinary_day.with_day(drawn, "backfill", [], 500_000, stream(plan.seed, "day"))
+    return attrs.evolve(day, workloads=(ordinary_day.NAME, "fast-ending"))
+
+
+def _wrong_mtu(plan: Plan) -> Plan:
+    """Let the bad machine of the plan lose large messages."""
+    options = {"episodes": [["large messages lost both ways", "follower"]]}
+    clients = [
+        attrs.evolve(client, options=client.options | options) if client.kind == bad_machine.NAME else client
+        for client in plan.clients
+    ]
+    return attrs.evolve(plan, clients=tuple(clients))
+
+
+def _any_two_reporters() -> list[Patch]:
+    def count_reporters(links: Sequence[Link], *others: Any) -> Verdict:
+        reports: dict[NodeId, dict[NodeId, Link]] = {}
+        for link in links:
+            if link.has_failed:
+                reports.setdefault(link.target, {})[link.source] = link
+        blamed = {node: list(by_source.values()) for node, by_source in reports.items() if len(by_source) >= 2}
+        return judge(links, *others)._replace(blamed=blamed)
+
+    return [Patch(network, "judge", count_reporters)]
+
+
+SELF_HARM_CANARIES: Final = (
+    Canary(
+        "busy-leader",
+        "a leader counts as stalled although the bytes of its response keep arriving",
+        ("ImpairedByAFault", "ShrunkInTime"),
+        list,
+        _backfill,
+        edit=Edit("odradek.core.replica.fetcher", "max(owed_since, self._progress_at) <= since", "owed_since <= since"),
+    ),
+    Canary(
+        "two-reporters",
+        "any two nodes can have a leader deposed, also those of one bad machine",
+        ("HealthyLeaderStays", "ImpairedByAFault", "ShrunkInTime", "WorkingLeader"),
+        _any_two_reporters,
+        _wrong_mtu,
+        nodes=6,
+        workloads=(bad_machine.NAME, "fast-ending"),
+    ),
+)
