@@ -126,6 +126,8 @@ class PartitionChanges:
         longest_log = None
         if self._view.log_ends is not None and old.leader == NO_LEADER:
             longest_log = partial(self._view.log_ends.longest, self._view.image, TopicPartition(topic.topic_id, number))
+        if self._view.stalled_leaders:
+            live = _without_stalled(old.leader, wanted, live, self._view.stalled_leaders)
         waits = (
             bool(awaited_successors(wanted)) and wanted.leader in live and hands_over(self._view.image, wanted.leader)
         )
@@ -201,6 +203,14 @@ def awaited_successors(partition: PartitionImage) -> tuple[NodeId, ...]:
         return ()
     isr, replicas, _, removing = _reassigned(partition)
     return () if removing else tuple([node for node in replicas if node in isr])
+
+
+def _without_stalled(
+    leader: NodeId, wanted: PartitionImage, live: Container[NodeId], stalled: Container[NodeId]
+) -> Container[NodeId]:
+    """Return the brokers that may be elected. A stalled one takes over only if no other member of the ISR can."""
+    able = [node for node in wanted.replicas if node in live and (node == leader or node not in stalled)]
+    return able if any(node in wanted.isr and node not in wanted.removing for node in able) else live
 
 
 def terms_of(overrides: Mapping[str, str], config: BrokerConfig) -> ElectionSettings:

@@ -48,7 +48,7 @@ FAULTS_OF_TARGET: Final = (LinkState.STALLED_FETCH, LinkState.TOO_SLOW)
 FAILURES: Final = (LinkState.NO_CONNECTION, LinkState.NO_RESPONSE, *FAULTS_OF_TARGET)
 
 
-class Link(NamedTuple):
+class ObservedLink(NamedTuple):
     """One observation. A pair of nodes can have several: of each direction, of each listener, and of the fetches."""
 
     source: NodeId
@@ -73,22 +73,25 @@ class Link(NamedTuple):
         return self.state is LinkState.PENDING or self.state in FAILURES
 
 
-class Verdict(NamedTuple):
+class LinkVerdict(NamedTuple):
     """The result of `judge`."""
 
-    blamed: dict[NodeId, list[Link]]
+    blamed: dict[NodeId, list[ObservedLink]]
     """The nodes that are newly blamed, each with the failed links of its machine."""
     cleared: list[NodeId]
     """The nodes that were blamed before, and pass their tests again."""
-    unexplained: list[Link]
+    unexplained: list[ObservedLink]
     """The failed links for which no node is blamed."""
     slow_leaders: list[NodeId]
     """The leaders whose speed must be tested, because their responses are slow although their machines are not busy."""
 
 
 def judge(
-    links: Sequence[Link], sites: Mapping[NodeId, Site], bytes_per_s: Mapping[NodeId, int], blamed: Collection[NodeId]
-) -> Verdict:
+    links: Sequence[ObservedLink],
+    sites: Mapping[NodeId, Site],
+    bytes_per_s: Mapping[NodeId, int],
+    blamed: Collection[NodeId],
+) -> LinkVerdict:
     """Blame the smallest node, machine or rack that is an end of every failed link, if two witnesses agree.
 
     `links` connect running nodes, `bytes_per_s` is the traffic of each node, and `blamed` are the nodes that earlier
@@ -121,8 +124,8 @@ def judge(
     for suspects in evidence.explanations():
         if len(evidence.witnesses_against(suspects)) >= WITNESSES_MIN:
             failures = {node: evidence.failures_of_machine(node) for node in sorted(suspects)}
-            return Verdict({node: failed for node, failed in failures.items() if failed}, cleared, [], slow_leaders)
-    return Verdict({}, cleared, evidence.failed, slow_leaders)
+            return LinkVerdict({node: failed for node, failed in failures.items() if failed}, cleared, [], slow_leaders)
+    return LinkVerdict({}, cleared, evidence.failed, slow_leaders)
 
 
 class _Evidence:
@@ -130,7 +133,7 @@ class _Evidence:
 
     def __init__(
         self,
-        links: Sequence[Link],
+        links: Sequence[ObservedLink],
         sites: Mapping[NodeId, Site],
         bytes_per_s: Mapping[NodeId, int],
         blamed: frozenset[NodeId],
@@ -140,7 +143,7 @@ class _Evidence:
         self.busy = _busy_nodes(links, sites, bytes_per_s)
         self.failed = [link for link in links if link.has_failed and blamed.isdisjoint(link.ends)]
         """The failed links that need an explanation."""
-        self.links_of: dict[NodeId, list[tuple[NodeId, Link]]] = {node: [] for node in sites}
+        self.links_of: dict[NodeId, list[tuple[NodeId, ObservedLink]]] = {node: [] for node in sites}
         """For each node, its links with the nodes that are not blamed, each as (other end, link)."""
         for link in links:
             for node, peer in ((link.source, link.target), (link.target, link.source)):
@@ -163,7 +166,7 @@ class _Evidence:
         """Return the failure domains that are witnesses against the suspects. Their own machine is none."""
         checks_min = BUSY_FAILED_CHECKS if suspects & self.busy else FAILED_CHECKS
         witnesses = set()
-        for suspect in suspects:
+        for suspect in sorted(suspects):
             for peer, link in self.links_of[suspect]:
                 if peer in suspects or self.machines[peer] == self.machines[suspect]:
                     continue
@@ -183,7 +186,7 @@ class _Evidence:
             for peer, link in others
         )
 
-    def failures_of_machine(self, node: NodeId) -> list[Link]:
+    def failures_of_machine(self, node: NodeId) -> list[ObservedLink]:
         machines = self.machines
         return [link for link in self.failed if machines[node] in (machines[link.source], machines[link.target])]
 
@@ -195,7 +198,9 @@ class _Evidence:
         return has_passed and len({self.domains[peer] for peer in doubting}) < WITNESSES_MIN
 
 
-def _busy_nodes(links: Sequence[Link], sites: Mapping[NodeId, Site], bytes_per_s: Mapping[NodeId, int]) -> set[NodeId]:
+def _busy_nodes(
+    links: Sequence[ObservedLink], sites: Mapping[NodeId, Site], bytes_per_s: Mapping[NodeId, int]
+) -> set[NodeId]:
     """Return the nodes of busy machines. A leader's own count misses the bytes that buffers have taken earlier and
     deliver now, so what its followers receive counts too."""
     delivered: Counter[NodeId] = Counter()

@@ -18,7 +18,7 @@ from odradek.core.cluster.neighbours import REPLICATION_LANE, Neighbour
 from odradek.core.quorum.sites import Groups, Site, failure_domains
 from odradek.core.replica.config import STALL_MS
 from odradek.core.types import NodeId, Now
-from odradek.core.watchdog.blame import BUSY_FAILED_CHECKS, FAILURES, Link, LinkState
+from odradek.core.watchdog.blame import BUSY_FAILED_CHECKS, FAILURES, LinkState, ObservedLink
 from odradek.core.watchdog.link_tests import LANE, LARGE_BYTES, LinkTest, SpeedTest
 from odradek.core.watchdog.partners import Partners, partners_of
 from odradek.core.watchdog.peers import PeerChecks, Target
@@ -65,7 +65,7 @@ class LinkObserver:
         self._reconnected_at: dict[NodeId, int] = {}
         """For each stalled leader that passes its tests: the check at which the fetches got a new connection."""
 
-    def observe(self, members: Members, now: Now, out: Out) -> list[Link]:
+    def observe(self, members: Members, now: Now, out: Out) -> list[ObservedLink]:
         """Begin a check: evaluate the tests and the fetches, and return the links to report."""
         self._check += 1
         if members != self._members:
@@ -81,14 +81,14 @@ class LinkObserver:
             if is_outdated or target not in (self._broker_target(target.node), self._voter_target(target.node)):
                 del self._tests[target]
             elif test.state is not None:
-                links.append(Link(self._id, target.node, test.state, self._check - test.since))
+                links.append(ObservedLink(self._id, target.node, test.state, self._check - test.since))
         links += self._fetch_links(now, out)
         for node, speed_test in self._speed_tests.items():
             if speed_test.is_too_slow:
-                links.append(Link(self._id, node, LinkState.TOO_SLOW, BUSY_FAILED_CHECKS))
+                links.append(ObservedLink(self._id, node, LinkState.TOO_SLOW, BUSY_FAILED_CHECKS))
         return _select_for_report(links)
 
-    def _fetch_links(self, now: Now, out: Out) -> Iterator[Link]:
+    def _fetch_links(self, now: Now, out: Out) -> Iterator[ObservedLink]:
         """Yield the links whose fetches are slow or stalled. Replace the connection of those that stall although the
         tests pass, because only that connection may be broken."""
         following = self._broker.replicas.following
@@ -104,11 +104,11 @@ class LinkObserver:
                 self._reconnected_at[leader] = self._check
                 self._broker.links.abandon(REPLICATION_LANE, target.host, target.port, now, out)
             has_failed = self._check - self._reconnected_at.get(leader, self._check) >= RECONNECT_CHECKS
-            yield Link(
+            yield ObservedLink(
                 self._id, leader, LinkState.STALLED_FETCH if has_failed else LinkState.PENDING, BUSY_FAILED_CHECKS
             )
         for leader, bytes_per_s in following.slow_leaders(SLOW_FETCH_MS, now.mono).items():
-            yield Link(self._id, leader, LinkState.SLOW_FETCH, bytes_per_s=bytes_per_s)
+            yield ObservedLink(self._id, leader, LinkState.SLOW_FETCH, bytes_per_s=bytes_per_s)
 
     def test_links(self, suspects: Collection[NodeId], now: Now, out: Out) -> None:
         """Begin the link tests that are due, the longest overdue first. `suspects` are the ends of the links in doubt,
@@ -175,7 +175,7 @@ class LinkObserver:
         return next((target for target in targets if target.node == node and not target.listener), None)
 
 
-def _select_for_report(links: list[Link]) -> list[Link]:
+def _select_for_report(links: list[ObservedLink]) -> list[ObservedLink]:
     """Return the links that fit into a report: the oldest failures, and at least some of the newest successes."""
     by_age = sorted(links, key=lambda link: link.age_checks)
     passed = [link for link in by_age if link.state is LinkState.PASSED]

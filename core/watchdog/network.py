@@ -21,7 +21,14 @@ from odradek.core.config.address import Address
 from odradek.core.metadata.leader_reports import STALLED_LEADER
 from odradek.core.quorum.sites import Site, broker_sites
 from odradek.core.types import MS, Instant, NodeId, Now
-from odradek.core.watchdog.blame import BUSY_FAILED_CHECKS, FAULTS_OF_TARGET, Link, LinkState, Verdict, judge
+from odradek.core.watchdog.blame import (
+    BUSY_FAILED_CHECKS,
+    FAULTS_OF_TARGET,
+    LinkState,
+    LinkVerdict,
+    ObservedLink,
+    judge,
+)
 from odradek.core.watchdog.link_observer import REPORTED_MAX, LinkObserver, Members
 from odradek.core.watchdog.link_tests import LANE
 from odradek.core.watchdog.network_faults import BROKEN_LINK, CUT_OFF, UNREACHABLE, Fault, named_nodes
@@ -69,14 +76,14 @@ class NetworkWatch:
         self._broker = peers.broker
         self._id = NodeId(peers.broker.config.node_id)
         self._observer = LinkObserver(peers)
-        self._own_links: list[Link] | None = None
+        self._own_links: list[ObservedLink] | None = None
         """What the last check has observed; None while this node starts or stops."""
         self._traffic: deque[tuple[Instant, int]] = deque(maxlen=TRAFFIC_CHECKS + 1)
         """The times of the recent checks, each with the bytes that this node had moved by then."""
         self._running_checks: dict[tuple[NodeId, int], int] = {}
         """By node id and broker epoch: for how many checks that process has reported without a gap."""
         self._sites: dict[NodeId, Site] = {}
-        self._verdict = Verdict({}, [], [], [])
+        self._verdict = LinkVerdict({}, [], [], [])
         self._suspects: list[NodeId] = []
         """The blamed nodes, and the ends of the links that are in doubt."""
         self._doublings: dict[NodeId, int] = {}
@@ -105,7 +112,7 @@ class NetworkWatch:
             self._judge(links, reports, now)
         else:
             self.blamed = {}
-            self._verdict = Verdict({}, [], [], [])
+            self._verdict = LinkVerdict({}, [], [], [])
         in_doubt = [end for link in links if link.is_in_doubt for end in (link.source, link.target)]
         self._suspects = list(dict.fromkeys([*self.blamed, *in_doubt]))
 
@@ -151,13 +158,13 @@ class NetworkWatch:
             if peer.status.link_report is not None and peer.checks_since_status <= FRESH_CHECKS
         }
 
-    def _reported_links(self, reports: Mapping[NodeId, LinkReport]) -> Iterator[Link]:
+    def _reported_links(self, reports: Mapping[NodeId, LinkReport]) -> Iterator[ObservedLink]:
         """Yield the links of the peers. A success has aged since it was reported, whereas a failure may have ended."""
         for node, report in reports.items():
             for link in report.links[:REPORTED_MAX]:
                 state = STATES.get(link.state, LinkState.PENDING)
                 delay = self._peers.known[node].checks_since_status - 1 if state is LinkState.PASSED else 0
-                yield Link(node, NodeId(link.target), state, link.age_checks + delay, link.bytes_per_s)
+                yield ObservedLink(node, NodeId(link.target), state, link.age_checks + delay, link.bytes_per_s)
 
     def _count_running(self, reports: Mapping[NodeId, LinkReport]) -> None:
         epochs = {node: self._peers.known[node].status.broker_epoch for node in reports}
@@ -174,18 +181,21 @@ class NetworkWatch:
         sites[self._id] = Site(config.broker_machine, config.broker_rack)
         self._sites = sites | broker_sites(image)
         voters = frozenset(node for node in self._peers.voters if node in reports or node == self._id)
-        brokers = frozenset(node for node in (*image.live_brokers(), *voters, self._id) if node in image.brokers)
+        brokers = frozenset(
+            node for node in (*image.live_brokers(), *sorted(voters), self._id) if node in image.brokers
+        )
         return Members(brokers, voters, self._sites)
 
     # The verdict -------------------------------------------------------------------------------------------------
 
-    def _judge(self, links: list[Link], reports: Mapping[NodeId, LinkReport], now: Now) -> None:
+    def _judge(self, links: list[ObservedLink], reports: Mapping[NodeId, LinkReport], now: Now) -> None:
         self.blamed = {node: blame for node, blame in self.blamed.items() if node in self._sites}
         self._doublings = {node: count for node, count in self._doublings.items() if node in self.settled}
-        for node in self.blamed.keys() - self.settled:  # A restart may be the repair, so it ends a doubled wait.
+        # A restart may be the repair, so it ends a doubled wait.
+        for node in sorted(self.blamed.keys() - self.settled):
             self.blamed[node] = self.blamed[node]._replace(until=now.mono)
         if not self.blamed and all(link.state is LinkState.PASSED for link in links):
-            self._verdict = Verdict({}, [], [], [])
+            self._verdict = LinkVerdict({}, [], [], [])
             return
 
         traffic = {node: report.bytes_per_s for node, report in reports.items()} | {self._id: self._bytes_per_s()}
@@ -199,7 +209,7 @@ class NetworkWatch:
                 doublings = self._doublings[node] = min(self._doublings.get(node, 0) + 1, DOUBLINGS_MAX)
             self.blamed[node] = Blame(*self._diagnose(node, failed), now.mono + (BLAMED_MS_MIN << doublings) * MS)
 
-    def _diagnose(self, node: NodeId, failed: list[Link]) -> tuple[FaultKind, str]:
+    def _diagnose(self, node: NodeId, failed: list[ObservedLink]) -> tuple[FaultKind, str]:
         """Return the kind and the description of the fault of a node that the current verdict blames."""
         blamed = self._verdict.blamed
         peers = named_nodes(end for link in failed for end in link.ends if end not in blamed)
@@ -226,7 +236,7 @@ class NetworkWatch:
         unexplained = self._verdict.unexplained
         if self.settled.isdisjoint(self._peers.voters):  # No voter gets this node's report.
             unexplained = [link for link in self._own_links or () if link.has_failed and link.ends <= self.settled]
-        by_source: dict[NodeId, list[Link]] = {}
+        by_source: dict[NodeId, list[ObservedLink]] = {}
         for link in sorted(link for link in unexplained if link.age_checks >= BUSY_FAILED_CHECKS)[:BROKEN_LINKS_MAX]:
             by_source.setdefault(link.source, []).append(link)
         for source, failed in by_source.items():
@@ -234,5 +244,5 @@ class NetworkWatch:
             yield source, BROKEN_LINK, f"has no working link to {targets}: {_symptoms(failed)}"
 
 
-def _symptoms(failed: list[Link]) -> str:
+def _symptoms(failed: list[ObservedLink]) -> str:
     return ", ".join(SYMPTOMS[state] for state in sorted({link.state for link in failed}))

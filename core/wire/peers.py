@@ -7,7 +7,7 @@ from odradek.core.wire.schema import array, boolean, bytes_, int8, int16, int32,
 
 @struct
 class ReportedLink:
-    """What the sender has observed of its link to another node (see `watchdog.blame.Link`)."""
+    """What the sender has observed of its link to another node (see `watchdog.blame.ObservedLink`)."""
 
     target: int = int32()
     state: int = int8()

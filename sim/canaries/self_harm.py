@@ -7,12 +7,14 @@ import attrs
 
 from odradek.core.types import NodeId
 from odradek.core.watchdog import network
-from odradek.core.watchdog.blame import Link, Verdict, judge
+from odradek.core.watchdog.blame import LinkVerdict, ObservedLink, judge
 from odradek.sim.canaries.edits import Edit
 from odradek.sim.canaries.planted import Canary, Patch
+from odradek.sim.canaries.scene_builder import Scene
 from odradek.sim.plans.draw import draw_plan
 from odradek.sim.plans.plan import Plan
 from odradek.sim.workloads import bad_machine, ordinary_day
+from odradek.sim.workloads.table import extended
 from odradek.sim.world.randomness import stream
 
 
@@ -24,18 +26,18 @@ def _backfill(plan: Plan) -> Plan:
 
 
 def _wrong_mtu(plan: Plan) -> Plan:
-    """Let the bad machine of the plan lose large messages."""
-    options = {"episodes": [["large messages lost both ways", "follower"]]}
-    clients = [
-        attrs.evolve(client, options=client.options | options) if client.kind == bad_machine.NAME else client
-        for client in plan.clients
-    ]
-    return attrs.evolve(plan, clients=tuple(clients))
+    """Return a plan of six nearly idle nodes on three machines, one of which loses large messages."""
+    scene = Scene(plan.seed, 6, 8000)
+    scene.configure({"broker.heartbeat.interval.ms": "2000", "broker.session.timeout.ms": "9000"})
+    plan = extended(scene.plan, [bad_machine.NAME])
+    (injector,) = plan.clients
+    options = injector.options | {"episodes": [["large messages lost both ways", "follower"]]}
+    return attrs.evolve(plan, clients=(attrs.evolve(injector, options=options),))
 
 
 def _any_two_reporters() -> list[Patch]:
-    def count_reporters(links: Sequence[Link], *others: Any) -> Verdict:
-        reports: dict[NodeId, dict[NodeId, Link]] = {}
+    def count_reporters(links: Sequence[ObservedLink], *others: Any) -> LinkVerdict:
+        reports: dict[NodeId, dict[NodeId, ObservedLink]] = {}
         for link in links:
             if link.has_failed:
                 reports.setdefault(link.target, {})[link.source] = link
@@ -60,7 +62,5 @@ SELF_HARM_CANARIES: Final = (
         ("HealthyLeaderStays", "ImpairedByAFault", "ShrunkInTime", "WorkingLeader"),
         _any_two_reporters,
         _wrong_mtu,
-        nodes=6,
-        workloads=(bad_machine.NAME, "fast-ending"),
     ),
 )

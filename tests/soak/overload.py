@@ -11,9 +11,10 @@ import json
 import subprocess
 import sys
 import time
+from contextlib import suppress
 from typing import NamedTuple
 
-from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from odradek.io.testing import Cluster
@@ -71,8 +72,10 @@ def count_stored(client: dict[str, str], expected: int) -> int:
     """Return the number of committed records, once it has reached `expected` or a minute has passed."""
     reader = Consumer(client | {"group.id": "count"})
     partitions = [TopicPartition(topic, index) for topic in REPLICAS for index in range(len(REPLICAS[topic]))]
+    stored = 0
     for _ in range(60):
-        stored = sum(reader.get_watermark_offsets(partition, timeout=30)[1] for partition in partitions)
+        with suppress(KafkaException):  # A new leader has no end offset at first.
+            stored = sum(reader.get_watermark_offsets(partition, timeout=30)[1] for partition in partitions)
         if stored >= expected:
             break
         time.sleep(1)

@@ -6,7 +6,14 @@ from random import Random
 import pytest
 
 from odradek.core.quorum.sites import Site, failure_domains
-from odradek.core.watchdog.blame import BUSY_FAILED_CHECKS, FAILED_CHECKS, FLOOR_BYTES_PER_S, Link, LinkState, judge
+from odradek.core.watchdog.blame import (
+    BUSY_FAILED_CHECKS,
+    FAILED_CHECKS,
+    FLOOR_BYTES_PER_S,
+    LinkState,
+    ObservedLink,
+    judge,
+)
 from odradek.core.watchdog.partners import partners_of
 
 THREE = dict.fromkeys((1, 2, 3), Site())
@@ -21,9 +28,9 @@ TWO_RACKS = {1: Site(None, "a"), 2: Site(None, "b"), 3: Site(None, "b")}
 def observed(sites, pairs, state=LinkState.NO_RESPONSE, age_checks=BUSY_FAILED_CHECKS):
     """Return all links. Those in `pairs`, where "21" leads from node 2 to node 1, have this state. The others pass."""
     return [
-        Link(source, target, state, age_checks)
+        ObservedLink(source, target, state, age_checks)
         if f"{source}{target}" in pairs.split()
-        else Link(source, target, LinkState.PASSED)
+        else ObservedLink(source, target, LinkState.PASSED)
         for source, target in permutations(sites, 2)
     ]
 
@@ -58,11 +65,15 @@ def test_the_smallest_explanation_with_two_independent_witnesses_is_blamed(sites
 
 @pytest.mark.parametrize(
     "between",
-    [[], [Link(2, 3, LinkState.PASSED, FAILED_CHECKS)], [Link(2, 3, LinkState.PASSED), Link(3, 2, LinkState.PENDING)]],
+    [
+        [],
+        [ObservedLink(2, 3, LinkState.PASSED, FAILED_CHECKS)],
+        [ObservedLink(2, 3, LinkState.PASSED), ObservedLink(3, 2, LinkState.PENDING)],
+    ],
     ids=["untested", "passed before the failure", "in doubt"],
 )
 def test_witnesses_must_have_shown_that_they_work(between):
-    failed = [Link(node, 1, LinkState.NO_CONNECTION, FAILED_CHECKS) for node in (2, 3)]
+    failed = [ObservedLink(node, 1, LinkState.NO_CONNECTION, FAILED_CHECKS) for node in (2, 3)]
 
     assert not judge(failed + between, THREE, {}, ()).blamed
 
@@ -81,7 +92,7 @@ def test_a_busy_machine_gets_more_time_but_no_immunity():
     [({}, 1000, [1]), ({4: FLOOR_BYTES_PER_S}, 1000, []), ({}, FLOOR_BYTES_PER_S // 2, [])],
 )
 def test_slow_fetches_blame_no_leader_and_cause_a_speed_test_only_below_the_floor(traffic, received, tested):
-    slow = [Link(node, 1, LinkState.SLOW_FETCH, 100, received) for node in (2, 3)]
+    slow = [ObservedLink(node, 1, LinkState.SLOW_FETCH, 100, received) for node in (2, 3)]
 
     assert judge(observed(MACHINES, "") + slow, MACHINES, traffic, ()) == ({}, [], [], tested)
 
@@ -101,8 +112,8 @@ def test_a_second_bad_machine_is_found_while_the_first_is_still_blamed():
     ("links", "cleared"),
     [
         ([], []),
-        ([Link(4, 1, LinkState.PASSED)], []),
-        ([Link(1, 2, LinkState.PASSED), Link(2, 1, LinkState.NO_CONNECTION)], []),
+        ([ObservedLink(4, 1, LinkState.PASSED)], []),
+        ([ObservedLink(1, 2, LinkState.PASSED), ObservedLink(2, 1, LinkState.NO_CONNECTION)], []),
         (observed(MACHINES, ""), [1]),
     ],
 )

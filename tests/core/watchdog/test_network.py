@@ -56,6 +56,20 @@ def test_an_idle_leader_with_bad_links_stays_aside_until_it_passes_its_test(stri
     assert cluster.run(PROMISED_MS, lambda: cluster.partition("led").leader == bad)
 
 
+def test_a_blamed_node_is_elected_last_but_still_elected():
+    cluster = BadMachines(4, roles=brokers_only(4), min_insync_replicas="3")
+    cluster.create("triple", [4, 1, 2])
+    cluster.create("pair", [4, 1])
+    lose_large_messages(cluster, 1)
+    cluster.run(FOUND_MS)
+    assert 1 in cluster.partition("triple").isr
+    cluster.kill(4)
+    cluster.run(15_000)
+
+    assert (cluster.partition("triple").leader, cluster.partition("triple").leader_epoch) == (2, 1)
+    assert cluster.partition("pair").leader == 1
+
+
 def test_a_restart_does_not_clear_a_blamed_node():
     cluster = BadMachines(leader_imbalance_check_interval_seconds="5")
     cluster.create("led", [1, 2, 3])
