@@ -119,7 +119,7 @@ def judge(
     A blamed node is cleared when it passes a test with another machine, and at most one domain still doubts it.
     """
     evidence = _Evidence(links, sites, bytes_per_s, frozenset(blamed))
-    cleared = [node for node in blamed if evidence.clears(node)]
+    cleared = [node for node in sorted(blamed) if evidence.clears(node)]
     slow_leaders = sorted({link.target for link in links if link.state is LinkState.SLOW_FETCH} - evidence.busy)
     for suspects in evidence.explanations():
         if len(evidence.witnesses_against(suspects)) >= WITNESSES_MIN:
@@ -195,7 +195,7 @@ class _Evidence:
         links = [(peer, link) for peer, link in self.links_of[node] if self.machines[peer] != self.machines[node]]
         doubting = {peer for peer, link in links if link.is_in_doubt}
         has_passed = any(link.state is LinkState.PASSED and peer not in doubting for peer, link in links)
-        return has_passed and len({self.domains[peer] for peer in doubting}) < WITNESSES_MIN
+        return has_passed and len({self.domains[peer] for peer in sorted(doubting)}) < WITNESSES_MIN
 
 
 def _busy_nodes(

@@ -131,16 +131,16 @@ class LinkObserver:
         replicas, members = self._broker.replicas, self._members
         replicas.context.left_isr &= members.brokers - {self._id}
         controllers = sorted(members.voters - members.brokers)
-        brokers = self._broker_partners.regular + sorted(replicas.context.left_isr)
-        brokers += replicas.following.stalled_leaders(SILENT_FETCH_MS, now.mono)
-        voters = self._voter_partners.regular + [node for node in controllers if node in suspects]
+        tested_brokers = self._broker_partners.regular + sorted(replicas.context.left_isr)
+        tested_brokers += replicas.following.stalled_leaders(SILENT_FETCH_MS, now.mono)
+        tested_voters = self._voter_partners.regular + [node for node in controllers if node in suspects]
         partners = [node for group in (*self._broker_partners, *self._voter_partners) for node in group]
         period = PERIOD_CHECKS
         if any(node in suspects for node in (self._id, *partners)):
             period = DOUBT_PERIOD_CHECKS
-            brokers += self._broker_partners.reserve
-            voters += self._voter_partners.reserve + controllers
-        targets = (*map(self._broker_target, brokers), *map(self._voter_target, voters))
+            tested_brokers += self._broker_partners.reserve
+            tested_voters += self._voter_partners.reserve + controllers
+        targets = (*map(self._broker_target, tested_brokers), *map(self._voter_target, tested_voters))
         periods = {target: period for target in targets if target is not None}
         return periods | {target: 1 for target, test in self._tests.items() if test.is_in_doubt}
 

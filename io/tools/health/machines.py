@@ -34,6 +34,8 @@ def stalled_leaders(nodes: Sequence[NodeEvidence]) -> set[int]:
     cannot replicate. Such a leader takes its followers for the faulty ones."""
     states = {node.id: node.state for node in nodes if node.state is not None}
     blamed = {seen.node for state in states.values() for seen in state.observations if seen.kind == STALLED_LEADER.name}
-    machines = machines_of({NodeId(node): Site(state.machine) for node, state in states.items()})
+    machines = machines_of(
+        {NodeId(node): Site(int(state.machine) if state.machine else None) for node, state in states.items()}
+    )
     reports = {(leader, machines[NodeId(node)]) for node, state in states.items() for leader in state.stalled_leaders}
     return blamed or {leader for leader, count in Counter(leader for leader, _ in reports).items() if count > 1}

@@ -150,7 +150,7 @@ def test_a_partition_without_progress_is_critical_and_names_the_node_that_it_wai
 
 def test_two_followers_of_one_machine_do_not_put_the_blame_on_their_leader():
     leader = reporting(1, stalled=[(TopicPartition("t", 0), 3)])
-    followers = [reporting(number, stalled_leaders=[1], machine=2) for number in (2, 3)]
+    followers = [reporting(number, stalled_leaders=[1], machine="2") for number in (2, 3)]
 
     assert judge(cluster(leader, *followers)).findings[0].nodes == [3]
 
