@@ -12,14 +12,18 @@ from odradek.core.wire.mirrors import MIRRORING
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.text import plural, shown
 from odradek.io.cli.recover import mirror_options as options
+from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_errors, show_result, show_rows
 from odradek.io.cli.shared.progress import Progress, StatusLine
 from odradek.io.cli.shared.registry_options import registry_client
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, positive, run, verbs, warn
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.mirrors import MirroredTopic, describe_mirrors, refused_topics
+from odradek.io.client.errors import ClientError
+from odradek.io.tools.destructive.steps import DestructiveStep, named
 from odradek.io.tools.mirror import status as states
 from odradek.io.tools.mirror.driver import drive
+from odradek.io.tools.mirror.rounds import RoundReport, run_round
 
 POLL_S = 0.25
 NEAR_S = 3.0
@@ -193,37 +197,52 @@ def promote(argv: list[str]) -> int:
                 "the promotion may have begun: run this again" if promotion.may_have_begun else "nothing was promoted"
             )
             raise Failed(f"{shown(promotion.failure)}; {outcome}")
+        if names := [name for name in promotion.topics if name not in promotion.earlier]:
+            announce(target, DestructiveStep(f"This ends the copying of {named('topic', names)} from the source."))
         try:
-            warnings += [text for copy in rounds.values() for text in copy()]
+            reports = {name: run_round(name, copy) for name, copy in rounds.items()}
+            warnings += [text for report in reports.values() for text in report.warnings]
             warnings += [] if source is None else AccessCopier(source, target).differences()
-            if args.from_registry or args.registry_named:
+            if reports.get(options.SCHEMAS, RoundReport()).is_complete:  # Or new schemas could take the missing ids.
                 warnings += _open_registry(args, target)
         except BaseException:
             print("The topics are promoted; run this again for the rest.", file=sys.stderr)
             raise
     warnings += [*promotion.warnings, *(_losses(promotion) if args.force else ())]
-    names = [name for name in promotion.topics if name not in promotion.earlier]
     text = f"Promoted {plural(len(names), 'topic')}"
     text += f", with the offsets of {plural(len(promotion.moved_groups), 'group')}." if promotion.moved_groups else "."
     text += f" Promoted before: {abbreviated_list(promotion.earlier)}." if promotion.earlier else ""
     fields = {"topics": names, "groups": promotion.moved_groups, "warnings": forecast + warnings}
     show_result(args.output, text, **fields, result="promoted")
     warn(map(shown, warnings))
+    exit_code = show_errors(shown(text) for report in reports.values() for text in report.errors)
+    if exit_code:
+        print("The topics are promoted; remove the causes, and run this again for the rest.", file=sys.stderr)
     if promotion.grown:
         raise Failed(
             f"the source got more records in {abbreviated_list(promotion.grown)}, "
             "which are not here: stop its producers"
         )
-    return 0
+    return exit_code
 
 
 def _open_registry(args: argparse.Namespace, target: Client) -> list[str]:
+    """After the last topic, let the target's registry take new schemas again. Returns warnings."""
+    from odradek.io.web.registry.import_marks import end_marked_imports  # noqa: PLC0415 - start-up time
     from odradek.io.web.registry.importing import open_registry  # noqa: PLC0415 - start-up time
 
+    is_named = args.from_registry or args.registry_named
     if any(topic.state == MIRRORING for topic in describe_mirrors(target, partitions=False).values()):
-        return ["the registry takes no new schemas until the last topic is promoted"]
-    open_registry(registry_client(args))
-    return []
+        return ["the registry takes no new schemas until the last topic is promoted"] if is_named else []
+    if is_named:
+        open_registry(registry_client(args))
+        return []
+    advice = "run this again with --registry URL"
+    try:
+        is_importing = end_marked_imports(target)
+    except ClientError as error:
+        return [f"the registry may still be in the mode IMPORT ({error}): {advice}"]
+    return [f"the registry is in the mode IMPORT, and takes no new schemas: {advice}"] if is_importing else []
 
 
 def _losses(promotion: Promotion) -> Iterator[str]:

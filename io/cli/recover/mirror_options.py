@@ -5,7 +5,7 @@ Invariant: the credentials of one side are never sent to the other.
 
 import argparse
 import os
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -19,18 +19,19 @@ from odradek.io.cli.shared.terminal import SECURITY, Parser, client
 from odradek.io.client import Client
 from odradek.io.client.admin.mirrors import has_mirrors
 from odradek.io.client.errors import ClientError, NoBroker
+from odradek.io.tools.mirror.rounds import Round, RoundReport
 
 if TYPE_CHECKING:
     from odradek.io.web.registry.importing import SchemaCopier
 
 VARIABLES = "ODRADEK_FROM_"
+SCHEMAS = "schemas"
 ONCE = "leftovers"
 """The name, in a `Rounds` dict of periodic copy functions, of the one function that runs only once. It copies nothing,
 and returns warnings about what the mirror does not copy."""
 
-Rounds = dict[str, Callable[[], list[str]]]
-"""The functions that copy what a mirror copies besides topics and groups (ACLs, quotas, schemas), by name. Each returns
-warnings."""
+Rounds = dict[str, Round]
+"""The functions that copy what a mirror copies besides topics and groups (ACLs, quotas, schemas), by name."""
 
 
 def source_options(parser: Parser) -> None:
@@ -131,12 +132,16 @@ def extra_rounds(args: argparse.Namespace, source: Client, target: Client) -> Ro
 
     access, rounds = AccessCopier(source, target), Rounds()
     if args.from_registry:
-        rounds["schemas"] = schema_copier(args).schemas
+        from odradek.io.web.registry.import_marks import mark_import  # noqa: PLC0415 - start-up time
+
+        copier = schema_copier(args)
+        copier.on_import_mode = partial(mark_import, target)
+        rounds[SCHEMAS] = lambda: RoundReport(errors=copier.schemas())
     if args.acls:
         rounds["ACLs"] = access.acls
     if args.quotas:
         rounds["quotas"] = access.quotas
-    return rounds | {ONCE: access.leftovers}
+    return rounds | {ONCE: lambda: RoundReport(access.leftovers())}
 
 
 def sampled_forecast(args: argparse.Namespace, source: Client, target: Client, topics: Iterable[str]) -> list[str]:

@@ -20,9 +20,9 @@ from odradek.io.broker.notes import Notes
 from odradek.io.cli.recover import mirror_options as options
 from odradek.io.cli.shared.progress import StatusLine
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, int_range, positive
-from odradek.io.client.errors import ClientError
 from odradek.io.tools.mirror.driver import drive
 from odradek.io.tools.mirror.metrics import Figures, exposition, figures
+from odradek.io.tools.mirror.rounds import run_round
 
 METRICS_S = 1.0
 LOG_S = 60.0
@@ -119,10 +119,8 @@ class _Watch:
             for name, copy in rounds.items():
                 if name == options.ONCE and name in logged:
                     continue
-                try:
-                    texts = copy()
-                except (ClientError, Failed) as error:
-                    texts = [f"{name} are not copied: {error}"]
+                report = run_round(name, copy)
+                texts = [*report.errors, *report.warnings]
                 self._log(text for text in texts if text not in logged.get(name, ()))
                 logged[name] = texts
             sleep(interval_s)

@@ -7,20 +7,19 @@ process saw it disappear at the source.
 from contextlib import suppress
 
 from odradek.core.features.mirroring.client.promotion import abbreviated_list
-from odradek.core.security.acl import Acl, AclFilter
+from odradek.core.security.acl import Acl
 from odradek.core.security.quota import Entity
-from odradek.core.types import batched
 from odradek.io.client import Client
+from odradek.io.client.admin.acl_copy import AclCopy, describe, matches_no_client
 from odradek.io.client.admin.configs import GROUP, config_resources
 from odradek.io.client.errors import ClientError
-
-ACLS_AT_ONCE = 1000
+from odradek.io.tools.mirror.rounds import RoundReport
 
 
 class AccessCopier:
     """A copier of ACLs and quotas, which remembers what the source had in the previous round.
 
-    Each method runs one round, and returns warnings for the user. `acls` and `quotas` raise `ClientError`.
+    `acls` and `quotas` each run one round, and raise `ClientError` if a cluster cannot be used.
     """
 
     def __init__(self, source: Client, target: Client) -> None:
@@ -29,46 +28,48 @@ class AccessCopier:
         self._acls: set[Acl] = set()
         self._quotas: dict[Entity, dict[str, float]] = {}
 
-    def acls(self) -> list[str]:
+    def acls(self) -> RoundReport:
         """Copy the ACLs. New entries are created before old ones are deleted, so that a resource is never without an
-        entry. Entries that deny are created before those that allow."""
-        there, here = set(self._source.list_acls()), set(self._target.list_acls())
-        for some in batched(sorted(there - here, key=lambda acl: (acl.permission, acl)), ACLS_AT_ONCE):
-            self._target.create_acls(some)
-        if gone := (self._acls - there) & here:
-            self._target.delete_acls(AclFilter(*acl) for acl in sorted(gone))
-        self._acls = there
-        own = sorted({acl.principal for acl in here - there - gone})
-        return (
-            [f"the target has ACLs that the source does not have, for {abbreviated_list(own)}: they stay"]
-            if own
-            else []
-        )
+        entry."""
+        at_source = set(self._source.list_acls())
+        copy = AclCopy(self._target, at_source)
+        self._acls |= at_source  # Even after a round that fails halfway, a later revocation is recognised.
+        copy.create()
+        revoked = (self._acls - at_source) & copy.present
+        self._acls = at_source | copy.remove(revoked)
+        warnings = copy.warnings
+        if own := sorted({acl.principal for acl in copy.present - at_source - revoked}):
+            warnings += [f"the target has ACLs that the source does not have, for {abbreviated_list(own)}: they stay"]
+        return RoundReport(warnings, copy.errors)
 
-    def quotas(self) -> list[str]:
-        there, here = self._source.list_quotas(), self._target.list_quotas()
-        refused = []
-        for entity in {**self._quotas, **there}:
-            has = here.get(entity, {})
-            wanted = dict.fromkeys(self._quotas.get(entity, ())) | there.get(entity, {})
-            if changes := {key: value for key, value in wanted.items() if has.get(key) != value}:
+    def quotas(self) -> RoundReport:
+        """Copy each quota by itself. One that the source has removed is removed if it still has the copied value."""
+        at_source, at_target = self._source.list_quotas(), self._target.list_quotas()
+        errors = []
+        for entity in {**self._quotas, **at_source}:
+            present = at_target.get(entity, {})
+            copied = [key for key, value in self._quotas.get(entity, {}).items() if present.get(key) == value]
+            wanted = dict.fromkeys(copied) | at_source.get(entity, {})
+            for key in [key for key in wanted if present.get(key) != wanted[key]]:
                 try:
-                    self._target.alter_quotas(entity, changes)
+                    self._target.alter_quotas(entity, {key: wanted[key]})
                 except ClientError as error:
                     if error.code is None:
                         raise
-                    who = ", ".join(f"{kind} {name or '(default)'}" for kind, name in entity)
-                    refused.append(f"the quotas of {who} are not copied: {error}")
-        self._quotas = there
-        return refused
+                    owner = ", ".join(f"{kind} {name or '(default)'}" for kind, name in entity)
+                    errors.append(f"the quota {key} of {owner} is not copied: {error}")
+        self._quotas = at_source
+        return RoundReport(errors=errors)
 
     def differences(self) -> list[str]:
         """Compare the ACLs and quotas of the source and the target cluster, and return messages about the differences.
         Nothing is changed. ACLs or quotas that the user may not list in both clusters are not compared."""
         warnings = []
         with suppress(ClientError):
-            if acls := set(self._source.list_acls()) ^ set(self._target.list_acls()):
-                principals = sorted({acl.principal for acl in acls})
+            acls = set(self._source.list_acls()) ^ set(self._target.list_acls())
+            if void := [describe(acl) for acl in sorted(acls) if matches_no_client(acl)]:
+                warnings.append(f"ACLs that match no client cannot be copied: {abbreviated_list(void)}")
+            if principals := sorted({acl.principal for acl in acls if not matches_no_client(acl)}):
                 warnings.append(
                     f"the ACLs of {abbreviated_list(principals)} differ: --acls of run and promote copies them"
                 )

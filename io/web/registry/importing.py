@@ -8,7 +8,7 @@ Invariant: from the first round until `open_registry`, the target assigns no id 
 for another schema is reported, and never overwritten.
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any
 from urllib.parse import quote
@@ -33,6 +33,8 @@ class SchemaCopier:
     def __init__(self, source: RegistryClient, target: RegistryClient) -> None:
         self.copied = 0
         """The number of versions that have been imported."""
+        self.on_import_mode: Callable[[str], None] = lambda context: None
+        """It is called with each context that this copier has put into the mode IMPORT."""
         self._source = source
         self._target = target
         self._rounds = 0
@@ -41,7 +43,7 @@ class SchemaCopier:
 
     def schemas(self) -> list[str]:
         """Compare the two registries once, and copy the schema versions that the target lacks. Return a message for
-        each version that was not copied. Raises `Failed`."""
+        each version or config that was not copied. Raises `Failed`."""
         with _failing():
             return self._round()
 
@@ -62,6 +64,7 @@ class SchemaCopier:
         for context in sorted({"", *(_context(subject) for subject, _ in source_all)} - self._closed):
             self._target.ask(dict, "PUT", f"{_path('mode', context)}?force=true", {"mode": "IMPORT"})
             self._closed.add(context)
+            self.on_import_mode(context)
         missing = {
             key: document
             for key, document in source_all.items()
@@ -82,12 +85,18 @@ class SchemaCopier:
             except RegistryError as error:
                 rejected[subject, version] = f"it is deleted at the source: {error}"
         subjects = source_live if self._rounds % CONFIGS_EVERY == 0 else imported & source_live.keys()
-        for scope in sorted({*self._closed, *(subject for subject, _ in subjects)}):
-            self._copy_config(scope)
-        self._rounds += 1
-        return [
-            f"version {version} of subject {name} is not copied: {why}" for (name, version), why in rejected.items()
+        errors = [
+            f"version {number} of subject {name} is not copied: {why}" for (name, number), why in rejected.items()
         ]
+        for scope in sorted({*self._closed, *(subject for subject, _ in subjects)}):
+            try:
+                self._copy_config(scope)
+            except NoAnswer:
+                raise
+            except RegistryError as error:
+                errors.append(f"the config of {scope or 'the registry'} is not copied: {error}")
+        self._rounds += 1
+        return errors
 
     def _import(self, missing: Versions) -> dict[tuple[str, int], str]:
         """Import versions, and return the error of each that was rejected. A rejected version may refer to one that
