@@ -15,6 +15,7 @@ from odradek.io.cli.manage.apply_report import DRIFT_EXIT_CODE, Report
 from odradek.io.cli.manage.apply_schemas import SchemaPlanner
 from odradek.io.cli.manage.apply_subjects import read_schemas, read_subjects
 from odradek.io.cli.manage.replicas import set_replicas
+from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_errors
 from odradek.io.cli.shared.registry_options import REGISTRY_VARIABLE, add_registry_options, registry_client
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, put, run, warn
@@ -22,7 +23,8 @@ from odradek.io.client import Client
 from odradek.io.client.errors import ClientError
 from odradek.io.tools.apply.declarations import Declared
 from odradek.io.tools.apply.declared import read_declared
-from odradek.io.tools.apply.export import document_of, yaml_text
+from odradek.io.tools.apply.deleting_settings import can_delete_records
+from odradek.io.tools.apply.export import document_of, inherited_from_files, yaml_text
 from odradek.io.tools.apply.last_applied import LastApplied
 from odradek.io.tools.apply.plan import Consent, Options, Plan
 from odradek.io.tools.apply.planning import plan_cluster
@@ -99,13 +101,19 @@ def _export(args: argparse.Namespace) -> int:
         state = read_cluster(connected, Declared(), read_registry)
     document, left_out = document_of(state.declared)
     warnings = [*(f"Missing from this export: {subject}." for subject in state.skipped), *left_out]
+    inherited = inherited_from_files(state)
+    lacking = f"Missing from this export: what topics inherit from the brokers' files, {', '.join(inherited)}."
     if args.output == "json":
         put(row_line(document))
     else:
         comments = [*(f"Missing from this export: {subject}." for subject in state.gaps), *warnings]
+        if inherited:
+            comments.append(lacking)
         if state.declared.schemas:
             comments.append("Missing from this export: the ids, metadata and rules of schemas, and deleted versions.")
         put("".join(f"# {shown(comment)}\n" for comment in comments) + (yaml_text(document) or "topics: []\n"))
+    if any(can_delete_records(setting.partition("=")[0]) for setting in inherited):
+        warnings.append(lacking)
     warn(warnings)
     return show_errors(f"the export lacks {subject}: {error}" for subject, error in state.gaps.items())
 
@@ -118,13 +126,24 @@ def _apply(args: argparse.Namespace) -> int:
     if declared.records:
         warn([f"{declared.records[0][0]}: records are skipped, because only --init writes them"])
     with client(args) as connected:
+        _check_cluster(connected, declared)
         plan = _make_plan(args, connected, declared)
+        announce(connected, plan.destructive_step(), preview=not args.execute)
         report = Report(plan, args.output, is_strict=args.strict, executes=args.execute)
         for step in plan.execute() if args.execute else plan.steps:
             report.show_step(step)
         if args.execute and plan.options.last_applied is not None:
             plan.options.last_applied.save(declared, report.failed_origins)
     return report.finish()
+
+
+def _check_cluster(connected: Client, declared: Declared) -> None:
+    for cluster_id, origin in declared.cluster_ids.items():
+        if cluster_id != (actual := connected.cluster(()).id):
+            raise Failed(
+                f"{origin}: this file belongs to the cluster with the id {shown(cluster_id)}, but "
+                f"{connected.cluster_name} has the id {shown(str(actual))}: choose another with -b or --profile"
+            )
 
 
 def _make_plan(args: argparse.Namespace, connected: Client, declared: Declared) -> Plan:

@@ -9,6 +9,7 @@ from functools import partial
 
 from odradek.core.security.acl import WILDCARD, Acl, AclFilter, Operation, PatternType, Permission, ResourceType
 from odradek.core.types import batched
+from odradek.io.client.admin.acl_copy import describe
 from odradek.io.client.admin.acls import create_acls, delete_acls
 from odradek.io.tools.apply.declarations import Declared, Scope
 from odradek.io.tools.apply.plan import Change, Difference, Plan
@@ -61,7 +62,9 @@ def plan_undeclared_acls(plan: Plan, principals: Principals) -> None:
     to_remove.sort(key=lambda acl: acl.permission == Permission.DENY)
     for batch in batched(to_remove, ACLS_PER_DELETION):
         execute = partial(delete_acls, plan.client, [AclFilter(*acl) for acl in batch])
-        plan.add(Change(ORIGIN, list(map(_removal, batch)), execute, plan.require_alter_right, is_removal=True))
+        change = Change(ORIGIN, list(map(_removal, batch)), execute, plan.require_alter_right, is_removal=True)
+        ended = [f"The protection of {describe(acl)} ends." for acl in batch if acl.permission == Permission.DENY]
+        plan.add(change._replace(ended_protections=ended))
 
 
 def _is_compared(declared: Declared, acl: Acl) -> bool:

@@ -6,7 +6,9 @@ Invariant: a secret is read only when it is needed, and no message contains one.
 """
 
 import os
+import re
 from collections.abc import Mapping, Sequence
+from fnmatch import fnmatchcase
 from typing import NamedTuple
 
 import attrs
@@ -109,12 +111,18 @@ class Scope(NamedTuple):
 
     prefixes: Mapping[str, tuple[str, ...]]
     """The prefixes of names, for some of the `SCOPE_KINDS`. The empty prefix stands for all names."""
+    excluded: tuple[tuple[str, str], ...] = ()
+    """Pairs of a kind and a pattern, in which `*` stands for any text. A matching name is outside the scope."""
 
     def of(self, kind: str) -> tuple[str, ...]:
         return self.prefixes.get(kind, ())
 
     def contains(self, kind: str, name: str) -> bool:
-        return name.startswith(self.of(kind))
+        return name.startswith(self.of(kind)) and not any(
+            fnmatchcase(name, re.sub(r"[?\[]", r"[\g<0>]", pattern))
+            for excluded_kind, pattern in self.excluded
+            if excluded_kind == kind
+        )
 
 
 @attrs.define
@@ -135,6 +143,8 @@ class Declared:
     """The index of a record, and its part ("key" or "value") that is still JSON although it has a schema."""
     scope: Scope | None = None
     """None if no file has a scope: then the whole cluster is compared."""
+    cluster_ids: dict[str, str] = attrs.Factory(dict)
+    """The id of each cluster to which a file says that it belongs, with its origin."""
     empty_files: list[str] = attrs.Factory(list)
     warnings: list[str] = attrs.Factory(list)
     """Sentences about declarations that are valid, but probably not what their author meant."""

@@ -162,7 +162,9 @@ def _is_json_lines(text: str) -> bool:
     """A document of the YAML format can be written as JSON too. It then begins with the name of a section."""
     key = _first_key(text)
     if key == "scope":
-        return re.search(r'^ *\{ *"scope" *: *\{[^{}\n]*\} *\} *$', text, re.MULTILINE) is not None
+        return re.search(r'^ *\{ *"scope" *: *\{[^{}\n]*(\{[^{}\n]*\}[^{}\n]*)?\} *\} *$', text, re.M) is not None
+    if key == "cluster_id":
+        return re.search(r'^ *\{ *"cluster_id" *: *"[^"\n]*" *\} *$', text, re.M) is not None
     if key == "client_metrics":
         return re.search(r'"client_metrics"\s*:\s*"', text) is not None
     return key is not None and key not in SECTIONS and not key.startswith("x-")

@@ -46,7 +46,19 @@ from odradek.io.tools.apply.declarations import (
 from odradek.io.tools.apply.fields import JSON_LITERAL, Fields, Unquoted, is_printable, json_text, quoted
 from odradek.io.tools.formats.jsonlines import BadLine, Wanted, record_of
 
-SECTIONS = ("scope", "brokers", "topics", "groups", "client_metrics", "users", "acls", "quotas", "schemas", "records")
+SECTIONS = (
+    "cluster_id",
+    "scope",
+    "brokers",
+    "topics",
+    "groups",
+    "client_metrics",
+    "users",
+    "acls",
+    "quotas",
+    "schemas",
+    "records",
+)
 """The fields of a YAML document."""
 LINE_KINDS = (
     "create",
@@ -60,6 +72,7 @@ LINE_KINDS = (
     "deny",
     "quota",
     "scope",
+    "cluster_id",
 )
 """The fields that show what a JSON line declares."""
 ACL_RESOURCES = {
@@ -77,6 +90,10 @@ RIGHTS = {
 }
 """The lists of a user that are short for ACLs. In them, a name that ends in `*` is a prefix."""
 QUOTA_ENTITIES = {"client": CLIENT_ID, "ip": IP, "user": USER}
+STRIMZI_ADVICE = (
+    "this is a resource of Strimzi: translate each KafkaTopic to an entry of topics, and each KafkaUser to entries of "
+    "users, acls and quotas. odradek apply --export prints these from the cluster that Strimzi runs"
+)
 
 
 class _HasOrigin(Protocol):
@@ -108,6 +125,8 @@ class EntryParser:
 
     def add_document(self, document: Fields) -> None:
         """Add the sections of a YAML document. A field that begins with `x-` is ignored: it can hold anchors."""
+        if "strimzi.io/" in str(document.get("apiVersion")):
+            raise document.error("apiVersion", STRIMZI_ADVICE)
         document.check_names("the file", *SECTIONS, *(name for name in document if name.startswith("x-")))
         parsers: dict[str, Callable[[Fields], None]] = {
             "brokers": lambda entry: self._broker(entry, "id", "config"),
@@ -120,6 +139,8 @@ class EntryParser:
             "schemas": self._schema,
             "records": self._record,
         }
+        if "cluster_id" in document:
+            self._cluster_id(document)
         if "scope" in document:
             self._scope(document)
             # With a section that has lost its entries, a scope looks like what is left of a failed template.
@@ -134,6 +155,9 @@ class EntryParser:
 
     def add_line(self, entry: Fields) -> None:
         """Add the object of one JSON line."""
+        if entry.keys() == {"cluster_id"}:
+            self._cluster_id(entry)
+            return
         self.entry_count += 1
         if "create" in entry:
             self._topic(entry, "create", "configs")
@@ -165,19 +189,28 @@ class EntryParser:
     def _origin(self, entry: Fields) -> str:
         return f"{self._file_name}, line {entry.line}"
 
+    def _cluster_id(self, holder: Fields) -> None:
+        origin = f"{self._file_name}, line {holder.lines['cluster_id']}"
+        self._declared.cluster_ids.setdefault(holder.text("cluster_id"), origin)
+
     def _scope(self, holder: Fields) -> None:
-        """Add prefixes to the scope: that of several files is the union of theirs."""
+        """Add prefixes to the scope: that of several files is the union of theirs, without what
+        any of them excludes."""
         scope = holder.mapping("scope")
-        scope.check_names("a scope", *SCOPE_KINDS)
-        prefixes = dict(self._declared.scope.prefixes) if self._declared.scope else {}
-        for kind in scope:
+        scope.check_names("a scope", *SCOPE_KINDS, "exclude")
+        earlier = self._declared.scope or Scope({})
+        exclusions = scope.mapping("exclude") if "exclude" in scope else Fields(scope.line)
+        exclusions.check_names('"exclude"', *SCOPE_KINDS)
+        excluded = [(kind, pattern) for kind in exclusions for pattern in exclusions.texts(kind)]
+        prefixes = dict(earlier.prefixes)
+        for kind in [kind for kind in scope if kind != "exclude"]:
             added = [prefix.removesuffix(WILDCARD) for prefix in scope.texts(kind)]
             if any(WILDCARD in prefix for prefix in added):
                 raise scope.error(kind, 'a scope has prefixes, not patterns: write the beginning of the names, or "*"')
             if kind == "users" and any(prefix.startswith("User:") for prefix in added):
                 raise scope.error(kind, '"users" has the beginnings of names without User:')
             prefixes[kind] = (*prefixes.get(kind, ()), *added)
-        self._declared.scope = Scope(prefixes)
+        self._declared.scope = Scope(prefixes, (*earlier.excluded, *excluded))
 
     def _topic(self, entry: Fields, name_field: str, config_field: str) -> None:
         entry.check_names("a topic", name_field, "partitions", "replicas", config_field)
@@ -229,7 +262,12 @@ class EntryParser:
         iterations = entry.integer("iterations", ITERATIONS_MIN, ITERATIONS_MAX) if "iterations" in entry else None
         password = self._secret(entry, "password") if entry.keys() & {"password", "mechanisms", "iterations"} else None
         user = DeclaredUser(self._origin(entry), password, mechanisms, iterations)
-        _add_once(self._declared.users, name, user, f"user {name}", entry)
+        # Several entries may give rights to one user, as long as they do not declare different logins.
+        earlier = self._declared.users.get(name)
+        if earlier is None or earlier.password is None:
+            self._declared.users[name] = user
+        elif password is not None and user._replace(origin=earlier.origin) != earlier:
+            raise BadLine(f"user {name} is already declared in {earlier.origin}, with another login", entry.line)
 
         for field, (kind, operation) in RIGHTS.items():
             for pattern in entry.optional_texts(field):

@@ -11,16 +11,18 @@ from itertools import groupby
 from odradek.core.security.acl import WILDCARD, Acl, Operation, PatternType, Permission, ResourceType
 from odradek.io.base.quantities import UNITS_BYTES, UNITS_MS, is_size_setting
 from odradek.io.client.admin.acls import operations_of
-from odradek.io.client.admin.configs import ALL_BROKERS, BROKER, GROUP
+from odradek.io.client.admin.configs import ALL_BROKERS, BROKER, GROUP, TOPIC
 from odradek.io.tools.apply.declarations import Declared, DeclaredSchema, Secret
 from odradek.io.tools.apply.entries import ACL_RESOURCES, QUOTA_ENTITIES, SECTIONS, EntryParser
 from odradek.io.tools.apply.fields import TYPOGRAPHIC_QUOTES, Fields, json_text
+from odradek.io.tools.apply.reading import ClusterState
 from odradek.io.tools.formats.jsonlines import BadLine
 
 Entry = dict[str, object]
 Document = dict[str, list[Entry]]
 """The entries of each section that has some."""
 
+DEFAULT_RETENTION_MS = 7 * UNITS_MS["d"]
 TYPED_ELSEWHERE = re.compile(r"[yYnN]|[-+]?[0-9._]+([eE][-+]?[0-9]+)?|0o[0-7]+")
 """Text that PyYAML may write without quotes, and that Helm or an editor then takes for a boolean or a number."""
 
@@ -38,6 +40,21 @@ def document_of(declared: Declared) -> tuple[Document, list[str]]:
         else:
             document[section].append(entry)
     return {section: entries for section, entries in document.items() if entries}, warnings
+
+
+def inherited_from_files(state: ClusterState) -> list[str]:
+    """Return, as NAME=VALUE, what the exported topics inherit from the brokers' own files, and would therefore not get
+    in another cluster. Apache Kafka reports a retention that such a file gives in hours as a default."""
+    return sorted(
+        {
+            f"{entry.name}={entry.value}"
+            for resource, entries in state.entries.items()
+            if resource.kind == TOPIC
+            for entry in entries.values()
+            if entry.source == "STATIC_BROKER_CONFIG"
+            or (entry.default and entry.name == "retention.ms" and entry.value != str(DEFAULT_RETENTION_MS))
+        }
+    )
 
 
 def yaml_text(document: Document) -> str:

@@ -31,7 +31,8 @@ POLLS_MAX = 60
 REPLICAS = "replicas"
 
 Values = dict[str, dict[str, str]]
-"""The values that can remove data, by resource and property."""
+"""The values that can remove data, by resource and property. A resource that was declared without any has no
+properties."""
 
 
 class LastApplied:
@@ -40,18 +41,19 @@ class LastApplied:
     def __init__(self, client: Client) -> None:
         self._client = client
         self._values = _read(client)
-        """None before the first run."""
 
     def has_changed(self, resource: str, name: str, declared: str | None, is_inherited: bool = False) -> bool:
-        """Whether the declared value of a property is new. Before the first run that is unknown. It then counts as new
-        only if the cluster's value `is_inherited`, because then nobody has chosen that one."""
-        if self._values is None:
+        """Whether the declared value of a property is new. That is unknown if no earlier run has stored this resource.
+        It then counts as new only if the cluster's value `is_inherited`, because no operator has chosen that one."""
+        if resource not in self._values:
             return is_inherited
-        return self._values.get(resource, {}).get(name) != declared
+        return self._values[resource].get(name) != declared
 
     def save(self, declared: Declared, failed_origins: Collection[str]) -> None:
-        """Store the values of the declarations that have not failed. Those of other files stay."""
-        values = dict(self._values or {})
+        """Store the values of the declarations that have not failed. Those of other files stay, also if they were
+        stored during this run."""
+        stored = _read(self._client)
+        values = dict(stored)
         for name, topic in declared.topics.items():
             if topic.origin not in failed_origins:
                 replicas = {} if topic.replicas == DEFAULT else {REPLICAS: str(topic.replicas)}
@@ -62,21 +64,19 @@ class LastApplied:
                 values[str(resource)] = {
                     key: value for key, value in configs.items() if can_delete_records(key) and isinstance(value, str)
                 }
-        values = {resource: properties for resource, properties in values.items() if properties}
-        is_incomplete = self._values is None and failed_origins  # What it lacked would count as changed next time.
-        if values != self._values and not is_incomplete:
+        if values != stored:
             _write(self._client, values)
 
 
-def _read(client: Client) -> Values | None:
+def _read(client: Client) -> Values:
     topic = client.find_topics([LAST_APPLIED_TOPIC])[LAST_APPLIED_TOPIC]
     if isinstance(topic, ClientError):
         if topic.code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-            return None
+            return {}
         raise topic
     end = offsets_at(client, {PARTITION: LATEST})[PARTITION]
     if end == offsets_at(client, {PARTITION: EARLIEST})[PARTITION]:
-        return None
+        return {}
     fetcher = Fetcher(client, {PARTITION: end - 1})
     for _ in range(POLLS_MAX):
         if records := [record for chunk in fetcher.poll() for record in chunk.records]:

@@ -21,6 +21,7 @@ from odradek.io.client.errors import ClientError, Unreachable
 from odradek.io.tools.apply.declarations import Declared
 from odradek.io.tools.apply.last_applied import LastApplied
 from odradek.io.tools.apply.reading import ClusterState
+from odradek.io.tools.destructive.steps import DestructiveStep, named
 
 HIDDEN = "(secret)"
 """What a difference shows in place of a password or a secret setting."""
@@ -85,6 +86,14 @@ class Change(NamedTuple):
     """Whole sentences about what cannot be undone."""
     is_removal: bool = False
     """Whether it removes a resource that is not declared."""
+    ended_protections: Sequence[str] = ()
+    """A sentence for each protection that ends."""
+
+    @property
+    def is_destructive(self) -> bool:
+        """Whether it removes or resets something, cannot be undone, or ends a protection."""
+        resets = any(difference.declared is None for difference in self.differences)
+        return resets or bool(self.consequence or self.ended_protections)
 
 
 class Step(NamedTuple):
@@ -188,6 +197,18 @@ class Plan:
         """Validate a request that has no mode for validation, and needs the right Alter on the cluster."""
         if self.cluster_rights is not None and not self.cluster_rights >> Operation.ALTER & 1:
             raise Failed("this change needs the right Alter on the cluster (CLUSTER_AUTHORIZATION_FAILED)")
+
+    def destructive_step(self) -> DestructiveStep | None:
+        """Summarize the valid changes that destroy something, or return None if there are none."""
+        changes = [step.change for step in self.steps if step.change and step.change.is_destructive and not step.error]
+        if not changes:
+            return None
+        resources = dict.fromkeys(item.resource for change in changes for item in change.differences)
+        way_back = "The plan shows the present values, which can be declared again."
+        if any(change.consequence for change in changes):
+            way_back = "The following warnings say what cannot be undone."
+        protections = tuple(text for change in changes for text in change.ended_protections)
+        return DestructiveStep(f"This removes or changes the {named('resource', resources)}.", way_back, protections)
 
     def execute(self) -> Iterator[Step]:
         """Run the steps, and yield each with the error that it has met. Raises `ClientError` if no broker is left."""

@@ -146,7 +146,24 @@ def read_cluster(
             state.declared.schemas = read_registry()
     elif REGISTRY_TOPIC in state.metadata.topics and wanted.compares_any("topics"):
         state.skipped.append("schemas, which need --registry")
+    if wanted.scope is not None:
+        _skip_denied_listings(state, wanted)
     return state
+
+
+def _skip_denied_listings(state: ClusterState, wanted: Declared) -> None:
+    """Listing users, quotas, ACLs and the settings of groups needs a right on the whole cluster, which a team with a
+    scope may lack. If its file declares none of a kind, that kind is reported as not compared, which is no error."""
+    is_needed = {
+        USERS: wanted.users,
+        QUOTAS: wanted.quotas,
+        ACLS: wanted.acls,
+        GROUPS: False,  # The settings of a declared group are read by its name.
+    }
+    for subject, error in list(state.errors.items()):
+        if not is_needed.get(subject, True) and is_denied(error):
+            del state.errors[subject]
+            state.skipped.append(f"{subject}, which this user may not list")
 
 
 def is_system_topic(topic: Topic) -> bool:

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Mapping
 
+from odradek.core.config.topic_policy import DELETION_PROTECTION
 from odradek.io.base.errors import Failed
 from odradek.io.base.masking import is_secret_setting
 from odradek.io.base.quantities import is_size_setting
@@ -18,6 +19,7 @@ from odradek.io.tools.apply.deleting_settings import (
 )
 from odradek.io.tools.apply.plan import HIDDEN, Change, Consent, Difference, Plan
 from odradek.io.tools.apply.reading import ORIGIN, is_system_topic
+from odradek.io.tools.destructive.settings import changing_settings
 from odradek.io.tools.topics.retention import shortening
 
 AGREED_SETTINGS = ("min.insync.replicas", "durability")
@@ -26,7 +28,7 @@ CONNECTION_SETTING = re.compile(r"(listener|advertised\.listener|ssl\.|sasl\.|pr
 """The nodes and this command may need these settings of a broker to connect and to log in."""
 QUOTED_CHARS_MIN = 16
 """A message that has this many characters from the beginning of a secret counts as quoting it."""
-UNCHANGED = "the declared value has not changed since the last run, so the cluster keeps the one that removes less"
+UNCHANGED = "no earlier run has declared another value, so the cluster keeps the one that removes less"
 
 
 def plan_settings(plan: Plan, resource: ConfigResource, declared: DeclaredSettings) -> None:
@@ -120,7 +122,13 @@ def _change(
         if difference.current == HIDDEN and difference.is_certain
     ]
     needs = Consent.SHORTER_RETENTION if deleting and not plan.options.allows_changed else None
-    return Change(origin, differences, execute, validate, needs, " ".join(sentences))
+    protections = _ended_protections(plan, resource, values)
+    return Change(origin, differences, execute, validate, needs, " ".join(sentences), ended_protections=protections)
+
+
+def _ended_protections(plan: Plan, resource: ConfigResource, values: Mapping[str, str | None]) -> list[str]:
+    step = changing_settings(plan.client, *resource, values) if resource.kind in (TOPIC, BROKER) else None
+    return [f"For {resource}: {text}" for text in step.ended_protections] if step else []
 
 
 def _is_quoted(secret: str, message: str) -> bool:
@@ -161,6 +169,8 @@ def _resets(plan: Plan, resource: ConfigResource, declared: Mapping[str, object]
     for name, difference in _undeclared(plan, resource, declared).items():
         if not plan.options.prunes:
             plan.leave([difference])
+        elif name == DELETION_PROTECTION.name and normalized(difference.current or "") == ["true"]:
+            plan.leave([difference], "only a declared value, or odradek topic alter, ends it", is_drift=False)
         elif resource.kind == BROKER and CONNECTION_SETTING.match(name):
             plan.leave([difference], "the nodes may need it to connect")
         else:

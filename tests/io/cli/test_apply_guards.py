@@ -289,3 +289,86 @@ def test_an_unchanged_file_takes_few_requests(broker, apply, monkeypatch):
 
     assert apply(text, "--strict").lines == ["The cluster matches the file."]
     assert 3 < len(requests) < 20
+
+
+def test_pruning_never_ends_the_protection_of_a_topic(broker, apply, odradek):
+    odradek.ok("topic", "create", "ledger", "-c", "deletion.protection=true")
+
+    codes = [apply(f"topics: [{{name: {name}}}]", "--strict", *PRUNE_ALL).code for name in ("ledger", "legder")]
+
+    assert codes == [0, 1]
+    assert setting(odradek, "ledger", "deletion.protection") == "true"
+
+
+def test_a_declared_value_ends_a_protection_with_a_warning_that_names_the_cluster(broker, apply, odradek):
+    odradek.ok("topic", "create", "ledger", "-c", "deletion.protection=true")
+
+    outcome = apply("topics: [{name: ledger, config: {deletion.protection: false}}]", "--execute")
+
+    assert setting(odradek, "ledger", "deletion.protection") == "false"
+    assert broker.bootstrap_servers in outcome.err
+    assert "The protection of deletion.protection ends" in outcome.err
+
+
+@pytest.mark.parametrize(("remembered", "expected"), [("other", "-1"), ("ledger", "86400000")])
+def test_only_an_earlier_declaration_of_the_same_topic_shows_a_change(broker, apply, odradek, remembered, expected):
+    odradek.ok("topic", "create", "ledger", "-c", "retention.ms=-1")
+    apply(f"topics: [{{name: {remembered}}}]", "--allow-if-changed", "--execute")
+
+    apply("topics: [{name: ledger, config: {retention.ms: 1d}}]", "--allow-if-changed", "--execute")
+
+    assert setting(odradek, "ledger", "retention.ms") == expected
+
+
+@pytest.mark.parametrize("text", ["cluster_id: ID\ntopics: [{name: a}]", '{"cluster_id": "ID"}\n{"create": "a"}'])
+def test_a_file_that_names_its_cluster_is_applied_to_no_other(broker, apply, odradek, text):
+    with Client(broker.bootstrap_servers) as client:
+        cluster_id = client.cluster(()).id
+
+    refused = apply(text, "--execute")
+
+    assert (refused.code, cluster_id in refused.err, odradek.ok("topic", "list").lines) == (1, True, [])
+    assert apply(text.replace("ID", cluster_id), "--execute").code == 0
+
+
+def test_an_excluded_topic_is_neither_drift_nor_pruned(broker, apply, odradek):
+    odradek.ok("topic", "create", "shop-changelog", "shop-scratch")
+    scope = '{"scope": {"topics": ["shop"], "exclude": {"topics": ["*-changelog"]}}}\n{"create": "shop"}'
+
+    assert apply(scope, "--strict", *PRUNE_ALL).code == 0
+    assert odradek.ok("topic", "list").lines == ["shop", "shop-changelog"]
+
+
+def test_a_team_without_rights_on_the_cluster_prunes_its_own_scope(secured, apply):
+    rights = '[{allow: "User:team", operations: [All], topic: shop., prefixed: true}]'
+    setup = f"topics: [{{name: shop.old}}]\nusers: [{{name: team, password: {{env: TEA}}}}]\nacls: {rights}"
+    assert apply(setup, "--execute", *login("node")).code == 0
+    text = "scope: {topics: [shop.], groups: [shop-]}\ntopics: [{name: shop.new}]\n"
+
+    outcome = apply(text, "--strict", *PRUNE_ALL, *login("team"))
+
+    assert (outcome.code, "ACLs, which this user may not list" in outcome.lines[-1]) == (0, True), outcome.err
+    assert apply(f"{text}acls: {rights}", "--strict", *login("team")).code == 1
+
+
+def test_two_entries_give_rights_to_one_user_but_not_two_logins(broker, apply, monkeypatch):
+    monkeypatch.setenv("TEA", "tea")
+    first = "users: [{name: app, password: {env: TEA}, produce: [a]}]\n---\n"
+
+    planned = results(apply(first + "users: [{name: app, consume: [b]}]", "--json"))
+
+    assert {"WRITE on topic a", "READ on topic b", "SCRAM-SHA-512 password"} <= {name for _, name in planned}
+    assert "with another login" in apply(first + "users: [{name: app, password: {env: COFFEE}}]").err
+
+
+def test_a_file_of_strimzi_gets_advice(apply):
+    assert "translate each KafkaTopic" in apply("apiVersion: kafka.strimzi.io/v1beta2\nkind: KafkaTopic").err
+
+
+@pytest.mark.parametrize("config", [{"log.retention.ms": "-1"}, {"log.retention.hours": "1000"}, {}])
+def test_an_export_names_a_retention_that_topics_inherit_from_the_brokers_files(odradek, config):
+    with Broker(config=config) as running:
+        odradek.ok("topic", "create", "ledger", "-b", running.bootstrap_servers)
+        export = odradek.ok("apply", "--export", "-b", running.bootstrap_servers)
+
+    assert ("retention.ms=" in export.out, "retention.ms=" in export.err) == (bool(config), bool(config))
