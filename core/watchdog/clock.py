@@ -55,7 +55,6 @@ class WallClock:
 
     __slots__ = (
         "_absent_peers_until",
-        "_comparison_ends_at",
         "_config",
         "_majority_jump_ms",
         "_majority_offset_ms",
@@ -66,6 +65,7 @@ class WallClock:
         "_steps_began_at",
         "_steps_ms",
         "_waits_until",
+        "jumped_at",
         "state",
         "usual_offsets_ms",
     )
@@ -85,8 +85,8 @@ class WallClock:
         self._steps_ms = 0
         """The sum of the changes of the own offset since `_steps_began_at`. Small steps add up to a jump."""
         self._steps_began_at: Instant = 0
-        self._comparison_ends_at: Instant = 0
-        """Until this time, requests wait for the comparison that follows the last jump."""
+        self.jumped_at: Instant = -COMPARISON_MS * MS
+        """When the node last noticed a jump of its own clock. Without one, this is a time before its start."""
         self._waits_until: Instant = 0
         """The end of the wait after the last jump; 0 if there was none."""
         self._absent_peers_until: Instant = 0
@@ -116,7 +116,7 @@ class WallClock:
 
     def is_being_compared(self, now: Now) -> bool:
         """Return whether the clock has just jumped, and too few peers have reported their times since then."""
-        return self.state is ClockState.UNCONFIRMED and now.mono < self._comparison_ends_at
+        return self.state is ClockState.UNCONFIRMED and now.mono < self.jumped_at + COMPARISON_MS * MS
 
     def own_time(self, now: Now) -> WallMs:
         """Return the time on the machine's own clock."""
@@ -154,7 +154,7 @@ class WallClock:
     def _jumped(self, by_ms: int, now: Now, out: Out) -> None:
         self._wait_until(now.mono + self._config.clock_jump_wait_ms * MS)
         self._become(ClockState.UNCONFIRMED)
-        self._comparison_ends_at = now.mono + COMPARISON_MS * MS
+        self.jumped_at = now.mono
         self._on_jump(now, out)
         if self.state is ClockState.ALONE:
             self._report_jump(by_ms, out)

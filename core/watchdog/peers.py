@@ -116,8 +116,9 @@ class PeerProbe:
             self.target.node,
         ):
             self.misses = 0
-            self.clock_offset_ms = body.wall_ms - now.mono // MS
-            self._peers.clock.share_wait(self.clock_offset_ms, body.clock_wait_ms, sent_at)
+            if sent_at >= self._peers.clock.jumped_at:  # An earlier response may have the time before a sleep.
+                self.clock_offset_ms = body.wall_ms - now.mono // MS
+                self._peers.clock.share_wait(self.clock_offset_ms, body.clock_wait_ms, sent_at)
             self.impaired_nodes = body.impaired_nodes
             self._peers.record(body.status)
         self._peers.on_result(now, out)
