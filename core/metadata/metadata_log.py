@@ -249,7 +249,8 @@ class MetadataLog:
         )
         self.backing.moved = self.raft.moved
         self._torn_at = stored.torn_at
-        self.snapshot_at = self.log.size
+        # What earlier processes appended counts as growth, or a node that often restarts would never take a snapshot.
+        self.snapshot_at = sum(segment.size for segment in self.log.segments if segment.base < self._snapshot_end)
         self._publisher.loaded(now, out)
 
     def lost(self, why: str, now: Now, out: Out) -> None:
@@ -415,7 +416,7 @@ class MetadataLog:
         self.raft.applied(self.applied, now, out)
         self.era_opening.expire(now, out)
         growth_max = max(self._broker.limits.metadata_snapshot_bytes, self.snapshots.bytes)
-        due = self.log.size - self.snapshot_at > growth_max
+        due = self.log.size - self.snapshot_at > growth_max and self.applied > self._snapshot_end
         if due and not self.snapshots.storing and self not in self._broker.scheduler.lanes:
             self._snapshot(now, out)
 
@@ -449,6 +450,10 @@ class MetadataLog:
         """Log, on the active controller, a partition that was added to a topic from before a recovery of the quorum."""
         if self.controller is not None and topic is not None and not self.image.era.is_reconciling:
             out.note(EPOCHS_SKIPPED, topic=topic.name, partition=record.partition_id, epoch=record.leader_epoch)
+
+    @property
+    def _snapshot_end(self) -> Offset:
+        return 0 if self.snapshots.latest is None else self.snapshots.latest.end
 
     def _snapshot(self, now: Now, out: Out) -> None:
         """Write a snapshot of the image, so that the log before it can be deleted.  A large image is encoded from a

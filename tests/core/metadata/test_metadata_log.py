@@ -360,3 +360,14 @@ def test_a_snapshot_that_was_fetched_twice_is_taken_up_once(small: None) -> None
     lab.feed(stored, stored)
 
     assert cluster.run(20_000, lambda: len(lab.node.broker.metadata.image.topics) == 20)
+
+
+def test_a_node_that_restarts_often_still_takes_snapshots(small: None) -> None:
+    lab, _ = booted()
+    taken = 0
+    for _ in range(20):
+        lab = Lab(files=lab.stop()).boot()
+        taken += bool(lab.noted("metadata snapshot"))
+
+    assert lab.node.broker.metadata.log.start > 0
+    assert taken < 10, "a start alone is no reason for a snapshot"
