@@ -10,7 +10,8 @@ from odradek.io.base.advice import Option
 from odradek.io.base.text import shown
 from odradek.io.cli.shared.listings import output_option, show_result
 from odradek.io.cli.shared.registry_options import add_registry_options, registry_client
-from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, connection_options, int_range
+from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, connection_options, int_range, warn
+from odradek.io.tools.check.envelope import beyond_envelope
 from odradek.io.tools.check.evidence import Evidence
 from odradek.io.tools.check.report import (
     CHECKS,
@@ -36,9 +37,12 @@ def check(argv: list[str]) -> int:
     with client(args) as connected:
         connected.patience_s = min(args.timeout, RETRY_S)
         has_schema = TopicSchemas(registry).has_schema if registry else None
-        report = run_checks(Evidence(connected, args.max_partitions_per_broker, has_schema), args.waive)
+        evidence = Evidence(connected, args.max_partitions_per_broker, has_schema)
+        report = run_checks(evidence, args.waive)
+        warnings = beyond_envelope(connected, evidence)
     connection = Connection(connection_options(args), _registry_options(args, registry.url) if registry else ())
     show_result(args.output, "\n".join(map(shown, _lines(report, connection))), **_object(report, connection))
+    warn(warnings)
     return EXIT_CODES[report.verdict]
 
 

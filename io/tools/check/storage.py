@@ -83,7 +83,7 @@ def racks(evidence: Evidence) -> Findings:
             yield Gap(broker_resource(broker), f"broker {broker} has no rack", advice)
     known = {broker: rack for broker, rack in evidence.racks.items() if rack}
     if len(set(known.values())) > 1:
-        replica_counts = _replicas_by_broker(evidence)
+        replica_counts = replicas_by_broker(evidence)
         for topic in evidence.topics.values():
             yield from _partitions_in_one_rack(topic, known, replica_counts)
     elif known and len(known) == len(evidence.racks) and not evidence.offline_brokers:
@@ -128,7 +128,7 @@ def retention(evidence: Evidence) -> Findings:
 
 def partitions_per_broker(evidence: Evidence) -> Findings:
     limit = evidence.replicas_per_broker_max
-    replica_counts = _replicas_by_broker(evidence)
+    replica_counts = replicas_by_broker(evidence)
     missing_brokers = -(-replica_counts.total() // limit) - len(evidence.racks)
     advice = "Spread the replicas. On a busy cluster, add --throttle."
     if missing_brokers > 0:
@@ -148,7 +148,7 @@ def partitions_per_broker(evidence: Evidence) -> Findings:
     yield from evidence.hidden_topics
 
 
-def _replicas_by_broker(evidence: Evidence) -> Counter[int]:
+def replicas_by_broker(evidence: Evidence) -> Counter[int]:
     partitions = [partition for topic in evidence.topics.values() for partition in topic.partitions]
     return Counter(broker for partition in partitions for broker in partition.replicas)
 
