@@ -21,17 +21,13 @@ from odradek.io.base.properties import BadProperties, parse
 from odradek.io.base.system import system
 from odradek.io.broker.failed_sync import drop_unwritten_pages
 from odradek.io.broker.files import LOST_AND_FOUND, is_temporary, temporary
-from odradek.io.broker.symbolic_links import link_in_place_of_data
+from odradek.io.broker.own_names import NODE_FILE_NAME, link_in_place_of_data
 
 MARKER = "meta.properties"
 LOCK = ".lock"
 FORMAT = "odradek-1"
 INITIAL_SNAPSHOT = "00000000000000000000-0000000000.checkpoint"
 INITIAL_SNAPSHOT_BYTES_MAX = 1024 * 1024
-NODE_FILE_NAME = (
-    r"clean|disk-failed|high-watermarks|losses\.json|quorum\.state|reserve|scrub\.state|[0-9]{20}-[0-9]{10}\.checkpoint"
-)
-"""The names of the files that a running node replaces or removes in the root of its directory."""
 EMPTY_ONE = "choose an empty one with --data-dir or log.dirs"
 ANOTHER = "or choose another with --data-dir"
 

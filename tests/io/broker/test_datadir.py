@@ -7,6 +7,9 @@ from random import Random
 
 import pytest
 
+from odradek.core.log.directory import SINGLE_FILES
+from odradek.core.log.tier import CACHE
+from odradek.core.log.trash_names import TRASH_FOLDERS
 from odradek.core.metadata.snapshots import encode, file_of
 from odradek.core.quorum.identity import new_identity
 from odradek.core.raft.ports import SnapshotId
@@ -161,7 +164,16 @@ def test_the_root_of_a_new_disk_is_empty_and_the_node_does_not_look_into_lost_an
         assert files.listing() == ()
 
 
-@pytest.mark.parametrize("name", ["journal", "trash", f"{'a' * 32}-0", f"{'a' * 32}-0/{0:020}.log"])
+@pytest.mark.parametrize(
+    "name",
+    [
+        "journal",
+        *SINGLE_FILES,
+        *(folder[:-1] for folder in (CACHE, *TRASH_FOLDERS)),
+        f"{'a' * 32}-0",
+        f"{'a' * 32}-0/{0:020}.log",
+    ],
+)
 def test_a_link_in_the_place_of_the_nodes_data_is_refused_by_name(tmp_path, name):
     claimed(str(tmp_path), 1).release()
     (tmp_path / name).parent.mkdir(exist_ok=True)
