@@ -22,7 +22,7 @@ from odradek.io.cli.shared.progress import StatusLine
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, int_range, positive
 from odradek.io.tools.mirror.driver import drive
 from odradek.io.tools.mirror.metrics import Figures, exposition, figures
-from odradek.io.tools.mirror.rounds import run_round
+from odradek.io.tools.mirror.rounds import RoundReport, run_round
 
 METRICS_S = 1.0
 LOG_S = 60.0
@@ -45,8 +45,8 @@ def run_mirror(argv: list[str]) -> int:
         watch = _Watch(mirror, line, Notes(sys.stderr, "info", args.log_format))
         rounds = options.extra_rounds(args, source, target)
         leftovers = rounds[options.ONCE]
-        rounds[options.ONCE] = lambda: (
-            leftovers() + options.sampled_forecast(args, source, target, source.metadata().topics)
+        rounds[options.ONCE] = lambda: RoundReport(
+            [*leftovers().warnings, *options.sampled_forecast(args, source, target, source.metadata().topics)]
         )
         where = f", metrics on http://{_serve(args.listen, watch)}/metrics" if args.listen else ""
         Thread(target=watch.repeat, args=(rounds, args.interval), name="extras", daemon=True).start()
