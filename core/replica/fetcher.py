@@ -30,6 +30,10 @@ SESSION_LOST: Final = (
     ErrorCode.INVALID_FETCH_SESSION_EPOCH,
 )
 
+ARRIVING_MS: Final = 3000
+"""For how long after a report of progress long responses count as arriving. The driver needs two measurements, a second
+apart, to report the progress of the next one."""
+
 
 class ReplicaRequester(Protocol):
     """The sender of a request to another node, which is called back with the response or with the failure."""
@@ -230,7 +234,12 @@ class Fetcher:
         The leader may hold the first for `replica.fetch.wait.max.ms` when nothing is produced. Two changes must not
         wait that long, because others wait for them: a partition that was not in a fetch yet, and a log start that
         moved because records were deleted.
+
+        While long responses arrive, the leader holds no fetch. A second one would only bring the same records again,
+        over a link that is full already.
         """
+        if self._progress_at and now < self._progress_at + ARRIVING_MS * MS:
+            return False
         subscription = self._subscription
         if subscription.epoch == BEGIN or subscription.sent - self._fetches_completed > 1:
             return False

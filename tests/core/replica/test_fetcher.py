@@ -2,12 +2,14 @@
 
 from typing import Any
 
+import pytest
+
 from odradek.core.base.machine import Out
 from odradek.core.effects import Note
 from odradek.core.errors import ErrorCode
 from odradek.core.log.facts import LogMoved, StartKept
 from odradek.core.replica.context import ReplicaContext
-from odradek.core.replica.fetcher import Fetcher, ReplicaRequester
+from odradek.core.replica.fetcher import ARRIVING_MS, Fetcher, ReplicaRequester
 from odradek.core.replica.follower import Follower
 from odradek.core.types import Now, TopicPartition
 from odradek.core.wire.fetch import FetchableTopicResponse, FetchRequest, FetchResponse, PartitionData
@@ -172,3 +174,18 @@ def test_a_leader_that_keeps_no_session_is_noted_once() -> None:
 
     notes = [effect.text for effect in out.effects if isinstance(effect, Note)]
     assert notes == ["the leader keeps no fetch session, partitions take turns"]
+
+
+@pytest.mark.parametrize(("progress_ago_ms", "in_flight"), [(1000, 1), (ARRIVING_MS, 2)])
+def test_no_second_fetch_is_sent_while_a_long_response_arrives(progress_ago_ms: int, in_flight: int) -> None:
+    pair = Pair()
+    pair.fetcher.leave(B)
+    pair.answer((A, data()))
+    pair.pass_time(2000)
+    pair.fetcher.on_progress(100_000, pair.world.now)
+    pair.pass_time(progress_ago_ms)
+
+    pair.fetcher.follow(pair.followers[B])
+    pair.fetcher.fetch_if_due(pair.world.now, Out())
+
+    assert len(pair.askers) == in_flight

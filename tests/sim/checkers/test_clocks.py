@@ -6,7 +6,7 @@ import pytest
 from odradek.core.maintenance.retention import ProducerExpiry
 from odradek.core.types import Now
 from odradek.sim.canaries.edits import Edit, edited
-from odradek.sim.canaries.scene_builder import Scene
+from odradek.sim.canaries.scene_builder import CLIENT_OPTIONS, Scene
 from odradek.sim.run import perform
 
 HOUR_MS = 3_600_000
@@ -53,7 +53,7 @@ def test_a_node_that_misjudges_its_clock_is_found(jump_at_ms, old, new, rule):
 def test_producers_may_not_expire_during_the_wait_after_a_jump(waits, rule, monkeypatch):
     scene = Scene("clocks", 1, 12_000, 1, {"retention.bytes": "-1"})
     scene.configure({"producer.id.expiration.check.interval.ms": "200"})
-    scene.client("idempotent", 100)
+    scene.client("idempotent", 100, in_flight=1, first_sequence=0, **CLIENT_OPTIONS["plain"])
     scene.fault(4000, "skew", on="n1", by_ms=48 * HOUR_MS)
     visit = ProducerExpiry._visit
 
