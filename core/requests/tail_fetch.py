@@ -14,8 +14,8 @@ called `wanted` here, has the reader's request (`wanted.partition`) and the offs
 
 The fast path handles no errors, and reads no file. It shares all its state with the general path, so it can hand a
 fetch over to that path at any moment: when the request arrives, or while it waits. It does so as soon as the position
-in one changed partition is not *ordinary* (see `slot_of`), and when the wait ends without records. The general path
-clears the slot of every partition that a request names, so a slot never outlives the request that it was made for.
+in one changed partition is not *ordinary* (see `slot_of`), and when the wait ends with changes but no records. The
+general path clears the slot of every partition that a request names, so a slot never outlives its request.
 
 Invariant: the reader gets the same bytes at the same time on both paths.
 """
@@ -315,7 +315,13 @@ class TailFetch(ABC):
 
     def expire(self, now: Now, out: Out) -> None:
         """Respond without records, because `max_wait_ms` has passed."""
-        self._hand_over().expire(now, out)
+        session, call = self.session, self.call
+        if session.dirty or not self.is_admitted(call.session):
+            self._hand_over().expire(now, out)
+            return
+        session.waiting.pop(self, None)
+        self.broker.unpark(call)
+        call.session.finish(call, pack_response(call.correlation_id, session.id, {}), out)
 
     def supersede(self, out: Out) -> None:
         """Respond without records, because the next fetch of the session has arrived."""
