@@ -10,6 +10,7 @@ of the pass. Kafka's JIT compilers are not counted, and the first two passes onl
 
 import argparse
 import signal
+import sys
 import time
 from collections.abc import Iterable
 from contextlib import ExitStack, closing
@@ -28,6 +29,7 @@ TOPIC = "table"
 HOUR_MS = 3_600_000
 SETTINGS = {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0.01", "segment.ms": str(HOUR_MS)}
 WARMING_PASSES = 2
+QUEUED_MAX = 50_000
 PATIENCE_S = 600
 POLL_S = 0.5
 
@@ -44,10 +46,12 @@ class Table:
         sides.create_topics(broker.address, {TOPIC: 1}, config=SETTINGS)
 
     def write(self, keys: Iterable[int]) -> None:
-        producer = Producer(self.settings | {"queue.buffering.max.messages": 0, "enable.idempotence": True})
+        producer = Producer(self.settings | {"acks": 1, "retries": 0, "delivery.report.only.error": True})
         for key in keys:
             producer.produce(TOPIC, self.value, b"key-%012d" % key, timestamp=self.timestamp)
             self.end += 1
+            if self.end % QUEUED_MAX == 0:
+                producer.flush(PATIENCE_S)
         if producer.flush(PATIENCE_S):
             raise SystemExit("the broker has not acknowledged all records")
 
@@ -87,6 +91,7 @@ def measure(options: argparse.Namespace) -> dict[str, list[float]]:
                 give_turn(brokers, name)
                 table.write(Random(number).choices(all_keys, k=options.keys) if number else all_keys)
                 found[name].append(1e6 * table.compact() / options.keys)
+                print(f"pass {number + 1} of {name}: {figure(found[name][-1])} µs", file=sys.stderr)
     return {name: times[WARMING_PASSES:] for name, times in found.items()}
 
 
