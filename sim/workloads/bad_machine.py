@@ -29,7 +29,7 @@ from odradek.sim.operating.machine_faults import CLOCK_JUMP_WAIT_MS, FAULTS, LIN
 from odradek.sim.plans.plan import ClientPlan, Plan, TopicPlan
 from odradek.sim.simulation import Simulation
 from odradek.sim.world import TOOK_EFFECT, Violation
-from odradek.sim.world.host import EPOCH_WALL_MS, Host
+from odradek.sim.world.host import AMONG_NODES, EPOCH_WALL_MS, Host
 from odradek.sim.world.randomness import between, chosen
 from odradek.sim.world.settled import is_fully_replicated, quorum_survives_wipe, unsettled
 
@@ -195,7 +195,9 @@ def _check_deposed(operator: Operator, struck: list[Host], description: str) -> 
     """Check that only machines that a fault has struck count as stalled leaders."""
     struck_ids = {host.plan.node_id for host in struck}
     for host in operator.hosts:
-        controller = None if host.node is None else host.node.broker.metadata.controller
+        if host.node is None or host.node.stage not in AMONG_NODES:
+            continue
+        controller = host.node.broker.metadata.controller
         if controller is not None and (healthy := controller.stalled_leaders - struck_ids):
             raise Violation("HealthyLeaderStays", f"{host.name} deposes the nodes {sorted(healthy)} in {description}")
 
