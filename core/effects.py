@@ -103,11 +103,12 @@ class Truncate(NamedTuple):
 
 class Replace(NamedTuple):
     """Replace the whole file with `data`, durably and atomically. The driver writes a temporary file, fsyncs it,
-    renames it, and fsyncs the directory."""
+    renames it, and fsyncs the directory. `behind` means the same as in `Sync`."""
 
     file: FileName
     data: bytes
     then: Any
+    behind: bool = False
 
 
 class Remove(NamedTuple):

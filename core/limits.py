@@ -174,7 +174,12 @@ class Limits:
     """Batch positions remembered exactly at the end of each partition, so that a reader there needs no scan."""
 
     index_bytes_total: int = 64 * MIB
-    """Bytes of index entries of all closed segments held in memory; the least recently used are dropped first."""
+    """Bytes of index entries held in memory. The indexes of closed segments are dropped, the least recently used first;
+    those of active segments are thinned."""
+
+    resume_point_bytes: int = 4 * MIB
+    """When the commit journal is replaced, a log stores the index of its active segment if it has grown by this many
+    bytes, and a snapshot of its producers after four times as many."""
 
     recovery_read_bytes: int = 1 * MIB
     """Bytes read at once while a log is recovered, its index rebuilt, or its records checked for a fetch."""
@@ -208,6 +213,10 @@ class Limits:
 
     journal_erasure_ms: int = 10_000
     """The least time between two commit journals that begin only because the old one has records of a removed log."""
+
+    journal_deletion_ms: int = 30_000
+    """A new commit journal begins this long after retention, DeleteRecords, compaction or a truncation has removed
+    records of which the old one has copies. All removals in that time share the new journal."""
 
     certificate_ms: int = 50
     """The maximum delay between the fsync of a segment and the entry in the commit journal (a certificate) that records

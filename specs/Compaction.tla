@@ -14,6 +14,9 @@
 (*  - A crash undoes whole swaps, and only those not in the journal yet.   *)
 (*  - A follower that meets a purged offset begins again with an empty     *)
 (*    log.  Until it has caught up, nothing is purged ahead of it.         *)
+(*  - A copy that was interrupted goes on past a purged offset if all its  *)
+(*    records came from logs that were compacted beyond that offset, and   *)
+(*    the next marker of each of its open transactions is a commit.        *)
 (*                                                                         *)
 (* Not modelled: batches, segments and files (a pass may end at any        *)
 (* offset), sequences of producers, elections.  The code may keep a marker *)
@@ -32,7 +35,7 @@ VARIABLES
     job,      \* the pass in flight
     undo,     \* for each swap that is not in the journal yet, what it changed
     purged,   \* the offsets of expired tombstones and markers
-    follower, \* [log, end, copying]
+    follower, \* [log, end, copying, clean]; clean is the lowest `dirty` of its fetches
     history   \* the log as it would be without compaction
 
 vars == <<log, start, end, hw, aborted, dirty, stamps, job, undo, purged, follower, history>>
@@ -40,7 +43,7 @@ vars == <<log, start, end, hw, aborted, dirty, stamps, job, undo, purged, follow
 Plain == -1
 NoKey == ""
 Idle == [upto |-> 0, now |-> 0, horizon |-> 0, purge |-> 0, hw |-> 0]
-Fresh == [log |-> {}, end |-> 0, copying |-> TRUE]
+Fresh == [log |-> {}, end |-> 0, copying |-> TRUE, clean |-> IF "resume" \in Acts THEN MaxEnd ELSE 0]
 
 Min(a, b) == IF a < b THEN a ELSE b
 Offsets(S) == {r.off : r \in S}
@@ -182,13 +185,24 @@ Crash(kept, e, d) ==
        /\ follower' = [follower EXCEPT !.copying = @ /\ follower.end = 0]
        /\ UNCHANGED start
 
+\* An election or a restart: the leader no longer keeps tombstones and markers for the follower.
+Interrupt ==
+    /\ follower' = [follower EXCEPT !.copying = @ /\ follower.end = 0]
+    /\ UNCHANGED <<log, start, end, hw, aborted, dirty, stamps, job, undo, purged, history>>
+
+MayResume ==
+    LET open == {r \in InTxn(follower.log) : EndOf(r, Markers(follower.log)) = {}}
+        commits(r) == \E m \in EndOf(r, Markers(Below(log, follower.clean))) : m.kind = "commit"
+    IN follower.end < (IF Bug = "resumed" THEN dirty ELSE follower.clean) /\ \A r \in open : commits(r)
+
 Fetch ==
     /\ follower.end < hw     \* defensive: the follower is judged only at the high watermark
-    /\ follower' = IF follower.end \in purged /\ ~follower.copying /\ Bug # "missed"
+    /\ follower' = IF follower.end \in purged /\ ~follower.copying /\ ~MayResume /\ Bug # "missed"
                    THEN Fresh
                    ELSE [log |-> follower.log \cup {r \in log : r.off = follower.end},
                          end |-> follower.end + 1,
-                         copying |-> follower.copying /\ follower.end + 1 < hw]
+                         copying |-> follower.copying /\ follower.end + 1 < hw,
+                         clean |-> Min(follower.clean, dirty)]
     /\ UNCHANGED <<log, start, end, hw, aborted, dirty, stamps, job, undo, purged, history>>
 
 \* All markers have one key, which a record may have too.
@@ -217,6 +231,7 @@ Next ==
     \/ Record
     \/ "crash" \in Acts /\ \E kept \in 0..Len(undo), e \in hw..end, d \in 0..dirty : Crash(kept, e, d)
     \/ "follow" \in Acts /\ Fetch
+    \/ "resume" \in Acts /\ Interrupt
     \/ "any" \in Acts /\ AnyArguments
 
 Spec == Init /\ [][Next]_vars
@@ -254,5 +269,6 @@ TombstoneExpired   == \E r \in history : r.kind = "tombstone" /\ r.off \in purge
 MarkerExpired      == \E r \in Markers(history) : r.off \in purged
 CutAfterCompaction == ValueCompacted /\ end' < end
 SwapUndone         == \E r \in history \ log : r \in log'
+CopyResumes        == follower.end \in purged /\ ~follower.copying /\ follower'.end > follower.end
 FollowerCopiesHole == \E r \in history \ log : follower.end <= r.off /\ r.off < follower'.end
 =============================================================================

@@ -36,6 +36,7 @@ from odradek.core.maintenance.scrub import Scrub
 from odradek.core.metadata.admission import NodeAdmission
 from odradek.core.metadata.metadata_log import METADATA_LOG, MetadataLog
 from odradek.core.metadata.stored_voters import contradiction
+from odradek.core.quorum import level
 from odradek.core.quorum.identity import Identity
 from odradek.core.quorum.records import Metadata
 from odradek.core.replica.context import NO_BROKER_EPOCH
@@ -236,15 +237,18 @@ class Life:
             for feature in broker.features.hooks:
                 feature.broker_ready(broker)
             self._ready(out)
-        self.scrub.configure(now)
-        self._poke_cleaner(now)
+        self._configure_maintenance(now)
 
     def _poke_trash(self, now: Now) -> None:
         """Have deleted topics checked for their expiry, also on a node that has none of their logs."""
         if self._broker.metadata.image.trash:
             self._broker.open_trash().schedule(now)
 
-    def _poke_cleaner(self, now: Now) -> None:
+    def _configure_maintenance(self, now: Now) -> None:
+        """Let the background work on the logs follow the metadata."""
+        self.scrub.configure(now)
+        has_level = level.reached(self._broker.metadata.image, level.RESUME_POINTS)
+        self._broker.store.committer.points.follow_level(has_level, now)
         if self.cleaner is None and self._broker.compaction_enabled and self._catalog.compacts:
             from odradek.core.maintenance.compaction.cleaner import Cleaner  # noqa: PLC0415 (other nodes must not pay for it)
 
@@ -283,8 +287,7 @@ class Life:
             self._catalog.discards.catch_up(records, now)
         if broker.ready and self._broker_registration is not None:
             self._catalog.publish(records, now, out)
-            self.scrub.configure(now)
-            self._poke_cleaner(now)
+            self._configure_maintenance(now)
             own = broker.metadata.image.brokers.get(NodeId(broker.config.node_id))
             if own is None or own.fenced:
                 # The cluster has fenced this broker, or removed its registration.
@@ -309,8 +312,7 @@ class Life:
         if self._broker.ready:
             self._catalog.open_all(now, out)
             self._broker.replicas.review(now, out)  # A follower that a high watermark waits for may be fenced now.
-            self.scrub.configure(now)
-            self._poke_cleaner(now)
+            self._configure_maintenance(now)
         elif self.stage is Stage.JOINING and self._broker_registration is not None:
             self._catalog.discards.remember_absent_topics(now)
 

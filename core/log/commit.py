@@ -35,7 +35,10 @@ from odradek.core.log.journal_erasure import JournalErasure
 from odradek.core.log.log import Log
 from odradek.core.log.marker import MARKER, clean_marker
 from odradek.core.log.producer_budget import ProducerBudget
+from odradek.core.log.producer_snapshots import snapshot_file
 from odradek.core.log.recorder import Recorder
+from odradek.core.log.reindexing import Reindexing
+from odradek.core.log.resume_points import ResumePoints
 from odradek.core.log.rounds import (
     Covered,
     FileSynced,
@@ -50,10 +53,6 @@ from odradek.core.log.segment import Mark
 from odradek.core.log.tokens import Appended, Dropped, Removed, Rolled
 from odradek.core.log.watermarks import Watermarks
 from odradek.core.types import MS, FileName, Instant, Now, Offset, made
-
-INDEX_STORED_ENTRIES: Final = 64
-"""A clean shutdown stores the index of an active segment if it has more entries than this; a smaller one is quickly
-rebuilt."""
 
 APPEND_BYTES: Final = 2048
 """Added to the bytes of each append in `unscanned`: recovery spends time on every batch, however small."""
@@ -86,11 +85,13 @@ class Committer:
         "journal_overdue",
         "limits",
         "logs",
+        "points",
         "postponed",
         "producers",
         "recorder",
         "recreated",
         "refusal",
+        "reindexing",
         "removing",
         "rng",
         "round",
@@ -118,7 +119,9 @@ class Committer:
         self.journal_overdue = False
         """Whether a new journal is due, and had to wait because a frame of the old one was in flight."""
         self.erasure = JournalErasure(limits)
-        self.indexes = IndexCache(limits.index_bytes_total)
+        self.indexes = IndexCache(limits.index_bytes_total, limits.resume_point_bytes // 4)
+        self.points = ResumePoints(self)
+        self.reindexing = Reindexing(self)
         self.flushes = FlushTimes()
         self.producers = ProducerBudget(limits.producers_max, self.logs)
         self.dirty: dict[str, Log] = {}
@@ -247,7 +250,7 @@ class Committer:
             self._run_deferred(now, out)
             if self.checkpoint is not None:
                 self.checkpoint.frame_synced(out)
-        self._end_checkpoint(out)
+        self._end_checkpoint(now, out)
         self._round_effect_done(token.round, now, out)
         self._shorten_recovery(out)
 
@@ -263,7 +266,7 @@ class Committer:
             if self.deleted_log_removals[name] == 0:
                 del self.deleted_log_removals[name]
                 self._admit_recreated(name, now)
-        self._end_checkpoint(out)
+        self._end_checkpoint(now, out)
 
     def rolled(self, token: Rolled, now: Now, out: Out) -> None:
         log = self.logs.get(token.name)
@@ -342,7 +345,7 @@ class Committer:
                     out.do(made(Sync, (segment.file, made(FileSynced, (current.number,)), False)))
                     current.waiting += 1
                 else:
-                    self.erasure.journaled.add(log.name)
+                    self.erasure.journaled.setdefault(log.name, segment.base)
                     for at, _, data in held[:count]:
                         current.entries.append(made(JournalEntry, (journal.RANGE, log.name, segment.base, at, data)))
                 self.batches += count
@@ -425,10 +428,11 @@ class Committer:
         if self.journal_overdue or self.unscanned >= DESCRIPTION_SHARE * described:
             self.begin_journal([recorder.file], out)
 
-    def _end_checkpoint(self, out: Out) -> None:
+    def _end_checkpoint(self, now: Now, out: Out) -> None:
         if self.checkpoint is not None and self.checkpoint.finish_if_ready(self.removing, out):
             self.checkpoint = None
             self.recorder.forget()
+            self.points.schedule_all(now)
 
     def _put_frame(self, entries: list[JournalEntry], round_number: int, out: Out) -> int:
         sequence = self.recorder.put(entries, round_number, out)
@@ -471,6 +475,10 @@ class Committer:
             due = other
         if (other := self.erasure.deadline) is not None and (due is None or other < due):
             due = other
+        if (other := self.points.deadline) is not None and (due is None or other < due):
+            due = other
+        if (other := self.reindexing.deadline) is not None and (due is None or other < due):
+            due = other
         return due
 
     def wake(self, now: Now, out: Out) -> None:
@@ -488,6 +496,8 @@ class Committer:
             self.flush(self.logs[name], out)
         self._run_deferred(now, out)
         self.fullness.wake(now, out)
+        self.points.wake(now, out)
+        self.reindexing.wake(now, out)
         if self.watermarks.deadline is not None and self.watermarks.deadline <= now.mono:
             self.watermarks.write(out)
 
@@ -589,9 +599,10 @@ class Committer:
             if self.watermarks.is_writing or self._is_delayed(_is_unsynced):
                 return
             self.closing = "recording"
+            self.points.write_last(out)
             # The next run must know at least the log starts that this one knows, even if the marker is lost.
             self.closing_frame = self._put_frame([], 0, out)
-        if self.closing == "recording":
+        if self.closing == "recording" and not self.points.writing:
             set_aside = any(log.quarantined for log in self.logs.values())
             if self.recorder.settled < self.closing_frame or (set_aside and not self.recorder.all_durable):
                 return
@@ -607,9 +618,6 @@ class Committer:
         self.unfinished = [log for log in self.logs.values() if not log.quarantined]
         for log in self.unfinished:
             self.flush(log, out)
-            segment = log.active
-            if segment is not None and len(segment.index) > INDEX_STORED_ENTRIES:
-                log.store_index(segment, out)
 
     def _is_delayed(self, waits: Callable[[Log], bool]) -> bool:
         """Return whether any log still delays the shutdown, according to the predicate `waits`. A log that no longer
@@ -635,8 +643,8 @@ def _is_unsynced(log: Log) -> bool:
 
 
 def files_of(log: Log) -> tuple[FileName, ...]:
-    """Return the names of all segment and index files that a log may have."""
-    files: list[FileName] = []
+    """Return the names of all files that a log may have."""
+    files = [snapshot_file(log.name, offset) for offset in log.snapshots]
     for segment in log.segments:
         files += (segment.file, segment.index_file)
     return tuple(files)

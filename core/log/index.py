@@ -20,6 +20,13 @@ _MAGIC: Final = b"OIX1"
 _CRC: Final = struct.Struct(">I")
 ENTRY_BYTES: Final = 24
 
+UNSEALED: Final = NO_TIMESTAMP
+
+THINNING_RATIO: Final = 8
+"""In a thinned index, an entry is at least this many times as far from the end as from the next entry."""
+
+_IS_LITTLE_ENDIAN: Final = struct.pack("=h", 1) == struct.pack("<h", 1)
+
 
 class IndexEntry(NamedTuple):
     """A batch begins at `position`; every record before it has an offset < `offset` and a timestamp <= `time`."""
@@ -117,28 +124,64 @@ class Index:
         i = max(1, bisect_left(self.positions, position))
         del self.offsets[i:], self.positions[i:], self.times[i:]
 
+    def thinned(self, size: int, gap_bytes_max: int) -> "Index":
+        """Return an index of the first `size` bytes with fewer entries. It stays dense near the end, where most readers
+        are. No entry is left out if that opens a gap of more than `gap_bytes_max`."""
+        positions = self.positions
+        last = bisect_left(positions, size) - 1
+        kept = [i := 0]
+        while i < last:
+            reach = positions[i] + min(gap_bytes_max, (size - positions[i]) // THINNING_RATIO)
+            i = max(i + 1, bisect_right(positions, reach, i) - 1)
+            kept.append(i)
+        thinned = Index(self.offsets[0])
+        thinned.offsets = array("q", map(self.offsets.__getitem__, kept))
+        thinned.positions = array("q", map(positions.__getitem__, kept))
+        thinned.times = array("q", map(self.times.__getitem__, kept))
+        return thinned
 
-def encode(summary: Summary, index: Index) -> bytes:
+
+class StoredIndex(NamedTuple):
+    """The content of an index file. `summary` describes the bytes that it covers; `index_files` explains the seal."""
+
+    summary: Summary
+    entries: Index
+    seal: int
+
+
+def seal_of(summary: Summary, leader_epoch: int) -> int:
+    """Return the seal for an index whose last record has this leader epoch. A seal is stored as the time of entry 0,
+    which no record precedes. It is below every timestamp, so earlier releases read the file correctly."""
+    return UNSEALED - 1 - crc32c(_HEAD.pack(_MAGIC, *summary) + struct.pack(">i", leader_epoch))
+
+
+def encode(summary: Summary, index: Index, seal: int = UNSEALED) -> bytes:
     """The content of an index file: magic, summary, entries, CRC-32C over all before it; big-endian."""
-    columns = []
-    for column in (index.offsets, index.positions, index.times):
-        columns.append(struct.pack(f">{len(column)}q", *column))
-    body = _HEAD.pack(_MAGIC, *summary) + b"".join(columns)
+    numbers = index.offsets + index.positions + index.times
+    numbers[2 * len(index)] = seal
+    if _IS_LITTLE_ENDIAN:
+        numbers.byteswap()
+    body = _HEAD.pack(_MAGIC, *summary) + numbers.tobytes()
     return body + _CRC.pack(crc32c(body))
 
 
-def decode(data: bytes) -> tuple[Summary, Index] | None:
-    """Decode an index file into its summary and index. Returns None if the data is torn, damaged, or not an index."""
+def decode(data: bytes) -> StoredIndex | None:
+    """Decode an index file. Returns None if the data is torn, damaged, or not an index."""
     if len(data) < _HEAD.size + ENTRY_BYTES + _CRC.size or data[:4] != _MAGIC:
         return None
     body = memoryview(data)[: -_CRC.size]
     if crc32c(body) != _CRC.unpack_from(data, len(body))[0] or (len(body) - _HEAD.size) % ENTRY_BYTES:
         return None
     summary = Summary._make(_HEAD.unpack_from(data)[1:])
-    count = (len(body) - _HEAD.size) // ENTRY_BYTES
-    numbers = struct.unpack_from(f">{3 * count}q", data, _HEAD.size)
+    numbers = array("q")
+    numbers.frombytes(body[_HEAD.size :])
+    if _IS_LITTLE_ENDIAN:
+        numbers.byteswap()
+    count = len(numbers) // 3
     index = Index(summary.base)
-    index.offsets = array("q", numbers[:count])
-    index.positions = array("q", numbers[count : 2 * count])
-    index.times = array("q", numbers[2 * count :])
-    return summary, index
+    index.offsets = numbers[:count]
+    index.positions = numbers[count : 2 * count]
+    index.times = numbers[2 * count :]
+    seal = index.times[0]
+    index.times[0] = NO_TIMESTAMP
+    return StoredIndex(summary, index, seal)

@@ -9,7 +9,7 @@ from typing import Final
 
 from odradek.core.types import FileName, Offset
 
-FILE_NAME: Final = re.compile(r"([^/]+)/(\d{20})(?:\.[1-9]\d{0,17})?\.(log|index)")
+FILE_NAME: Final = re.compile(r"([^/]+)/(\d{20})(?:\.[1-9]\d{0,17})?\.(log|index|producers)")
 
 
 def base_of(file: FileName) -> Offset:
@@ -78,7 +78,7 @@ class Inventory:
         return tuple(self._by_log)
 
     def of(self, name: str) -> tuple[FileName, ...]:
-        """The segment and index files of one log."""
+        """The segments, indexes and producer snapshots of one log."""
         return tuple(self._by_log.get(name, ()))
 
     def bases(self, name: str) -> list[Offset]:

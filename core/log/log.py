@@ -28,16 +28,15 @@ from typing import TYPE_CHECKING, Final
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import LOG_QUARANTINED, SEGMENTS_DELETED
 from odradek.core.base.traffic import Traffic
-from odradek.core.effects import Append, Effect, Remove, Replace, Sync, Truncate
+from odradek.core.effects import Append, Effect, Remove, Sync, Truncate
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.log import checked, following, reader, retention
+from odradek.core.log import checked, following, index_files, producer_snapshots, reader, retention
 from odradek.core.log import producers as producer_rules
 from odradek.core.log.checked import Checked, Unchecked
 from odradek.core.log.config import SYNC, LogConfig
-from odradek.core.log.epochs import EPOCH_MAX, Epochs
+from odradek.core.log.epochs import AFTER_ALL_OFFSETS, EPOCH_MAX, Epochs
 from odradek.core.log.facts import AppendsUndone, LogMoved, LogQuarantined
 from odradek.core.log.index import Summary
-from odradek.core.log.index import encode as encode_index
 from odradek.core.log.lookup import TimeLookup
 from odradek.core.log.producer_table import Producer
 from odradek.core.log.producer_txns import Aborted
@@ -45,9 +44,9 @@ from odradek.core.log.producers import Duplicate, Producers
 from odradek.core.log.reader import Probe, Slice
 from odradek.core.log.rebuild import Rebuild
 from odradek.core.log.segment import Mark, Segment
-from odradek.core.log.state import UNCLEANED, Cleaned, LogState
+from odradek.core.log.state import NO_COPY, UNCLEANED, Cleaned, CompactedCopy, LogState
 from odradek.core.log.tier import CACHE, RemoteRecords, Tier, hold_back
-from odradek.core.log.tokens import Appended, AppendInfo, Dropped, ProducersRead, Removed, Rolled, Stored
+from odradek.core.log.tokens import Appended, AppendInfo, Dropped, ProducersRead, Removed, Rolled
 from odradek.core.log.window import Window
 from odradek.core.records.batch import CONTROL_BIT, Header, parse, place, stamp
 from odradek.core.records.thin import is_thinned
@@ -74,6 +73,7 @@ class Log:
         "cleaning",
         "committed",
         "config",
+        "copy",
         "covered_base",
         "cutting",
         "directory",
@@ -99,6 +99,7 @@ class Log:
         "remote",
         "segments",
         "size",
+        "snapshots",
         "staged",
         "staged_crc",
         "start",
@@ -148,6 +149,7 @@ class Log:
         """The log's end when it left the trash. A transaction that began earlier may have missed its marker there."""
         self.checked = Checked()  # What was written or verified so recently that a fetch need not check its CRC.
         self.cleaned = UNCLEANED
+        self.copy = NO_COPY
         self.cleaning = False  # A pass of compaction is in flight; retention waits for it.
         self.epochs = Epochs()
         self.producers = Producers(directory.limits.producer_undos, budget=directory.producers)
@@ -158,6 +160,8 @@ class Log:
         """A base offset such that all earlier segments have their final certificates in the journal."""
         self.rebuild: Rebuild | None = None
         """Set while the producer state is read from the files after a truncation; appends are refused meanwhile."""
+        self.snapshots: tuple[Offset, ...] = ()
+        """The offsets at which the producer state is stored in a file, in ascending order."""
         self.size = 0  # The bytes of all segments.
         self.segments: list[Segment] = []
         self.bases: list[Offset] = []
@@ -479,13 +483,13 @@ class Log:
                 # changes and the token is ignored.
                 mark = self.pending_end
                 out.do(Sync(closed.file, Rolled(self.name, self.generation, closed.base, mark), behind=True))
-            elif 0 < closed.size == closed.durable.position and not closed.index_stored:
-                # No later sync will store the index.
-                self.store_index(closed, out)
+            closed.indexed_bytes = 0  # The file of an active segment is thinned, so it is written again.
         segment = Segment(self.name, self.end, now.wall)
         self.segments.append(segment)
         self.bases.append(segment.base)
         self.active = segment
+        if closed is not None and 0 < closed.size == closed.durable.position:
+            self.store_index(closed, out)  # No later sync will store it.
         self.pending_end = segment.written
         jitter = self.config.segment_jitter_ms
         self.jitter_ms = self.directory.rng.randrange(min(jitter, self.config.segment_ms) + 1) if jitter > 0 else 0
@@ -533,7 +537,7 @@ class Log:
         assert mark.position <= segment.size, (self.name, mark, segment.size)
         segment.durable = mark
         segment.covered = max(segment.covered, mark.position)
-        if segment is not self.active and mark.position == segment.size and not segment.index_stored:
+        if segment is not self.active and mark.position == segment.size > segment.indexed_bytes:
             self.store_index(segment, out)
 
     def now_durable(self, end: Offset, out: Out) -> None:
@@ -626,11 +630,7 @@ class Log:
 
     def store_index(self, segment: Segment, out: Out) -> None:
         """Write the index file of a segment, unless the segment is so small that reading it is cheaper."""
-        if segment.size < self.directory.limits.indexed_segment_bytes_min:
-            return
-        file = segment.index_file
-        out.do(Replace(file, encode_index(segment.summary, segment.index), Stored(self.name, file)))
-        segment.index_stored = True
+        index_files.store(self, segment, out)
 
     def quarantine(self, why: str, out: Out) -> None:
         """Set the log aside, because bytes below its durable boundary are damaged.  It is neither served nor
@@ -658,6 +658,7 @@ class Log:
             checked.learn(self, probe, data, now, out)
         else:
             reader.learn(self, probe, data, out)
+            self._check_index(probe, now)
 
     def unreadable(self, probe: Probe | Unchecked, why: str, now: Now, out: Out) -> None:
         """Handle the failed `Read` of a probe: an index is rebuilt, and an unreadable local segment quarantines the
@@ -668,6 +669,12 @@ class Log:
             checked.unreadable(self, probe, why, out)
         else:
             reader.unreadable(self, probe, why, out)
+            self._check_index(probe, now)
+
+    def _check_index(self, probe: Probe, now: Now) -> None:
+        """Have an index completed in the background, if the read `probe` has found its file unusable or incomplete."""
+        if probe.is_index and (segment := reader.probed(self, probe)) is not None:
+            self.directory.reindexing.check(self, segment, now)
 
     def remember_window(self, base: Offset, window: Window) -> None:
         """Keep the batch boundaries that a reader has found in the segment at `base`, in place of the oldest ones."""
@@ -744,7 +751,11 @@ class Log:
         self._end_at(to)
         self.directory.recorder.expedite_removals(self, now)
         self._emit_truncation(effects, was_durable, now, out)
+        producer_snapshots.keep_between(self, 0, to, out)
         self._roll_back_producers(to, now, out)
+        self.directory.points.schedule(self, now)
+        if self.active is not None:
+            self.directory.reindexing.check(self, self.active, now)
 
     def reset(self, start: Offset, now: Now, out: Out, *, stays_empty: bool = True) -> None:
         """Remove everything.  The log is then empty and begins at `start`, which may be any offset.  Ends a
@@ -759,12 +770,14 @@ class Log:
         effects: list[Effect] = []
         end_moves = start != self.end
         self._drop_segments(self.segments, effects)
+        producer_snapshots.keep_only(self, (), out)
         self.segments.clear()
         self.bases.clear()
         self.windows.clear()
         self.active = None
         self.size = 0
         self.cleaned = UNCLEANED
+        self.copy = NO_COPY
         self.epochs.cut_all()
         self.producers.clear(start)
         self.producers.partial = self.config.tiered
@@ -804,6 +817,7 @@ class Log:
         until the journal has recorded the truncation."""
         if was_durable:
             self.cutting += 1
+            self.directory.erasure.records_removed(self.name, AFTER_ALL_OFFSETS, now)
             self.directory.recorder.defer(self, effects, now)
         else:
             self.directory.removing += sum(type(effect) is Remove for effect in effects)
@@ -835,15 +849,16 @@ class Log:
         effects.append(Truncate(segment.file, position, Dropped(self.name, segment.file)))
         token = Rolled(self.name, self.generation, segment.base, segment.written)
         effects.append(Sync(segment.file, token, behind=True))
-        self._reopen(segment, effects)
+        if not 0 < segment.indexed_bytes <= position:
+            self._reopen(segment, effects)
 
     def _reopen(self, segment: Segment, effects: list[Effect]) -> None:
-        """Prepare a closed segment for further appends: remove its index file, which would become outdated, and keep
+        """Prepare a truncated segment for further appends: remove its index file, which would become outdated, and keep
         its index in memory."""
         self.directory.indexes.forget(self.name, [segment])
         if segment.index_stored:
             effects.append(Remove(segment.index_file, Removed(segment.index_file)))
-            segment.index_stored = False
+            segment.set_index_file(False)
 
     def _drop_segments(self, segments: list[Segment], effects: list[Effect]) -> None:
         self.directory.indexes.forget(self.name, segments)
@@ -963,6 +978,8 @@ class Log:
         self.directory.recorder.started(self)
         if gone:
             self.directory.indexes.forget(self.name, gone)
+            self.directory.erasure.records_removed(self.name, gone[-1].next, now)
+            producer_snapshots.keep_between(self, gone[-1].next, self.end, out)
             self.directory.recorder.schedule_removal(self, gone, now)
             size = sum(segment.size for segment in gone)
             out.note(
@@ -970,7 +987,13 @@ class Log:
             )
 
     def swap(
-        self, revision: int, copies: tuple[tuple[Summary, Mark], ...], clean_end: Offset, horizon: WallMs, now: Now
+        self,
+        revision: int,
+        copies: tuple[tuple[Summary, Mark], ...],
+        clean_end: Offset,
+        horizon: WallMs,
+        now: Now,
+        out: Out,
     ) -> None:
         """Replace consecutive closed segments by their compacted `copies`, which must be durable and cover the same
         offsets. `clean_end` and `horizon` become the `end` and `horizon` of `cleaned`.
@@ -988,18 +1011,31 @@ class Log:
         for segment, (summary, mark) in zip(new, copies, strict=True):
             segment.restore(summary)
             segment.settle(mark)
-            segment.index_stored = True
+            segment.set_index_file(True)
         self.segments[span] = new
         self.bases[span] = [segment.base for segment in new]
         self.size += sum(segment.size for segment in new) - sum(segment.size for segment in old)
         self.windows = [pair for pair in self.windows if pair[0] >= end]
         self.cleaned = Cleaned(clean_end, max(self.cleaned.thinned_end, clean_end), horizon)
         self.directory.indexes.forget(self.name, old)
+        self.directory.erasure.records_removed(self.name, end, now)
+        producer_snapshots.keep_between(self, end, self.end, out)
+        self.directory.points.schedule(self, now)
         # Not up to `end`: after `clean_end` the aborted records are still there (KAFKA-13727).
         self.producers.txns.forget_aborted(clean_end)
 
         revisions = tuple((segment.base, revision) for segment in new)
         self.directory.recorder.swapped(self, LogState(first, end, copies, (), b"", revisions, self.cleaned), old, now)
+
+    def record_copy(self, copy: CompactedCopy, now: Now) -> None:
+        """Set `copy`, and record it in the journal. If it claims less than before, the log is not `steady` until that
+        is durable: a crash must not leave the old claim beside records for which it is false."""
+        if copy.clean_end < self.copy.clean_end:
+            self.cutting += 1
+            self.directory.recorder.defer(self, [], now)
+        self.copy = copy
+        self.directory.recorder.describe_again(self, now)
+        self.directory.recorder.urgent = True
 
     def configure(self, config: LogConfig, now: Now) -> None:
         """Apply new settings from now on."""

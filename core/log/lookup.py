@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 from odradek.core.base.machine import Out
 from odradek.core.base.work import Sliced
 from odradek.core.log import reader
+from odradek.core.log.index import IndexEntry
 from odradek.core.log.reader import Probe
 from odradek.core.log.segment import Segment
 from odradek.core.records.batch import HEADER_BYTES, LENGTH_MIN, MAGIC, Header, check_crc, parse
@@ -24,6 +25,10 @@ if TYPE_CHECKING:
     from odradek.core.log.log import Log
 
 BEYOND_ANY_FILE: Final = 1 << 62
+AFTER_ALL_TIMES: Final = 1 << 63
+
+RETRIES_MAX: Final = 8
+"""After this many largest timestamps that no record has, a search trusts no stored time, and reads all headers."""
 
 
 class FoundRecord(NamedTuple):
@@ -65,6 +70,7 @@ class TimeLookup:
         "_batch_bytes",
         "_candidate",
         "_ceiling",
+        "_distrusted_from",
         "_done",
         "_file",
         "_generation",
@@ -72,9 +78,9 @@ class TimeLookup:
         "_max_timestamp",
         "_offset",
         "_result",
+        "_retries",
         "_seeks_max_timestamp",
         "_step",
-        "_trusts_segment_times",
         "target",
         "upto",
     )
@@ -103,9 +109,10 @@ class TimeLookup:
         """Whether the lookup is still searching for the value of the largest timestamp."""
         self._max_timestamp: WallMs = NO_TIMESTAMP
         """The largest timestamp found so far."""
-        self._trusts_segment_times = True
-        """Whether to trust the largest timestamps of segments; after a truncation or DeleteRecords they may be those of
-        removed records."""
+        self._distrusted_from: WallMs = AFTER_ALL_TIMES
+        """After a truncation or DeleteRecords, the times in summaries and indexes may be those of removed records.
+        Those from this value on have proved to be, so the batches that they stand for are read."""
+        self._retries = 0
         self._ceiling: WallMs = NO_TIMESTAMP
         """During `_bisect`, a timestamp that no remaining record of the batch exceeds."""
 
@@ -130,7 +137,7 @@ class TimeLookup:
         if self._done:
             return
         if probe.is_index:
-            reader.learn(self._log, probe, data, out)
+            self._log.learn(probe, data, now, out)
             if probe.generation == self._log.generation and not (self._base >= 0 and self._is_replaced()):
                 self._next_segment()  # Use the index now: another reader may evict it before the search goes on.
             return
@@ -256,27 +263,31 @@ class TimeLookup:
             if segment.base >= self.upto:
                 break
             if self._seeks_max_timestamp:
-                if self._trusts_segment_times and segment.next <= self.upto:
+                if segment.max_time < self._distrusted_from and segment.next <= self.upto:
                     self._max_timestamp = max(self._max_timestamp, segment.max_time)
                     continue
-                entry = (
-                    segment.index.floor(max(self.upto - 1, segment.base))
-                    if self._trusts_segment_times
-                    else segment.index.entry(0)
-                )
+            elif self.target is not None and segment.max_time < self.target:
+                continue
+            if segment.must_load_index:
+                return segment
+            entry = self._first_entry(segment)
+            if self._seeks_max_timestamp and entry.offset > self._log.start:
                 self._max_timestamp = max(self._max_timestamp, entry.time)
-            else:
-                assert self.target is not None
-                if segment.max_time < self.target:
-                    continue
-                if segment.index_stored and not segment.index_loaded:
-                    return segment
-                entry = segment.index.before_time(self.target)
             self._base, self._file, self._at = segment.base, segment.file, entry.position
             self._offset = entry.offset
             return None
         self._exhausted()
         return None
+
+    def _first_entry(self, segment: Segment) -> IndexEntry:
+        """Return the index entry from which a segment must be read. Deleted records need no search."""
+        index = segment.index
+        if self._seeks_max_timestamp:
+            entry = min(index.before_time(self._distrusted_from), index.floor(self.upto - 1))
+        else:
+            assert self.target is not None
+            entry = index.before_time(self.target)
+        return max(entry, index.floor(max(self._log.start, segment.base)))
 
     def _exhausted(self) -> None:
         if self._seeks_max_timestamp:
@@ -286,8 +297,9 @@ class TimeLookup:
             self._seeks_max_timestamp = False
             self.target = self._max_timestamp
             self._base = -1
-        elif self._trusts_segment_times and self.target == self._max_timestamp and self._max_timestamp != NO_TIMESTAMP:
-            self._trusts_segment_times = False
+        elif NO_TIMESTAMP < self._max_timestamp < self._distrusted_from:
+            self._retries += 1
+            self._distrusted_from = self._max_timestamp if self._retries < RETRIES_MAX else NO_TIMESTAMP
             self._seeks_max_timestamp = True
             self._max_timestamp = NO_TIMESTAMP
             self._base = -1

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from odradek.core.base.machine import Out
 from odradek.core.effects import FileSlice
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.log import index as index_rules
+from odradek.core.log import index_files
 from odradek.core.log.index_cache import Landmark
 from odradek.core.log.segment import Segment
 from odradek.core.log.window import Window
@@ -101,10 +101,20 @@ def locate(log: Log, offset: Offset) -> Probe | None:
     """Return the `Probe` that must be read before `truncate` can find the file position of `offset`, or None if the
     position is known."""
     segment = log.segment_of(offset)
-    if segment is None or offset >= log.end or boundary_of(log, segment, offset) is not None:
+    if segment is None or offset >= log.end:
         return None
-    location = _locate(log, segment, offset)
-    return location if isinstance(location, Probe) else None
+    if boundary_of(log, segment, offset) is None:
+        location = _locate(log, segment, offset)
+        return location if isinstance(location, Probe) else None
+    # The truncation removes the index file of the segment that becomes active, so its entries must be in memory.
+    last = log.segment_of(offset - 1) or segment
+    is_large = last.size > log.directory.limits.resume_point_bytes and not log.config.system
+    return index_probe(log, last) if is_large and last.must_load_index else None
+
+
+def known_boundary(log: Log, segment: Segment, offset: Offset) -> tuple[int, Offset]:
+    """Return (file position, offset) of the last batch boundary at or before `offset` that is known without a read."""
+    return boundary_of(log, segment, offset) or _floor(log, segment, segment.size, offset)
 
 
 def boundary_of(log: Log, segment: Segment, offset: Offset) -> tuple[int, Offset] | None:
@@ -152,7 +162,7 @@ def _locate(log: Log, segment: Segment, offset: Offset) -> int | Probe:
     landmark = _landmark(log, segment, offset)
     if landmark is not None and landmark.next is not None:
         return landmark.position
-    if not segment.index_loaded and segment.index_stored and stop - entry.position > log.config.index_interval_bytes:
+    if segment.must_load_index and stop - entry.position > log.config.index_interval_bytes:
         if landmark is None:
             return index_probe(log, segment, offset)
         at, size = landmark.position, min(landmark.stop - landmark.position, most)
@@ -233,6 +243,10 @@ def learn(log: Log, probe: Probe, data: bytes, out: Out) -> None:
             stop = segment.index.after(entry.position) or segment.written.position
             _remember(log, segment, probe.goal, Landmark(entry.offset, entry.position, stop))
         return
+    if segment is log.active:
+        log.directory.indexes.count_active(log.name, segment)
+    else:
+        log.directory.indexes.count_closed(log.name, segment)
     window = Window(probe.offset, probe.at)
     time = probe.time
     interval = log.config.index_interval_bytes
@@ -280,13 +294,16 @@ def _remember(log: Log, segment: Segment, offset: Offset, landmark: Landmark) ->
 
 
 def _learn_index(segment: Segment, data: bytes, out: Out, log: Log) -> None:
+    if not segment.must_load_index:
+        return  # Another reader was first, and the index may have gained entries since.
     segment.index_loaded = True
-    decoded = index_rules.decode(data)
-    if decoded is None or decoded[0] != segment.summary:
-        segment.index_stored = False
+    stored = index_files.decode_for(log, segment, data)
+    if stored is None:
+        segment.set_index_file(False)
         out.note("index file unusable, it is rebuilt when needed", log=log.name, base=segment.base)
         return
-    segment.index.take(decoded[1])
+    segment.index.take(stored.entries)
+    segment.indexed_bytes = stored.summary.size
     if segment is not log.active:
         log.directory.indexes.add(log.name, segment)
 
@@ -297,7 +314,8 @@ def unreadable(log: Log, probe: Probe, why: str, out: Out) -> None:
     if segment is None:
         return
     if probe.is_index:
-        segment.index_loaded, segment.index_stored = True, False
+        segment.index_loaded = True
+        segment.set_index_file(False)
         out.note("index file unreadable, it is rebuilt when needed", log=log.name, base=probe.base, why=why)
         return
     log.quarantine(f"reading {probe.file} at byte {probe.at} failed: {why}", out)

@@ -19,7 +19,7 @@ from odradek.core.base.machine import Out
 from odradek.core.base.notes import JOURNAL_DAMAGED, JOURNAL_SUSPECT, RECOVERING, TORN_FRAME
 from odradek.core.effects import Effect, List, Read, Remove, Replace, Sync
 from odradek.core.limits import Limits
-from odradek.core.log import journal, watermarks
+from odradek.core.log import index_files, journal, producer_snapshots, watermarks
 from odradek.core.log.boot import Fault, Unrecoverable, Values, perform_or_fail
 from odradek.core.log.commit import Committer
 from odradek.core.log.config import LogConfig
@@ -216,6 +216,22 @@ def open_log(
     directory: Directory, name: str, config: LogConfig, log_directory: Committer, now: Now, out: Out
 ) -> LogOpening:
     """Open one log.  It is quarantined if durable bytes are missing or damaged."""
+    log = yield from _open_revisions(directory, name, config, log_directory, now, out)
+    log.snapshots = stored = producer_snapshots.listed(directory.files, name)
+    if stored and not log.quarantined:
+        first = log.bases[0] if log.bases else log.end
+        log.snapshots = tuple(offset for offset in stored if first < offset <= log.end)
+        outdated = [producer_snapshots.snapshot_file(name, offset) for offset in stored if offset not in log.snapshots]
+        for file in outdated:
+            directory.files.drop(file)
+        yield from perform_or_fail([Remove(file, None) for file in outdated], f"removing a snapshot of {name} failed")
+    return log
+
+
+def _open_revisions(
+    directory: Directory, name: str, config: LogConfig, log_directory: Committer, now: Now, out: Out
+) -> LogOpening:
+    """Open a log, and remove the files that an interrupted compaction has left."""
     files = directory.files
     if not any(map(revision_of, files.of(name))):
         return (yield from _open_files(directory, name, config, log_directory, now, out))
@@ -253,8 +269,11 @@ def _open_files(
     if stopped is not None and _matches_shutdown_state(directory, name, bases, stopped):
         log = restored_log(name, config, log_directory, now, stopped, stopped.start)
         log.producers.floor = log.end
+        log.copy = stopped.copy
         for segment in log.segments:
-            segment.index_stored = segment.index_file in directory.files
+            segment.set_index_file(segment.index_file in directory.files)
+        if log.active is not None:
+            yield from index_files.load_at_boot(log, log.active, directory.files, out)
         return log
     picture = _picture(directory, name)
     if picture.quarantined:
@@ -286,7 +305,7 @@ def _matches_shutdown_state(directory: Directory, name: str, bases: list[Offset]
     """Whether the files have the names and sizes that they had at the clean shutdown."""
     if bases != [summary.base for summary, _ in stopped.segments]:
         return False
-    if not set(bases).issuperset(map(base_of, directory.files.of(name))):
+    if not set(bases).issuperset(base_of(file) for file in directory.files.of(name) if file.endswith(".index")):
         return False  # The process ended between the removal of a segment and that of its index.
     revisions = dict(stopped.revisions)
     return all(

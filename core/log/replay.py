@@ -89,7 +89,18 @@ class Picture:
 class LogPicture:
     """This class holds what the journals record about one log: its files, its states and its start offset."""
 
-    __slots__ = ("end", "files", "gone", "quarantined", "revisions", "start", "states", "unscanned")
+    __slots__ = (
+        "cuts",
+        "end",
+        "files",
+        "gone",
+        "last_state",
+        "quarantined",
+        "revisions",
+        "start",
+        "states",
+        "unscanned",
+    )
 
     def __init__(self) -> None:
         self.end: Offset = 0
@@ -105,6 +116,10 @@ class LogPicture:
         self.start: Offset = 0
         self.states: list[LogState] = []
         """The recorded states of the log that no later truncation has invalidated, the oldest first."""
+        self.last_state: LogState | None = None
+        """The newest recorded state, even if a truncation has invalidated it; None after a compaction."""
+        self.cuts: dict[Offset, int] = {}
+        """The lowest position to which each segment was truncated since `last_state`; 0 if it was removed."""
         self.unscanned: list[Offset] = []
         """The base offsets of the files that recovery takes for leftovers of a compaction."""
 
@@ -126,8 +141,10 @@ class LogPicture:
             self.states.clear()
             self.revisions = revisions
         self.states.append(found)
+        self.last_state = found
+        self.cuts.clear()
         self.start = found.start
-        bases = [summary.base for summary, _ in found.segments]
+        bases = dict.fromkeys(summary.base for summary, _ in found.segments)
         for base in [base for base in self.files if base not in bases]:
             del self.files[base]
         for base in bases:
@@ -150,6 +167,7 @@ class LogPicture:
             self.files.pop(base, None)
             self.revisions.pop(base, None)
         self.revisions.update(new.revisions)
+        self.last_state = None
         for summary, mark in new.segments:
             self.file(summary.base).certify(mark)
         revisions = tuple(sorted(self.revisions.items()))
@@ -165,13 +183,23 @@ class LogPicture:
 
     def cut(self, base: Offset, position: int) -> None:
         self.file(base).cut(position)
+        self.cuts[base] = min(position, self.cuts.get(base, position))
         self.states = [known for known in self.states if not _reaches(known, base, position)]
 
     def remove(self, base: Offset) -> None:
         self.files.pop(base, None)
         self.revisions.pop(base, None)
         self.gone[base] = None
+        self.cuts[base] = 0
         self.states = [known for known in self.states if not known.segments or known.segments[-1][0].base != base]
+
+    def proves(self, known: LogState) -> bool:
+        """Return whether the journals record all bytes of a state as durable, except those of removed segments."""
+        return all(
+            summary.base in self.gone
+            or (summary.base in self.files and self.files[summary.base].proven >= summary.size)
+            for summary, _ in known.segments
+        )
 
     @property
     def extent(self) -> tuple[Offset, Offset]:
@@ -193,7 +221,7 @@ def _outside(known: LogState, new: LogState) -> list[tuple[Summary, Mark]]:
 def _reaches(known: LogState, base: Offset, position: int) -> bool:
     """Return whether the state `known` includes bytes beyond the truncation point, which is byte `position` of the
     segment at `base`."""
-    return any((summary.base, summary.size) > (base, position) for summary, _ in known.segments)
+    return any((summary.base, summary.size) > (base, position) for summary, _ in known.segments[-1:])
 
 
 class Pictures:

@@ -9,6 +9,7 @@ Invariant: a file that was appended to is given up only if the compacted file th
 from bisect import bisect_right
 
 from odradek.core.log.inventory import Inventory, base_of, revision_of
+from odradek.core.log.producer_snapshots import SUFFIX
 from odradek.core.log.replay import LogPicture
 from odradek.core.log.segment import log_file
 from odradek.core.types import FileName, Offset
@@ -23,7 +24,7 @@ def leftovers(files: Inventory, name: str, picture: LogPicture, knows_log_starts
     because such a file is visible only when it is complete. A file that begins inside a known segment is the input or
     the output of a compaction pass, and is not entered.
     """
-    log_files = [(file, base_of(file), revision_of(file)) for file in files.of(name)]
+    log_files = [(file, base_of(file), revision_of(file)) for file in files.of(name) if not file.endswith(SUFFIX)]
     revisions = picture.revisions
     if not knows_log_starts:
         bases = sorted(picture.files)

@@ -18,6 +18,7 @@ from collections.abc import Generator
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import TORN_TAIL
 from odradek.core.effects import Effect, Read, Remove, Sync, Truncate
+from odradek.core.log import index_files, producer_snapshots
 from odradek.core.log.boot import Fault, Values, perform_or_fail
 from odradek.core.log.commit import Committer
 from odradek.core.log.config import LogConfig
@@ -27,6 +28,7 @@ from odradek.core.log.log import Log
 from odradek.core.log.producer_table import decode as decode_producers
 from odradek.core.log.replay import LogPicture
 from odradek.core.log.segment import Mark, Segment, index_file, log_file
+from odradek.core.log.shortened_state import state_at_a_snapshot
 from odradek.core.log.state import LogState
 from odradek.core.log.torn_batch import why_not_torn
 from odradek.core.log.trash_names import EntryOrigin, Reason
@@ -80,6 +82,7 @@ class Scanner:
         "now",
         "out",
         "picture",
+        "proven_end",
     )
 
     def __init__(
@@ -98,6 +101,7 @@ class Scanner:
         self.log_directory = log_directory
         self.now = now
         self.picture = picture
+        self.proven_end = picture.proven_end
         self.out = out
         self.durable_end: Offset = 0
         self.garbled = False
@@ -106,17 +110,20 @@ class Scanner:
     def run(self, bases: list[Offset]) -> LogOpening:
         """Recover the log. `bases` has the base offsets of its segment files, in ascending order."""
         known = self._newest_usable_state()
+        if known is None and not self.directory.damaged:
+            known = yield from state_at_a_snapshot(self.directory.files, self.name, self.picture)
         start = self.picture.start
         # If a frame is torn and no byte of this log is proven durable, a power cut may have lost an earlier segment.
         # The first file then does not show the log start, and is a torn tail. A log that the journal does not describe
         # keeps its files, because the broken frame may have been that description.
         is_torn = self.directory.has_gaps and not self.directory.damaged
         is_described = known is not None or self.directory.journal_id == 1  # The first journal has all of its history.
-        is_tail = is_torn and is_described and self.picture.proven_end is None
+        is_tail = is_torn and is_described and self.proven_end is None
         if bases and not self.directory.knows_log_starts and not is_tail:
             start = max(start, bases[0])
         if known is not None:
-            here = tuple(pair for pair in known.segments if pair[0].base in bases)
+            on_disk = set(bases)
+            here = tuple(pair for pair in known.segments if pair[0].base in on_disk)
             self.log = log = restored_log(
                 self.name, self.config, self.log_directory, self.now, known._replace(segments=here), start
             )
@@ -143,12 +150,15 @@ class Scanner:
         # These removals take no record from the log, so they also happen if that check has quarantined it.
         bases = yield from self._remove_deleted(bases)
         yield from self._remove_stale(bases)
+        resumed = log.active
         for base in bases:
             if log.active is not None and base < log.active.base:
                 continue
             if (yield from self._segment(base)) or log.quarantined:
                 break
         self._finish()
+        if resumed is not None and not log.quarantined:
+            yield from index_files.load_at_boot(log, resumed, self.directory.files, self.out)
         return log
 
     def _without_deleted(self, bases: list[Offset], start: Offset) -> list[Offset]:
@@ -182,21 +192,12 @@ class Scanner:
         known = self.picture.files[segment.base]
         if known.synced.position < size:
             segment.durable = known.synced if known.synced.end >= 0 else Mark(0, segment.base, 0, 0)
-        segment.index_stored = segment.index_file in self.directory.files
+        segment.set_index_file(segment.index_file in self.directory.files)
 
     def _newest_usable_state(self) -> LogState | None:
         """Return the newest state of the log that the journal has stored, among those whose bytes it also records as
         durable. Any other state may describe more than the disk still holds."""
-        for known in reversed(self.picture.states):
-            proven = True
-            for summary, _ in known.segments:
-                file = self.picture.files.get(summary.base)
-                if summary.base in self.picture.gone:
-                    continue
-                proven = proven and file is not None and file.proven >= summary.size
-            if proven:
-                return known
-        return None
+        return next(filter(self.picture.proves, reversed(self.picture.states)), None)
 
     def _quarantine(self, why: str) -> None:
         """Quarantine the log. Its start is lowered to include the files that were not scanned, because a repair deletes
@@ -235,16 +236,17 @@ class Scanner:
         return bases[len(deleted) :]
 
     def _remove_stale(self, bases: list[Offset]) -> Generator[list[Effect], Values, None]:
-        """Remove the index files of segments that are scanned or missing, because they may refer to bytes that no
-        longer exist."""
-        first = self.log.active.base if self.log.active is not None else 0
+        """Remove the resume points of segments that are scanned whole or missing, because they may refer to bytes that
+        no longer exist."""
+        last = self.log.active.base if self.log.active is not None else -1
         files = self.directory.files
-        kept = [index_file(self.name, base, self._revision(base)) for base in bases if base < first]
+        kept = {index_file(self.name, base, self._revision(base)) for base in bases if base <= last}
         stale = [file for file in files.of(self.name) if file.endswith(".index") and file not in kept]
+        if scanned_whole := [base for base in bases if base > last]:
+            offsets = [offset for offset in producer_snapshots.listed(files, self.name) if offset > scanned_whole[0]]
+            stale += [producer_snapshots.snapshot_file(self.name, offset) for offset in offsets]
         for file in stale:
             files.drop(file)
-        if self.log.active is not None:
-            self.log.active.index_stored = False
         if stale:
             yield [Remove(file, None) for file in stale]
 
@@ -383,7 +385,7 @@ class Scanner:
     def _is_proven(self, base: Offset, position: int) -> bool:
         """Whether the journal records that the log was durable beyond the byte at `position` of the segment at `base`.
         If so, a bad byte there is damage, and not a torn tail."""
-        boundary = self.picture.proven_end
+        boundary = self.proven_end
         return boundary is not None and (base, position) < boundary
 
     def _drop_from(self, segment: Segment, size: int, why: str) -> Generator[list[Effect], Values, None]:
@@ -423,5 +425,7 @@ class Scanner:
         log.end = log.written = max(log.end, log.start)
         log.durable = min(max(self.durable_end, log.start), log.end)
         log.covered_base = log.bases[0] if log.bases else log.end
+        if self.picture.last_state is not None and not (self.directory.has_gaps or self.directory.suspect):
+            log.copy = self.picture.last_state.copy  # Also if the scan began at an older state, which may claim more.
         log.epochs.cut_start(log.start)
         log.producers.clear_undo(log.end)

@@ -55,6 +55,7 @@ class Segment:
         "index_loaded",
         "index_stored",
         "index_used",
+        "indexed_bytes",
         "max_time",
         "max_time_offset",
         "next",
@@ -102,6 +103,9 @@ class Segment:
         """Whether `index` has all entries of the index file."""
         self.index_stored = False
         """An index file exists."""
+        self.indexed_bytes = 0
+        """How many bytes of the segment the index file covers. Until the file is read, it is taken to cover all. The
+        value is 0 for a file that must be written again."""
         self.index_used = False
         """Whether a reader has used the index since the index cache last considered it for eviction."""
         self.recent = Window(base, 0)
@@ -110,6 +114,16 @@ class Segment:
     @property
     def index_file(self) -> FileName:
         return _beside(self.file)
+
+    @property
+    def must_load_index(self) -> bool:
+        """Whether the index file has entries that are not in memory."""
+        return self.index_stored and not self.index_loaded
+
+    def set_index_file(self, exists: bool) -> None:
+        """Record that the segment has an index file for all its bytes, or that it has no usable one."""
+        self.index_stored = exists
+        self.indexed_bytes = self.size if exists else 0
 
     @property
     def summary(self) -> Summary:

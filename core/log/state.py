@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from odradek.core.log.index import Summary
 from odradek.core.log.producer_table import is_whole
 from odradek.core.log.segment import Mark
-from odradek.core.types import Buffer, Offset, WallMs
+from odradek.core.types import NO_EPOCH, Buffer, Offset, WallMs
 
 if TYPE_CHECKING:
     from odradek.core.log.log import Log
@@ -22,6 +22,8 @@ _SEGMENT: Final = struct.Struct(">qqqqqqqqqqI")
 _EPOCH: Final = struct.Struct(">iq")
 _CLEANED: Final = struct.Struct(">qqq")
 _REVISION: Final = struct.Struct(">qq")
+_COPY: Final = struct.Struct(">qi")
+"""This optional part is shorter than a revision, so the length of a state shows whether it follows the revisions."""
 
 
 class Cleaned(NamedTuple):
@@ -44,6 +46,18 @@ class Cleaned(NamedTuple):
 UNCLEANED: Final = Cleaned()
 
 
+class CompactedCopy(NamedTuple):
+    """What a follower must remember to resume the copy of a compacted log (see `replica.compacted`)."""
+
+    clean_end: Offset = 0
+    """Each record of this log came from a leader that had compacted everything before this offset."""
+    leader_epoch: int = NO_EPOCH
+    """The leader epoch in which the copy began."""
+
+
+NO_COPY: Final = CompactedCopy()
+
+
 class LogState(NamedTuple):
     """A log state describes a log well enough to open it without reading its segments."""
 
@@ -60,6 +74,7 @@ class LogState(NamedTuple):
     """The (base offset, revision) of each segment that compaction wrote. The revision is the number in the file's name
     that tells the outputs of different passes apart."""
     cleaned: Cleaned = UNCLEANED
+    copy: CompactedCopy = NO_COPY
 
 
 def of(log: "Log") -> LogState:
@@ -78,7 +93,8 @@ def of(log: "Log") -> LogState:
     producers = log.producers.snapshot(end)
     epochs = tuple(pair for pair in log.epochs.entries if pair[1] < end)
     revisions = tuple([(segment.base, segment.revision) for segment in log.segments if segment.revision])
-    return LogState(log.start, end, tuple(segments), epochs, producers, revisions, log.cleaned.cut(end))
+    copy = log.copy if end < log.copy.clean_end else NO_COPY
+    return LogState(log.start, end, tuple(segments), epochs, producers, revisions, log.cleaned.cut(end), copy)
 
 
 def encode(state: LogState) -> bytes:
@@ -86,9 +102,11 @@ def encode(state: LogState) -> bytes:
     parts.extend(_SEGMENT.pack(*summary, *mark) for summary, mark in state.segments)
     parts.extend(_EPOCH.pack(*pair) for pair in state.epochs)
     parts.append(state.producers)
-    if state.revisions or state.cleaned != UNCLEANED:
+    if state.revisions or state.cleaned != UNCLEANED or state.copy != NO_COPY:
         parts.append(_CLEANED.pack(*state.cleaned))
         parts.extend(_REVISION.pack(*pair) for pair in state.revisions)
+    if state.copy != NO_COPY:
+        parts.append(_COPY.pack(*state.copy))
     return b"".join(parts)
 
 
@@ -111,5 +129,8 @@ def decode(data: Buffer) -> LogState:
     rest = data[at + producers :]
     if not rest:
         return state
+    if (len(rest) - _CLEANED.size) % _REVISION.size:
+        state = state._replace(copy=CompactedCopy._make(_COPY.unpack(rest[-_COPY.size :])))
+        rest = rest[: -_COPY.size]
     revisions = tuple(_REVISION.iter_unpack(rest[_CLEANED.size :]))
     return state._replace(revisions=revisions, cleaned=Cleaned._make(_CLEANED.unpack_from(rest)))

@@ -23,7 +23,6 @@ from odradek.core.log.config import NEVER, Durability, LogConfig
 from odradek.core.log.directory import Directory
 from odradek.core.log.facts import DirectoryOpened, DirectoryReady, LogOpened
 from odradek.core.log.fullness import RESERVE
-from odradek.core.log.inventory import FILE_NAME
 from odradek.core.log.log import Log
 from odradek.core.log.marker import MARKER, open_marker
 from odradek.core.log.recovery import open_directory, open_log
@@ -37,8 +36,7 @@ from odradek.core.log.rounds import (
     ReserveTaken,
     Vouched,
 )
-from odradek.core.log.segment import Segment
-from odradek.core.log.tokens import Appended, Dropped, ProducersRead, Removed, Rolled, Stored
+from odradek.core.log.tokens import Appended, Dropped, IndexingRead, ProducersRead, Removed, Rolled, Stored
 from odradek.core.log.watermarks import WatermarksStored
 from odradek.core.types import FileName, Instant, Now, TopicPartition
 
@@ -61,6 +59,7 @@ TOKENS: Final = frozenset(
         FlushedBehind,
         FrameSynced,
         FrameWritten,
+        IndexingRead,
         MarkerWritten,
         ProducersRead,
         Removed,
@@ -209,6 +208,10 @@ class Store:
             directory.clean.pop(log.name, None)
         for file in files_of(log):
             directory.files.drop(file)
+        if log.active is not None and not log.quarantined:
+            self.committer.indexes.count_active(log.name, log.active)
+            for segment in reversed(log.segments):
+                self.committer.reindexing.check(log, segment, now)
         out.emit(LogOpened(log.name))
 
     def _serve(self, _: None, now: Now, out: Out) -> None:
@@ -400,10 +403,12 @@ class Store:
             committer.marked(out)
         elif type(token) is WatermarksStored:
             committer.watermarks.written()
-        elif type(token) is not Vouched:
-            assert type(token) in (Stored, Dropped), token
-            if type(token) is Stored:
-                self._stored(token)
+        elif type(token) is IndexingRead:
+            committer.reindexing.read_ended(value, "", now, out)
+        elif type(token) is Stored and token.name:
+            committer.points.written(token, is_stored=True)
+        else:
+            assert type(token) in (Stored, Dropped, Vouched), token
 
     def failed(self, token: Any, why: str, now: Now, out: Out) -> None:
         """An effect of this directory failed.  The node survives a full disk, and a read that fails; after any other
@@ -420,7 +425,11 @@ class Store:
         elif why == "ENOSPC" and type(token) is ReserveTaken:
             committer.fullness.refused(now, out)
         elif why == "ENOSPC" and type(token) is Stored:
-            self._not_stored(token, out)
+            out.note("index file not stored, the disk is full", file=token.file)
+            if token.name:
+                committer.points.written(token, is_stored=False)
+        elif type(token) is IndexingRead:
+            committer.reindexing.read_ended(b"", why, now, out)
         elif why == "ENOSPC" and type(token) is WatermarksStored:
             committer.watermarks.refused(now)
         elif why == "ENOSPC" and type(token) is Vouched:
@@ -431,24 +440,3 @@ class Store:
                 log.producers_unreadable(token, why, now, out)
         else:
             committer.die(f"{type(token).__name__}: {why}", out)
-
-    def _stored(self, token: Stored) -> None:
-        """Handle a written index file: add the index of a closed segment to the index cache, which may now evict it
-        from memory."""
-        segment = self._segment_of(token)
-        if segment is not None and segment is not self.logs[token.name].active:
-            self.committer.indexes.add(token.name, segment)
-
-    def _not_stored(self, token: Stored, out: Out) -> None:
-        """Handle an index file that could not be written because the disk is full. The index is rebuilt when it is
-        needed."""
-        out.note("index file not stored, the disk is full", file=token.file)
-        segment = self._segment_of(token)
-        if segment is not None:
-            segment.index_stored = False
-
-    def _segment_of(self, token: Stored) -> Segment | None:
-        log = self.logs.get(token.name)
-        match = FILE_NAME.fullmatch(token.file)
-        segment = log.segment_at(int(match[2])) if log is not None and match is not None else None
-        return segment if segment is not None and segment.index_file == token.file else None

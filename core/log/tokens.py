@@ -5,10 +5,12 @@ The modules `log`, `commit` and `rebuild` handle the completions.
 Invariant: a token carries the log's generation wherever a truncation in between makes the completion stale.
 """
 
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from odradek.core.log.segment import Mark
 from odradek.core.types import FileName, Offset, WallMs
+
+SNAPSHOT: Final = -1
 
 
 class AppendInfo(NamedTuple):
@@ -38,7 +40,7 @@ class Rolled(NamedTuple):
 
 
 class Stored(NamedTuple):
-    """Token of a `Replace` of an index file.  Losing the file costs only time."""
+    """Token of a `Replace` of a file whose loss costs only time. `name` is empty unless it belongs to a log."""
 
     name: str
     file: FileName
@@ -61,12 +63,17 @@ class Removed(NamedTuple):
 
 
 class ProducersRead(NamedTuple):
-    """Token of a `Read` of the segment at `base` from byte `at`, to find the producers of its batches."""
+    """Token of a `Read` of the segment at `base` from byte `at`, to find the producers of its batches. If `at` is
+    `SNAPSHOT`, the read is of the producers' snapshot at the offset `base`."""
 
     name: str
     generation: int
     base: Offset
     at: int
+
+
+class IndexingRead(NamedTuple):
+    """Token of a `Read` with which `reindexing` completes an index."""
 
 
 class Copied(NamedTuple):

@@ -110,6 +110,9 @@ LINK_JUDGEMENT: Final = 7
 """The level from which all nodes test their links and report the results, and the voters judge them together. This
 replaces the reports of `STALLED_LEADERS`."""
 
+RESUME_POINTS: Final = 7
+"""The level that allows files with snapshots of producers, and the progress of a compacted copy in a log's state."""
+
 
 def current(image: Image) -> int:
     """Return the cluster's level of the feature `odradek.version`, or `FIRST` if it has none. `FIRST` is never written

@@ -3,12 +3,20 @@
 Compaction leaves two special kinds of batches (`records.thin`): fillers, which stand for offsets without records, and
 purged batches, in which a tombstone or a marker has expired.
 
+A follower that meets a purged batch may hold a value that the tombstone had deleted, so it must copy the log again. But
+leaders report how far they have compacted, and a log remembers the lowest such offset since it was empty (`Log.copy`).
+Whatever the tombstones below that offset delete was removed before the follower could fetch it. So a copy that an
+election or a restart has interrupted goes on past them (`specs/Compaction.tla`).
+
 Invariant: only a batch with the right CRC is trusted; the log rejects the others.
 """
 
 from typing import Final
 
 from odradek.core.errors import Refused
+from odradek.core.log.log import Log
+from odradek.core.log.producer_txns import read_marker
+from odradek.core.log.state import NO_COPY, CompactedCopy
 from odradek.core.records import compress, thin
 from odradek.core.records.batch import HEADER_BYTES, check_crc, parse, scan
 from odradek.core.types import Offset
@@ -32,6 +40,38 @@ def continuing(batches: memoryview, end: Offset) -> memoryview:
         return batches
     shorter = thin.filler(end, header.next_offset, header.leader_epoch, header.has_delete_horizon)
     return memoryview(shorter + batches[header.size :])
+
+
+def copy_after(log: Log, clean_end: Offset, leader_epoch: int) -> CompactedCopy:
+    """Return what `log.copy` must be before the log takes batches from a leader that reports this `clean_end`."""
+    if not log.size:
+        return CompactedCopy(clean_end, leader_epoch) if clean_end else NO_COPY
+    if max(log.end, clean_end) < log.copy.clean_end:
+        return log.copy._replace(clean_end=clean_end)
+    return log.copy
+
+
+def resumable_part(batches: memoryview, log: Log, interrupted_at: Offset) -> memoryview:
+    """Return the leading batches that an interrupted copy can take although they may be purged, which may be none.
+
+    A purged batch may also have been the marker of a transaction that was open at the offset `interrupted_at`. That
+    does no harm if the producer's next marker commits, because the log has no aborted records from below `clean_end`.
+    """
+    unfinished = {producer_id for producer_id, first in log.producers.txns.open.items() if first < interrupted_at}
+    may_lack_marker = False
+    size = 0
+    for at, header in scan(batches):
+        if header.next_offset > log.copy.clean_end or header.leader_epoch > log.copy.leader_epoch:
+            break
+        if header.is_control and header.producer_id in unfinished:
+            outcome = read_marker(batches[at : at + header.size])
+            if may_lack_marker and not (outcome and outcome.commit):
+                break
+            unfinished.remove(header.producer_id)
+        may_lack_marker = bool(unfinished) and (may_lack_marker or thin.may_be_purged(header))
+        if not may_lack_marker:
+            size = at + header.size
+    return batches[:size]
 
 
 def within_work_budget(batches: memoryview) -> memoryview:

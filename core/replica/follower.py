@@ -54,6 +54,7 @@ class Follower:
         "_copying",
         "_disputes_leader",
         "_errors",
+        "_first_end",
         "_kept",
         "_leader_start",
         "_probe",
@@ -138,6 +139,8 @@ class Follower:
         self._copying = False
         """Whether the log was empty at some time in this leader epoch, and has not caught up with the leader since.
         Meanwhile the leader keeps every tombstone and transaction marker that this log needs (`Progress.copying`)."""
+        self._first_end = log.end
+        """Where the log ended when this object began to follow."""
         self._append_refused = False
         """Whether the log has refused to append records from the leader, and this has already been logged."""
         self.copied_before = NO_EPOCH
@@ -299,9 +302,8 @@ class Follower:
         assert isinstance(records, bytes | bytearray | memoryview), "records of an answer are one slice of its frame"
         buffer = memoryview(records)
         if thin.any_thinned(buffer):
-            buffer = compacted.continuing(buffer, log.end)
-            buffer = buffer if self._copying else compacted.within_work_budget(buffer)
-            if not self._copying and compacted.lacks_deletions(buffer):
+            buffer = self._without_missed_deletions(compacted.continuing(buffer, log.end))
+            if not buffer:
                 self._copy_again(data.log_start_offset, now, out)
                 return False
         # An empty log may have got its start offset from an earlier leader, which had deleted more than this one.
@@ -315,6 +317,8 @@ class Follower:
                         self._begin_at(log.end, now, out)
                         return False
                     log.reset(first, now, out, stays_empty=False)
+            if (not log.size or log.end < log.copy.clean_end) and not self._record_copy(data.clean_end, now):
+                return False
             log.append_as_follower(buffer, now, out, self.epoch)
         except Refused as refused:
             if not self._append_refused:
@@ -327,6 +331,28 @@ class Follower:
             self.undone(now, out)
             return False
         return True
+
+    def _without_missed_deletions(self, batches: memoryview) -> memoryview:
+        """Return the leading batches that the log can take from a compacted leader. The result is empty if the log may
+        need a tombstone or a marker that has expired there."""
+        if self._copying:
+            return batches
+        is_same_history = self.unclean_epoch <= self.log.copy.leader_epoch
+        if is_same_history and (resumable := compacted.resumable_part(batches, self.log, self._first_end)):
+            return resumable
+        batches = compacted.within_work_budget(batches)
+        return batches[:0] if compacted.lacks_deletions(batches) else batches
+
+    def _record_copy(self, clean_end: Offset, now: Now) -> bool:
+        """Have the log remember how far the leader has compacted. Returns False if that must become durable first; the
+        batches are then fetched again."""
+        copy = compacted.copy_after(self.log, clean_end, self.epoch)
+        if copy == self.log.copy or not self.log.takes_batches:
+            return True
+        self.log.record_copy(copy, now)
+        if not self.log.steady:
+            self._back_off(now)
+        return self.log.steady
 
     def _copy_again(self, start: Offset, now: Now, out: Out) -> None:
         """Empty this log and replicate it again from the offset `start`, because it lacks tombstones that have expired

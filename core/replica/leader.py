@@ -479,7 +479,10 @@ class Leader:
         follower.accepts_records = position.partition_max_bytes > 0
         last_epoch = position.last_fetched_epoch
         follower.copying = (
-            end < self.high_watermark or last_epoch == NO_EPOCH or (follower.copying and last_epoch != self.epoch)
+            end < self.high_watermark
+            or end < self.log.cleaned.end
+            or last_epoch == NO_EPOCH
+            or (follower.copying and last_epoch != self.epoch)
         )
         follower.fetched(end, position.log_start_offset, followers.end, now.mono)
         if out.labels is not None:

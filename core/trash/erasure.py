@@ -103,7 +103,7 @@ class Erasure:
         trash, image, committer = self._trash, self._broker.metadata.image, self._broker.store.committer
         unremoved = {topic_of_file(path) for path in (*trash.removals, *committer.recorder.deferred.names)}
         # After a crash, a journal that was about to be removed may come to the trash with the records of any topic.
-        is_replacing_journal = committer.erasure.deadline is not None or committer.checkpoint is not None
+        is_replacing_journal = committer.erasure.has_removed_log or committer.checkpoint is not None
         for topic_id in list(trash.absent.by_id):
             may_have_records = trash.may_hold(topic_id) or topic_id in unremoved or is_replacing_journal
             if topic_id in image.topics_by_id or not may_have_records:

@@ -107,6 +107,9 @@ class PartitionData:
     aborted_transactions: tuple[AbortedTransaction, ...] | None = array(AbortedTransaction, nullable=True)
     preferred_read_replica: int = int32(since=11, default=-1)
     records: Records = records(nullable=True)
+    clean_end: int = int64(since=12, tag=1000, ignorable=True)
+    """Odradek's own field, for followers: the leader has compacted its log up to this offset, which lies beyond the
+    fetch offset. Otherwise it is 0."""
 
 
 @struct

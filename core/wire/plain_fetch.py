@@ -77,6 +77,11 @@ class PlainResult(NamedTuple):
     diverging_epoch: None
     """This and `error_code`, which is 0, let a follower read the result like a `PartitionData`."""
 
+    @property
+    def clean_end(self) -> Offset:
+        """A plain response has no tagged fields, so this one has its default."""
+        return 0
+
 
 PartitionKey = tuple[bytes, int]
 """A topic id and a partition. As a key, it equals the `TopicPartition` of the same values."""

@@ -97,10 +97,9 @@ class Disk:
         self.files = Files(root, descriptors)
         self.presence = Presence(root, self.files.root)
         self.commit = Syncer("commit", self.files, self.health, wake)
-        """The thread that replaces files, and performs all syncs except those that are requested as background
-        syncs."""
+        """The thread for all syncs and replacements of files, except those that are requested in the background."""
         self.behind = Syncer("behind", self.files, self.health, wake, paced=True)
-        """The thread for background syncs, and for closing removed files."""
+        """The thread for background syncs and replacements, and for closing removed files."""
         self.readers = Readers(wake, self._unpin_in_background)
         self.round_read_bytes = 0
         """The cached bytes that the present round has read. The hub resets the count."""
@@ -251,7 +250,7 @@ class Disk:
         self.events.append(Done(effect.then))
 
     def replace(self, effect: Replace) -> None:
-        """Queue the replacement of a file for the commit thread. Other effects on the file wait until it is done."""
+        """Queue the replacement of a file for a sync thread. Other effects on the file wait until it is done."""
         if self._hold_or_fail(effect):
             return
         try:
@@ -267,7 +266,11 @@ class Disk:
         self.replacing[effect.file] = None
         self.held[effect.file] = deque()
         self.owed = True
-        self.replaces.append(ReplaceJob(effect.file, effect.data, self.files.unsynced(directories), effect.then))
+        job = ReplaceJob(effect.file, effect.data, self.files.unsynced(directories), effect.then)
+        if effect.behind:
+            self.behind.submit([job])
+        else:
+            self.replaces.append(job)
 
     def remove(self, effect: Remove) -> None:
         """Unlink a file at once. The background thread frees its blocks, unless a reader still has it open, and makes

@@ -19,6 +19,7 @@ DISTINCT = {
     "Compaction": 8_952,
     "Compaction_any": 719,
     "Compaction_crash": 7_215,
+    "Compaction_resume": 30_770,
     "Compaction_tie": 826,
     "Compaction_txn": 18_295,
 }

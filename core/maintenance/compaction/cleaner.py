@@ -275,7 +275,7 @@ class Cleaner:
         log = running.log
         before = sum(segment.size for segment in running.segments if segment.base < result.clean_end)
         after = sum(summary.size for summary, _ in result.outputs)
-        log.swap(running.job.revision, result.outputs, result.clean_end, result.horizon, now)
+        log.swap(running.job.revision, result.outputs, result.clean_end, result.horizon, now, out)
         self.backoffs.pop(log.name, None)
         self.last, self.last_ms = result._replace(outputs=()), (now.mono - running.began) // MS
         self.passes += 1

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.log import index, journal, marker, state, watermarks
+from odradek.core.log import index, journal, marker, producer_snapshots, producer_table, state, watermarks
 from odradek.core.maintenance import scrub
 from odradek.core.metadata import snapshots
 from odradek.core.offline.ports import Row
@@ -33,7 +33,8 @@ def reader_of(path: Path) -> Reader | None:
         scrub.SCRUB_FILE: _scrub,
         watermarks.WATERMARKS_FILE: _watermarks,
     }
-    return by_name.get(path.name) or {".index": _index, ".checkpoint": _snapshot}.get(path.suffix)
+    by_suffix = {".index": _index, ".checkpoint": _snapshot, producer_snapshots.SUFFIX: _producers}
+    return by_name.get(path.name) or by_suffix.get(path.suffix)
 
 
 def rows(read: Reader, path: Path) -> Iterator[Row]:
@@ -53,10 +54,21 @@ def _index(path: Path) -> Iterator[Row]:
     decoded = index.decode(path.read_bytes())
     if decoded is None:
         raise _damaged("the index")
-    summary, entries = decoded
+    summary, entries, _ = decoded
     yield {"kind": "index", **summary._asdict()}
     for number in range(len(entries)):
         yield {"kind": "entry", **entries.entry(number)._asdict()}
+
+
+def _producers(path: Path) -> Iterator[Row]:
+    stored = producer_snapshots.decode(path.read_bytes())
+    if stored is None:
+        raise _damaged("the snapshot of producers")
+    _, table = producer_table.decode(stored.producers) or (0, producer_table.ProducerTable())
+    yield {"kind": "producers", **stored._asdict(), "producers": len(table)}
+    for producer_id, producer in table.items():
+        batches = [batch._asdict() for batch in producer.batches]
+        yield {"kind": "producer", "producer_id": producer_id, **producer._asdict(), "batches": batches}
 
 
 def _watermarks(path: Path) -> Iterator[Row]:

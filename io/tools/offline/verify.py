@@ -50,7 +50,7 @@ def verify(root: Path) -> Iterator[Row]:
     for path in (*logs.snapshots[-1:], root / ELECTION_FILE):
         if why := _damage_of(path):
             yield {"kind": "file", "file": str(path), "damage": why}
-    for path in (root / MARKER, *sorted(root.glob("*/*.index"))):
+    for path in (root / MARKER, *sorted(root.glob("*/*.index")), *sorted(root.glob("*/*.producers"))):
         if why := _damage_of(path):
             yield {"kind": "note", "text": f"{why}; a node does without it", "file": str(path)}
 

@@ -199,6 +199,6 @@ def test_only_a_full_disk_is_survived() -> None:
 def test_every_token_of_this_folder_is_known() -> None:
     assert {token.__name__ for token in TOKENS} == {
         *("Appended", "BootStep", "Dropped", "FileSynced", "FlushedBehind", "FrameSynced", "FrameWritten"),
-        *("MarkerWritten", "ProducersRead", "Removed", "ReserveTaken", "Rolled", "Stored", "Vouched"),
+        *("IndexingRead", "MarkerWritten", "ProducersRead", "Removed", "ReserveTaken", "Rolled", "Stored", "Vouched"),
         "WatermarksStored",
     }

@@ -35,7 +35,9 @@ def compact(world: World, revision: int, rng: Random) -> bool:
     for name in list(files)[len(inputs) :]:
         file = world.disk.files[name] = File()
         file.cache, file.platter = files[name], bytearray(files[name])
-    log.swap(revision, result.outputs, result.clean_end, result.horizon, world.now)
+    out = Out()
+    log.swap(revision, result.outputs, result.clean_end, result.horizon, world.now, out)
+    world.take(out)
     return True
 
 
