@@ -22,6 +22,7 @@ from odradek.sim.canaries.mirror import MIRROR_CANARIES
 from odradek.sim.canaries.misbehaviour import MISBEHAVIOUR_CANARIES
 from odradek.sim.canaries.omissions import OMISSION_CANARIES
 from odradek.sim.canaries.planted import SINGLE_NODE_CANARIES, TIED, Canary, planted
+from odradek.sim.canaries.read_bounds import READ_BOUND_CANARIES
 from odradek.sim.canaries.schemas import SCHEMA_CANARIES
 from odradek.sim.canaries.scripted import SCRIPTED_CANARIES
 from odradek.sim.canaries.self_harm import SELF_HARM_CANARIES
@@ -49,6 +50,7 @@ CANARIES: Final = (
     *GUARD_RAIL_CANARIES,
     *MIRROR_CANARIES,
     *DATA_LOSS_CANARIES,
+    *READ_BOUND_CANARIES,
     *SHARE_CANARIES,
     *SHARE_WAIT_CANARIES,
     *SCHEMA_CANARIES,
