@@ -77,3 +77,8 @@ def memory_mb(pid: int, field: str = "VmRSS") -> float:
             if line.startswith(field + ":"):
                 return int(line.split()[1]) * 1024 / MB
     raise RuntimeError(f"/proc/{pid}/status has no {field}")
+
+
+def read_mb(pid: int) -> float:
+    """The megabytes that a process has read from files so far, also from the page cache."""
+    return int(Path(f"/proc/{pid}/io").read_text().split()[1]) / MB

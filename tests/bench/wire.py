@@ -59,10 +59,9 @@ def produce_error(response: bytes) -> int:
     return int(code)
 
 
-def fetch_frame(topic: str, offset: int, size: int, wait_ms: int = 0) -> bytes:
-    """Of partition 0."""
+def fetch_frame(topic: str, offset: int, size: int, wait_ms: int = 0, partition: int = 0) -> bytes:
     body = struct.pack(">iiiibi", -1, wait_ms, 1, size, 0, 1) + text(topic)
-    return framed(FETCH, 4, body + struct.pack(">iiqi", 1, 0, offset, size))
+    return framed(FETCH, 4, body + struct.pack(">iiqi", 1, partition, offset, size))
 
 
 def fetched(response: bytes) -> bytes:
