@@ -5,8 +5,6 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 
 from odradek.core.metadata.leader_reports import STALLED_LEADER
-from odradek.core.quorum.sites import Site, machines_of
-from odradek.core.types import NodeId
 from odradek.io.tools.health.evidence import NodeEvidence, Observation
 from odradek.io.tools.health.findings import COMPACTION_BEHIND, MACHINE_FAULT, Finding
 
@@ -34,8 +32,8 @@ def stalled_leaders(nodes: Sequence[NodeEvidence]) -> set[int]:
     cannot replicate. Such a leader takes its followers for the faulty ones."""
     states = {node.id: node.state for node in nodes if node.state is not None}
     blamed = {seen.node for state in states.values() for seen in state.observations if seen.kind == STALLED_LEADER.name}
-    machines = machines_of(
-        {NodeId(node): Site(int(state.machine) if state.machine else None) for node, state in states.items()}
-    )
-    reports = {(leader, machines[NodeId(node)]) for node, state in states.items() for leader in state.stalled_leaders}
+    machines = {node: state.machine or node for node, state in states.items()}
+    if len(set(machines.values())) == 1:
+        machines = {node: node for node in states}
+    reports = {(leader, machines[node]) for node, state in states.items() for leader in state.stalled_leaders}
     return blamed or {leader for leader, count in Counter(leader for leader, _ in reports).items() if count > 1}
