@@ -32,7 +32,7 @@ BEHIND: Final = FaultKind(
 )
 
 
-class Reason(Enum):
+class WhyBehind(Enum):
     """Why compaction does not keep up with a log."""
 
     FAILING = "passes keep failing"
@@ -40,7 +40,7 @@ class Reason(Enum):
     OVERDUE = "max.compaction.lag.ms is exceeded"
 
 
-class Backlog(NamedTuple):
+class LogBacklog(NamedTuple):
     """The segments of one log that wait for compaction: `size` bytes, which end at the offset `end`."""
 
     end: Offset
@@ -48,25 +48,27 @@ class Backlog(NamedTuple):
     checked_at: Instant
     waited_ms: int = 0
     """For how long they have waited, without the times in which the node did not run."""
-    own_reason: Reason | None = None
+    own_reason: WhyBehind | None = None
     """The judgement of this backlog; None if compaction keeps up with it so far."""
-    earlier_reason: Reason | None = None
+    earlier_reason: WhyBehind | None = None
     """The judgement of the backlog before, which holds until this one is compacted in time."""
 
     @property
-    def reason(self) -> Reason | None:
+    def reason(self) -> WhyBehind | None:
         return self.own_reason or self.earlier_reason
 
 
 def judged(
-    backlog: Backlog | None, log: Log, dirtiness: Dirtiness, failures: int, backoff_ms: int, now: Instant
-) -> Backlog:
+    backlog: LogBacklog | None, log: Log, dirtiness: Dirtiness, failures: int, backoff_ms: int, now: Instant
+) -> LogBacklog:
     """Return the backlog of a log that needs a pass. `backlog` is that of the previous check, if the log had one, and
     `failures` is the number of consecutive failed passes."""
     segments = dirtiness.segments
     if backlog is None or (log.cleaned.end >= backlog.end and not failures):
         earlier_reason = None if backlog is None else backlog.own_reason
-        return Backlog(segments[-1].next, sum(segment.size for segment in segments), now, earlier_reason=earlier_reason)
+        return LogBacklog(
+            segments[-1].next, sum(segment.size for segment in segments), now, earlier_reason=earlier_reason
+        )
 
     assert log.config.compaction is not None
     waited_ms = backlog.waited_ms + min((now - backlog.checked_at) // MS, 2 * backoff_ms)
@@ -74,9 +76,9 @@ def judged(
     reason = None
     if waited_ms >= grace_ms:
         if failures >= FAILURES_MIN:
-            reason = Reason.FAILING
+            reason = WhyBehind.FAILING
         elif sum(segment.size for segment in segments if segment.base >= backlog.end) > backlog.size:
-            reason = Reason.OUTPACED
+            reason = WhyBehind.OUTPACED
         elif min(waited_ms, dirtiness.late_ms) >= max(grace_ms, log.config.compaction.lag_ms_max // LAG_PART):
-            reason = Reason.OVERDUE
+            reason = WhyBehind.OVERDUE
     return backlog._replace(checked_at=now, waited_ms=waited_ms, own_reason=reason)

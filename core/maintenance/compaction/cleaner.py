@@ -22,7 +22,7 @@ from odradek.core.log.log import Log
 from odradek.core.log.segment import Segment, index_file, log_file
 from odradek.core.log.tokens import Copied, Dropped
 from odradek.core.maintenance.compaction import choice
-from odradek.core.maintenance.compaction.backlog import BEHIND, GRACE_MS, Backlog, judged
+from odradek.core.maintenance.compaction.backlog import BEHIND, GRACE_MS, LogBacklog, judged
 from odradek.core.maintenance.compaction.job import CleaningJob, CleaningResult
 from odradek.core.maintenance.ports import MaintenanceServices
 from odradek.core.maintenance.retention import retain
@@ -75,7 +75,7 @@ class Cleaner:
         self.running: PassInFlight | None = None
         self.backoffs: dict[str, PassBackoff] = {}
         """The logs whose last pass failed, by name."""
-        self._backlogs: dict[str, Backlog] = {}
+        self._backlogs: dict[str, LogBacklog] = {}
         """The backlog of each log that needed a pass at the last check, by name."""
         self._is_behind = False
         """Whether the last check has reported that compaction does not keep up."""

@@ -4,7 +4,7 @@ import pytest
 
 from odradek.core.effects import Clean
 from odradek.core.events import Failed
-from odradek.core.maintenance.compaction.backlog import BEHIND, Reason
+from odradek.core.maintenance.compaction.backlog import BEHIND, WhyBehind
 from tests.support.compacting import LARGE, Compacted
 
 CHECK_MS = 15_000
@@ -19,17 +19,17 @@ def with_slow_passes(**settings: str) -> Compacted:
     return topic
 
 
-def reported(topic: Compacted) -> list[Reason]:
+def reported(topic: Compacted) -> list[WhyBehind]:
     observations = [seen for seen in topic.lab.node.broker.observations.current.values() if seen.kind == BEHIND]
-    return [reason for reason in Reason for seen in observations if reason.value in seen.detail]
+    return [reason for reason in WhyBehind for seen in observations if reason.value in seen.detail]
 
 
 def test_a_log_that_doubles_during_its_pass_is_reported_until_compaction_has_caught_up() -> None:
     topic = with_slow_passes().write(*[LARGE] * 8).wait(4 * CHECK_MS)
-    assert reported(topic) == [Reason.OUTPACED]
+    assert reported(topic) == [WhyBehind.OUTPACED]
 
     topic.lab.release()
-    assert reported(topic.wait(2 * CHECK_MS)) == [Reason.OUTPACED]
+    assert reported(topic.wait(2 * CHECK_MS)) == [WhyBehind.OUTPACED]
 
     topic.lab.release()
     assert reported(topic.wait(CHECK_MS)) == []
@@ -49,16 +49,16 @@ def test_a_burst_during_a_short_pass_is_not_reported() -> None:
     assert reported(topic) == []
 
 
-@pytest.mark.parametrize(("lag_ms", "reasons"), [(10_000, [Reason.OVERDUE]), (100_000, [])])
-def test_a_pass_may_end_a_little_after_the_maximum_lag(lag_ms: int, reasons: list[Reason]) -> None:
+@pytest.mark.parametrize(("lag_ms", "reasons"), [(10_000, [WhyBehind.OVERDUE]), (100_000, [])])
+def test_a_pass_may_end_a_little_after_the_maximum_lag(lag_ms: int, reasons: list[WhyBehind]) -> None:
     topic = with_slow_passes(max_compaction_lag_ms=str(lag_ms)).wait(6 * CHECK_MS)
 
     assert topic.cleaner.late_ms > 0
     assert reported(topic) == reasons
 
 
-@pytest.mark.parametrize(("failures", "reasons"), [(2, [Reason.FAILING]), (1, [])])
-def test_only_repeated_failures_are_reported(failures: int, reasons: list[Reason]) -> None:
+@pytest.mark.parametrize(("failures", "reasons"), [(2, [WhyBehind.FAILING]), (1, [])])
+def test_only_repeated_failures_are_reported(failures: int, reasons: list[WhyBehind]) -> None:
     topic = with_slow_passes()
     for _ in range(failures):
         topic.lab.feed(Failed(topic.lab.held.pop().then, "ENOSPC"))
