@@ -21,6 +21,12 @@ TOPICS_AT_ONCE = 100
 
 LOCAL_RETENTION = ("local.retention.ms", "local.retention.bytes")
 ISR_MIN = "min.insync.replicas"
+CLEANUP = (
+    *("cleanup.policy", "retention.ms", "retention.bytes", *LOCAL_RETENTION),
+    *("delete.retention.ms", "min.compaction.lag.ms", "max.compaction.lag.ms"),
+)
+"""These settings change only together. For example, a short retention deletes nothing under the policy `compact`, but
+would delete records of a copy that has refused this policy."""
 
 
 class TopicValues(NamedTuple):
@@ -123,7 +129,7 @@ def change_values(cluster: SeenCluster, lane: str, changes: Mapping[str, Mapping
     """Change settings of topics, and return an error text for each topic that failed.
 
     If the cluster's rules for topics forbid the value of `min.insync.replicas`, the topic keeps its higher value and
-    gets the other settings.
+    gets the other settings. If a value is invalid, the settings that do not depend on it are changed all the same.
     """
     resources = [
         wire.IncrementalAlterConfigsRequestAlterConfigsResource(
@@ -140,6 +146,7 @@ def change_values(cluster: SeenCluster, lane: str, changes: Mapping[str, Mapping
     requests = [cluster.anywhere(lane, wire.IncrementalAlterConfigsRequest(resources=tuple(some))) for some in portions]
     failures: dict[str, str] = {}
     without_min_isr: dict[str, Mapping[str, str]] = {}
+    separate_changes: list[tuple[str, Mapping[str, str]]] = []
     for some, response in zip(portions, (yield from send_requests(requests)), strict=True):
         if why := response_error(response):
             failures |= {resource.resource_name: why for resource in some}
@@ -149,8 +156,18 @@ def change_values(cluster: SeenCluster, lane: str, changes: Mapping[str, Mapping
             if result.error_code == ErrorCode.POLICY_VIOLATION and ISR_MIN in rejected:
                 if others := {name: value for name, value in rejected.items() if name != ISR_MIN}:
                     without_min_isr[result.resource_name] = others
+            elif result.error_code == ErrorCode.INVALID_CONFIG and len(parts := _independent_parts(rejected)) > 1:
+                separate_changes += [(result.resource_name, part) for part in parts]
             elif result.error_code:
                 failures[result.resource_name] = error_text(result.error_code, result.error_message)
     if without_min_isr:
         failures |= yield from change_values(cluster, lane, without_min_isr)
+    for topic, part in separate_changes:
+        failures |= yield from change_values(cluster, lane, {topic: part})
     return failures
+
+
+def _independent_parts(values: Mapping[str, str]) -> list[dict[str, str]]:
+    cleanup = {name: value for name, value in values.items() if name in CLEANUP}
+    others = [{name: value} for name, value in values.items() if name not in CLEANUP]
+    return [cleanup, *others] if cleanup else others
