@@ -28,8 +28,9 @@ PROGRESS_BYTES_MIN = 100
 TIMEOUTS_MAX = 100
 """A request that makes progress may take this many times its timeout."""
 
-RETRIABLE_STATUSES = frozenset({408, 429, 500, 502, 503, 504})
-"""The statuses of a server or a proxy that is busy or restarting. Any other error status is a refusal."""
+RETRIABLE_STATUSES = frozenset({408, 429, *range(500, 600)} - {501, 505})
+"""The statuses of a server or a proxy that is busy or restarting; some proxies have their own, such as 522. Any other
+error status is a refusal."""
 
 
 class Reply(NamedTuple):

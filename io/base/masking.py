@@ -49,6 +49,7 @@ URL_CREDENTIALS = (
 CREDENTIALS = (
     *URL_CREDENTIALS,
     r"https?://\S{1,200}?/((?=[a-z_:-]{0,200}[0-9])[\w:-]{24,})",  # A part of a path that looks random.
+    r"\w:(\S{1,500})@(?:tcp|unix)\(",  # The connection string of Go's driver for MySQL.
     r"oracle:\w{1,10}:[^\s/@]{1,200}/(\S{1,500})@",
     r"\b(?:Basic|Bearer) ([\w.+/=~-]{8,})",
     r"(?:pass(?:word|wd|phrase)?|pwd|secret|token|credentials?|\bsig|signature"
@@ -87,8 +88,10 @@ def secrets_in_command(words: Sequence[str]) -> Iterator[str]:
         assignment = re.fullmatch(r"(?s)([\w.-]+)=(.*)", word)
         if assignment and looks_secret(assignment[1]):
             yield assignment[2]
-        elif re.fullmatch(r"--[\w.-]+", previous) and looks_secret(previous) and not word.startswith("--"):
+        elif re.fullmatch(r"-[\w.-]+", previous) and looks_secret(previous) and not word.startswith("--"):
             yield word
+        elif previous in ("-u", "--user") and ":" in word:  # curl takes USER:PASSWORD.
+            yield word.partition(":")[2]
         yield from (word[start:end] for start, end in _credentials_in(word))
 
 

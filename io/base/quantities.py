@@ -16,8 +16,9 @@ SECONDS_BELOW = 100_000_000_000
 """A plain number below this is a time in seconds (which reaches the year 5138). Any other is in milliseconds (which
 begins in 1973)."""
 
-DATE_WITHOUT_SEPARATORS = r"(20[0-9]{2})(0[1-9]|1[0-2])([0-2][0-9]|3[01])(?:([01][0-9]|2[0-3])([0-5][0-9]){1,2})?"
-"""Digits such as 20240501 or 20240501120000. As a count since 1970, none of them is a time from 1977 to 2600."""
+DATE_WITHOUT_SEPARATORS = r"(20[0-9]{2})(0[1-9]|1[0-2])([0-2][0-9]|3[01])(?:([01][0-9]|2[0-3])([0-5][0-9]){0,2})?"
+"""Digits such as 20240501 or 20240501120000. As a count since 1970, none of them is a time from 1977 to 2600, except
+those of ten digits, such as 2024050112: they are seconds from 2033 to 2036."""
 TRUE_WORDS = ("true", "yes", "on", "1", "t", "y")
 FALSE_WORDS = ("false", "no", "off", "0", "f", "n")
 
@@ -67,7 +68,7 @@ def time_ms(text: str, now_ms: int, zone: tzinfo | None = None) -> int:
     this machine. Raises `BadValue`."""
     if re.fullmatch(r"[0-9]{1,15}", text):
         count_ms = int(text) * 1000 if int(text) < SECONDS_BELOW else int(text)
-        if re.fullmatch(DATE_WITHOUT_SEPARATORS, text):
+        if re.fullmatch(DATE_WITHOUT_SEPARATORS, text) and (len(text) != 10 or _is_past_only_as_date(text, now_ms)):
             as_date = (
                 f"{text[:4]}-{text[4:6]}-{text[6:8]}T{text[8:10] or '00'}:{text[10:12] or '00'}:{text[12:] or '00'}"
             )
@@ -79,6 +80,11 @@ def time_ms(text: str, now_ms: int, zone: tzinfo | None = None) -> int:
     if text.startswith("-"):
         return now_ms - duration_ms(text[1:])
     return _date_ms(text, zone)
+
+
+def _is_past_only_as_date(digits: str, now_ms: int) -> bool:
+    """Whether ten digits are a day and an hour up to this year, and a time in the future as a count of seconds."""
+    return int(digits[:4]) <= datetime.fromtimestamp(now_ms / 1000, UTC).year and int(digits) * 1000 > now_ms
 
 
 def _date_ms(text: str, zone: tzinfo | None) -> int:

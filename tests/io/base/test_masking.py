@@ -97,6 +97,11 @@ def test_the_secrets_of_a_command_are_hidden_and_a_record_stays():
     assert hidden == f"serve --token {MASK} '-Ddb.password={MASK}' --url=redis://:{MASK}@cache --port 8080 {record}"
 
 
+@pytest.mark.parametrize("command", ["serve -db-password {}", "curl -u ann:{}", "DSN=ann:{}@tcp(db:3306)/shop"])
+def test_the_secrets_of_go_programs_and_of_curl_are_found(command):
+    assert list(secrets_in_command(command.format("made-up").split())) == ["made-up"]
+
+
 def test_the_log_of_a_node_has_no_password_of_a_url():
     log = StringIO()
 

@@ -81,10 +81,10 @@ each_service = pytest.mark.parametrize("make_call", [token_call, registry_call, 
 
 @each_service
 def test_a_passing_failure_is_retried(service, make_call):
-    service.failures = [DROP, 503, 429, CUT]
+    service.failures = [DROP, 503, 522, 429, CUT]
 
     assert make_call(service)()
-    assert len(service.requests) == 5
+    assert len(service.requests) == 6
 
 
 @each_service

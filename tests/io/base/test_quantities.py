@@ -29,6 +29,7 @@ in_berlin = partial(time_ms, now_ms=0, zone=ZoneInfo("Europe/Berlin"))
         (partial(setting_value, "retention.ms"), "6M", ("6m", "180d")),
         (partial(setting_value, "retention.bytes"), "10G", ("10GB", "10GiB")),
         (in_berlin, "20240501", ("2024-05-01T00:00:00", "1970-08-23T06:21:41+00:00")),
+        (partial(time_ms, now_ms=1_800_000_000_000), "2024050112", ("2024-05-01T12:00:00",)),
         (in_berlin, "20240501120000", ("2024-05-01T12:00:00",)),
         (in_berlin, "2024-05-01+03:00", ("2024-05-01T00:00+03:00", "2024-05-01T03:00")),
         (in_berlin, "2024-10-27 02:30", ("2024-10-27T02:30:00+02:00", "2024-10-27T02:30:00+01:00")),
@@ -45,6 +46,10 @@ def test_text_with_two_meanings_is_refused_with_spellings_that_are_accepted(pars
 @pytest.mark.parametrize("text", ["90m", "PT90M", "pt90m", "1H30M", "P0DT90M", "89M60S", "5400000MS", "0d90m"])
 def test_minutes_that_cannot_be_months_are_read(text):
     assert duration_ms(text) == 5_400_000
+
+
+def test_seconds_that_have_passed_are_not_taken_for_a_date():
+    assert time_ms("2024050112", now_ms=2_024_050_200_000) == 2_024_050_112_000
 
 
 def test_drawn_values_are_read_exactly():
