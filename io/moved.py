@@ -57,6 +57,7 @@ RENAMED = {
     "tools.replay_conflicts": "tools.replay.conflicts",
     "tools.replay_progress": "tools.replay.progress",
     "tools.reporting": "base.reporting",
+    "web.console.connect_secrets": "base.masking",
     "web.exchange": "base.exchange",
     "tools.sql.shapes": "tools.values.shapes",
 }

@@ -26,10 +26,10 @@ PROMISED = (
 )
 
 
-def released_modules() -> list[str]:
+def released_modules(folder: str = "format-2") -> list[str]:
     """Release 0.2.0 promised all its modules under `odradek.io`; later releases promise those of `PROMISED`."""
-    with tarfile.open(HERE / "format-2" / "release.tar.xz") as release:
-        paths = [name.removesuffix(".py").removesuffix("/__init__") for name in release.getnames()]
+    with tarfile.open(HERE / folder / "release.tar.xz") as release:
+        paths = [name[:-3].removesuffix("/__init__") for name in release.getnames() if name.endswith(".py")]
     return [f"odradek.{path.replace('/', '.')}" for path in paths if path.startswith("io/")]
 
 
@@ -85,3 +85,7 @@ def test_a_module_that_moved_into_a_folder_keeps_its_path(home):
         old = find_spec(f"odradek.io.{home.partition('.')[0]}.{name}")
 
         assert old.origin == find_spec(f"odradek.io.{home}.{name}").origin
+
+
+def test_each_module_of_the_last_release_under_io_is_found():
+    assert [name for name in released_modules("format-6") if find_spec(name) is None] == []

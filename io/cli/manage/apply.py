@@ -99,10 +99,10 @@ def _export(args: argparse.Namespace) -> int:
     read_registry = partial(read_schemas, registry_client(args)) if args.registry else None
     with client(args) as connected:
         state = read_cluster(connected, Declared(), read_registry)
+        inherited = inherited_from_files(state)
     document, left_out = document_of(state.declared)
     warnings = [*(f"Missing from this export: {subject}." for subject in state.skipped), *left_out]
-    inherited = inherited_from_files(state)
-    lacking = f"Missing from this export: what topics inherit from the brokers' files, {', '.join(inherited)}."
+    lacking = f"Missing from this export: what is inherited from the brokers' files, {', '.join(inherited)}."
     if args.output == "json":
         put(row_line(document))
     else:
@@ -112,7 +112,8 @@ def _export(args: argparse.Namespace) -> int:
         if state.declared.schemas:
             comments.append("Missing from this export: the ids, metadata and rules of schemas, and deleted versions.")
         put("".join(f"# {shown(comment)}\n" for comment in comments) + (yaml_text(document) or "topics: []\n"))
-    if any(can_delete_records(setting.partition("=")[0]) for setting in inherited):
+    # JSON has no comments, so only the warning can name them.
+    if any(args.output == "json" or can_delete_records(setting.partition("=")[0]) for setting in inherited):
         warnings.append(lacking)
     warn(warnings)
     return show_errors(f"the export lacks {subject}: {error}" for subject, error in state.gaps.items())
@@ -128,7 +129,7 @@ def _apply(args: argparse.Namespace) -> int:
     with client(args) as connected:
         _check_cluster(connected, declared)
         plan = _make_plan(args, connected, declared)
-        announce(connected, plan.destructive_step(), preview=not args.execute)
+        announce(connected, plan.destructive_step(preview=not args.execute), preview=not args.execute)
         report = Report(plan, args.output, is_strict=args.strict, executes=args.execute)
         for step in plan.execute() if args.execute else plan.steps:
             report.show_step(step)

@@ -178,10 +178,7 @@ def _cancel(connected: Client, args: argparse.Namespace, remarks: StatusLine) ->
 def _start(connected: Client, args: argparse.Namespace, remarks: StatusLine) -> int:
     targets = reassignment_file(args.file) if args.file else dict(map(_move, args.moves))
     before = _current_assignment(connected, targets)
-    shrinking = [at for at, replicas in before.items() if len(targets[at]) < len(replicas)]
-    if shrinking:  # A partition that is being moved lists its old and its new replicas.
-        moves = reassignments(connected)
-        shrinking = [at for at in shrinking if at not in moves or len(targets[at]) < len(moves[at].target)]
+    shrinking = with_fewer_replicas(connected, before, targets)
     throttle = Throttle(connected, args.throttle, remarks)
     if args.throttle is not None:
         throttle.apply(targets)
@@ -199,6 +196,15 @@ def _start(connected: Client, args: argparse.Namespace, remarks: StatusLine) -> 
         throttle.release(targets)
         remarks.say("The throttle was removed.")
     return code
+
+
+def with_fewer_replicas(
+    connected: Client, before: Mapping[TopicPartition, Sequence[int]], targets: Mapping[TopicPartition, Sequence[int]]
+) -> list[TopicPartition]:
+    """Return the partitions whose number of replicas a reassignment to `targets` lowers."""
+    shrinking = [at for at, replicas in sorted(targets.items()) if len(replicas) < len(before.get(at, ()))]
+    moves = reassignments(connected) if shrinking else {}  # A moving partition lists its old and its new replicas.
+    return [at for at in shrinking if at not in moves or len(targets[at]) < len(moves[at].target)]
 
 
 def _move(text: str) -> tuple[TopicPartition, tuple[int, ...]]:

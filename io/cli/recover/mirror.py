@@ -28,6 +28,7 @@ from odradek.io.tools.mirror.rounds import RoundReport, run_round
 POLL_S = 0.25
 NEAR_S = 3.0
 FAILING = (states.STOPPED, states.UNKNOWN)
+FORECAST_S_MAX = 15.0
 
 
 def main(argv: list[str]) -> int:
@@ -186,9 +187,7 @@ def promote(argv: list[str]) -> int:
         nullcontext() if args.force else options.source_client(args) as source,
     ):
         rounds = {} if source is None else options.extra_rounds(args, source, target)
-        forecast = []
-        if source is not None:
-            forecast = options.sampled_forecast(args, source, target, _mirrored(target, args, partitions=False))
+        forecast = [] if source is None else _quick_forecast(args, source, target)
         warn(map(shown, forecast))
         with StatusLine() as line:
             drive(promotion, source, target, lambda: line.show(shown(promotion.waits_for)[:150]))
@@ -199,6 +198,8 @@ def promote(argv: list[str]) -> int:
             raise Failed(f"{shown(promotion.failure)}; {outcome}")
         if names := [name for name in promotion.topics if name not in promotion.earlier]:
             announce(target, DestructiveStep(f"This ends the copying of {named('topic', names)} from the source."))
+        if promotion.earlier:
+            announce(target, _copying_again([name for name in rounds if name != options.ONCE]))
         try:
             reports = {name: run_round(name, copy) for name, copy in rounds.items()}
             warnings += [text for report in reports.values() for text in report.warnings]
@@ -224,6 +225,27 @@ def promote(argv: list[str]) -> int:
             "which are not here: stop its producers"
         )
     return exit_code
+
+
+def _quick_forecast(args: argparse.Namespace, source: Client, target: Client) -> list[str]:
+    """Return warnings about what will fail after the move. Clients are stopped meanwhile, so a broker that does not
+    respond must neither delay the promotion for long nor prevent it."""
+    try:
+        with source.deadline.within(FORECAST_S_MAX), target.deadline.within(FORECAST_S_MAX):
+            return options.sampled_forecast(args, source, target, _mirrored(target, args, partitions=False))
+    except ClientError as error:
+        return [f"it was not checked what will fail after the move: {error}"]
+
+
+def _copying_again(kinds: list[str]) -> DestructiveStep | None:
+    """Describe the copy of ACLs, quotas or schemas into a cluster that may have been in use since a promotion."""
+    if not kinds:
+        return None
+    return DestructiveStep(
+        f"This copies the source's {' and '.join(kinds)}, also those that were changed or revoked here since the "
+        "earlier promotion.",
+        "Such a change can be made again.",
+    )
 
 
 def _open_registry(args: argparse.Namespace, target: Client) -> list[str]:

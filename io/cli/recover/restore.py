@@ -11,7 +11,8 @@ from odradek.io.cli.recover.restore_report import WITH_DAMAGE, damage_lines, dam
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_errors, show_result
 from odradek.io.cli.shared.progress import Progress, StatusLine
-from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, pair, run, warn
+from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, run, warn
+from odradek.io.cli.shared.value_types import setting_pair
 from odradek.io.tools.backup.archive import Manifest, read_manifest
 from odradek.io.tools.backup.keeping import keepable
 from odradek.io.tools.backup.restore import (
@@ -113,7 +114,15 @@ def _options(argv: list[str]) -> argparse.Namespace:
     topic_option(parser)
     add("--prefix", default="", metavar="TEXT", help="put this before the names of topics and groups")
     add("-r", "--replicas", type=int_range(1, 32767), metavar="N", help="replicas of each partition (as they were)")
-    add("-c", "--config", type=pair, action="append", default=[], metavar="KEY=VALUE", help="a setting for all topics")
+    add(
+        "-c",
+        "--config",
+        type=setting_pair,
+        action="append",
+        default=[],
+        metavar="KEY=VALUE",
+        help="a setting for all topics",
+    )
     add("--no-groups", action="store_true", help="leave out the offsets of groups")
     add("--acls", action="store_true", help="also create the saved ACLs, with the names that they had")
     add("--quotas", action="store_true", help="also set the saved quotas")

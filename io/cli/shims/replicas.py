@@ -5,7 +5,7 @@ import json
 from collections.abc import Mapping, Sequence
 
 from odradek.io.base.errors import Failed, Usage
-from odradek.io.cli.operate.partition import reassignment_file, report_election
+from odradek.io.cli.operate.partition import reassignment_file, report_election, with_fewer_replicas
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shims.options import INT, LONG, Options, connect, ids, joined, required
 from odradek.io.client import Client, TopicPartition
@@ -92,7 +92,9 @@ def _execute(client: Client, args: argparse.Namespace, targets: Assignment) -> N
         throttle(client, running | targets, args.throttle)
         print("Warning: the throttle stays until you run --verify after the reassignment has completed.")
         print(f"The inter-broker throttle limit was set to {args.throttle} B/s")
+    shrinking = with_fewer_replicas(client, current, targets)
     _change(client, targets, "started", " for", args.disallow_replication_factor_change)
+    announce(client, steps.removing_replicas(shrinking))
 
 
 def _change(
@@ -127,6 +129,7 @@ def _verify(client: Client, args: argparse.Namespace, targets: Assignment) -> No
 def _cancel(client: Client, args: argparse.Namespace, targets: Assignment) -> None:
     if active := [partition for partition in reassignments(client) if partition in targets]:
         _change(client, dict.fromkeys(active), "cancelled", " for:")
+        announce(client, steps.cancelling_moves(steps.named("partition", active)))
     else:
         print("None of the specified partition reassignments are active.")
     _clear(client, args, targets)

@@ -9,12 +9,12 @@ from functools import partial
 
 from odradek.core.security.acl import WILDCARD, Acl, AclFilter, Operation, PatternType, Permission, ResourceType
 from odradek.core.types import batched
-from odradek.io.client.admin.acl_copy import describe
 from odradek.io.client.admin.acls import create_acls, delete_acls
 from odradek.io.tools.apply.declarations import Declared, Scope
 from odradek.io.tools.apply.plan import Change, Difference, Plan
 from odradek.io.tools.apply.principals import Principals
 from odradek.io.tools.apply.reading import ACLS, ORIGIN
+from odradek.io.tools.destructive.acls import removing_acls
 
 ACLS_PER_CREATION = 500
 ACLS_PER_DELETION = 50
@@ -60,10 +60,10 @@ def plan_undeclared_acls(plan: Plan, principals: Principals) -> None:
         else:
             to_remove.append(acl)
     to_remove.sort(key=lambda acl: acl.permission == Permission.DENY)
+    ended = removing_acls(plan.client, to_remove, plan.declared.acls).ended_protections if to_remove else ()
     for batch in batched(to_remove, ACLS_PER_DELETION):
         execute = partial(delete_acls, plan.client, [AclFilter(*acl) for acl in batch])
         change = Change(ORIGIN, list(map(_removal, batch)), execute, plan.require_alter_right, is_removal=True)
-        ended = [f"The protection of {describe(acl)} ends." for acl in batch if acl.permission == Permission.DENY]
         plan.add(change._replace(ended_protections=ended))
 
 

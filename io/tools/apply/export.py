@@ -13,6 +13,7 @@ from odradek.io.base.quantities import UNITS_BYTES, UNITS_MS, is_size_setting
 from odradek.io.client.admin.acls import operations_of
 from odradek.io.client.admin.configs import ALL_BROKERS, BROKER, GROUP, TOPIC
 from odradek.io.tools.apply.declarations import Declared, DeclaredSchema, Secret
+from odradek.io.tools.apply.deleting_settings import TRASH_LIMITS
 from odradek.io.tools.apply.entries import ACL_RESOURCES, QUOTA_ENTITIES, SECTIONS, EntryParser
 from odradek.io.tools.apply.fields import TYPOGRAPHIC_QUOTES, Fields, json_text
 from odradek.io.tools.apply.reading import ClusterState
@@ -23,6 +24,8 @@ Document = dict[str, list[Entry]]
 """The entries of each section that has some."""
 
 DEFAULT_RETENTION_MS = 7 * UNITS_MS["d"]
+KEEPING_SETTINGS = ("offsets.retention.minutes", "delete.topic.enable", "topic.policy.", *TRASH_LIMITS)
+"""The beginnings of the names of the broker settings that keep or protect data, and that no topic shows."""
 TYPED_ELSEWHERE = re.compile(r"[yYnN]|[-+]?[0-9._]+([eE][-+]?[0-9]+)?|0o[0-7]+")
 """Text that PyYAML may write without quotes, and that Helm or an editor then takes for a boolean or a number."""
 
@@ -43,14 +46,16 @@ def document_of(declared: Declared) -> tuple[Document, list[str]]:
 
 
 def inherited_from_files(state: ClusterState) -> list[str]:
-    """Return, as NAME=VALUE, what the exported topics inherit from the brokers' own files, and would therefore not get
-    in another cluster. Apache Kafka reports a retention that such a file gives in hours as a default."""
+    """Return, as NAME=VALUE, what topics and groups inherit from the brokers' own files, and would therefore not get in
+    another cluster. Apache Kafka reports a topic's retention that such a file gives in hours as a default."""
+    of_topics = [entries for resource, entries in state.entries.items() if resource.kind == TOPIC]
+    candidates = [entry for entries in of_topics for entry in entries.values()]
+    for entries in state.brokers.values():
+        candidates += [entry for entry in entries.values() if entry.name.startswith(KEEPING_SETTINGS)]
     return sorted(
         {
             f"{entry.name}={entry.value}"
-            for resource, entries in state.entries.items()
-            if resource.kind == TOPIC
-            for entry in entries.values()
+            for entry in candidates
             if entry.source == "STATIC_BROKER_CONFIG"
             or (entry.default and entry.name == "retention.ms" and entry.value != str(DEFAULT_RETENTION_MS))
         }

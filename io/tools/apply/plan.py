@@ -198,16 +198,18 @@ class Plan:
         if self.cluster_rights is not None and not self.cluster_rights >> Operation.ALTER & 1:
             raise Failed("this change needs the right Alter on the cluster (CLUSTER_AUTHORIZATION_FAILED)")
 
-    def destructive_step(self) -> DestructiveStep | None:
-        """Summarize the valid changes that destroy something, or return None if there are none."""
-        changes = [step.change for step in self.steps if step.change and step.change.is_destructive and not step.error]
+    def destructive_step(self, preview: bool) -> DestructiveStep | None:
+        """Summarize the valid changes that destroy something, or return None if there are none. Only a `preview`
+        includes those that lack a consent."""
+        steps = [step for step in self.steps if step.will_run or (preview and not step.error)]
+        changes = [step.change for step in steps if step.change and step.change.is_destructive]
         if not changes:
             return None
         resources = dict.fromkeys(item.resource for change in changes for item in change.differences)
         way_back = "The plan shows the present values, which can be declared again."
         if any(change.consequence for change in changes):
             way_back = "The following warnings say what cannot be undone."
-        protections = tuple(text for change in changes for text in change.ended_protections)
+        protections = tuple(dict.fromkeys(text for change in changes for text in change.ended_protections))
         return DestructiveStep(f"This removes or changes the {named('resource', resources)}.", way_back, protections)
 
     def execute(self) -> Iterator[Step]:

@@ -14,31 +14,31 @@ from odradek.io.tools.destructive.steps import DestructiveStep, briefly, named
 ALLOW_EVERYONE = "allow.everyone.if.no.acl.found"
 
 
-def removing_acls(client: Client, acls: Collection[Acl]) -> DestructiveStep:
-    """Describe the removal of these ACLs, before or after it is made."""
+def removing_acls(client: Client, acls: Collection[Acl], added: Collection[Acl] = ()) -> DestructiveStep:
+    """Describe the removal of these ACLs, before or after it is made. The ACLs `added` will exist by then."""
     principals = named("principal", sorted({acl.principal for acl in acls}))
     return DestructiveStep(
         f"This removes {plural(len(acls), 'ACL')} of {principals}, with effect at once.",
         "An ACL can be added again.",
-        tuple(_ended_protections(client, acls)),
+        tuple(_ended_protections(client, acls, added)),
     )
 
 
-def _ended_protections(client: Client, acls: Collection[Acl]) -> Iterator[str]:
+def _ended_protections(client: Client, acls: Collection[Acl], added: Collection[Acl]) -> Iterator[str]:
     denials = {f"{acl.principal} on {_resource(acl)}" for acl in acls if acl.permission == Permission.DENY}
     if denials:
         yield f"A DENY ends for {named('principal', sorted(denials))}."
-    if unguarded := _left_open(client, acls):
+    if unguarded := _left_open(client, acls, added):
         yield f"No ACL is left on {named('resource', unguarded)}, and {ALLOW_EVERYONE} then admits every user."
 
 
-def _left_open(client: Client, removed: Collection[Acl]) -> list[str]:
+def _left_open(client: Client, removed: Collection[Acl], added: Collection[Acl]) -> list[str]:
     """Return the resources that lose their last ACL, if the brokers are known to open such resources to everyone."""
     with suppress(ClientError), briefly(client):
         broker = str(min(client.nodes(), default=-1))
         entries = describe_configs(client, BROKER, [broker], keys=(ALLOW_EVERYONE,))[broker]
         if any((entry.value or "").lower() == "true" for entry in entries):
-            staying = set(list_acls(client, AclFilter())).difference(removed)
+            staying = {*list_acls(client, AclFilter()), *added}.difference(removed)
             guarded = {(acl.resource_type, acl.name, acl.pattern_type) for acl in staying}
             return sorted({_resource(acl) for acl in removed if guarded.isdisjoint(_covering_patterns(acl))})
     return []

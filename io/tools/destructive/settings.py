@@ -3,7 +3,9 @@
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
+from math import inf
 
+from odradek.core.config.topic_policy import NAME_RULE
 from odradek.io.base.quantities import UNITS_MS
 from odradek.io.base.text import shown
 from odradek.io.client import Client
@@ -26,20 +28,24 @@ Changes = Mapping[str, str | None]
 PROTECTIVE_SWITCHES = {
     "deletion.protection": ("true", "the topic can be deleted"),
     "unclean.leader.election.enable": ("false", "a replica that lacks acknowledged records can become the leader"),
+    "remote.log.copy.disable": ("false", "new records get no copy in the bucket"),
     "confluent.key.schema.validation": ("true", "keys without a registered schema are accepted"),
     "confluent.value.schema.validation": ("true", "values without a registered schema are accepted"),
 }
 """For each of these settings, the value that protects, and what can happen with the other value."""
 
-PROTECTIVE_NUMBERS = {
+PROTECTIVE_LEVELS = {
+    "durability": "a power failure can lose acknowledged records",
     "min.insync.replicas": "writes are acknowledged with fewer copies",
     "min.compaction.lag.ms": "compaction erases replaced values sooner",
     "log.cleaner.min.compaction.lag.ms": "compaction erases replaced values sooner",
     "topic.policy.min.insync.replicas": "topics may acknowledge writes with fewer copies",
     "topic.policy.min.replication.factor": "topics may have fewer replicas",
+    NAME_RULE: "new topics may have any name",
     **dict.fromkeys(TRASH_LIMITS, "the trash is erased sooner, also what it holds now"),
 }
-"""For each of these settings, what can happen with a lower value. A negative value means no limit."""
+"""For each of these settings, what can happen with a value of a lower `_level`."""
+DURABILITY_LEVELS = {"replicated": 0, "interval": 1}
 
 
 def changing_settings(
@@ -49,7 +55,7 @@ def changing_settings(
 
     `kind` is `TOPIC` or `BROKER`. For a topic, `loss` is the estimate of the records that the change deletes.
     """
-    keys = [key for key in changes if can_delete_records(key) or key in PROTECTIVE_SWITCHES.keys() | PROTECTIVE_NUMBERS]
+    keys = [key for key in changes if can_delete_records(key) or key in PROTECTIVE_SWITCHES.keys() | PROTECTIVE_LEVELS]
     if not keys:
         return None
     entries = _present_settings(client, kind, name)
@@ -104,13 +110,22 @@ def _ended_protections(old: Mapping[str, str], new: Changes) -> Iterator[str]:
         if name in PROTECTIVE_SWITCHES:
             protective, consequence = PROTECTIVE_SWITCHES[name]
             ends = normalized(old.get(name, protective)) == [protective] and normalized(value or "") != [protective]
-        elif name in PROTECTIVE_NUMBERS:
-            consequence = PROTECTIVE_NUMBERS[name]
-            ends = value is None or limit_of(value) < limit_of(old.get(name, "-1"))
+        elif name in PROTECTIVE_LEVELS:
+            consequence = PROTECTIVE_LEVELS[name]
+            ends = value is None or _level(name, value) < (_level(name, old[name]) if name in old else inf)
         else:
             continue
         if ends:
             yield f"The protection of {name} {'ends' if name in old else 'may end'}: {consequence}."
+
+
+def _level(name: str, value: str) -> float:
+    """Return how much this value of a setting protects. A negative number means no limit, which protects most."""
+    if name == "durability":
+        return DURABILITY_LEVELS.get(value.strip(), inf)
+    if name == NAME_RULE:
+        return inf if value.strip() else 0
+    return limit_of(value)
 
 
 def _unit_hints(changes: Changes) -> Iterator[str]:

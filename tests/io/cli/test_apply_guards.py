@@ -372,3 +372,28 @@ def test_an_export_names_a_retention_that_topics_inherit_from_the_brokers_files(
         export = odradek.ok("apply", "--export", "-b", running.bootstrap_servers)
 
     assert ("retention.ms=" in export.out, "retention.ms=" in export.err) == (bool(config), bool(config))
+
+
+def test_an_export_in_json_names_the_protections_in_the_brokers_files(odradek):
+    with Broker(config={"offsets.retention.minutes": "500000", "delete.topic.enable": "false"}) as running:
+        export = odradek.ok("apply", "--export", "--json", "-b", running.bootstrap_servers)
+
+    assert "delete.topic.enable=false, offsets.retention.minutes=500000" in export.err
+
+
+def test_pruning_the_last_acl_of_a_topic_warns_that_it_is_open_unless_another_is_declared(odradek, apply):
+    text = "scope: {topics: [pay]}\ntopics: [{name: pay}]\n"
+    with Broker(config=AUTHORIZER | {"allow.everyone.if.no.acl.found": "true"}) as running:
+        at = ("-b", running.bootstrap_servers)
+        odradek.ok("acl", "add", "--allow-principal", "User:a", "--operation", "Read", "--topic", "pay", *at)
+
+        assert "admits every user" in apply(text, "--prune", *at).err
+        assert "admits every user" not in apply(text + "users: [{name: b, consume: [pay]}]", "--prune", *at).err
+
+
+def test_a_change_without_consent_is_previewed_but_not_announced_as_made(broker, apply, odradek):
+    odradek.ok("topic", "create", "ledger")
+    text = "topics: [{name: ledger, config: {retention.ms: 1d}}]"
+
+    assert "This removes or changes" in apply(text).err
+    assert "This removes or changes" not in apply(text, "--execute").err

@@ -47,6 +47,14 @@ def run(odradek, broker, name, tmp_path, monkeypatch):
             ["topic alter NAME -c deletion.protection=true", "topic alter NAME --delete-config deletion.protection"],
             "deletion.protection ends",
         ),
+        (["topic alter NAME -c durability=sync", "topic alter NAME -c durability=interval"], "a power failure"),
+        (
+            [
+                "broker alter --defaults -c topic.policy.name.pattern=.+",
+                "broker alter --defaults --delete-config topic.policy.name.pattern",
+            ],
+            "any name",
+        ),
         (["broker alter --defaults -c log.set.aside.ms=1h"], "the trash is erased sooner"),
         (["broker alter --defaults -c log.retention.bytes=1GB"], "every topic that inherits"),
         (["group reset-offsets NAME --topic NAME --to latest"], "does not keep the old offsets"),
@@ -72,6 +80,7 @@ def test_a_destructive_step_names_its_cluster_and_its_consequence(run, broker, l
     [
         "topic alter NAME -c retention.ms=30d -c deletion.protection=true -c min.compaction.lag.ms=1h",
         "topic alter NAME -c deletion.protection=false --delete-config min.insync.replicas",
+        "topic alter NAME -c durability=sync",
         "topic delete NAME-absent --if-exists",
     ],
 )
@@ -132,6 +141,10 @@ def test_only_a_true_value_makes_a_node_ephemeral(monkeypatch):
     monkeypatch.setenv("ODRADEK_EPHEMERAL", "never")
     with pytest.raises(serve.CannotStart, match="use true or false"):
         serve.options([])
+
+
+def test_a_restore_reads_settings_as_the_other_commands_do(run):
+    assert "180d for months" in run("restore NAME -c retention.ms=6M").err
 
 
 def test_an_edited_shim_stays(odradek, tmp_path):

@@ -198,6 +198,8 @@ def test_reassignment_election_and_health_checks(kafka, monkeypatch):
         assert "None of the specified" in kafka(f"{move} --cancel").out
         assert kafka("reassign-partitions --list").lines == ["No partition reassignments found."]
         assert "t-0" in kafka("leader-election --election-type preferred --topic t --partition 0").out
+        Path("plan.json").write_text('{"partitions": [{"topic": "t", "partition": 0, "replicas": [2]}]}')
+        assert "fewer replicas of partition t-0" in kafka(f"{move} --execute").err
         assert kafka("broker-api-versions").out.count("rack: null) -> (\n\tProduce(0): 0 to ") == 3
         assert kafka("cluster cluster-id").out == f"Cluster ID: {cluster.cluster_id}\n"
         assert "LeaderId:" in kafka("metadata-quorum describe --status").out

@@ -1,11 +1,14 @@
 """One entry that the target refuses blocks no other, and a promotion ends only the mirror's own mode IMPORT."""
 
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
 from odradek.core.security.acl import Acl, Operation, PatternType, Permission, ResourceType
+from odradek.io.cli.recover import mirror_options
 from odradek.io.client import Client
+from odradek.io.client.errors import ClientError
 from odradek.io.testing import Broker
 from odradek.io.tools.mirror.access import AccessCopier
 from odradek.io.web.registry.client import RegistryClient
@@ -95,3 +98,16 @@ def test_a_forced_promotion_ends_the_mode_import_unless_an_operator_has_set_it(o
         expected = "IMPORT" if is_set_by_hand else "READWRITE"
         wait_until(lambda: registry.ask(dict, "GET", "/mode")["mode"] == expected, "the mode")
         assert ("mode IMPORT" in promoted.err) == is_set_by_hand
+
+
+def test_a_promotion_outlives_a_failed_forecast_and_a_second_one_names_what_it_replaces(odradek, tmp_path, monkeypatch):
+    monkeypatch.setattr(mirror_options, "sampled_forecast", Mock(side_effect=ClientError("no response")))
+    with Broker() as old, Broker() as new:
+        odradek.ok("topic", "create", "orders", "-b", old.bootstrap_servers)
+        both = ("--from", old.bootstrap_servers, "-b", new.bootstrap_servers)
+        with MirrorProcess(tmp_path, *both, "--interval", "0.2"):
+            odradek.ok("mirror", "status", "--wait", "100", "-b", new.bootstrap_servers)
+            first, second = (odradek.ok("mirror", "promote", "--quotas", "--quiet", "0.1", *both) for _ in range(2))
+
+    assert "it was not checked" in first.err
+    assert ["since the earlier promotion" in outcome.err for outcome in (first, second)] == [False, True]
