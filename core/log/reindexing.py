@@ -1,7 +1,8 @@
 """This module completes the indexes of segments in the background, so that no reader has to search a large file.
 
-An index has a *gap* where more than `resume_point_bytes` lie between two entries. That happens if its file was damaged,
-lost in a crash, or written by an earlier release. The batch headers in each gap are read, and the index is stored.
+An index has a *gap* where more than `resume_point_bytes` plus `index.interval.bytes` of the segment lie between two
+entries, or after the last one. That happens if the index file was damaged, lost in a crash, or written by an earlier
+release. The batch headers in each gap are read, and the index is stored. Each of these disk reads is a `Probe`.
 
 Invariant: at most one read is in flight, and a pause follows each.
 """
@@ -53,7 +54,8 @@ class Reindexing:
         return self._job is None and not self._queue
 
     def check(self, log: Log, segment: Segment, now: Now) -> None:
-        """Queue a large segment if its index is known to have a gap, or if it is closed and lacks a complete file."""
+        """Queue a large segment if its index is known to have a gap, or if it is closed and its index file does not
+        cover all of it."""
         if segment.size <= _gap_bytes_max(log) or segment.must_load_index:
             return
         if _next_gap(log, segment, 0) is not None:
@@ -63,8 +65,12 @@ class Reindexing:
             self._enqueue(log, segment, now)
 
     def check_stored_indexes(self, log: Log, now: Now) -> None:
-        """Queue the segments whose index files an earlier release may have written with gaps. Compaction writes none.
-        This is done once, at the log's first snapshot. If a restart interrupts it, the scrub loads the other files."""
+        """Queue the segments whose index files an earlier release may have written with gaps. Segments that compaction
+        has written are skipped, because their indexes have no gaps.
+
+        This is done once, at the log's first snapshot of its producer state. If a restart interrupts the work, the
+        remaining index files are checked when the scrub loads them.
+        """
         for segment in log.segments:
             if segment.must_load_index and not segment.revision and segment.size > _gap_bytes_max(log):
                 self._enqueue(log, segment, now)
@@ -166,7 +172,8 @@ class SegmentJob:
             size = min(READ_BYTES, log.directory.limits.recovery_read_bytes, stop - entry.position)
 
     def finish(self, out: Out) -> None:
-        """Store the index if its file lacks entries. A closed segment that is not durable yet does that at its sync."""
+        """Store the index if its file lacks entries. If a closed segment is not durable yet, its index is stored later,
+        when the segment is synced."""
         log, segment = self.log, self.segment
         if self._has_new_entries:
             out.note("index rebuilt in the background", log=log.name, base=segment.base)

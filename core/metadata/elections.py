@@ -1,13 +1,14 @@
-"""This module runs the elections of the active controller that take more than one decision.
+"""This module runs those elections of partition leaders for which the active controller needs several decisions.
 
-* A withdrawal takes a broker out of many partitions (`quorum.withdrawal`).
+* A withdrawal takes a broker out of many ISRs, for example before it is fenced (`quorum.withdrawal`).
 * A pass of balancing elects missing leaders, and requests hand-overs to the preferred replicas.
 * An election that an operator requests, and the deposing of a leader, first wait for hand-overs (`replica.hand_over`).
 
 Each of these is a *job*: a function that decides one portion of its partitions, and returns whether it is done.
+A *portion* is as many partitions as one step may change (`limits.partitions_per_step`).
 
 Invariant: the next portion is decided only when the last one is committed. So the controller serves the quorum and the
-heartbeats in between, and keeps its office however many partitions change.
+heartbeats in between, and stays the active controller however many partitions change.
 """
 
 from __future__ import annotations
@@ -32,9 +33,9 @@ if TYPE_CHECKING:
 CHECK_MS: Final = 10
 """The interval at which the controller checks whether leaders have handed over."""
 STALLED_MS: Final = 5_000
-"""The controller stops waiting for hand-overs when the next one has taken this long."""
+"""The controller stops waiting for hand-overs when the first one in its list has stayed pending for this long."""
 BALANCE_PAUSE_MS: Final = 100
-"""The pause between two portions of a pass of balancing, in which the brokers carry out the first."""
+"""The pause between two portions of a pass of balancing, in which the brokers carry out the earlier portion."""
 RETRY_MS: Final = 500
 """The pause after a portion that could not be written."""
 
@@ -68,12 +69,14 @@ class Elections:
         self._pause_ms = 1
         """The pause after the commit of that portion."""
         self._balanced_upto: dict[bool, leaders.PartitionName | None] = {}
-        """Where each pass of balancing goes on, by whether it moves leaders to the preferred replicas."""
+        """The partition at which each pass of balancing goes on. The key is True for the pass that moves leaders to the
+        preferred replicas, and False for the pass that only elects missing leaders."""
         self.waits: dict[HandOverWait, None] = {}
         """The waits for hand-overs. Each belongs to a request in progress, or to the deposing of leaders."""
         self.deposed_below: dict[NodeId, Offset] = {}
-        """For each broker that was fenced, withdrawn or deposed in this term: the end of the last such records.
-        Until it has read them, its heartbeats must not confirm that it still leads (see `replica.leadership`)."""
+        """For each broker that was fenced, withdrawn or deposed in this term: the offset in the metadata log after the
+        last record that did so. Until the broker has read that far, its heartbeats must not confirm that it still leads
+        (see `replica.leadership`)."""
 
     @property
     def controller(self) -> Controller:
@@ -130,8 +133,9 @@ class Elections:
     # Withdrawals -------------------------------------------------------------------------------------------------
 
     def withdraw(self, withdrawal: Withdrawal, now: Now, then: Callback | None = None) -> None:
-        """Take a broker out of all but the last portion of its partitions, and call `then`. The withdrawal ends early
-        if another process of the broker registers."""
+        """Take a broker out of all but the last portion of its partitions, and call `then`. The last portion is left to
+        the decision that needed the withdrawal, such as the fencing, which is then made again. If another process of
+        the broker registers, the withdrawal ends early, and `then` is not called."""
         if then is not None or withdrawal not in self._withdrawals:
             epoch = self._broker_epoch(withdrawal.node)
             self._withdrawals[withdrawal] = partial(self._withdraw_some, withdrawal, epoch, then)
@@ -159,7 +163,7 @@ class Elections:
         return not records
 
     def readmit(self, node: NodeId, now: Now) -> None:
-        """Let a broker that wants to serve into ISRs again, unless its withdrawal is in progress."""
+        """Allow a withdrawn broker to join ISRs again, unless its withdrawal is in progress."""
         if node in self.controller.withdrawn_brokers and all(node != running.node for running in self._withdrawals):
             self.controller.withdrawn_brokers -= {node}
             self.elect_missing_leaders(now)
@@ -229,7 +233,7 @@ class HandOverWait:
         self._broker = broker
         self._elections = elections
         self.pending = pending
-        """The moves from the first one that has not happened."""
+        """The moves to wait for. Finished moves are removed only from the front, so later ones may be finished too."""
         self._due = due
         self._stalled_at = due
         """When the wait ends, unless the first pending move happens before."""

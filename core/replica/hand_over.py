@@ -7,13 +7,15 @@ An election protects only committed records. So before a change of leader that n
 2. It pauses: Produce requests are held until the successor has everything.
 3. It requests the election of the successor, in an AlterPartition request.
 
-A pause ends after `PAUSE_MS` in any case. If the request is still open then, the controller may accept it at any time.
-So the leader *defers acknowledgements*: it treats acks=1 as acks=all, until a later partition epoch voids the request.
+A pause ends after `PAUSE_MS` in any case. The request may still be *open* then, which means that the controller may
+accept it at any time. So the leader *defers acknowledgements*: it treats acks=1 as acks=all, until a later partition
+epoch voids the request.
 
 A leader that stops or is impaired must go even without such an election. It then *drains*: it defers acknowledgements,
-and waits until the earlier ones are committed. After that it is *released*, and any clean election is harmless. A
-leader that has acknowledged nothing with acks=1 only drains. At its time limit a leader is released anyway, and the
-hand-over is *forced*. `specs/HandOver.tla` specifies these rules.
+and waits until the records that it has already acknowledged are committed. After that it is *released*: its broker may
+go on to shut down or to give way, because no clean election can lose those records. If such a leader has taken no
+records with acks=1 or acks=0, it skips steps 1 to 3, and drains at once. At its time limit a leader is released anyway,
+and the hand-over is *forced*. `specs/HandOver.tla` specifies these rules.
 
 Invariant: unless a hand-over is reported as forced, its successor has every record that the leader has acknowledged.
 """
@@ -46,7 +48,8 @@ CHECK_MS_MIN: Final = 2
 CHECK_MS_MAX: Final = 200
 
 HAND_OVER: Final = "hand-over"
-"""The subject of the labels for `specs/HandOver.tla`. Their first witnesses are the leader and its `acked_end`."""
+"""The subject of the labels for `specs/HandOver.tla`. Each label carries values, its *witnesses*. The first two are the
+leader and its `acked_end`, the offset after its last record with acks=1 or acks=0."""
 
 PUT_OFF: Final = "a change of leader is put off, because its successor is not ready"
 
@@ -240,7 +243,7 @@ class HandOver:
         if self.phase is not HandOverPhase.DRAINING:
             self._enter(HandOverPhase.DRAINING, now, out)
         leader = self.leader
-        needed_end = max(leader.acked_end, leader.epoch_start_offset)  # Its predecessor may have acknowledged those.
+        needed_end = max(leader.acked_end, leader.epoch_start_offset)  # Earlier leaders acknowledged records too.
         if safe_end(leader) < needed_end:
             if not self._is_overdue(cause, now):
                 return

@@ -1,10 +1,11 @@
 """Kafka's command to renew a certificate: an IncrementalAlterConfigs that sets a listener's key store or trust store
 to the path that it already has (KIP-226).
 
-The node that gets the request logs the note `RELOAD_REQUESTED`. Its driver then reads the files, and feeds the event
-`StoresReloaded`. So the response comes when the new certificate is in use, or says why it is not.
+The core cannot read files itself. So it emits the note `RELOAD_REQUESTED`, to which the driver subscribes. The driver
+reads the files, and passes the event `StoresReloaded` to the node. Only then does the node respond: with success if the
+new certificate is in use, and otherwise with the reason.
 
-Invariant: nothing is stored, and no request makes a node read a file that its own settings do not name.
+Invariant: no setting changes, and no request makes a node read a file that its own settings do not name.
 """
 
 from odradek.core.base.machine import Out
@@ -24,11 +25,13 @@ RELOAD_MS_MAX = 20_000
 LOCATIONS = ("ssl.keystore.location", "ssl.truststore.location", "ssl.key.location", "ssl.certificate.location")
 PASSWORDS = ("ssl.keystore.password", "ssl.truststore.password", "ssl.key.password")
 TYPES = ("ssl.keystore.type", "ssl.truststore.type")
-"""These settings may have any value, because the content of a file decides its type."""
+"""A request may give any value for the `TYPES`, because the content of a file decides its type. The values of
+`LOCATIONS` and `PASSWORDS` must equal those that the node has."""
 
 
 def is_reload(request: wire.IncrementalAlterConfigsRequest) -> bool:
-    """Whether a request does nothing but name stores of the listeners of one broker."""
+    """Whether a request sets only key store and trust store settings of one broker's listeners, with at least one
+    path."""
     if len(request.resources) != 1:
         return False
     resource = request.resources[0]

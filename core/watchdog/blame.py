@@ -4,7 +4,11 @@ A *link* is here the network path between two nodes. A failed link does not show
 looks at all of them together. It is a pure function: `link_observer` makes the observations, and `network` collects
 them and keeps the result.
 
-Invariant: a node is blamed only on the evidence of two failure domains that work with a further one, or each other.
+A *machine* is here a computer (`broker.machine`). A *failure domain* is a rack if the cluster has at least three racks,
+and otherwise a machine.
+
+Invariant: a node is blamed only if two failure domains have failed links to the suspected node, machine or rack, and
+each of the two has since passed a test with another domain. A test between these two counts.
 """
 
 from collections import Counter
@@ -55,7 +59,8 @@ class ObservedLink(NamedTuple):
     target: NodeId
     state: LinkState
     age_checks: int = 0
-    """How many checks ago the test began that has passed, or the first one that has not."""
+    """The age in checks of the watchdog. For `PASSED`, it counts from the start of the test that passed. Otherwise it
+    counts from the start of the first test that has not passed."""
     bytes_per_s: int = 0
     """The speed of a `SLOW_FETCH`."""
 
@@ -98,7 +103,8 @@ def judge(
     verdicts have blamed. A *witness* is a failure domain (`quorum.sites`) with a node whose link to the suspect has
     failed, which has since passed a test with another domain, and whose other links are not in doubt.
 
-    In this table, A, B, C and D are machines, and the links that are not named pass their tests.
+    In this table, A, B, C and D are machines, and the links that are not named pass their tests. A "rack of three" is
+    one rack in a cluster that has three racks.
 
         failed links                            blamed      because
         --------------------------------------  ----------  -------------------------------------------------------
@@ -163,7 +169,8 @@ class _Evidence:
                     yield suspects
 
     def witnesses_against(self, suspects: frozenset[NodeId]) -> set[NodeId]:
-        """Return the failure domains that are witnesses against the suspects. Their own machine is none."""
+        """Return the failure domains that are witnesses against the suspects. A node on a suspect's own machine does
+        not count."""
         checks_min = BUSY_FAILED_CHECKS if suspects & self.busy else FAILED_CHECKS
         witnesses = set()
         for suspect in sorted(suspects):

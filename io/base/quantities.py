@@ -1,6 +1,7 @@
 """The parsers of durations, times, sizes and booleans, for options, variables, files and forms.
 
-Invariant: text that has two usual meanings is refused, with a spelling for each meaning.
+Invariant: text that has two usual meanings is refused, and the error shows how to write each meaning. For example, `1M`
+can be a minute or a month, so the error suggests `1m` and `30d`.
 """
 
 import re
@@ -13,12 +14,13 @@ UNITS_BYTES = {"B": 1, "kB": 1000, "KB": 1000, "MB": 1000**2, "GB": 1000**3, "TB
 UNITS_BYTES |= {f"{prefix}i{end}": 1024**power for power, prefix in enumerate("KMGT", 1) for end in ("B", "")}
 """A bare `G` is not among these units, because it is decimal in Kubernetes, and binary in Java."""
 SECONDS_BELOW = 100_000_000_000
-"""A plain number below this is a time in seconds (which reaches the year 5138). Any other is in milliseconds (which
-begins in 1973)."""
+"""A time that is a plain number counts seconds since 1970 if it is below this bound, and otherwise milliseconds. So
+seconds can express the times up to the year 5138, and milliseconds those from 1973 on."""
 
 DATE_WITHOUT_SEPARATORS = r"(20[0-9]{2})(0[1-9]|1[0-2])([0-2][0-9]|3[01])(?:([01][0-9]|2[0-3])([0-5][0-9]){0,2})?"
-"""Digits such as 20240501 or 20240501120000. As a count since 1970, none of them is a time from 1977 to 2600, except
-those of ten digits, such as 2024050112: they are seconds from 2033 to 2036."""
+"""This matches digits such as 20240501 or 20240501120000, which `time_ms` refuses as ambiguous. Few likely timestamps
+are refused by that: read as a count since 1970, a match lies before 1977 or after 2600. The exceptions have ten digits,
+such as 2024050112: they are seconds from 2033 to 2036."""
 TRUE_WORDS = ("true", "yes", "on", "1", "t", "y")
 FALSE_WORDS = ("false", "no", "off", "0", "f", "n")
 
@@ -118,7 +120,8 @@ def size_bytes(text: str) -> int:
 def throttle_bytes(text: str) -> int:
     """Parse a throttle: a size above 0, which may end with `/s`. Raises `BadValue`.
 
-    Scripts for earlier releases write `250k` or `50mb`, so here these keep their decimal meaning.
+    Unlike `size_bytes`, this accepts `250k` and `50mb`, as decimal units, because scripts for earlier releases use
+    them.
     """
     size = text.removesuffix("/s").removesuffix("/S")
     if short := re.fullmatch(r"([0-9]+[KMG]?)B?", size.upper()):

@@ -1,12 +1,17 @@
-"""This checker verifies that a cluster without faults does not harm itself. Load and routine work excuse nothing.
+"""This checker verifies that a cluster without faults does not harm itself.
+
+The run has load, and an operator who does *routine work*, such as restarts, reassignments and preferred elections.
+Neither counts as a fault. The rules are:
 
     RunningNodeStays    the committed metadata fences no broker whose process runs, and was not requested to stop
     HealthyLeaderStays  no partition changes its leader before the operator's routine work has begun
     ForcedForAReason    a hand-over is forced only under overload, and only by a stop or by a requested election
 
-It also limits the account of records (AckedSurvives): a record with `acks=1` may be missing only if its leader has
-reported its offset in such a forced hand-over. Two further rules hold in every run, and need no help from here: no
-node is impaired without a fault (`early.py`), and no log is quarantined without damage (`invariants.py`).
+It also tightens the rule AckedSurvives. In other runs, any change of leader may lose an uncommitted record with
+`acks=1`. Here that is allowed only if the leader has reported its offset in a forced hand-over (see `may_be_cut`).
+
+Other checkers verify in every run that no node is impaired without a fault (`early.py`), and that no log is quarantined
+without damage (`invariants.py`).
 """
 
 from collections import defaultdict
@@ -39,7 +44,7 @@ class Harmless:
         self._applied = 0
         """The offset of the metadata that was checked last."""
         self._live: dict[str, int] = {}
-        """For each broker that is not fenced, the number of the process that ran when it was unfenced."""
+        """For each broker that is not fenced, how often its host had started (`Host.lives`) when it was unfenced."""
         self._leaders: dict[tuple[bytes, int], int] | None = {}
         """The first leader of each partition, by topic id and index; None once leaders may change."""
         self._election_requested_at: Instant = NEVER_DISTURBED

@@ -1,8 +1,9 @@
 """This module judges whether compaction keeps up with a log. The judgement is only reported, and decides nothing.
 
-When a log needs a pass, the segments that a pass may then cover are its *backlog*. The work of compacting them is
-proportional to their size. So if more than that size is written before they are compacted, each backlog will be larger
-than the one before. A long pass, or a log that always needs one, is no reason for a report by itself.
+A *pass* is one compaction of a log. When a log needs a pass, the closed segments that it may cover at that moment are
+the *backlog*, including those that were compacted before. The work of the pass is proportional to their size. So if
+more than that size is written before they are compacted, each backlog will be larger than the one before. A long pass,
+or a log that always needs one, is no reason for a report by itself.
 """
 
 from enum import Enum
@@ -18,10 +19,11 @@ GRACE_CHECKS: Final = 4
 """A backlog is not judged before it has waited for `GRACE_MS`, and for this many times `log.cleaner.backoff.ms`."""
 
 FAILURES_MIN: Final = 2
-"""This many consecutive failed passes are reported."""
+"""A log is reported as `FAILING` after this many consecutive failed passes."""
 
 LAG_PART: Final = 10
-"""A pass begins only when `max.compaction.lag.ms` has passed, so it may exceed that by the setting divided by this."""
+"""A log is `OVERDUE` only if it exceeds `max.compaction.lag.ms` by at least that setting divided by this number. Some
+excess is normal, because the setting triggers a pass only once the lag is exceeded."""
 
 BEHIND: Final = FaultKind(
     "compaction-behind",
@@ -47,7 +49,8 @@ class LogBacklog(NamedTuple):
     size: int
     checked_at: Instant
     waited_ms: int = 0
-    """For how long they have waited, without the times in which the node did not run."""
+    """For how long the segments have waited. One check adds at most twice `log.cleaner.backoff.ms`, so that a long
+    pause of the process hardly counts."""
     own_reason: WhyBehind | None = None
     """The judgement of this backlog; None if compaction keeps up with it so far."""
     earlier_reason: WhyBehind | None = None

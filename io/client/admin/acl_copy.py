@@ -1,7 +1,10 @@
 """This module copies the ACLs of another cluster, for the mirror and for restores.
 
-Invariant: an ACL that the target refuses stops no other one, except the ALLOW entries that a refused DENY entry would
-have restricted. So no principal gets a right at the target that it lacked at the source.
+Invariant: if the target refuses an ACL, the others are still copied, except the ALLOW entries that a refused DENY entry
+would have restricted. So the copied entries give no principal a right that it lacked at the source.
+
+This has two limits. On the cluster resource, such ALLOW entries exist briefly, until `create` deletes them again. And
+with `allow.everyone.if.no.acl.found=true`, a resource whose ACLs were all refused is open to every user.
 """
 
 from collections.abc import Collection, Sequence
@@ -39,9 +42,9 @@ class AclCopy:
         """The ACLs that the target had before."""
         self._refused_denials: list[Acl] = []
         self.warnings: list[str] = []
-        """A sentence for each refused ACL that had no effect at the source."""
+        """A message for each ACL that the target has refused, but that matches no client anyway."""
         self.errors: list[str] = []
-        """A sentence for each other ACL that is not copied."""
+        """A message for each other ACL that is not copied, and for each DENY entry that `remove` must keep."""
 
     def create(self) -> None:
         """Create the missing ACLs, the DENY entries first. Those of the cluster resource come last and together,
@@ -57,7 +60,7 @@ class AclCopy:
 
     def remove(self, acls: Collection[Acl]) -> set[Acl]:
         """After `create`, remove ACLs that the source no longer has. Returns the DENY entries among them that must
-        stay, because a refused one may be their replacement."""
+        stay: the source may have replaced them with an overlapping DENY entry that the target has refused."""
         staying = {acl for acl in acls if acl.permission == Permission.DENY and self._refused_denial_over(acl)}
         self.errors += [f"{describe(acl)} stays, because a refused DENY may replace it" for acl in sorted(staying)]
         removed = sorted({*acls} - staying, key=lambda acl: (acl.permission == Permission.DENY, acl))
@@ -85,7 +88,7 @@ class AclCopy:
         return [acl for acl in acls if acl not in refused]
 
     def _holds_back(self, acl: Acl) -> bool:
-        """Return whether an ALLOW entry may not exist without a refused DENY entry, and report it if so."""
+        """Return whether an ALLOW entry overlaps a refused DENY entry. If so, add a message to `errors`."""
         denial = self._refused_denial_over(acl)
         if denial is not None:
             self.errors.append(f"{describe(acl)} is held back, because {describe(denial)} is not copied")
@@ -123,7 +126,7 @@ def describe(acl: Acl) -> str:
 
 
 def _closes(other: Acl, refused: Acl) -> bool:
-    """Whether another ACL keeps all resources of a refused one from being without an ACL."""
+    """Whether `other` covers every resource that `refused` covers, so that `OPEN_BY_DEFAULT` opens none of them."""
     is_narrower = refused.pattern_type == PatternType.PREFIXED != other.pattern_type and other.name != WILDCARD
     is_same_type = other.resource_type == refused.resource_type
     return is_same_type and other.covers(refused.name) and not is_narrower and not matches_no_client(other)

@@ -1,9 +1,12 @@
 """This module names what works at the source of a mirror, and will fail at the target after the promotion.
 
 A mirror copies every batch, also one that the target would refuse from a producer. And it copies no settings of
-brokers. So these, and ACLs, are judged here, by the same code with which a node would judge them.
+brokers. So this module checks the source's batches, broker settings and ACLs with a node's own validation code.
 
-Invariant: it only reads, and batches or settings that cannot be read are reported, unless a right is lacking.
+If batches or broker settings cannot be read, a warning says so. Three things are skipped without a warning: broker
+settings that the user has no right to read, ACLs that cannot be listed, and topics whose settings cannot be read.
+
+Invariant: neither cluster is changed.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -44,7 +47,7 @@ CHECKED_SETTINGS = (
 
 
 class Forecast:
-    """The warnings about one move. Pass batches of the source to `check`, or call `sample`; then call `warnings`."""
+    """The warnings for a migration. Pass batches of the source to `check`, or call `sample`; then call `warnings`."""
 
     def __init__(self, source: Client, target: Client, topics: Iterable[str]) -> None:
         self._source = source
@@ -116,7 +119,8 @@ class Forecast:
 
 
 def _rules(settings: Mapping[str, str], decompressed_bytes_max: int) -> Rules:
-    """Return the rules for the form and the size of a topic's batches. Kafka judges keys and timestamps as we do."""
+    """Return the rules for the form and the size of a topic's batches. Keys and timestamps are not checked, because the
+    source has already applied the same rules to them."""
     needs_records = (
         "compact" in settings.get("cleanup.policy", "")
         or settings.get("message.timestamp.before.max.ms") not in (None, str(LONG_MAX))

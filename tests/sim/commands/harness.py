@@ -1,4 +1,13 @@
-"""The harness that runs a row's command on a simulated cluster, disturbs it, and judges the end. See README.md."""
+"""The harness that runs an `odradek` command on a simulated cluster, disturbs it, and checks the result.
+
+A *row* (`Row`) is one test case: a command line, and the cluster state that it works on. It first runs undisturbed,
+which gives the expected results and the command's *steps*: its requests, and its changes of files. Each seed then
+injects *disturbances* at some steps, such as SIGKILL or a lost response, and must reach the same results.
+
+Between two runs of the command the cluster *moves on*: the row does what applications and operators would do next, such
+as committing offsets. *Facts* are here the state of the cluster and of the command's files, as a flat dict.
+*Bystanders* are the facts that the command must not change. README.md lists the disturbances.
+"""
 
 import time
 from collections.abc import Iterable, Sequence
@@ -20,15 +29,15 @@ from tests.sim.commands.row import SETTINGS, Row, commit, create_topic, may_read
 
 SEEDS = range(30)
 SILENCE_S_MAX = 120
-"""A command that runs for this long without any output waits without saying for what."""
+"""A seed fails if its command prints nothing for this long, because a command must say what it waits for."""
 RUN_S_MAX = 400
 OUTAGE_S_MIN = 20
-"""A node that is kept down returns when a command prints something about a broker after this time."""
+"""A node that a disturbance keeps down returns once it has been down this long, and a command then prints "broker"."""
 DISTURBED_ATTEMPTS_MAX = 3
 
 
 class Outcome(NamedTuple):
-    """What one seed has seen. That of the undisturbed run is the reference for the others."""
+    """The outcome of one seed. The outcome of the undisturbed run is the reference for all seeds."""
 
     seed: int
     problem: str
@@ -41,7 +50,7 @@ class Outcome(NamedTuple):
     steps: list[list[Step]]
     """Of the undisturbed run: the steps of the command before and after the cluster has moved on."""
     modules: str
-    """The modules that the commands have imported."""
+    """The Python modules that the commands have imported. The seeds import those of the reference in advance."""
 
     def __str__(self) -> str:
         return "\n".join([f"seed {self.seed}: {self.problem or 'passed'}", *self.log])
@@ -148,7 +157,8 @@ class _Trial:
         require_equal(self._reference.results[self._phase], self._result(), "the result is not that of one run")
 
     def _finish(self) -> Command:
-        """Run the command on a healthy cluster. It must succeed, at the latest when its advice has been followed."""
+        """Run the command on a healthy cluster. If it fails, the row may do what the error message advises, and the
+        command runs once more. It must end with success, or with the `final_error` of the row."""
         self._await_health()
         (command,) = self._attempt({})
         if command.code and self._row.follow_advice(command):
