@@ -77,8 +77,6 @@ def arguments(root: Path, environment: Mapping[str, str], original: Mapping[str,
     if path and path.exists():
         settings |= read_properties(str(path))
         options.append(f"--config={path}")
-    if path == root / BUILT_IN and settings.get("log.dirs") == str(root / KAFKAS_DATA[0]):
-        del settings["log.dirs"]  # That default is for scripts which start a node themselves.
     if settings.keys().isdisjoint(("log.dirs", "log.dir", "metadata.log.dir")):
         options.append(f"--override=log.dirs={data_directory(root, bitnami.is_used(root, original))}")
     if settings.keys().isdisjoint(("listeners", "advertised.listeners")):

@@ -71,7 +71,8 @@ def _default_files(root: Path) -> dict[str, str]:
         files[f"{directory}/server.properties"] = files[f"{directory}/kraft/server.properties"] = server
         files[f"{directory}/producer.properties"] = client
         files[f"{directory}/consumer.properties"] = f"{client}group.id=test-consumer-group\n"
-    return files
+    # This one has no log.dirs, because scripts that use it with earlier images have their data in ./odradek-data.
+    return files | {image.BUILT_IN: SINGLE_NODE}
 
 
 def _apache(root: Path) -> dict[str, str]:

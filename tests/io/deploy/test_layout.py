@@ -55,6 +55,7 @@ def test_what_cannot_work_fails_and_says_why(tmp_path, address, script, message)
 def test_default_files_name_kafkas_data_directory_but_the_command_uses_the_volume(tmp_path):
     layout.write_layout(tmp_path)
 
-    for name in (image.BUILT_IN, "opt/kafka/config/kraft/server.properties"):
+    assert "log.dirs" not in read_properties(tmp_path / image.BUILT_IN), "released scripts must find their data"
+    for name in ("etc/kafka/server.properties", "opt/kafka/config/kraft/server.properties"):
         assert read_properties(tmp_path / name)["log.dirs"] == f"{tmp_path}/tmp/kraft-combined-logs"
     assert f"--override=log.dirs={tmp_path / image.DATA}" in image.arguments(tmp_path, {})
