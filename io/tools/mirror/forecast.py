@@ -3,14 +3,12 @@
 A mirror copies every batch, also one that the target would refuse from a producer. And it copies no settings of
 brokers. So this module checks the source's batches, broker settings and ACLs with a node's own validation code.
 
-If batches or broker settings cannot be read, a warning says so. Three things are skipped without a warning: broker
-settings that the user has no right to read, ACLs that cannot be listed, and topics whose settings cannot be read.
+If something cannot be read, a warning says so, unless the user has no right to read broker settings or ACLs.
 
 Invariant: neither cluster is changed.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import suppress
 from time import monotonic
 
 from odradek.core.base.work import finished
@@ -28,7 +26,7 @@ from odradek.core.records.validate import Rules, accepting
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.configs import BROKER, TOPIC, ConfigEntry, describe_configs, read_configs
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
-from odradek.io.client.errors import ClientError, is_denied
+from odradek.io.client.errors import ClientError, Unsupported, is_denied
 from odradek.io.client.fetcher import Fetcher
 
 SAMPLE_OFFSETS = 1000
@@ -57,9 +55,11 @@ class Forecast:
         """For each topic, a warning about its first batch that the target would refuse."""
         bounds = [int(entry.value or 0) for entry in self._broker_settings(target) if entry.name == DECOMPRESSED_BATCH]
         bytes_max = min(bounds, default=DECOMPRESSED_BYTES_DEFAULT)
+        described = read_configs(source, TOPIC, topics)
+        self._gaps += [f"the batches of {topic} were not checked: {error}" for topic, error in described.errors.items()]
         self._rules = {
             topic: _rules({entry.name: entry.value for entry in entries if entry.value}, bytes_max)
-            for topic, entries in read_configs(source, TOPIC, topics).succeeded.items()
+            for topic, entries in described.succeeded.items()
         }
 
     def check(self, partition: TopicPartition, batches: Iterable[memoryview]) -> None:
@@ -101,12 +101,17 @@ class Forecast:
         return list(dict.fromkeys([*self._refusals.values(), *settings, *self._refused_acls(), *self._gaps]))
 
     def _refused_acls(self) -> Iterator[str]:
-        with suppress(ClientError):  # The source may have no authorizer, and the user may lack the right.
-            for acl in self._source.list_acls():
-                try:
-                    acl.check()
-                except Refused as refused:
-                    yield f"after the move, an ACL of {acl.principal} will be missing: {refused.message}"
+        try:
+            acls = self._source.list_acls()
+        except ClientError as error:
+            if not (is_denied(error) or isinstance(error, Unsupported) or error.code == ErrorCode.SECURITY_DISABLED):
+                yield f"the ACLs of the source were not checked: {error}"
+            return
+        for acl in acls:
+            try:
+                acl.check()
+            except Refused as refused:
+                yield f"after the move, an ACL of {acl.principal} will be missing: {refused.message}"
 
     def _broker_settings(self, client: Client) -> list[ConfigEntry]:
         try:
