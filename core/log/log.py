@@ -126,8 +126,7 @@ class Log:
         self.remote: RemoteRecords | None = None
         self.kept_start: Offset = start
         """The smallest log start that a power cut could restore; `StartKept` is emitted when it moves."""
-        self.end: Offset = start
-        """The log end offset, which the next record gets."""
+        self.end: Offset = start  # The log end offset, which the next record gets.
         self.written: Offset = start
         """Records before this offset survive a kill of the process."""
         self.durable: Offset = start
@@ -149,7 +148,7 @@ class Log:
         """The log's end when it left the trash. A transaction that began earlier may have missed its marker there."""
         self.checked = Checked()  # What was written or verified so recently that a fetch need not check its CRC.
         self.cleaned = UNCLEANED
-        self.copy = NO_COPY
+        self.copy = NO_COPY  # What a follower needs to resume its copy of a compacted log.
         self.cleaning = False  # A pass of compaction is in flight; retention waits for it.
         self.epochs = Epochs()
         self.producers = Producers(directory.limits.producer_undos, budget=directory.producers)
@@ -160,8 +159,7 @@ class Log:
         """A base offset such that all earlier segments have their final certificates in the journal."""
         self.rebuild: Rebuild | None = None
         """Set while the producer state is read from the files after a truncation; appends are refused meanwhile."""
-        self.snapshots: tuple[Offset, ...] = ()
-        """The offsets at which the producer state is stored in a file, in ascending order."""
+        self.snapshots: tuple[Offset, ...] = ()  # The offsets of the producer snapshots on the disk, ascending.
         self.size = 0  # The bytes of all segments.
         self.segments: list[Segment] = []
         self.bases: list[Offset] = []
@@ -182,8 +180,7 @@ class Log:
         self.jitter_ms = 0
         self.next_retention: Instant = now.mono + config.retention_check_ms * MS
         self.recent_batches = directory.limits.recent_batches
-        self.traffic = Traffic()
-        """The counters to which appends are added."""
+        self.traffic = Traffic()  # The counters to which appends are added.
         self.windows: list[tuple[Offset, Window]] = []
         """(Segment base, batch boundaries) of the ranges that readers probed last, the newest last."""
 

@@ -134,13 +134,11 @@ class Follower:
         self._errors = 0
         self.guards_committed = False
         """Whether `unclean_epoch` shows every unclean election, so that this follower may refuse a truncation."""
-        self._disputes_leader = False
-        """Whether this follower has refused to truncate committed records."""
+        self._disputes_leader = False  # Whether this follower has refused to truncate committed records.
         self._copying = False
         """Whether the log was empty at some time in this leader epoch, and has not caught up with the leader since.
         Meanwhile the leader keeps every tombstone and transaction marker that this log needs (`Progress.copying`)."""
-        self._first_end = log.end
-        """Where the log ended when this object began to follow."""
+        self._first_end = log.end  # Where the log ended when this object began to follow.
         self._append_refused = False
         """Whether the log has refused to append records from the leader, and this has already been logged."""
         self.copied_before = NO_EPOCH

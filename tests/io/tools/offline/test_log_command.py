@@ -6,7 +6,8 @@ from random import Random
 
 import pytest
 
-from odradek.core.log import index
+from odradek.core.log import index, producer_snapshots
+from odradek.core.log.producer_table import BatchMetadata, Producer, ProducerTable
 from odradek.core.metadata import snapshots
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.quorum import records as metadata
@@ -156,3 +157,13 @@ def test_wrong_arguments_get_one_line(log, copy):
     ):
         assert log(*words, code=code) == []
         assert said in log.err
+
+
+def test_a_snapshot_of_producers_is_dumped_with_each_producer(log, tmp_path):
+    table = ProducerTable()
+    table.put(9, Producer(2, (BatchMetadata(0, 4, 11, 4, 6),), 6))
+    file = tmp_path / "12.producers"
+    file.write_bytes(producer_snapshots.encode(producer_snapshots.Snapshot(12, 3, 7, 0, 1, 5000, table.encode(12))))
+    head, producer = log("dump", file)[-2:]
+    assert (head["offset"], head["producers"]) == (12, 1)
+    assert (producer["producer_id"], producer["batches"][0]["last_sequence"]) == (9, 4)
