@@ -76,6 +76,9 @@ def measure(gb: float, options: argparse.Namespace) -> dict[str, float]:
     ):
         topic = GrowingTopic(broker, options.partitions)
         topic.write(gb * 1000 * gauge.MB)
+        # A recovery reads the commit journal, however full it happens to be. So each trial begins with a new one.
+        broker.kill()
+        broker.start()
         trials = range(options.trials)
         return {name: statistics.mean(topic.mb_read_after(end) for _ in trials) for name, end in ENDS.items()}
 
