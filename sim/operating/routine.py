@@ -6,8 +6,11 @@ Invariant (RoutineWorkEnds): each step of a task ends within `STEP_MS`, whatever
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
+from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.core.wire.placement import ElectLeadersRequest
 from odradek.sim.checkers.harmless import Harmless
+from odradek.sim.checkers.model import NamedPartition
+from odradek.sim.clients import bulk
 from odradek.sim.clients.client import Client, Program
 from odradek.sim.clients.movers import PREFERRED, reassign
 from odradek.sim.operating.acts import Operator, wait_until
@@ -19,6 +22,9 @@ from odradek.sim.world.settled import unsettled
 STEP_MS: Final = 240_000
 """It is enough for the load of a plan to end, and for its slowest link to carry all records several times."""
 MOVED_PARTITIONS: Final = 4
+
+Assignment = dict[NamedPartition, tuple[int, ...]]
+"""The ids of the replicas of each partition, the preferred leader first."""
 
 
 class Routine(NamedTuple):
@@ -54,7 +60,7 @@ def _restart(routine: Routine, hosts: list[Host]) -> Program:
 def move_partitions(routine: Routine) -> Program:
     """Move some partitions to two machines, and then to three, so that leaders change and new replicas copy."""
     client, operator, checker = routine
-    partitions = [(topic.name, index) for topic, index, _ in operator.evidence.image.partitions()]
+    partitions = list(_assignment(operator))
     moved = client.rng.sample(partitions, min(MOVED_PARTITIONS, len(partitions)))
     checker.expect_new_leaders()
     for count in (2, 3):
@@ -63,17 +69,24 @@ def move_partitions(routine: Routine) -> Program:
     operator.did_routine("reassignments", client.name)
 
 
-def _move(routine: Routine, wanted: dict[tuple[str, int], tuple[int, ...]]) -> Program:
+def _assignment(operator: Operator) -> Assignment:
+    """Return the present replicas in the topics that no client deletes."""
+    lasting = {OFFSETS_TOPIC, bulk.TOPIC, *(topic.name for topic in operator.faults.plan.topics)}
+    partitions = operator.evidence.image.partitions()
+    return {(topic.name, index): tuple(state.replicas) for topic, index, state in partitions if topic.name in lasting}
+
+
+def _move(routine: Routine, wanted: Assignment) -> Program:
     client, operator, _ = routine
     while len((yield from reassign(client, wanted))) < len(wanted):
         yield client.pause()
 
     def unfinished() -> str:
-        topics = operator.evidence.image.topics
+        present = _assignment(operator)
         return ", ".join(
             f"{topic}-{index} has not moved to {replicas}"
             for (topic, index), replicas in wanted.items()
-            if tuple(topics[topic].partitions[index].replicas) != replicas
+            if present[topic, index] != replicas
         )
 
     yield from _wait_for(lambda: unfinished() or unsettled(operator.hosts, ()))
@@ -91,10 +104,7 @@ def replicas_on_machines(client: Client, operator: Operator, count: int) -> tupl
 def elect_other_leaders(routine: Routine) -> Program:
     """Make the second replica of each partition the preferred one, and request the election of preferred leaders."""
     client, operator, checker = routine
-    partitions = operator.evidence.image.partitions()
-    rotated: dict[tuple[str, int], tuple[int, ...]] = {
-        (topic.name, index): (*state.replicas[1:], state.replicas[0]) for topic, index, state in partitions
-    }
+    rotated = {partition: (*replicas[1:], replicas[0]) for partition, replicas in _assignment(operator).items()}
     checker.expect_new_leaders()
     yield from _move(routine, rotated)
     checker.election_requested()
