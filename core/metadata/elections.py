@@ -149,6 +149,7 @@ class Elections:
         self, withdrawal: Withdrawal, epoch: int | None, then: Callback | None, now: Now, out: Out
     ) -> bool:
         if self._broker_epoch(withdrawal.node) != epoch:
+            self.controller.withdrawn_brokers -= {withdrawal.node}
             return True
         self.controller.withdrawn_brokers |= {withdrawal.node}
         records = self.controller.decide(withdraw, withdrawal).records

@@ -181,7 +181,7 @@ class HandOvers:
     def replaced(self, leader: Leader, successor: NodeId, out: Out) -> None:
         """Handle the metadata that names the next leader, which is -1 if there is none yet. If the controller has not
         waited for a hand-over, report the acknowledged records that the successor may lack."""
-        if successor == leader.context.id:
+        if successor == leader.context.id or leader.followers is None:
             return
         hand_over = self.by_leader.get(leader)
         is_released = hand_over is not None and hand_over.phase is HandOverPhase.RELEASED

@@ -19,6 +19,7 @@ from odradek.core.base.notes import BROKER_FENCED, HAND_OVER_FORCED
 from odradek.core.quorum.image import PartitionImage
 from odradek.core.types import MS, ConnId, Now
 from odradek.core.wire.placement import ElectLeadersRequest
+from odradek.core.wire.produce import PartitionProduceData
 from tests.support.bad_machines import BadMachines
 from tests.support.exchanges import batch, creation, production
 from tests.support.lab import Lab
@@ -98,10 +99,11 @@ class TimedCluster(BadMachines):
         """Write a record with acks=1 to each partition that a node leads, so that each needs a full hand-over."""
         client, record = self.client(node), batch(b"v")
         for topic in self.image.topics.values():
-            for index, state in enumerate(topic.partitions):
-                if state.leader == node:
-                    client.send(production(topic.name, record, index, acks=1), 12)
-            self.run(LOOK_MS)
+            request = production(topic.name, record, acks=1)
+            led = [index for index, state in enumerate(topic.partitions) if state.leader == node]
+            request.topic_data[0].partition_data = [PartitionProduceData(index=index, records=record) for index in led]
+            client.send(request, 12)
+            self.run(LOOK_MS // 4)
 
 
 class Phase(NamedTuple):
