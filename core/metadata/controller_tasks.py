@@ -212,6 +212,8 @@ class ControllerTasks:
                 self.elections.withdraw(needed.withdrawal, now, partial(self._fence_broker, node, epoch))
 
     def _fence_broker(self, node: NodeId, broker_epoch: int, now: Now, out: Out) -> None:
+        if self.alive(node):
+            return  # A heartbeat has arrived during its withdrawal.
         decision = self.elections.controller.fence(node, broker_epoch)
         if decision.reply:
             out.note(BROKER_FENCED, level="warning", broker=node)

@@ -111,7 +111,7 @@ class Elections:
                 withdrawal = next(iter(self._withdrawals))
                 if self._withdrawals[withdrawal](now, out):
                     del self._withdrawals[withdrawal]
-            else:
+            elif self._jobs:
                 key = next(iter(self._jobs))
                 if self._jobs[key](now, out):
                     del self._jobs[key]
@@ -164,8 +164,11 @@ class Elections:
         return not records
 
     def readmit(self, node: NodeId, now: Now) -> None:
-        """Allow a withdrawn broker to join ISRs again, unless its withdrawal is in progress."""
-        if node in self.controller.withdrawn_brokers and all(node != running.node for running in self._withdrawals):
+        """End the withdrawal of a broker whose heartbeat shows that it wants to serve, and let it into ISRs again."""
+        self._withdrawals = {
+            withdrawal: job for withdrawal, job in self._withdrawals.items() if withdrawal.node != node
+        }
+        if node in self.controller.withdrawn_brokers:
             self.controller.withdrawn_brokers -= {node}
             self.elect_missing_leaders(now)
 

@@ -27,7 +27,7 @@ BEGIN: Final = 0
 EPOCH_MAX: Final = 2**31 - 1
 
 HELD_ADDITIONS_MAX: Final = 100
-"""The leader may hold a fetch that adds at most this many partitions to its session."""
+"""A series of fetches that the leader may hold adds at most this many partitions to the session."""
 
 _partition: Final = maker(FetchPartition)
 
@@ -46,6 +46,7 @@ class Subscription:
     """A subscription holds the state of the fetch session with one leader, and builds the requests."""
 
     __slots__ = (
+        "_added",
         "_changed",
         "_dropped",
         "_form",
@@ -68,9 +69,11 @@ class Subscription:
         """The current position of each partition in the session."""
         self.waiting: dict[TopicPartition, tuple[Follower, FetchPosition]] = {}
         """The partitions that are not in the session yet, each with its current position (see `admit`)."""
+        self._added = 0
+        """How many partitions were added since the last fetch that the leader could not hold."""
         self._is_growing = False
-        """Whether the next fetch adds so many partitions that the leader should respond at once. If it held the fetch,
-        and another one superseded it, it would have to read all of them again."""
+        """Whether the leader must respond to the next fetch at once. It reads a new partition again for each fetch
+        until it has responded about it, and a held fetch that the next one supersedes gets an empty response."""
         self._changed: dict[TopicPartition, None] = {}
         """The partitions in `positions` that the next fetch must name."""
         self._dropped: dict[TopicPartition, None] = {}
@@ -102,9 +105,13 @@ class Subscription:
                 known = self.positions.pop(partition)
                 self.waiting[partition] = (known.follower, known.position)
             count_max -= len(self.positions)
-        self._is_growing = len(self.waiting) > min(count_max, HELD_ADDITIONS_MAX)
+        self._is_growing = False
         if not self.waiting:
             return
+        self._added += len(self.waiting)
+        if len(self.waiting) > count_max or self._added > HELD_ADDITIONS_MAX:
+            self._is_growing = True
+            self._added = 0
         for partition in list(islice(self.waiting, count_max)):
             follower, position = self.waiting.pop(partition)
             self.positions[partition] = made(PartitionRequest, (follower, position, self.sent + 1))

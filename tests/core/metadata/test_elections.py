@@ -2,10 +2,11 @@
 
 import pytest
 
-from odradek.core.base.notes import HAND_OVER_FORCED
+from odradek.core.base.notes import BROKER_FENCED, HAND_OVER_FORCED
 from odradek.core.limits import Limits
 from odradek.core.metadata.metadata_log import MetadataLog
 from odradek.core.quorum.records import PartitionChangeRecord
+from odradek.core.wire.brokers import BrokerHeartbeatRequest
 from odradek.core.wire.placement import ElectLeadersRequest
 from tests.support.bad_machines import BadMachines
 from tests.support.exchanges import batch, creation, produced, production
@@ -112,3 +113,19 @@ def test_another_controller_completes_a_withdrawal(cluster):
     cluster.up(node)
     assert cluster.run(20_000, lambda: is_whole(cluster))
     assert write_all(cluster) == {1}
+
+
+def test_a_broker_whose_heartbeat_arrives_during_its_withdrawal_is_not_fenced(cluster):
+    node, controller = other_node(cluster), cluster.controller
+    cluster.cut = {(node, controller)}
+    assert cluster.run(10_000, lambda: not is_whole(cluster))
+    epoch = cluster.image.brokers[node].epoch
+    cluster.request(
+        controller,
+        BrokerHeartbeatRequest(broker_id=node, broker_epoch=epoch, current_metadata_offset=epoch),
+        among_nodes=True,
+    )
+    cluster.heal()
+
+    assert cluster.run(20_000, lambda: is_whole(cluster))
+    assert not cluster.labs[controller].noted(BROKER_FENCED)

@@ -3,7 +3,7 @@
 from types import SimpleNamespace
 
 from odradek.core.replica.context import ReplicaContext
-from odradek.core.replica.subscription import EPOCH_MAX, Subscription
+from odradek.core.replica.subscription import EPOCH_MAX, HELD_ADDITIONS_MAX, Subscription
 from odradek.core.types import TopicPartition
 from odradek.core.wire.fetch import FetchPartition, FetchRequest, ReplicaState
 from tests.core.replica.replica_bench import CONFIG, ME
@@ -108,3 +108,13 @@ def test_a_large_session_is_built_in_portions_that_the_leader_does_not_hold() ->
         session.session_confirmed(99)
 
     assert [(len(said(request)[0]), request.max_wait_ms) for request in requests] == [(2, 0), (1, 500)]
+
+
+def test_partitions_that_are_added_one_by_one_do_not_pile_up_in_held_fetches() -> None:
+    session, waits = Asked(), []
+    for index in range(HELD_ADDITIONS_MAX + 2):
+        session.want(A0._replace(partition=index), 1)
+        waits.append(session.request(MEMBER).max_wait_ms)
+        session.session_confirmed(99)
+
+    assert waits == [500] * HELD_ADDITIONS_MAX + [0, 500]
