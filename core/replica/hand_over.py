@@ -40,6 +40,8 @@ PAUSE_MS: Final = 2_000
 """The longest pause of a leader."""
 COMMIT_WAIT_MS: Final = 250
 """For this long a paused leader also waits for the rest of the ISR, so that no producer with acks=all must retry."""
+DRAIN_MS: Final = 2_000
+"""A leader that stops begins to drain this long before its time limit, also if it has not had its turn to pause."""
 REPEAT_MS: Final = 1_000
 """The interval at which an open request is sent again."""
 RETRY_MS: Final = 10_000
@@ -134,10 +136,11 @@ class HandOver:
             self._follow_request(self.request, now, out)
         cause = self.cause
         is_draining = self.phase in (HandOverPhase.DRAINING, HandOverPhase.RELEASED)
+        margin_ms = DRAIN_MS if cause is Cause.STOP else 0
         if cause is None or (is_draining and cause not in URGENT_CAUSES):
             if self.phase is not HandOverPhase.CATCHING_UP:
                 self._enter(HandOverPhase.CATCHING_UP, now, out)
-        elif is_draining or self._is_overdue(cause, now) or not self._successors(cause):
+        elif is_draining or self._is_overdue(cause, now, margin_ms) or not self._successors(cause):
             self._give_up(cause, now, out)
         elif self.phase is HandOverPhase.PAUSED:
             self._check_pause(cause, now, out)
@@ -147,9 +150,9 @@ class HandOver:
             if is_close:
                 self._check_pause(cause, now, out)
 
-    def _is_overdue(self, cause: Cause, now: Now) -> bool:
+    def _is_overdue(self, cause: Cause, now: Now, margin_ms: int = 0) -> bool:
         due = self.goals[cause].due
-        return due is not None and due <= now.mono
+        return due is not None and due <= now.mono + margin_ms * MS
 
     def _enter(self, phase: HandOverPhase, now: Now, out: Out) -> None:
         """Begin a phase, or the next round."""
@@ -178,7 +181,7 @@ class HandOver:
     def _successors(self, cause: Cause) -> list[NodeId]:
         """Return the replicas to which the leader can hand over now. Impaired brokers are the last choice."""
         context = self.leader.context
-        excluded = {context.id, *self._refused}
+        excluded = self._refused | {context.id}
         in_sync = [node for node in self.goals[cause].successors if node in self.leader.isr and node not in excluded]
         return [node for node in in_sync if node not in context.impaired] or in_sync
 
