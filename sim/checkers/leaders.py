@@ -22,6 +22,7 @@ from odradek.core.log.fullness import FULL
 from odradek.core.node import Node
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.followers import Followers
+from odradek.core.replica.hand_over import Cause
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.progress import Progress
 from odradek.core.types import MS, Instant
@@ -66,10 +67,13 @@ class Leaders:
         return self.isr_requested_at.get((leader.name, leader.partition.partition), self.since)
 
     def disk_filled(self, node: Node, now: Instant) -> None:
-        """Check, in the step that found the disk full, that each leader has requested another ISR if the other replicas
-        are enough to commit."""
+        """Check, in the step that found the disk full, that each leader has requested another ISR or begun to hand
+        over, if the other replicas are enough to commit."""
         for replica in node.broker.replicas.by_log.values():
             if type(replica) is Leader and replica.failure is None and not self.has_requested_isr(replica, now):
+                hand_over = replica.context.hand_overs.by_leader.get(replica)
+                if hand_over is not None and Cause.IMPAIRMENT in hand_over.goals:
+                    continue  # The obligation `isr_requests` bounds its time.
                 others = len(replica.isr) - 1
                 if others >= max(1, min(replica.min_isr, len(replica.replicas))):
                     raise Violation(

@@ -8,6 +8,8 @@ from typing import Final
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.quorum.image import TOPIC_RESOURCE
 from odradek.core.replica.follower import Follower
+from odradek.core.replica.hand_over import Cause
+from odradek.core.replica.hand_overs import IMPAIRED_MS
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, Instant, NodeId
 from odradek.sim.checkers.obligations.bucket_waits import after_reading_back
@@ -146,12 +148,15 @@ def lagging_members(subject: Subject) -> Iterator[Pending]:
 
 
 def isr_requests(subject: Subject) -> Iterator[Pending]:
-    """A request for another ISR is decided."""
+    """A request for another ISR is decided. An impaired leader makes one, unless its hand-over succeeds in time."""
     for leader in _leaders(subject):
+        hand_over = leader.context.hand_overs.by_leader.get(leader)
+        requested_at = subject.isr_requested_at.get((leader.name, leader.partition.partition))
         if leader.followers is not None and leader.followers.proposed_isr:
-            requested_at = subject.isr_requested_at.get((leader.name, leader.partition.partition))
             what = f"waits for the ISR {leader.followers.proposed_isr} of {leader.log.name}"
             yield Pending((leader, leader.partition_epoch, requested_at), what)
+        elif hand_over is not None and Cause.IMPAIRMENT in hand_over.goals:
+            yield Pending((hand_over, requested_at), f"has not handed over {leader.log.name}", IMPAIRED_MS)
 
 
 def damaged_replicas(subject: Subject) -> Iterator[Pending]:
