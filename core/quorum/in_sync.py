@@ -104,7 +104,7 @@ def _hand_over(
     so that no delayed copy of the request is accepted after the leader has resumed."""
     old = changes.partition(topic, number)
     is_leaving = successor in view.stopping_brokers or successor in view.withdrawn_brokers
-    if is_leaving or successor not in old.isr or successor == old.leader:
+    if is_leaving or successor in view.stalled_leaders or successor not in old.isr or successor == old.leader:
         changes.renew(topic, number)
         raise Refused(ErrorCode.INELIGIBLE_REPLICA)
     changes.elect(topic, number, successor, live)

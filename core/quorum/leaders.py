@@ -89,8 +89,8 @@ def _elect_one(
     if old.leader != NO_LEADER if kind == UNCLEAN else old.leader == old.replicas[0]:
         return ErrorCode.ELECTION_NOT_NEEDED, None
     if kind == PREFERRED and old.replicas[0] in old.isr:
-        changes.elect(topic, number, old.replicas[0], live)
-        return ErrorCode.NONE, None
+        is_elected = changes.elect(topic, number, old.replicas[0], live).leader == old.replicas[0]
+        return ErrorCode.NONE if is_elected else ErrorCode.PREFERRED_LEADER_NOT_AVAILABLE, None
     changes.label(topic, number, "ElectUnclean" if kind == UNCLEAN else "Elect")
     new = changes.change(topic, number, old, live, Electable.UNCLEAN if kind == UNCLEAN else Electable.PREFERRED)
     if new.leader != old.leader:  # Kafka also reports success if the change has only completed a reassignment.

@@ -153,7 +153,9 @@ class PartitionChanges:
         self._requested[topic.topic_id, number] = successor
 
     def elect(self, topic: TopicImage, number: int, successor: NodeId, live: Container[NodeId]) -> PartitionImage:
-        """Make another member of the ISR the leader, and return the new state."""
+        """Make another member of the ISR the leader, unless it is a stalled broker. Returns the new state."""
+        if successor in self._view.stalled_leaders:  # `change` would choose another replica, which may lack records.
+            return self.partition(topic, number)
         self.label(topic, number, "Elect")
         return self.change(topic, number, self.partition(topic, number)._replace(leader=successor), live)
 

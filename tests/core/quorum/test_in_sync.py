@@ -60,3 +60,13 @@ def test_a_partition_that_is_named_twice_is_changed_once(three: Any) -> None:
         ErrorCode.UNKNOWN_TOPIC_ID,
     ]
     assert three.part(0).partition_epoch == 1
+
+
+@pytest.mark.parametrize(("stalled", "leader"), [(1, 2), (2, 0)])
+def test_a_hand_over_to_a_stalled_broker_is_refused_with_a_new_epoch(three: Any, stalled: int, leader: int) -> None:
+    """Without that epoch, the leader would repeat its request and defer acknowledgements for as long as the stall."""
+    three.controller.stalled_leaders = frozenset({stalled})
+
+    three.ask_isr(0, [0, 1, 2], successor=2)
+
+    assert (three.part(0).leader, three.part(0).partition_epoch) == (leader, 1)

@@ -61,3 +61,13 @@ def test_an_election_that_only_completes_a_reassignment_is_no_success(three: Any
 
     assert elect(three, PREFERRED, ("t", 0)) == [("t", 0, ErrorCode.PREFERRED_LEADER_NOT_AVAILABLE)]
     assert (three.part(0).leader, three.part(0).replicas) == (2, (0, 2))
+
+
+def test_the_election_of_a_stalled_preferred_replica_fails_and_elects_no_other(cluster_of: Callable[..., Any]) -> None:
+    cluster = cluster_of(3)
+    part = cluster.topic([0, 1, 2])
+    cluster.ask_isr(0, [0, 1, 2], successor=2)
+    cluster.controller.stalled_leaders = frozenset({0})
+
+    assert elect(cluster, PREFERRED, ("t", 0)) == [("t", 0, ErrorCode.PREFERRED_LEADER_NOT_AVAILABLE)]
+    assert part(0).leader == 2
