@@ -19,7 +19,7 @@ from odradek.io.tools.health.bucket import conflicts_with_bucket, unreadable_rec
 from odradek.io.tools.health.elections import election_findings
 from odradek.io.tools.health.evidence import Evidence, Gap, NodeEvidence
 from odradek.io.tools.health.findings import KINDS, Finding, Health, Kind, TroubledPartition
-from odradek.io.tools.health.machines import machine_faults, stalled_leaders
+from odradek.io.tools.health.machines import blamed_nodes, machine_faults, stalled_leaders
 from odradek.io.tools.mirror.status import STOPPED
 from odradek.io.tools.topics.topic_order import is_internal
 
@@ -343,19 +343,24 @@ def _damaged_replicas(evidence: Evidence) -> set[tuple[int, TopicPartition]]:
 def _partitions(evidence: Evidence, troubled: Mapping[TopicPartition, TroubledPartition]) -> Iterator[Finding]:
     """Yield one finding for each kind of trouble among the `troubled` partitions. The usual advice, `odradek partition
     list`, only prints the metadata. So other advice is given if the metadata does not show the trouble: when the quorum
-    has no leader, the logs are damaged, or the leaders are at fault."""
+    has no leader, the logs are damaged, or the network of a running node is at fault."""
+    blamed = blamed_nodes(list(evidence.nodes.values()))
     stalled = stalled_leaders(list(evidence.nodes.values()))
     damaged = {topic_partition for _, topic_partition in _damaged_replicas(evidence)}
     for kind, (what, advice) in _TROUBLES.items():
         affected = [topic_partition for topic_partition, partition in troubled.items() if partition.kind is kind]
         if not affected:
             continue
+        states = [troubled[partition].state for partition in affected]
+        missing = sorted({node for state in states for node in state.replicas if node not in state.isr})
         if evidence.leaderless:
             advice = "Bring back the quorum first: until then no other replica takes over."
         elif damaged.issuperset(affected):
             advice = f"Their logs are damaged: see the finding {kinds.QUARANTINE.name}."
-        elif leaders := sorted(stalled.intersection(troubled[partition].state.leader for partition in affected)):
+        elif leaders := sorted(stalled.intersection(state.leader for state in states)):
             advice = f"Check the network of {_named('node', leaders)}, from which the other replicas cannot replicate."
+        elif missing and blamed.issuperset(missing):
+            advice = f"Check the network of {_named('node', missing)}: see the finding {kinds.MACHINE_FAULT.name}."
         yield Finding(
             kind, f"{_some(len(affected), 'partition')} {what}: {_first(affected)}", advice, amount=len(affected)
         )

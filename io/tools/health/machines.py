@@ -5,6 +5,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 
 from odradek.core.metadata.leader_reports import STALLED_LEADER
+from odradek.core.watchdog.network_faults import CUT_OFF, UNREACHABLE
 from odradek.io.tools.health.evidence import NodeEvidence, Observation
 from odradek.io.tools.health.findings import COMPACTION_BEHIND, MACHINE_FAULT, Finding
 
@@ -25,6 +26,12 @@ def machine_faults(nodes: Sequence[NodeEvidence]) -> Iterator[Finding]:
         observers = f"node{'s' if len(by_observer) > 1 else ''} {', '.join(map(str, by_observer))}"
         text = f"node {node} {observation.detail} ({kind}, observed by {observers})"
         yield Finding(MACHINE_FAULT, text, observation.advice, [node])
+
+
+def blamed_nodes(nodes: Sequence[NodeEvidence]) -> set[int]:
+    """Return the nodes that run, but are blamed for a fault of their network."""
+    kinds = (STALLED_LEADER.name, UNREACHABLE.name, CUT_OFF.name)
+    return {seen.node for node in nodes if node.state for seen in node.state.observations if seen.kind in kinds}
 
 
 def stalled_leaders(nodes: Sequence[NodeEvidence]) -> set[int]:

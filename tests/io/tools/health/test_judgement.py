@@ -163,3 +163,20 @@ def test_a_leader_from_which_two_nodes_cannot_replicate_is_named_in_place_of_its
     assert judge(cluster(leader, followers[1])).findings[0].nodes == [3]
     shrunk = judge(cluster(reporting(1), *followers, isr=(1,)))
     assert shrunk.findings[0].advice.startswith("Check the network of node 1,")
+
+
+@pytest.mark.parametrize(
+    ("kind", "isr", "advice"),
+    [
+        ("stalled-leader", (1, 2), "Check the network of node 3: see the finding machine-fault."),
+        ("unreachable", (1, 2), "Check the network of node 3: see the finding machine-fault."),
+        ("stalled-leader", (1,), "Bring back"),
+        ("forced-hand-over", (1, 2), "Bring back"),
+    ],
+)
+def test_a_follower_that_is_blamed_for_its_links_need_not_be_brought_back(kind, isr, advice):
+    observer = reporting(1, observations=[Observation(3, kind, "has a fault", "Repair it.")])
+
+    findings = judge(cluster(observer, isr=isr)).findings
+
+    assert next(finding for finding in findings if "under-replicated" in finding.text).advice.startswith(advice)
