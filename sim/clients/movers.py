@@ -64,9 +64,14 @@ def mover(client: Client) -> Program:
 
 
 def _random_replicas(client: Client, count: int) -> tuple[int, ...]:
-    """Return the ids of `count` random nodes in random order, or of all nodes if there are fewer."""
-    nodes = range(1, len(client.nodes) + 1)
-    return tuple(client.rng.sample(nodes, min(count, len(nodes))))
+    """Return the ids of `count` random brokers on different machines, in random order. With fewer machines, return one
+    broker of each."""
+    machines = client.net.machines
+    count = min(count, machines.count(client.nodes))
+    while True:
+        node_ids = client.rng.sample(range(1, len(client.nodes) + 1), count)
+        if machines.count(client.nodes[node_id - 1] for node_id in node_ids) == count:
+            return tuple(node_ids)
 
 
 def reassign(

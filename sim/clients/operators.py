@@ -85,8 +85,9 @@ class Operator:
         self.hosts = hosts
         self.topic = client.name
         living = [name for name in client.nodes if hosts[name].ready]
-        self.nodes = client.rng.sample(living, len(living))
-        """The brokers that are alive, in any order."""
+        by_machine = {hosts[name].plan.machine: name for name in client.rng.sample(living, len(living))}
+        self.nodes = list(by_machine.values())
+        """One living broker of each machine, in any order, because two replicas may not share a machine."""
         self.topic_id = messages.NO_ID
         self.requested_settings: dict[tuple[int, str], dict[str, str | None]] = {}
         """The settings that were requested, by resource."""

@@ -10,6 +10,7 @@ last one. So busy connections take turns, and a short message waits for one slic
 Invariant: no direction of a link carries two slices at the same time.
 """
 
+from collections.abc import Iterable
 from typing import Final
 
 from odradek.core.types import MS, Instant
@@ -67,6 +68,10 @@ class Machines:
     def nodes_of(self, name: str) -> list[str]:
         """Return the nodes of the machine with this name. Any other name stands for itself."""
         return [node for node, machine in self._machine_of.items() if machine == name] or [name]
+
+    def count(self, nodes: Iterable[str]) -> int:
+        """Return on how many different machines these nodes run."""
+        return len({self._machine_of.get(node, node) for node in nodes})
 
     def covering(self, path: Path) -> list[Path]:
         """Return the paths by which a fault can name the one between two endpoints."""

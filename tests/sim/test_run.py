@@ -158,12 +158,12 @@ def test_a_move_may_take_longer_only_while_its_new_replica_copies(monkeypatch, c
 
 def moves_at_the_end(run, client):
     """Keep the partition on two nodes while the faults last, and then move it to all three."""
-    while not (yield from movers._reassign(client, {("firm", 0): (1, 2)})):
+    while not (yield from movers.reassign(client, {("firm", 0): (1, 2)})):
         yield client.pause()
     while not client.final:
         yield Sleep(10)
     began = run.world.now
-    yield from movers._reassign(client, {("firm", 0): (1, 2, 3)})
+    yield from movers.reassign(client, {("firm", 0): (1, 2, 3)})
     while (yield from movers._in_progress(client)):
         yield client.pause()
     run.world.count("ms of the move", (run.world.now - began) // MS)
