@@ -51,7 +51,7 @@ from odradek.sim.plans.plan import ClientPlan, Plan
 from odradek.sim.world import Step, World
 from odradek.sim.world.faults import LOSING_THE_CACHE, Faults
 from odradek.sim.world.formatting import format_disks
-from odradek.sim.world.host import Host
+from odradek.sim.world.host import Host, Watcher
 from odradek.sim.world.net import Net
 from odradek.sim.world.settled import unsettled
 from odradek.sim.world.windows import RoleChanges, Traffic
@@ -98,7 +98,7 @@ class Simulation:
             self._add_cluster_checks()
         elif plan.beyond:
             self.watch.others.append(LastFrame(self.faults.give_up))
-        clocks = ClockFaults(world, self.hosts, plan.dead)
+        clocks = self.clocks = ClockFaults(world, self.hosts, plan.dead)
         self.watch.must_wait = clocks.must_wait
         self.watch.others += [clocks, Early(world, plan, self.watch.marks, self.model.deletions, clocks.must_wait)]
         self.obligations = self._add_obligations(clocks)
@@ -262,6 +262,10 @@ class Simulation:
     def was_cut_short(self) -> bool:
         """Whether a phase has ended before its clients had finished, as it may beyond the fault budget."""
         return UNFINISHED in self.world.tallies
+
+    def keep_only(self, *checkers: Watcher) -> None:
+        """Switch off the checkers in `watch.others`, except these and the one of the clocks, which `Watch` consults."""
+        self.watch.others = [*checkers, self.clocks]
 
     def close(self) -> None:
         """Free the state of the checkers. It is most of a run's memory, and the cyclic garbage collector would take ten

@@ -273,7 +273,7 @@ def test_the_controllers_of_a_cluster_are_judged_by_their_decisions():
     "bug",
     [
         (brokers, "_restart", lambda *_: None),  # Who comes back goes on leading (R21).
-        (partitions, "_reassigned", lambda one: (one.isr, one.replicas, one.adding, one.removing)),  # Without an end.
+        (partitions, "_reassigned", lambda old, _: (old.isr, old.replicas, old.adding, old.removing)),  # It never ends.
     ],
 )
 def test_a_controller_that_decides_wrongly_is_found(monkeypatch, bug):
@@ -281,7 +281,7 @@ def test_a_controller_that_decides_wrongly_is_found(monkeypatch, bug):
     monkeypatch.setattr(*bug)
     plan = draw_fixed("4", 30_000, within=True, nodes=3)
     run = Run(attrs.evolve(plan, faults=tuple(one for one in plan.faults if one.kind == "kill")))
-    run.watch.others = [tie for tie in run.ties if isinstance(tie, Decisions)]
+    run.keep_only(*(tie for tie in run.ties if isinstance(tie, Decisions)))
 
     with pytest.raises(Violation) as caught:
         run.all()

@@ -78,7 +78,7 @@ NEGLECTS = {
     "FilesRemoved": (alone, "log.recorder", "file_delete_delay_ms * MS", "file_delete_delay_ms * MS * 100"),
     "WaitsForTheDisk": (alone, COMMIT, "if self.recorder.urgent and", "if False and"),
     "RoomNoticed": (alone, COMMIT, "(other := self.fullness.retry_due)", "(other := None)"),
-    "ShrunkAtLast": (cluster, REPLICAS, "lag_ms * MS // 2", "lag_ms * MS * 20"),
+    "ShrunkAtLast": (cluster, REPLICAS, "config.lag_ms * MS", "config.lag_ms * MS * 40"),
     "LaggardsIgnored": (cluster, FOLLOWERS, "and follower.caught_up_at >= since", ""),
     "IsrRequestSound": (cluster, FOLLOWERS, "if follower.accepts_records and not", "if not"),
     "FullHandsOver": (cluster, "replica.context", "if self.disk_full else", "if False else"),

@@ -7,7 +7,6 @@ import attrs
 import pytest
 
 from odradek.core.base.machine import Out
-from odradek.core.quorum import brokers
 from odradek.core.quorum.partitions import PartitionChanges
 from odradek.core.raft import following, labels, voting
 from odradek.core.raft.ballot import ELECTION_FILE, Ballot
@@ -32,7 +31,7 @@ def judged_by_the_tie(plan):
     """Return a run in which the other checkers of clusters are switched off."""
     run = Run(plan, hashed=False)
     run.ties.all = [tie for tie in run.ties if isinstance(tie, QuorumTie)]
-    run.watch.others = [run.ties]
+    run.keep_only(run.ties)
     return run
 
 
@@ -293,7 +292,7 @@ def with_a_lost_disk():
     lost = FaultPlan(at_ms=5000, kind="wipe", on="n2", options={"down_ms": 1})
     registrar = attrs.evolve(plan.clients[-1], options={"free_ms": plan.safety_ms, "direct": False})
     run = Run(attrs.evolve(plan, faults=(lost,), clients=(registrar,), dead=()))
-    run.watch.others = [run.ties]
+    run.keep_only(run.ties)
     return run
 
 
@@ -311,7 +310,6 @@ def test_a_controller_that_puts_an_empty_replica_into_the_isr_is_found(monkeypat
         changes.change(topic, number, old._replace(isr=old.replicas), live)
 
     monkeypatch.setattr(PartitionChanges, "emptied", emptied)
-    monkeypatch.setattr(brokers, "_having", lambda image, *_: image.partitions())
 
     with pytest.raises(Violation, match="after Replace"):
         with_a_lost_disk().all()

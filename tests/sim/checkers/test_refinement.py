@@ -127,7 +127,7 @@ def test_an_answer_of_a_coordinator_that_does_not_wait_for_the_commit_is_found(m
         ShardHost, "_hold_or_release", lambda self, held, *more: answer(self, held._replace(upto=0), *more)
     )
 
-    found = violation_of("1")
+    found = violation_of("4")
 
     assert found.rule == "StepAllowed"
     assert "Receive" in found.what

@@ -24,7 +24,7 @@ def restored(others_return_ms):
     scene.change(tied=True, short_ending=True)
     scene.client("plain", 200, ops=20)
     run = Run(scene.plan, hashed=False)
-    run.watch.others = [run.ties]
+    run.keep_only(run.ties)
     hosts, snapshot = run.faults.hosts, {}
 
     def stop(host):

@@ -32,7 +32,7 @@ def writing(nodes=3, ms=7000, **topic):
 def judged_by_ties(scene):
     """Return a run in which the other checkers of clusters are switched off."""
     run = Run(scene.plan, hashed=False)
-    run.watch.others = [run.ties]
+    run.keep_only(run.ties)
     return run
 
 
