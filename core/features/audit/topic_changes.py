@@ -143,6 +143,12 @@ def _leader(image: Image, name: str, number: int, **more: Value) -> Value:
     return None if partition is None else {"leader": partition.leader, **more}
 
 
+def _preferred_leader(image: Image, name: str, number: int, **more: Value) -> Value:
+    """Return the leader after a preferred election. The image shows it only later, when the hand-over is complete."""
+    partition = _partition(image, name, number)
+    return None if partition is None else {"leader": partition.replicas[0], **more}
+
+
 def _elect_leaders(node: AuditServices, request: Any) -> Iterator[Change]:
     image = newest_image(node)
     unclean = request.election_type == UNCLEAN
@@ -157,7 +163,8 @@ def _elect_leaders(node: AuditServices, request: Any) -> Iterator[Change]:
     election = "unclean" if unclean else "preferred"
     for name, number in _worth_logging(image, partitions):
         change = _of_partition(name, number, _leader(image, name, number), {"election": election})
-        yield change._replace(read_new=partial(_leader, image, name, number, election=election))
+        new_leader = _leader if unclean else _preferred_leader
+        yield change._replace(read_new=partial(new_leader, image, name, number, election=election))
 
 
 def _election_results(response: Any) -> Results:
