@@ -1,7 +1,7 @@
 """Figures of the journal, of memory, and of notes."""
 
 from odradek.core import events as ev
-from odradek.core.base.notes import HANDSHAKE_FAILED
+from odradek.core.base.notes import HANDSHAKE_FAILED, LOG_LINES_DROPPED
 from odradek.core.metrics.own import NOTED, TABLES
 from odradek.core.wire.topics import (
     CreatableReplicaAssignment,
@@ -86,4 +86,4 @@ def test_figures_read_notes_that_the_core_leaves() -> None:
     asked = Asked()
     for figure in NOTED.each:
         figure.read(asked)
-    assert len(asked) > 2 and set(asked) <= {*marks(), HANDSHAKE_FAILED}
+    assert len(asked) > 2 and set(asked) <= {*marks(), HANDSHAKE_FAILED, LOG_LINES_DROPPED}  # The driver logs these.

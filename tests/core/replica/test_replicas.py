@@ -8,7 +8,7 @@ from odradek.core.quorum.image import PartitionImage
 from odradek.core.replica.context import ReplicaContext
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
-from odradek.core.replica.replicas import Replicas
+from odradek.core.replica.replicas import REVIEWS_PER_LAG_MAX, Replicas
 from odradek.core.types import MS, NodeId
 from odradek.core.wire.fetch import PartitionData
 from tests.core.replica.replica_bench import CONFIG, HERE, ME, SECOND, Bench, Ways
@@ -101,13 +101,13 @@ def test_a_dropped_replica_is_removed_and_its_log_may_still_move() -> None:
     assert (site.replicas.by_partition, site.replicas.by_log) == ({}, {})
 
 
-def test_a_leader_checks_its_followers_every_half_of_the_allowed_lag() -> None:
+def test_a_leader_checks_its_followers_every_half_of_the_allowed_lag_and_when_one_has_used_it_up() -> None:
     site = Site()
     assert site.replicas.deadline is None
     site.assign(ME, 1)
     half = CONFIG.lag_ms * MS // 2
-    for _ in range(3):
-        assert site.replicas.deadline == site.world.now.mono + half
+    for wait in (half, half, CONFIG.lag_ms * MS // REVIEWS_PER_LAG_MAX, half):
+        assert site.replicas.deadline == site.world.now.mono + wait
         site.world.pass_time(CONFIG.lag_ms // 2)
         site.replicas.wake(site.world.now, Out())
 
