@@ -34,7 +34,7 @@ def rebalance(argv: list[str]) -> int:
     args = _options(argv)
     with client(args) as connected, StatusLine(sys.stderr if args.output == "json" else None) as status:
         if args.cancel:
-            count = cancel(connected)
+            count = cancel(connected, status)
             announce(connected, CANCELLING)
             text = f"Cancelled {count} reassignments, and removed all replication throttles."
             show_result(args.output, text, reassignments=count, result="cancelled")

@@ -62,7 +62,7 @@ def restore(argv: list[str]) -> int:
         try:
             with resumable(progress):
                 load(target, manifest, checked, progress, kept)
-                target.write_rules(rules)
+                rule_counts = target.write_rules(rules)
         finally:
             warn(damage_lines(damage))
     counts = _counts(manifest)
@@ -72,8 +72,8 @@ def restore(argv: list[str]) -> int:
         ("quotas", "quotas", manifest.rules.quotas),
     ):
         if getattr(args, flag):
-            counts[flag] = len(rules_of_kind)
-            text += f" Restored {len(rules_of_kind)} {what}."
+            counts[flag] = rule_counts[flag]
+            text += f" Restored {rule_counts[flag]} {what}."
         elif rules_of_kind:
             status.warn(f"The backup also has {len(rules_of_kind)} {what}: --{flag} restores them.")
     if target.errors:

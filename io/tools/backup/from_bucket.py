@@ -31,7 +31,7 @@ from odradek.io.tools.backup.restore import Choice, dropped_dead_letters, wanted
 from odradek.io.tools.backup.resumed import report_earlier_losses
 from odradek.io.tools.backup.rules import SavedRules
 from odradek.io.tools.backup.target import Target
-from odradek.io.tools.destructive.steps import named
+from odradek.io.tools.destructive.steps import listed
 from odradek.io.tools.health.examination import state_at
 
 
@@ -164,7 +164,7 @@ def _without_revoked(target: Target, rules: SavedRules) -> SavedRules:
     missing = sorted(set(rules.acls) - set(target.client.list_acls()))
     if len(missing) in (0, len(rules.acls)):
         return rules
-    which = named("rule", [describe(acl) for acl in missing])
+    which = listed([describe(acl) for acl in missing])
     target.errors.append(f"only --acls creates what may have been removed since an earlier run: {which}")
     return rules._replace(acls=())
 

@@ -11,6 +11,7 @@ from contextlib import contextmanager, suppress
 from typing import TypeVar
 
 from odradek.core.errors import ErrorCode
+from odradek.core.security.quota import Entity
 from odradek.io.base.errors import Failed
 from odradek.io.base.reporting import Reporter
 from odradek.io.base.text import shown
@@ -20,7 +21,7 @@ from odradek.io.client.admin.configs import GROUP, describe_configs
 from odradek.io.client.errors import ClientError, ServerError
 from odradek.io.tools.backup.archive import Manifest, SavedTopic
 from odradek.io.tools.backup.rules import SavedRules
-from odradek.io.tools.destructive.steps import DestructiveStep, named
+from odradek.io.tools.destructive.steps import DestructiveStep, listed, named
 from odradek.io.tools.groups.offset_reset import require_empty
 
 K = TypeVar("K")
@@ -102,7 +103,7 @@ class Target:
             for entity, values in present.items():
                 saved = rules.quotas.get(entity, {})
                 changed = [key for key in values if saved.get(key, values[key]) != values[key]]
-                replaced += [f"{key}={values[key]:.15g} of {dict(entity)}" for key in changed]
+                replaced += [f"{key}={values[key]:.15g} of {_name_of(entity)}" for key in changed]
         step = DestructiveStep(f"This replaces {named('quota', replaced)}.", "`odradek quota set` sets them again.")
         return step if replaced else None
 
@@ -149,22 +150,32 @@ class Target:
                     with self.entry(key, is_optional=True):
                         self.client.change_configs(kind, name, {key: value})
 
-    def write_rules(self, rules: SavedRules) -> None:
-        """Restore the quotas and the ACLs. The ACLs come last, because they may end this client's own rights."""
+    def write_rules(self, rules: SavedRules) -> dict[str, int]:
+        """Restore the quotas and the ACLs, and return how many of each the cluster has taken. The ACLs come last,
+        because they may end this client's own rights."""
+        return {"quotas": self._write_quotas(rules), "acls": self._write_acls(rules) if rules.acls else 0}
+
+    def _write_quotas(self, rules: SavedRules) -> int:
+        count = 0
         with self.entry("the list of quotas"):
             present = self.client.list_quotas() if rules.quotas and self.existing_topics else {}
             for entity, values in rules.quotas.items():
-                for key, value in self._missing(values, present.get(entity, {}), str(dict(entity)), "quota").items():
-                    with self.entry(f"the quota {key} of {dict(entity)}"):
+                errors_before = len(self.errors)
+                for key, value in self._missing(values, present.get(entity, {}), _name_of(entity), "quota").items():
+                    with self.entry(f"the quota {key} of {_name_of(entity)}"):
                         self.client.alter_quotas(entity, {key: value})
-        if rules.acls:
-            copy = AclCopy(self.client, rules.acls)
-            if self.existing_topics and (missing := [describe(acl) for acl in rules.acls if acl not in copy.present]):
-                self.reporter.warn(f"Warning: even if they were revoked since, this creates {named('rule', missing)}")
-            copy.create()
-            self.errors += map(shown, copy.errors)
-            for warning in copy.warnings:
-                self.reporter.warn(f"Warning: {shown(warning)}")
+                count += len(self.errors) == errors_before
+        return count
+
+    def _write_acls(self, rules: SavedRules) -> int:
+        copy = AclCopy(self.client, rules.acls)
+        if self.existing_topics and (missing := [describe(acl) for acl in rules.acls if acl not in copy.present]):
+            self.reporter.warn(f"Warning: this creates ACLs that may have been revoked since: {listed(missing)}")
+        copy.create()
+        self.errors += map(shown, copy.errors)
+        for warning in copy.warnings:
+            self.reporter.warn(f"Warning: {shown(warning)}")
+        return len(rules.acls) - len(copy.errors) - len(copy.warnings)
 
     def _missing(self, saved: Mapping[K, V], present: Mapping[K, object], owner: str, noun: str) -> dict[K, V]:
         """Return the saved values that the cluster lacks, and warn of those in which it differs."""
@@ -185,6 +196,10 @@ class Target:
                 self.reporter.warn(f"Warning: {message}")
             else:
                 self.errors.append(message)
+
+
+def _name_of(entity: Entity) -> str:
+    return " and ".join(f"the default {kind}" if name is None else f"{kind} {name}" for kind, name in entity)
 
 
 def _is_refusal(error: ClientError) -> bool:

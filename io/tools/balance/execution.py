@@ -112,11 +112,12 @@ class Execution:
         self._status.show("")
 
 
-def cancel(client: Client) -> int:
+def cancel(client: Client, reporter: Reporter) -> int:
     """Cancel all reassignments and remove all throttles; returns the number of reassignments."""
     moving = reassignments(client)
     if moving:
         _require(reassign(client, dict.fromkeys(moving)), ErrorCode.NO_REASSIGNMENT_IN_PROGRESS)
+    Throttle(client, None, reporter).release()  # This also reaches the brokers that are down.
     unthrottle(client, *throttled(client))
     return len(moving)
 

@@ -30,9 +30,13 @@ class DestructiveStep(NamedTuple):
 
 def named(noun: str, items: Collection[object]) -> str:
     """Name the first few items after their noun, as in "topics a, b, c, d, e and 2 more"."""
+    return f"{noun}{'' if len(items) == 1 else 's'} {listed(items)}"
+
+
+def listed(items: Collection[object]) -> str:
     names = ", ".join(shown(str(item)) for item in islice(items, NAMED_MAX))
     more = f" and {len(items) - NAMED_MAX:,} more" if len(items) > NAMED_MAX else ""
-    return f"{noun}{'' if len(items) == 1 else 's'} {names}{more}"
+    return names + more
 
 
 def briefly(client: Client) -> AbstractContextManager[object]:

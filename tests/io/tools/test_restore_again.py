@@ -111,8 +111,9 @@ def test_an_acl_that_had_no_effect_in_kafka_is_only_a_warning(odradek, client, r
     acls = [may_read("ann", "orders")._replace(host="billing.example"), may_read("bob", "orders")]
     edit_manifest(restore, lambda manifest: manifest.update(acls=[acl._asdict() for acl in acls]))
 
-    assert "billing.example" in odradek.ok(*restore).err
+    done = odradek.ok(*restore)
 
+    assert ("billing.example" in done.err, "Restored 1 ACLs" in done.out) == (True, True)
     assert client.list_acls() == acls[1:]
 
 

@@ -1,6 +1,7 @@
 """What a row of the table must say about its command, and the means with which rows prepare a cluster."""
 
 import time
+from abc import ABC, abstractmethod
 from collections.abc import Iterable, Mapping, Sequence
 from types import MappingProxyType
 
@@ -22,7 +23,7 @@ SETTINGS = {
 TWO_PARTITIONS = ((1, 2, 3), (2, 3, 1))
 
 
-class Row:
+class Row(ABC):
     """One command with its situation. Each seed makes a new instance."""
 
     line: str
@@ -44,13 +45,13 @@ class Row:
         self.workstation = workstation
         self.has_run_twice_at_once = False
 
+    @abstractmethod
     def prepare(self) -> None:
         """Make what the command works on, and the bystanders that it could most easily mistake for its own."""
-        raise NotImplementedError
 
+    @abstractmethod
     def move_on(self) -> None:
         """Do what applications and operators do after the command."""
-        raise NotImplementedError
 
     def can_move_on(self, facts: Facts) -> bool:
         """Whether `move_on` is possible although the command has been interrupted in this state."""
@@ -59,7 +60,7 @@ class Row:
     def words(self) -> list[str]:
         return self.line.split()
 
-    def accompany(self, command: Command) -> None:
+    def accompany(self, command: Command) -> None:  # noqa: B027 - most commands need no user
         """Act as the user of a command while it runs. This is called in a thread of its own."""
 
     def follow_advice(self, command: Command) -> bool:
