@@ -5,13 +5,14 @@ Invariant: the state changes only under both locks of `Tail`, so holding either 
 
 import threading
 from collections.abc import Callable
+from contextlib import suppress
 
 from odradek.core.errors import ErrorCode
 from odradek.io.base.errors import Failed
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
 from odradek.io.client.admin.topics import create_topics, topic_configs
-from odradek.io.client.errors import ClientError
+from odradek.io.client.errors import ClientError, ServerError
 from odradek.io.client.fetcher import Fetcher
 from odradek.io.web.registry.errors import Code, RegistryError
 from odradek.io.web.registry.rules.state import State
@@ -26,8 +27,7 @@ def prepare(client: Client, name: str) -> None:
     """Create the topic, or check the one that exists.  Raises `Failed` and `ClientError`."""
     cluster = client.retry(lambda: client.cluster([name]))
     if name not in cluster.topics or cluster.topics[name].error == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-        replicas = _replication_factor(client, name, len(cluster.nodes))
-        error = create_topics(client, [name], partitions=1, replicas=replicas, configs=COMPACTED)[name]
+        error = _create(client, name, sorted(cluster.nodes))
         if error is None:
             return
         if error.code != ErrorCode.TOPIC_ALREADY_EXISTS:
@@ -44,13 +44,20 @@ def prepare(client: Client, name: str) -> None:
             )
 
 
-def _replication_factor(client: Client, name: str, live_count: int) -> int:
-    """Return `REPLICAS`, or less in a smaller cluster. Metadata omits a broker that is down, but the controller gives
-    it replicas, so a first start during an outage does not leave the schemas with fewer copies for good."""
-    for replicas in range(REPLICAS, live_count, -1):
-        if create_topics(client, [name], partitions=1, replicas=replicas, configs=COMPACTED, dry=True)[name] is None:
-            return replicas
-    return min(REPLICAS, live_count)
+def _create(client: Client, name: str, live_brokers: list[int]) -> ClientError | None:
+    """Create the topic with `REPLICAS` replicas, or fewer in a smaller cluster. Brokers that are down count, so that a
+    first start during an outage does not leave the schemas with fewer copies for good."""
+    brokers = list(live_brokers)
+    if len(brokers) < REPLICAS:
+        with suppress(ServerError):  # Other products may demand a right for this request.
+            registered = client.describe_cluster(with_quorum=False).nodes or ()
+            brokers += [node.id for node in registered if node.id not in live_brokers]
+    replicas = brokers[:REPLICAS]
+    error = create_topics(client, [name], partitions=1, replicas=len(replicas), configs=COMPACTED)[name]
+    if error is not None and error.code == ErrorCode.INVALID_REPLICATION_FACTOR:
+        # The controller places no replica on a broker that was shut down in order, unless the request names it.
+        return create_topics(client, [name], assignment=[replicas], configs=COMPACTED)[name]
+    return error
 
 
 class Tail:

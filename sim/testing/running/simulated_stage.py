@@ -40,7 +40,7 @@ from odradek.sim.world.faults import KINDS, Faults
 from odradek.sim.world.host import Host
 from odradek.sim.world.net import Conn, Net
 from odradek.sim.world.randomness import chosen
-from odradek.sim.world.settled import unsettled
+from odradek.sim.world.settled import is_fully_replicated, unsettled
 
 HAPPENINGS_MAX: Final = 20_000_000
 GATHER_NS: Final = 50_000
@@ -168,6 +168,11 @@ class VirtualStage:
     @property
     def digest(self) -> str:
         return self._hash.hexdigest()
+
+    @property
+    def has_recovered(self) -> bool:
+        """Whether all nodes serve and have the same metadata, and all replicas are in sync."""
+        return is_fully_replicated(self._hosts.values())
 
     def run_until(self, reached: Callable[[], object], seconds: float) -> bool:
         """Let the world run; False if the condition does not hold after so many simulated seconds."""

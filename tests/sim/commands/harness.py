@@ -93,7 +93,6 @@ class _Trial:
         self._workstation = Workstation(stage, Path(world.home), dict(row.variables), modules, preparations)
         self._row = row(stage, self._client, self._workstation)
         self._disturbances = Disturbances(stage, self._randomness, self._log)
-        self._node_count = len(world.nodes)
         self._lines: list[str] = []
         self._results: list[Facts] = []
         self._steps: list[list[Step]] = []
@@ -225,13 +224,11 @@ class _Trial:
         return cluster_facts(self._client) | file_facts(self._workstation.directory)
 
     def _await_health(self) -> None:
-        """Wait until the faults are over, and all replicas are in sync."""
+        """Wait until the faults are over, and the cluster has recovered. One broker's metadata cannot show that."""
         time.sleep(max(0, self._disturbances.over_at_ms - self._clock_ms()) / 1000)
         for _ in range(2 * SILENCE_S_MAX):
             time.sleep(0.5)
-            cluster = self._client.metadata()
-            states = [state for topic in cluster.topics.values() for state in topic.partitions]
-            if len(cluster.nodes) == self._node_count and not any(state.is_under_replicated() for state in states):
+            if self._row.stage.has_recovered:
                 return
         raise AssertionError("the cluster does not recover")
 
