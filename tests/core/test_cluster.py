@@ -315,8 +315,8 @@ def test_without_a_majority_nothing_is_decided_and_afterwards_it_is(cluster: Lab
     assert "u" not in cluster.labs[left].node.broker.topics
     cluster.up(gone[0])
     assert cluster.run(20_000, client.responses_waiting)
-    # The first try had been written, and the new controller commits it; the next one finds it done.
-    assert client.take().topics[0].error_code == ErrorCode.TOPIC_ALREADY_EXISTS
+    # The first try had been written, and the new controller commits it; the next one recognises its own topic.
+    assert client.take().topics[0].error_code == ErrorCode.NONE
     assert "u" in cluster.labs[left].node.broker.topics
 
 
