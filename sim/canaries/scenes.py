@@ -58,6 +58,35 @@ def _misplaced_decision(plan: Plan) -> Plan:
     return scene.plan
 
 
+def _misplaced_before_deletions(plan: Plan) -> Plan:
+    """Return a plan in which a frame of the commit journal is also written over an older one, ahead of the frames that
+    record new log start offsets. The node stops, and its clean-shutdown marker is damaged, so that it recovers from
+    that journal. A consumer then reads from the beginning."""
+    scene = Scene(plan.seed, 1, 6000, 8, {"retention.bytes": "1048576"})
+    scene.configure(direct_sync_files=0, journal_bytes_max=1 << 26, checkpoint_bytes_max=1 << 28)
+    scene.client("plain", 10, ops=60)
+    scene.client("consumer", 20, ops=60)
+    scene.client("admin", 50, ops=20, start_ms=3000, acts=["delete_records"])
+    scene.fault(3300, "misdirect")
+    scene.fault(3500, "stop")
+    scene.fault(3600, "flip_rest", files="clean")
+    scene.client("consumer", 20, ops=40, start_ms=4000)
+    return scene.plan
+
+
+def _unreadable_behind_a_hole(plan: Plan) -> Plan:
+    """Return a plan in which a power cut strikes a segment whose first records are durable only in the commit journal.
+    Large batches that were never synced follow them, and one of their bytes becomes unreadable."""
+    scene = Scene(plan.seed, 1, 4000)
+    scene.configure({"durability.interval.ms": "5000"}, direct_sync_files=0, journal_bytes_max=1 << 26)
+    scene.client("plain", 20, ops=10)
+    scene.client("plain", 5, ops=10, start_ms=2000, acks=1, pad_max=3000)
+    scene.fault(1999, "slow", factor=200, ms=200)
+    scene.fault(2000 + between(scene.rng, 10, 100), "power", mood=between(scene.rng, 0, 9))
+    scene.fault(2200, "read_eio_sticky", files=DATA)
+    return scene.plan
+
+
 def _misplaced_while_a_follower_is_away(plan: Plan) -> Plan:
     """Return a plan in which the first batch that a follower misses is also written, by a misdirected write, over the
     first batch of the leader's file."""
@@ -810,6 +839,8 @@ SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
     "manifest-before-its-segment": _restored_while_puts_are_damaged,
     "expired-beyond-the-high": _expired_while_one_broker_runs,
     "found-in-the-wrong-place": _misplaced_while_a_follower_is_away,
+    "frames-behind-a-misplaced-one": _misplaced_before_deletions,
+    "journal-behind-a-read-error": _unreadable_behind_a_hole,
     "gone-before-committed": _hung_until_the_power_fails,
     "indexes-evict-each-other": _starts_far_from_the_index,
     "leader-without-an-address": _killed_before_its_first_fetch,

@@ -273,7 +273,7 @@ def test_the_controllers_of_a_cluster_are_judged_by_their_decisions():
     "bug",
     [
         (brokers, "_restart", lambda *_: None),  # Who comes back goes on leading (R21).
-        (partitions, "_reassigned", lambda old, _: (old.isr, old.replicas, old.adding, old.removing)),  # It never ends.
+        (partitions, "_reassigned", lambda old, *_: (old.isr, old.replicas, old.adding, old.removing)),  # Endless.
     ],
 )
 def test_a_controller_that_decides_wrongly_is_found(monkeypatch, bug):
