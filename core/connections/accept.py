@@ -43,6 +43,7 @@ class Acceptor:
         session.opened = session.last_seen = now.mono
         session.listener, is_controller_listener = broker.listener_at(event.local, event.listener)
         session.handlers = self._for_nodes if is_controller_listener else self._for_clients
+        session.is_from_node = is_controller_listener
         broker.sessions[event.conn] = session
         if broker.authenticator is not None:
             broker.authenticator.opened(session, event.subject, now, out)

@@ -117,6 +117,7 @@ class Session:
         "has_moved_offsets",
         "held",
         "in_flight_max",
+        "is_from_node",
         "last_seen",
         "listener",
         "local",
@@ -162,6 +163,9 @@ class Session:
         """Whether a wait for a response, or a pause, has ended since the last check for idle connections."""
         self.listener = ""
         """The name of the listener that accepted the connection."""
+        self.is_from_node = False
+        """Whether the connection uses a controller listener, or has carried a follower's fetch or a check of a peer.
+        It may have one request in progress even if the backlog is full: the writes that fill it wait for these."""
         self.handlers: Handlers = {}
         """The APIs that are served on that listener."""
         self.expected: object = None
@@ -305,7 +309,7 @@ class Session:
             return
         if not self.paused or self.muted_until or len(self.calls) * 2 > self.in_flight_max:
             return
-        if self.backlog.full:
+        if self.backlog.full and (self.calls or not self.is_from_node):
             self.backlog.starved[self.conn] = self
         else:
             self.paused = False

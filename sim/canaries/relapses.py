@@ -499,7 +499,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "elif False:",
         "NodeServes",
         "EveryoneFinishes",
-    ),
+    )._replace(later_fixes=(Edit("odradek.core.connections.session", "not self.is_from_node", "True"),)),
     "starved-without-a-session": _without(
         "core.replica.subscription", "del self.positions[partition]", "pass", "EveryoneFinishes"
     ),

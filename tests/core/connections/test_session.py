@@ -76,6 +76,20 @@ def test_connections_are_read_again_in_turn_while_a_fetch_keeps_more_than_half_o
     assert not second.paused
 
 
+def test_a_full_backlog_lets_another_node_send_one_request_at_a_time() -> None:
+    out, backlog = Out(), Backlog(100)
+    producer, follower = (session(conn, backlog=backlog) for conn in (1, 2))
+    follower.is_from_node = True
+    begun(producer, 1, out, size=200)
+    first, second = begun(follower, 2, out)
+
+    follower.finish(first, (b"",), out)
+    assert follower.paused
+
+    follower.finish(second, (b"",), out)
+    assert (follower.paused, list(backlog.starved)) == (False, [producer.conn])
+
+
 def test_a_timed_call_is_handed_over_when_its_answer_leaves() -> None:
     out, one = Out(), session()
     first, second = begun(one, 2, out)
