@@ -3,6 +3,7 @@
 import attrs
 import pytest
 
+from odradek.core.metadata import leader_reports
 from odradek.sim.canaries.edits import Edit, edited
 from odradek.sim.operating.machine_faults import FAULTS
 from odradek.sim.plans.draw import draw_plan
@@ -46,7 +47,9 @@ def test_a_cluster_without_a_working_leader_fails_the_run(monkeypatch):
     assert perform(with_one_episode("death"), hashed=False).rule == "WorkingLeader"
 
 
-def test_a_deposition_is_compared_with_the_specifications():
+def test_a_deposition_is_compared_with_the_specifications(monkeypatch):
+    monkeypatch.setattr(leader_reports, "HAND_OVER_MS", 0)  # With more time, the leader hands over by itself.
+
     outcome = perform(with_one_episode("large messages lost"), hashed=False)
 
     assert outcome.tallies["spec Controller.Depose"] == outcome.tallies["spec Elr.Depose"] > 0
