@@ -190,6 +190,17 @@ def _damaged_beside_a_lost_disk(plan: Plan) -> Plan:
     return scene.plan
 
 
+def _metadata_damaged_beside_the_only_copies(plan: Plan) -> Plan:
+    """Return a plan in which every broker loses a record of the metadata log. Only the controller keeps it."""
+    scene = _controlled_by_n4(plan.seed, 5000)
+    scene.configure(direct_sync_files=64)  # The commit journal gets no copies that would repair the damage.
+    scene.client("plain", 100, ops=10)
+    for name in ("n1", "n2", "n3"):
+        scene.fault(4000, "flip_rest", name, files=f"{METADATA_LOG}/*.log")
+        scene.fault(4001, "kill", name)
+    return scene.plan
+
+
 def _damaged_in_an_old_segment(plan: Plan) -> Plan:
     """Return a plan in which an isolated leader appends records that are never committed. Its recovery then stops at
     damage in its first segment, and the log is replicated again into files with the same names."""
@@ -843,6 +854,7 @@ SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
     "journal-behind-a-read-error": _unreadable_behind_a_hole,
     "gone-before-committed": _hung_until_the_power_fails,
     "indexes-evict-each-other": _starts_far_from_the_index,
+    "last-copy-behind-lost-metadata": _metadata_damaged_beside_the_only_copies,
     "leader-without-an-address": _killed_before_its_first_fetch,
     "new-journal-too-soon": _removals_behind_a_slow_sync,
     "old-copy-behind-a-torn-frame": _torn_before_a_swap,
