@@ -494,12 +494,8 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "StepAllowed",
     ),
     "starved-by-waiting-fetches": _without(
-        "core.connections.session",
-        "elif self.starved and not self.full:",
-        "elif False:",
-        "NodeServes",
-        "EveryoneFinishes",
-    )._replace(later_fixes=(Edit("odradek.core.connections.session", "not self.is_from_node", "True"),)),
+        "core.connections.session", "elif self.starved and not self.full:", "elif False:", "OverloadSlowsClientsDown"
+    ),
     "starved-without-a-session": _without(
         "core.replica.subscription", "del self.positions[partition]", "pass", "EveryoneFinishes"
     ),

@@ -374,7 +374,7 @@ def _backlog_without_a_session(plan: Plan) -> Plan:
     may wait."""
     scene = _controlled_by_n4(plan.seed, 6000, 2)
     scene.change(net={"delay_us_min": 20_000, "delay_us_max": 21_000, "cuts": False}, liveness_ms=2000)
-    scene.configure({"replica.fetch.max.bytes": "1", "replica.lag.time.max.ms": "30000"}, fetch_session_partitions=1)
+    scene.configure({"replica.fetch.max.bytes": "1", "replica.lag.time.max.ms": "30000"}, replica_fetch_sessions=0)
     scene.client("plain", 1, ops=150, start_ms=5000, acks=0, topics=[[TOPIC, 1]])
     scene.client("steady", 1, ops=3, start_ms=5900, at=1, **CLIENT_OPTIONS["plain"])
     for other in ("n2", "n3"):
