@@ -19,7 +19,7 @@ def plan(nodes, *more, seed="5"):
     return draw_plan(seed, safety_ms=20_000, within=True, nodes=nodes, workloads=("crowd", *more))
 
 
-@pytest.mark.parametrize(("nodes", "more", "seed"), [(1, ("compaction", "access"), "2"), (3, (), "5")])
+@pytest.mark.parametrize(("nodes", "more", "seed"), [(1, ("compaction", "access"), "4"), (3, (), "2")])
 def test_requests_that_share_their_work_break_no_rule(nodes, more, seed):
     outcome = perform(plan(nodes, *more, seed=seed))
 
