@@ -132,7 +132,10 @@ def _cut_to_the_high_watermark() -> list[Patch]:
 
 
 def _requested_epoch_is_returned() -> list[Patch]:
-    """Plant a bug: the leader responds with the requested leader epoch, even if its log has no record of that epoch."""
+    """Plant a bug: the leader responds with the requested leader epoch, even if its log has no record of that epoch.
+
+    The controller also elects without a hand-over, as it does for brokers of 0.6.0. Otherwise logs hardly ever diverge.
+    """
 
     def divergence(log: Any, offset: int, last_epoch: int) -> Any:
         if last_epoch == NO_EPOCH or offset < log.start:
@@ -140,7 +143,8 @@ def _requested_epoch_is_returned() -> list[Patch]:
         end = log.end_of_epoch(last_epoch)[1]
         return (last_epoch, end) if end < offset else None
 
-    return [Patch(owner, "divergence", divergence) for owner in (leader, fetch)]
+    no_hand_overs = Patch(partitions, "HANDS_OVER", "a feature that no broker has")
+    return [no_hand_overs, *(Patch(owner, "divergence", divergence) for owner in (leader, fetch))]
 
 
 def _fetches_of_any_epoch() -> list[Patch]:
