@@ -1,7 +1,8 @@
 """Three simulated nodes with the default settings and a bucket, on which a day passes in a few seconds.
 
 The nodes work for about half a simulated minute each day. For the rest of the day all of them are suspended together,
-while their clocks keep running. Node 3 is killed every day. The other two never restart, so their leaks add up.
+while their clocks keep running. So a periodic task runs only about once a day. Node 3 is killed twice a week, which
+lets each of its processes run such a task several times. The other two nodes never restart, so their leaks add up.
 """
 
 import re
@@ -49,13 +50,15 @@ class AgedCluster(SandboxCluster):
             self._last_start["bytes read by a start"] += len(event.value)
 
     def pass_night(self):
-        """Let the rest of the day pass, and then kill and start one node."""
+        """Let the rest of the day pass."""
         night_ms = DAY_MS - self.sandbox.now_ms % DAY_MS
         for host in self.hosts.values():
             host.pause(night_ms)
         self.sandbox.world.happenings = 0  # The sandbox's guard against busy loops applies to each day.
         self.sandbox.sleep(night_ms + MORNING_MS)
         self.settle()
+
+    def kill_and_start(self):
         self.hosts[RESTARTED].kill()
         self._last_start.clear()
         self.start()

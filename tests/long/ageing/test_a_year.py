@@ -6,6 +6,7 @@ from odradek.core.features.groups import offset_deletion, standstills
 from odradek.core.features.groups.share.targets import AWAITED_TOPICS_MAX
 from odradek.core.limits import Limits
 from odradek.core.log.index_cache import LANDMARKS_MAX
+from odradek.core.log.producer_txns import ENDED_MAX
 from odradek.core.log.producers import Producers
 from tests.long.ageing.aged_cluster import AgedCluster
 from tests.long.ageing.working_day import WorkingDay, create_topics
@@ -26,6 +27,7 @@ DISTANT_BOUNDS = {
     "GroupTable.histories": LIMITS.group_histories_bytes // HISTORY_ENTRY_BYTES_MIN,
     "IndexCache.landmarks": LANDMARKS_MAX,
     "NewestConnections._conns": LIMITS.group_senders_max,
+    "PartitionTxns.ended": ENDED_MAX,
     "ShareGroup.read_from_start": AWAITED_TOPICS_MAX,
     "Standstills.partitions": standstills.PARTITIONS_MAX,
 }
@@ -40,6 +42,8 @@ def weekly_censuses(weeks):
     for day in range(7 * weeks):
         WorkingDay(cluster, day).run()
         cluster.pass_night()
+        if day % 7 in (2, 6):
+            cluster.kill_and_start()
         if day % 7 == 6:
             censuses.append(cluster.census())
     assert cluster.logged("segments uploaded")
