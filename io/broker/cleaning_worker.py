@@ -128,9 +128,12 @@ def main(root: str) -> None:
         os.nice(NICENESS)
     jobs: SimpleQueue[CleaningJob] = SimpleQueue()
     Thread(target=_listen, args=(jobs,), daemon=True).start()
-    while True:
-        pickle.dump(perform(root, jobs.get()), sys.stdout.buffer)
-        sys.stdout.buffer.flush()
+    try:
+        while True:
+            pickle.dump(perform(root, jobs.get()), sys.stdout.buffer)
+            sys.stdout.buffer.flush()
+    except BrokenPipeError:  # The broker was killed, and `_listen` has not noticed that yet.
+        os._exit(0)
 
 
 if __name__ == "__main__":
