@@ -12,6 +12,7 @@ import pytest
 
 from odradek.core.wire import frames
 from odradek.core.wire.registry import NAMES
+from tests.exhaustive.wire.own_fields import clear_own_fields
 
 APIS = (
     "Produce",
@@ -53,6 +54,7 @@ def test_kafka_python_reads_our_bytes_and_writes_the_same(name: str, ending: str
     for version in range(max(api.lowest, 1), api.highest + 1):
         for seed in range(3):
             body = specimen(cls, version, random.Random(seed))
+            clear_own_fields(body)
             if ending == "Request":
                 chunks = frames.encode_request(api.key, version, 77, "client", body)
             else:

@@ -22,8 +22,9 @@ from kio.static.constants import EntityType
 from odradek.core.wire import structs
 from odradek.core.wire.embedded import ConsumerProtocolAssignment, ConsumerProtocolSubscription
 from odradek.core.wire.envelope import DefaultPrincipalData
-from odradek.core.wire.registry import OWN_KEYS, OWN_TAGS
+from odradek.core.wire.registry import OWN_KEYS
 from odradek.core.wire.schema import shape
+from tests.exhaustive.wire.own_fields import clear_own_fields, is_own
 
 NOT_IN_KIO = {(2, 0), (18, 5), (28, 6), (42, 3), (88, 1), (89, 1), (94, 0)}
 """Keys and versions that are too old or too new; tests/jvm holds the new ones to Kafka's own definitions."""
@@ -52,11 +53,6 @@ def kio_class(cls: type, version: int) -> Any:
         path = versions[version][kind]
     module, name = path.replace(":", ".").rsplit(".", 1)
     return getattr(import_module(module), name)
-
-
-def is_own(field: Any) -> bool:
-    """Whether this is a tagged field that Kafka does not have."""
-    return (field.tag or 0) >= OWN_TAGS
 
 
 def plain(name: str) -> str:
@@ -144,16 +140,6 @@ def value_from_kio(value: Any, nested: Any, kind: str, version: int) -> Any:
     if kind == "error_code":
         return int(value)
     return value.bytes if kind == "uuid" else value
-
-
-def clear_own_fields(ours: Any) -> None:
-    """Give their defaults to the fields that Kafka does not have, also in the entries of lists."""
-    for field in shape(ours).fields:
-        if is_own(field):
-            setattr(ours, field.name, getattr(type(ours)(), field.name))
-        elif field.kind == "array" and isinstance(field.of, type):
-            for entry in getattr(ours, field.name) or ():
-                clear_own_fields(entry)
 
 
 def agree(cls: type, version: int, ours: Any) -> None:

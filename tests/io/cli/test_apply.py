@@ -135,7 +135,7 @@ brokers:
 
 def test_a_duration_is_shown_with_its_unit_and_months_are_refused(apply, name):
     assert "360000 (6 min)" in apply([{"create": name, "configs": {"retention.ms": "6m"}}]).out
-    assert "months have no unit" in apply([{"create": name, "configs": {"retention.ms": "6M"}}]).err
+    assert "6m for minutes, or 180d for months" in apply([{"create": name, "configs": {"retention.ms": "6M"}}]).err
     assert "GiB" in apply([{"create": name, "configs": {"retention.bytes": "10G"}}]).err
 
 
