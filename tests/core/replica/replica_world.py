@@ -8,7 +8,7 @@ their sender has stopped waiting.
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator
 from random import Random
 from types import SimpleNamespace
@@ -18,6 +18,7 @@ import attrs
 
 from odradek.core.base.facts import IsrProposed
 from odradek.core.base.machine import FileToken, Out
+from odradek.core.base.observations import Observed
 from odradek.core.base.traffic import Traffic
 from odradek.core.configs import parse_broker
 from odradek.core.connections.fetch_sessions import Key
@@ -247,7 +248,9 @@ class Node:
         self.broker = Site(parse_broker({"node.id": str(self.id)}), LIMITS, rng, self.store, "c")
         self.broker.topics_by_id = defaultdict(lambda: SimpleNamespace(copied=Traffic()))  # type: ignore[arg-type]
         self.brokers: dict[NodeId, Registration] = {}
-        image = SimpleNamespace(brokers=self.brokers, partition=world.controller.partitions.get)
+        partitions = world.controller.partitions
+        replica_counts = Counter(node for state in partitions.values() for node in state.replicas)
+        image = SimpleNamespace(brokers=self.brokers, partition=partitions.get, replica_counts=replica_counts)
         self.broker.metadata = SimpleNamespace(image=image)  # type: ignore[assignment]
         self.member = ReplicaContext(self.id, self.brokers, CONFIG)
         self.replicas = self.broker.replicas = Replicas(
@@ -337,6 +340,8 @@ class Node:
                         self.store.serve(now, out)
                 case DirectoryReady():
                     self._ready()
+                case Observed():
+                    pass  # An observation only informs the operator.
                 case _:
                     raise AssertionError(fact)
         out.facts.clear()
