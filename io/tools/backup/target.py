@@ -104,7 +104,7 @@ class Target:
                 saved = rules.quotas.get(entity, {})
                 changed = [key for key in values if saved.get(key, values[key]) != values[key]]
                 replaced += [f"{key}={values[key]:.15g} of {_name_of(entity)}" for key in changed]
-        step = DestructiveStep(f"This replaces {named('quota', replaced)}.", "`odradek quota set` sets them again.")
+        step = DestructiveStep(f"This replaces {named('quota', replaced)}.", "A quota can be set again.")
         return step if replaced else None
 
     def write_group(self, manifest: Manifest, name: str, offsets: Mapping[TopicPartition, int]) -> None:
