@@ -421,7 +421,7 @@ def test_schemas_acls_and_purges_have_forms(page, world):
     page.goto("create-user")
     look(page, "create-user", "The password again")
     page.goto("delete-subject?subject=notes-value")
-    look(page, "delete-subject", "1 version")
+    look(page, "delete-subject", "deletes version 1 of subject")
     page.goto("purge-topic?topic=orders")
     look(page, "purge", "cannot be undone")
 
