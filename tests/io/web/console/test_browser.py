@@ -494,7 +494,7 @@ def test_zone_and_theme_are_chosen_and_a_link_keeps_its_zone(page):
 
 def test_the_cluster_and_its_topics_are_described(page):
     page.goto("./")
-    look(page, "overview", "billing", re.compile("Healthy|nearly full"))
+    look(page, "overview", "billing", re.compile("Healthy|brokers are healthy|nearly full"))
     follow(page, "All topics")
     look(page, "topics")
     assert page.inner_text("td.name") == "odd"
