@@ -147,6 +147,7 @@ def test_a_job_ends_when_its_request_has_timed_out(client, monkeypatch):
 
     monkeypatch.setattr(JsonSchema, "validate", endless)
     monkeypatch.setattr(dispatch, "ANSWER_S", 1.0)
+    monkeypatch.setattr(client, "_outage", None)  # The client would retry after the timeout.
     with pytest.raises(RegistryError) as raised:
         client.register("endless", Source("JSON", "true"))
     assert raised.value.code == 50002
