@@ -24,7 +24,7 @@ class LogsKept(Enum):
 
     ALL = "all"
     SYNCED = "synced"
-    """Those of topics with `durability=sync`, as after a power cut."""
+    """The logs of topics with `durability=sync`, as after a power cut."""
     UNKNOWN = "unknown"
     """None for certain, because the broker was unregistered."""
     NONE = "none"

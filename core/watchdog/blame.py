@@ -26,7 +26,7 @@ FLOOR_BYTES_PER_S: Final = 64 * KIB
 FAILED_CHECKS: Final = 5
 """A link has failed if it has passed no test for this many checks of the watchdog, which are 2 s apart."""
 BUSY_FAILED_CHECKS: Final = 8
-"""The same for the links of a busy machine, whose full queues may delay or drop the packets of a test."""
+"""The links of a busy machine get this many checks, because its full queues may delay or drop the packets of a test."""
 
 
 class LinkState(IntEnum):

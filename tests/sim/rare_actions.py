@@ -90,6 +90,15 @@ def snapshots_of_fixed_voters(seed):
     return scene
 
 
+def divergence_below_a_snapshot(seed):
+    """The active controller is cut off, and fences the two other brokers in its own log. They fence only one broker, so
+    their snapshot ends before that log does, and has replaced the records at which the logs diverge."""
+    scene = cluster(seed, 11_000, partitions=12)
+    scene.configure({"controller.quorum.fetch.timeout.ms": "2000"}, metadata_snapshot_bytes=500)
+    scene.aimed(0, "receives BrokerRegistration", 2_000_000, "alone", way="both", ms=6000)
+    return scene
+
+
 def interrupted_changes_of_voters(seed):
     """A leader of the quorum is killed when only its own log has the removal of a voter."""
     scene = cluster(seed, 24_000)
@@ -130,7 +139,8 @@ TARGETS = {
     full_disks_of_voters: {"KRaft.Undo"},
     cancelled_moves: {"Controller.Cancel"},
     isolated_voters: {"KRaft.Diverge", "KRaft.Resign", "PartitionReplication.Diverge"},
-    snapshots_of_fixed_voters: {"KRaft.LoadSnapshot", "KRaft.DivergeAtStart"},
+    snapshots_of_fixed_voters: {"KRaft.LoadSnapshot"},
+    divergence_below_a_snapshot: {"KRaft.DivergeAtStart"},
     interrupted_changes_of_voters: {
         "KRaftReconfig.Diverge",
         "KRaftReconfig.SetAt(log[c]) > high[c] /\\ c \\in Voters(Cut(log[c], SetAt(log[c]) - 1))",
