@@ -31,7 +31,7 @@ from odradek.core.config.setting import (
     strongest,
 )
 from odradek.core.config.tiering import check_tiered
-from odradek.core.config.topic import ACCEPTED, RECORD_VALIDATION, SEGMENT_BYTES_MIN, SMALL_SEGMENTS, TOPIC
+from odradek.core.config.topic import ACCEPTED, SEGMENT_BYTES_MIN, SMALL_SEGMENTS, TOPIC
 from odradek.core.config.topic import REFUSED as TOPIC_REFUSED
 from odradek.core.config.topic_policy import check_name_rule
 
@@ -304,7 +304,10 @@ class BrokerConfig(NamedTuple):
 
 class TopicConfig(NamedTuple):
     """All settings of a topic, each under its name with dots turned into underscores.  -1 is "no limit" for
-    retention."""
+    retention.
+
+    `topic_config` fills each field from the row of that name in `config.topic.ACCEPTED`, so their order is free.
+    """
 
     cleanup_policy: tuple[str, ...]
     compression_gzip_level: int
@@ -446,13 +449,12 @@ def topic_config(overrides: Mapping[str, str], broker: BrokerConfig) -> TopicCon
 
     if SMALL_SEGMENTS.name in own:
         own["segment.bytes"] = own[SMALL_SEGMENTS.name]
-    values: list[Any] = [
-        own[name] if name in own else getattr(broker, behind) if behind else _UNSET[name]
-        for name, behind in _BROKER_DEFAULT_FIELDS
-    ]
-    values.append(own.get(RECORD_VALIDATION.name, True))
-    values.append(tuple([(name, own[name]) for name in TOPIC_SCHEMAS if name in own]))
-    config = TopicConfig(*values)
+    fields: dict[str, Any] = {
+        field: own[name] if name in own else getattr(broker, broker_field) if broker_field else _TOPIC_DEFAULTS[name]
+        for name, field, broker_field in _TOPIC_FIELDS
+    }
+    fields["schema_validation"] = tuple([(name, own[name]) for name in TOPIC_SCHEMAS if name in own])
+    config = TopicConfig._make(map(fields.__getitem__, TopicConfig._fields))  # Matching so many keywords is slow.
     if config.remote_storage_enable:  # The brokers' default may have become `compact` since.
         config = config._replace(
             cleanup_policy=tuple(policy for policy in config.cleanup_policy if policy != "compact")
@@ -554,10 +556,15 @@ _ABSORBED = frozenset(name for row in BROKER.values() for name, _ in row.synonym
 }
 """Settings without a field in `BrokerConfig`: each one is either applied to another setting or only validated."""
 
-_BROKER_DEFAULT_FIELDS = tuple(
-    (row.name, row.synonyms[0][0].replace(".", "_") if row.synonyms else "") for row in TOPIC.values()
+_TOPIC_FIELDS = tuple(
+    (row.name, row.field, BROKER[row.synonyms[0][0]].field if row.synonyms else None)
+    for row in ACCEPTED.values()
+    if row.field in TopicConfig._fields
 )
-_UNSET = {row.name: default(row) for row in TOPIC.values() if not row.synonyms}
+"""For each topic setting with a field in `TopicConfig`: its name, that field, and the field of `BrokerConfig` that is
+its default, if there is one."""
+
+_TOPIC_DEFAULTS = {row.name: default(row) for row in ACCEPTED.values()}
 _FIELDS = tuple((row.name, row.field) for row in BROKER.values() if row.name not in _ABSORBED)
 _DEFAULTS = {name: default(row) for name, row in BROKER.items()}
 _WITH_SYNONYMS = tuple(row for row in BROKER.values() if row.synonyms)

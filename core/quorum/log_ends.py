@@ -11,7 +11,7 @@ leader, no record is appended to its logs, so the report stays true.
 from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
 
-from odradek.core.quorum.image import NO_LEADER, Image
+from odradek.core.quorum.image import Image
 from odradek.core.types import Instant, NodeId, Offset, TopicPartition
 from odradek.core.wire.brokers import BrokerHeartbeatRequest, ReportedLogEnd
 
@@ -125,14 +125,6 @@ class LogEnds:
     def reports(self, image: Image, partition: TopicPartition, nodes: Iterable[NodeId]) -> dict[NodeId, ReplicaLog]:
         """Return the current reports of these replicas, in their order."""
         return {node: log for node in nodes if (log := self.report(image, partition, node)) is not None}
-
-    def has_reported(self, image: Image, node: NodeId) -> bool:
-        """Return whether a broker has reported its logs of all replicated partitions that have no leader."""
-        return all(
-            self.report(image, TopicPartition(topic.topic_id, index), node) is not None
-            for topic, index, state in image.partitions()
-            if state.leader == NO_LEADER and node in state.replicas and len(state.replicas) > 1
-        )
 
     def longest(self, image: Image, partition: TopicPartition, preferred: NodeId, others: Iterable[NodeId]) -> NodeId:
         """Choose the leader in an unclean election: `preferred`, unless it lacks committed records that one of `others`

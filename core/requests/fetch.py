@@ -60,8 +60,6 @@ a broken message set."""
 
 READ_COMMITTED: Final = 1
 NEW_LEADERS_SINCE: Final = 16
-DEBUGGING_CONSUMER: Final = -2
-"""The replica id of a debugging consumer, which is served like any other consumer."""
 
 PROBES_MAX: Final = 64
 """The maximum number of rounds of index reads for one fetch, after which the fetch responds with the records that it

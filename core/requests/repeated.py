@@ -30,7 +30,7 @@ from odradek.core.requests.produce_run import ProduceRun
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.types import ConnId, Now, made
 from odradek.core.wire.produce import ProduceRequest
-from odradek.core.wire.produce_form import FORM_SINCE, PRODUCE, ProduceForm
+from odradek.core.wire.produce_form import FORM_VERSIONS, PRODUCE, ProduceForm
 
 LEARN_EVERY: Final = 64
 """A connection builds a template of its Produce requests (`ProduceForm`) from its first one, so that later ones need
@@ -49,7 +49,7 @@ def learn(broker: Broker, call: Call, served: ServedApi, frame_bytes: int) -> No
     that similar requests on its connection need not be decoded."""
     session, body = call.session, call.body
     session.decoded_produces += 1
-    if session.decoded_produces % LEARN_EVERY != 1 or call.version < FORM_SINCE or len(body.topic_data) != 1:
+    if session.decoded_produces % LEARN_EVERY != 1 or call.version not in FORM_VERSIONS or len(body.topic_data) != 1:
         return
     if served.handler is not served.original:
         return

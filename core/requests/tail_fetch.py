@@ -39,7 +39,7 @@ from odradek.core.wire.frames import frame_request
 from odradek.core.wire.plain_fetch import (
     COUNT_MAX,
     FETCH,
-    PLAIN_SINCE,
+    PLAIN_VERSIONS,
     FetchForm,
     SentResult,
     pack_response,
@@ -65,7 +65,7 @@ def needs_tail_fetch(call: Call, session: FetchSession) -> bool:
     """Whether the connection of a fetch, which the general path is serving in `session`, should get a new `TailFetch`:
     the fast path can serve fetches like this one, and the connection has none for them yet."""
     request: FetchRequest = call.body
-    if not session.id or call.version < PLAIN_SINCE or call.client_id is None:
+    if not session.id or call.version not in PLAIN_VERSIONS or call.client_id is None:
         return False
     if len(call.client_id) + len(request.rack_id) > NAME_CHARS_MAX:
         return False

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from odradek.core.wire.schema import array, int8, int16, int32, message, string, struct
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
+from odradek.core.wire.schema import array, int8, int16, int32, string, struct
 
 
-@message(key=29, versions=(1, 3), flexible=2)
+@body_of(ApiKey.DESCRIBE_ACLS)
 class DescribeAclsRequest:
     """Request the ACLs that match a filter."""
 
@@ -34,7 +36,7 @@ class DescribeAclsResource:
     acls: tuple[AclDescription, ...] = array(AclDescription)
 
 
-@message(key=29, versions=(1, 3), flexible=2)
+@body_of(ApiKey.DESCRIBE_ACLS)
 class DescribeAclsResponse:
     """The matching ACLs, by resource."""
 
@@ -55,7 +57,7 @@ class AclCreation:
     permission_type: int = int8()
 
 
-@message(key=30, versions=(1, 3), flexible=2)
+@body_of(ApiKey.CREATE_ACLS)
 class CreateAclsRequest:
     """Add ACLs."""
 
@@ -68,7 +70,7 @@ class AclCreationResult:
     error_message: str | None = string(nullable=True)
 
 
-@message(key=30, versions=(1, 3), flexible=2)
+@body_of(ApiKey.CREATE_ACLS)
 class CreateAclsResponse:
     """The response to CreateAcls, with an error code for each ACL, in the order of the request."""
 
@@ -87,7 +89,7 @@ class DeleteAclsFilter:
     permission_type: int = int8()
 
 
-@message(key=31, versions=(1, 3), flexible=2)
+@body_of(ApiKey.DELETE_ACLS)
 class DeleteAclsRequest:
     """Remove the ACLs that match filters."""
 
@@ -114,7 +116,7 @@ class DeleteAclsFilterResult:
     matching_acls: tuple[DeleteAclsMatchingAcl, ...] = array(DeleteAclsMatchingAcl)
 
 
-@message(key=31, versions=(1, 3), flexible=2)
+@body_of(ApiKey.DELETE_ACLS)
 class DeleteAclsResponse:
     """The response to DeleteAcls, which lists for each filter the ACLs that it removed."""
 

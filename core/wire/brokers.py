@@ -6,7 +6,9 @@ Kafka uses these struct names in several messages; here they begin with the name
 
 from __future__ import annotations
 
-from odradek.core.wire.schema import array, boolean, int16, int32, int64, message, string, struct, uint16, uuid
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
+from odradek.core.wire.schema import array, boolean, int16, int32, int64, string, struct, uint16, uuid
 
 
 @struct
@@ -24,7 +26,7 @@ class BrokerRegistrationRequestFeature:
     max_supported_version: int = int16()
 
 
-@message(key=62, versions=(0, 4), flexible=0)
+@body_of(ApiKey.BROKER_REGISTRATION)
 class BrokerRegistrationRequest:
     """A broker registers, with its addresses and features."""
 
@@ -39,7 +41,7 @@ class BrokerRegistrationRequest:
     previous_broker_epoch: int = int64(since=3, default=-1, ignorable=True)
 
 
-@message(key=62, versions=(0, 4), flexible=0)
+@body_of(ApiKey.BROKER_REGISTRATION)
 class BrokerRegistrationResponse:
     """The broker epoch that the controller assigned to the registration."""
 
@@ -73,7 +75,7 @@ class ReportedLogEnd:
     was_in_sync: bool = boolean(tag=4)
 
 
-@message(key=63, versions=(0, 2), flexible=0)
+@body_of(ApiKey.BROKER_HEARTBEAT)
 class BrokerHeartbeatRequest:
     """A broker reports that it is alive, and whether it wants to be fenced or to shut down."""
 
@@ -93,7 +95,7 @@ class BrokerHeartbeatRequest:
     """How many offsets of records with acks=1 the controlled shutdown may cut. Kafka has no such field."""
 
 
-@message(key=63, versions=(0, 2), flexible=0)
+@body_of(ApiKey.BROKER_HEARTBEAT)
 class BrokerHeartbeatResponse:
     """Whether the broker is fenced, and whether it may shut down."""
 
@@ -106,14 +108,14 @@ class BrokerHeartbeatResponse:
     """The nodes that the controller blames for failed links. Kafka has no such field."""
 
 
-@message(key=64, versions=(0, 0), flexible=0)
+@body_of(ApiKey.UNREGISTER_BROKER)
 class UnregisterBrokerRequest:
     """Remove the registration of a broker."""
 
     broker_id: int = int32()
 
 
-@message(key=64, versions=(0, 0), flexible=0)
+@body_of(ApiKey.UNREGISTER_BROKER)
 class UnregisterBrokerResponse:
     """The error code of removing a broker's registration."""
 
@@ -137,7 +139,7 @@ class ControllerRegistrationRequestFeature:
     max_supported_version: int = int16()
 
 
-@message(key=70, versions=(0, 0), flexible=0)
+@body_of(ApiKey.CONTROLLER_REGISTRATION)
 class ControllerRegistrationRequest:
     """A controller registers its addresses and features."""
 
@@ -148,7 +150,7 @@ class ControllerRegistrationRequest:
     features: tuple[ControllerRegistrationRequestFeature, ...] = array(ControllerRegistrationRequestFeature)
 
 
-@message(key=70, versions=(0, 0), flexible=0)
+@body_of(ApiKey.CONTROLLER_REGISTRATION)
 class ControllerRegistrationResponse:
     """The error code of a controller's registration."""
 
@@ -157,14 +159,14 @@ class ControllerRegistrationResponse:
     error_message: str | None = string(nullable=True)
 
 
-@message(key=94, versions=(0, 0), flexible=0)
+@body_of(ApiKey.UNREGISTER_CONTROLLER)
 class UnregisterControllerRequest:
     """Remove the registration of a controller that is no voter any more."""
 
     controller_id: int = int32()
 
 
-@message(key=94, versions=(0, 0), flexible=0)
+@body_of(ApiKey.UNREGISTER_CONTROLLER)
 class UnregisterControllerResponse:
     """The error code of removing a controller's registration."""
 

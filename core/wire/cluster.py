@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from odradek.core.wire.schema import array, boolean, int8, int16, int32, message, string, struct
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
+from odradek.core.wire.schema import array, boolean, int8, int16, int32, string, struct
 
 
-@message(key=60, versions=(0, 2), flexible=0)
+@body_of(ApiKey.DESCRIBE_CLUSTER)
 class DescribeClusterRequest:
     """Request the id and the nodes of the cluster."""
 
@@ -23,7 +25,7 @@ class DescribeClusterBroker:
     is_fenced: bool = boolean(since=2)
 
 
-@message(key=60, versions=(0, 2), flexible=0)
+@body_of(ApiKey.DESCRIBE_CLUSTER)
 class DescribeClusterResponse:
     """The cluster's id, controller and nodes."""
 

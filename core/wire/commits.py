@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from odradek.core.wire.schema import array, boolean, int16, int32, int64, message, string, struct, uuid
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
+from odradek.core.wire.schema import array, boolean, int16, int32, int64, string, struct, uuid
 
 
 @struct
@@ -20,7 +22,7 @@ class OffsetCommitRequestTopic:
     partitions: tuple[OffsetCommitRequestPartition, ...] = array(OffsetCommitRequestPartition)
 
 
-@message(key=8, versions=(2, 10), flexible=8)
+@body_of(ApiKey.OFFSET_COMMIT)
 class OffsetCommitRequest:
     """Commit the offsets a group has read up to."""
 
@@ -45,7 +47,7 @@ class OffsetCommitResponseTopic:
     partitions: tuple[OffsetCommitResponsePartition, ...] = array(OffsetCommitResponsePartition)
 
 
-@message(key=8, versions=(2, 10), flexible=8)
+@body_of(ApiKey.OFFSET_COMMIT)
 class OffsetCommitResponse:
     """The response to OffsetCommit, with an error code for each partition."""
 
@@ -74,7 +76,7 @@ class OffsetFetchRequestGroup:
     topics: tuple[OffsetFetchRequestTopics, ...] | None = array(OffsetFetchRequestTopics, nullable=True)
 
 
-@message(key=9, versions=(1, 10), flexible=6)
+@body_of(ApiKey.OFFSET_FETCH)
 class OffsetFetchRequest:
     """Request the offsets groups have committed; several groups at once from version 8."""
 
@@ -122,7 +124,7 @@ class OffsetFetchResponseGroup:
     error_code: int = int16()
 
 
-@message(key=9, versions=(1, 10), flexible=6)
+@body_of(ApiKey.OFFSET_FETCH)
 class OffsetFetchResponse:
     """The committed offsets; -1 where there is none."""
 
@@ -143,7 +145,7 @@ class OffsetDeleteRequestTopic:
     partitions: tuple[OffsetDeleteRequestPartition, ...] = array(OffsetDeleteRequestPartition)
 
 
-@message(key=47, versions=(0, 0))
+@body_of(ApiKey.OFFSET_DELETE)
 class OffsetDeleteRequest:
     """Remove committed offsets of a group."""
 
@@ -163,7 +165,7 @@ class OffsetDeleteResponseTopic:
     partitions: tuple[OffsetDeleteResponsePartition, ...] = array(OffsetDeleteResponsePartition)
 
 
-@message(key=47, versions=(0, 0))
+@body_of(ApiKey.OFFSET_DELETE)
 class OffsetDeleteResponse:
     """The response to OffsetDelete, with an error code for each partition."""
 

@@ -6,7 +6,9 @@ Kafka uses these struct names in several messages; here they begin with the name
 
 from __future__ import annotations
 
-from odradek.core.wire.schema import array, boolean, int8, int16, int32, message, string, struct
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
+from odradek.core.wire.schema import array, boolean, int8, int16, int32, string, struct
 
 
 @struct
@@ -16,7 +18,7 @@ class DescribeConfigsResource:
     configuration_keys: tuple[str, ...] | None = array(string, nullable=True)
 
 
-@message(key=32, versions=(1, 4), flexible=4)
+@body_of(ApiKey.DESCRIBE_CONFIGS)
 class DescribeConfigsRequest:
     """Request settings, with their sources and documentation."""
 
@@ -53,7 +55,7 @@ class DescribeConfigsResult:
     configs: tuple[DescribeConfigsResourceResult, ...] = array(DescribeConfigsResourceResult)
 
 
-@message(key=32, versions=(1, 4), flexible=4)
+@body_of(ApiKey.DESCRIBE_CONFIGS)
 class DescribeConfigsResponse:
     """The settings of each resource."""
 
@@ -74,7 +76,7 @@ class AlterConfigsRequestAlterConfigsResource:
     configs: tuple[AlterConfigsRequestAlterableConfig, ...] = array(AlterConfigsRequestAlterableConfig)
 
 
-@message(key=33, versions=(0, 2), flexible=2)
+@body_of(ApiKey.ALTER_CONFIGS)
 class AlterConfigsRequest:
     """Replace all overridden settings of resources."""
 
@@ -90,7 +92,7 @@ class AlterConfigsResponseAlterConfigsResourceResponse:
     resource_name: str = string()
 
 
-@message(key=33, versions=(0, 2), flexible=2)
+@body_of(ApiKey.ALTER_CONFIGS)
 class AlterConfigsResponse:
     """The response to AlterConfigs, with an error code for each resource."""
 
@@ -116,7 +118,7 @@ class IncrementalAlterConfigsRequestAlterConfigsResource:
     )
 
 
-@message(key=44, versions=(0, 1), flexible=1)
+@body_of(ApiKey.INCREMENTAL_ALTER_CONFIGS)
 class IncrementalAlterConfigsRequest:
     """Set, delete, append to or subtract from single settings (KIP-339)."""
 
@@ -134,7 +136,7 @@ class IncrementalAlterConfigsResponseAlterConfigsResourceResponse:
     resource_name: str = string()
 
 
-@message(key=44, versions=(0, 1), flexible=1)
+@body_of(ApiKey.INCREMENTAL_ALTER_CONFIGS)
 class IncrementalAlterConfigsResponse:
     """The response to IncrementalAlterConfigs, with an error code for each resource."""
 
@@ -144,7 +146,7 @@ class IncrementalAlterConfigsResponse:
     )
 
 
-@message(key=74, versions=(0, 1), flexible=0)
+@body_of(ApiKey.LIST_CONFIG_RESOURCES)
 class ListConfigResourcesRequest:
     """Request the names of resources that have settings (KIP-1142)."""
 
@@ -157,7 +159,7 @@ class ConfigResource:
     resource_type: int = int8(since=1, default=16, ignorable=True)
 
 
-@message(key=74, versions=(0, 1), flexible=0)
+@body_of(ApiKey.LIST_CONFIG_RESOURCES)
 class ListConfigResourcesResponse:
     """The response to ListConfigResources, with the type and name of each resource."""
 

@@ -6,7 +6,9 @@ Kafka uses these struct names in several messages; here they begin with the name
 
 from __future__ import annotations
 
-from odradek.core.wire.schema import array, boolean, int8, int16, int32, message, nested, string, struct, uuid
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
+from odradek.core.wire.schema import array, boolean, int8, int16, int32, nested, string, struct, uuid
 
 
 @struct
@@ -15,7 +17,7 @@ class ConsumerGroupHeartbeatRequestTopicPartitions:
     partitions: tuple[int, ...] = array(int32)
 
 
-@message(key=68, versions=(0, 1), flexible=0)
+@body_of(ApiKey.CONSUMER_GROUP_HEARTBEAT)
 class ConsumerGroupHeartbeatRequest:
     """The heartbeat of a consumer group member, with which it also joins the group, acknowledges its assignment, or
     leaves."""
@@ -47,7 +49,7 @@ class ConsumerGroupHeartbeatResponseAssignment:
     )
 
 
-@message(key=68, versions=(0, 1), flexible=0)
+@body_of(ApiKey.CONSUMER_GROUP_HEARTBEAT)
 class ConsumerGroupHeartbeatResponse:
     """The member's epoch, and its assignment when it changed."""
 
@@ -62,7 +64,7 @@ class ConsumerGroupHeartbeatResponse:
     )
 
 
-@message(key=69, versions=(0, 1), flexible=0)
+@body_of(ApiKey.CONSUMER_GROUP_DESCRIBE)
 class ConsumerGroupDescribeRequest:
     """Request the state of consumer groups."""
 
@@ -112,7 +114,7 @@ class DescribedGroup:
     authorized_operations: int = int32(default=-2147483648)
 
 
-@message(key=69, versions=(0, 1), flexible=0)
+@body_of(ApiKey.CONSUMER_GROUP_DESCRIBE)
 class ConsumerGroupDescribeResponse:
     """State and members of each group."""
 

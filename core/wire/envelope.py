@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from odradek.core.wire.schema import boolean, bytes_, int16, message, record, string
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
+from odradek.core.wire.schema import boolean, bytes_, int16, record, string
 
 
 @record(versions=(0, 0), flexible=0)
@@ -15,7 +17,7 @@ class DefaultPrincipalData:
     token_authenticated: bool = boolean()
 
 
-@message(key=58, versions=(0, 0), flexible=0)
+@body_of(ApiKey.ENVELOPE)
 class EnvelopeRequest:
     """A request of a client, wrapped by the broker that forwards it."""
 
@@ -26,7 +28,7 @@ class EnvelopeRequest:
     """Odradek's own field: random bytes that are the same in each attempt to forward one request."""
 
 
-@message(key=58, versions=(0, 0), flexible=0)
+@body_of(ApiKey.ENVELOPE)
 class EnvelopeResponse:
     """The controller's response to the wrapped request."""
 

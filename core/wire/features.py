@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from odradek.core.wire.schema import array, boolean, int8, int16, int32, message, string, struct
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
+from odradek.core.wire.schema import array, boolean, int8, int16, int32, string, struct
 
 
 @struct
@@ -13,7 +15,7 @@ class FeatureUpdateKey:
     upgrade_type: int = int8(since=1, default=1)
 
 
-@message(key=57, versions=(0, 2), flexible=0)
+@body_of(ApiKey.UPDATE_FEATURES)
 class UpdateFeaturesRequest:
     """Raise or lower the levels of features."""
 
@@ -29,7 +31,7 @@ class UpdatableFeatureResult:
     error_message: str | None = string(nullable=True)
 
 
-@message(key=57, versions=(0, 2), flexible=0)
+@body_of(ApiKey.UPDATE_FEATURES)
 class UpdateFeaturesResponse:
     """The error code of the whole update, and in older versions the result for each feature."""
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
 from odradek.core.wire.schema import (
     INT32_MAX,
     INT64_MAX,
@@ -11,7 +13,6 @@ from odradek.core.wire.schema import (
     int16,
     int32,
     int64,
-    message,
     nested,
     records,
     string,
@@ -52,7 +53,7 @@ class ForgottenTopic:
     partitions: tuple[int, ...] = array(int32)
 
 
-@message(key=1, versions=(4, 18), flexible=12)
+@body_of(ApiKey.FETCH)
 class FetchRequest:
     """Request records.  A follower's fetch offset also reports how far it has replicated."""
 
@@ -127,7 +128,7 @@ class NodeEndpoint:
     rack: str | None = string(default=None, nullable=True)
 
 
-@message(key=1, versions=(4, 18), flexible=12)
+@body_of(ApiKey.FETCH)
 class FetchResponse:
     """The records of each partition, with its high watermark and last stable offset."""
 

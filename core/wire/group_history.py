@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
-from odradek.core.wire.schema import bytes_, int16, int32, message, string
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
+from odradek.core.wire.schema import bytes_, int16, int32, string
 
 
-@message(key=20020, versions=(0, 0), flexible=0)
+@body_of(ApiKey.DESCRIBE_GROUP_HISTORY)
 class DescribeGroupHistoryRequest:
     """Request the history of a group of any type from its coordinator."""
 
     group_id: str = string()
 
 
-@message(key=20020, versions=(0, 0), flexible=0)
+@body_of(ApiKey.DESCRIBE_GROUP_HISTORY)
 class DescribeGroupHistoryResponse:
     """The response to DescribeGroupHistory. `history` describes what has happened to the group, as a JSON object in
     UTF-8 to which a later release may add fields. It is empty after an error.

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from odradek.core.wire.schema import array, boolean, bytes_, int16, int32, message, string, struct
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
+from odradek.core.wire.schema import array, boolean, bytes_, int16, int32, string, struct
 
 
-@message(key=15, versions=(0, 6), flexible=5)
+@body_of(ApiKey.DESCRIBE_GROUPS)
 class DescribeGroupsRequest:
     """Request the state of classic groups."""
 
@@ -35,7 +37,7 @@ class DescribedGroup:
     authorized_operations: int = int32(since=3, default=-2147483648)
 
 
-@message(key=15, versions=(0, 6), flexible=5)
+@body_of(ApiKey.DESCRIBE_GROUPS)
 class DescribeGroupsResponse:
     """State, protocol and members of each group."""
 
@@ -43,7 +45,7 @@ class DescribeGroupsResponse:
     groups: tuple[DescribedGroup, ...] = array(DescribedGroup)
 
 
-@message(key=16, versions=(0, 5), flexible=3)
+@body_of(ApiKey.LIST_GROUPS)
 class ListGroupsRequest:
     """Request the groups this broker coordinates."""
 
@@ -59,7 +61,7 @@ class ListedGroup:
     group_type: str = string(since=5, ignorable=True)
 
 
-@message(key=16, versions=(0, 5), flexible=3)
+@body_of(ApiKey.LIST_GROUPS)
 class ListGroupsResponse:
     """The groups, with their types and states."""
 
@@ -68,7 +70,7 @@ class ListGroupsResponse:
     groups: tuple[ListedGroup, ...] = array(ListedGroup)
 
 
-@message(key=42, versions=(0, 3), flexible=2)
+@body_of(ApiKey.DELETE_GROUPS)
 class DeleteGroupsRequest:
     """Delete groups that have no members."""
 
@@ -82,7 +84,7 @@ class DeletableGroupResult:
     error_message: str | None = string(since=3, default=None, nullable=True, ignorable=True)
 
 
-@message(key=42, versions=(0, 3), flexible=2)
+@body_of(ApiKey.DELETE_GROUPS)
 class DeleteGroupsResponse:
     """The response to DeleteGroups, with an error code for each group."""
 

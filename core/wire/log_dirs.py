@@ -6,7 +6,9 @@ Kafka uses these struct names in several messages; here they begin with the name
 
 from __future__ import annotations
 
-from odradek.core.wire.schema import array, boolean, int16, int32, int64, message, string, struct, uuid
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
+from odradek.core.wire.schema import array, boolean, int16, int32, int64, string, struct, uuid
 
 
 @struct
@@ -21,7 +23,7 @@ class AlterReplicaLogDir:
     topics: tuple[AlterReplicaLogDirTopic, ...] = array(AlterReplicaLogDirTopic)
 
 
-@message(key=34, versions=(1, 2), flexible=2)
+@body_of(ApiKey.ALTER_REPLICA_LOG_DIRS)
 class AlterReplicaLogDirsRequest:
     """Move replicas to other log directories of the same broker."""
 
@@ -40,7 +42,7 @@ class AlterReplicaLogDirTopicResult:
     partitions: tuple[AlterReplicaLogDirPartitionResult, ...] = array(AlterReplicaLogDirPartitionResult)
 
 
-@message(key=34, versions=(1, 2), flexible=2)
+@body_of(ApiKey.ALTER_REPLICA_LOG_DIRS)
 class AlterReplicaLogDirsResponse:
     """The response to AlterReplicaLogDirs, with an error code for each partition."""
 
@@ -54,7 +56,7 @@ class DescribableLogDirTopic:
     partitions: tuple[int, ...] = array(int32)
 
 
-@message(key=35, versions=(1, 5), flexible=2)
+@body_of(ApiKey.DESCRIBE_LOG_DIRS)
 class DescribeLogDirsRequest:
     """Request the log directories and what is in them."""
 
@@ -85,7 +87,7 @@ class DescribeLogDirsResult:
     is_cordoned: bool = boolean(since=5, ignorable=True)
 
 
-@message(key=35, versions=(1, 5), flexible=2)
+@body_of(ApiKey.DESCRIBE_LOG_DIRS)
 class DescribeLogDirsResponse:
     """Directories, replicas and their sizes in bytes."""
 
@@ -111,7 +113,7 @@ class AssignReplicasToDirsRequestDirectoryData:
     topics: tuple[AssignReplicasToDirsRequestTopicData, ...] = array(AssignReplicasToDirsRequestTopicData)
 
 
-@message(key=73, versions=(0, 0), flexible=0)
+@body_of(ApiKey.ASSIGN_REPLICAS_TO_DIRS)
 class AssignReplicasToDirsRequest:
     """A broker reports in which directories its replicas are (KIP-858)."""
 
@@ -138,7 +140,7 @@ class AssignReplicasToDirsResponseDirectoryData:
     topics: tuple[AssignReplicasToDirsResponseTopicData, ...] = array(AssignReplicasToDirsResponseTopicData)
 
 
-@message(key=73, versions=(0, 0), flexible=0)
+@body_of(ApiKey.ASSIGN_REPLICAS_TO_DIRS)
 class AssignReplicasToDirsResponse:
     """The response to AssignReplicasToDirs, with an error code for each partition."""
 

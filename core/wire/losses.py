@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from odradek.core.wire.schema import array, boolean, int16, int64, message
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
+from odradek.core.wire.schema import array, boolean, int16, int64
 
 
-@message(key=20030, versions=(0, 0), flexible=0)
+@body_of(ApiKey.DISMISS_LOSSES)
 class DismissLossesRequest:
     """Tell a broker to stop reporting records that it lost in unclean elections. `numbers` identify the losses, as
     DescribeNodeState lists them; unknown numbers are ignored. `unlisted` also dismisses the losses that the broker has
@@ -15,7 +17,7 @@ class DismissLossesRequest:
     unlisted: bool = boolean()
 
 
-@message(key=20030, versions=(0, 0), flexible=0)
+@body_of(ApiKey.DISMISS_LOSSES)
 class DismissLossesResponse:
     """The error code of the dismissal. It is KAFKA_STORAGE_ERROR if the disk is full: a restart may then bring the
     reports back."""

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from odradek.core.wire.schema import array, boolean, bytes_, int8, int16, int32, message, string, struct
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
+from odradek.core.wire.schema import array, boolean, bytes_, int8, int16, int32, string, struct
 
 
-@message(key=10, versions=(0, 6), flexible=3)
+@body_of(ApiKey.FIND_COORDINATOR)
 class FindCoordinatorRequest:
     """Ask which broker coordinates a group, a transactional id or a share partition."""
 
@@ -24,7 +26,7 @@ class Coordinator:
     error_message: str | None = string(nullable=True)
 
 
-@message(key=10, versions=(0, 6), flexible=3)
+@body_of(ApiKey.FIND_COORDINATOR)
 class FindCoordinatorResponse:
     """The coordinators found."""
 
@@ -43,7 +45,7 @@ class JoinGroupRequestProtocol:
     metadata: bytes = bytes_()
 
 
-@message(key=11, versions=(0, 9), flexible=6)
+@body_of(ApiKey.JOIN_GROUP)
 class JoinGroupRequest:
     """Join a classic group, or join again."""
 
@@ -64,7 +66,7 @@ class JoinGroupResponseMember:
     metadata: bytes = bytes_()
 
 
-@message(key=11, versions=(0, 9), flexible=6)
+@body_of(ApiKey.JOIN_GROUP)
 class JoinGroupResponse:
     """The generation, the leader, and for the leader all members."""
 
@@ -79,7 +81,7 @@ class JoinGroupResponse:
     members: tuple[JoinGroupResponseMember, ...] = array(JoinGroupResponseMember)
 
 
-@message(key=12, versions=(0, 4), flexible=4)
+@body_of(ApiKey.HEARTBEAT)
 class HeartbeatRequest:
     """Report that a member of a classic group is alive."""
 
@@ -89,7 +91,7 @@ class HeartbeatRequest:
     group_instance_id: str | None = string(since=3, default=None, nullable=True)
 
 
-@message(key=12, versions=(0, 4), flexible=4)
+@body_of(ApiKey.HEARTBEAT)
 class HeartbeatResponse:
     """Whether the member can continue, or must join again."""
 
@@ -104,7 +106,7 @@ class MemberIdentity:
     reason: str | None = string(since=5, default=None, nullable=True, ignorable=True)
 
 
-@message(key=13, versions=(0, 5), flexible=4)
+@body_of(ApiKey.LEAVE_GROUP)
 class LeaveGroupRequest:
     """Leave a classic group; several members at once from version 3."""
 
@@ -120,7 +122,7 @@ class MemberResponse:
     error_code: int = int16()
 
 
-@message(key=13, versions=(0, 5), flexible=4)
+@body_of(ApiKey.LEAVE_GROUP)
 class LeaveGroupResponse:
     """The response to LeaveGroup, with an error code for the request and, from version 3, for each member."""
 
@@ -135,7 +137,7 @@ class SyncGroupRequestAssignment:
     assignment: bytes = bytes_()
 
 
-@message(key=14, versions=(0, 5), flexible=4)
+@body_of(ApiKey.SYNC_GROUP)
 class SyncGroupRequest:
     """Request the member's assignment.  The leader's request contains the assignments of all members."""
 
@@ -148,7 +150,7 @@ class SyncGroupRequest:
     assignments: tuple[SyncGroupRequestAssignment, ...] = array(SyncGroupRequestAssignment)
 
 
-@message(key=14, versions=(0, 5), flexible=4)
+@body_of(ApiKey.SYNC_GROUP)
 class SyncGroupResponse:
     """The assignment of this member."""
 

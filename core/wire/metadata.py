@@ -5,7 +5,9 @@ Kafka uses these struct names in several messages; here they begin with the name
 
 from __future__ import annotations
 
-from odradek.core.wire.schema import array, boolean, int16, int32, message, nested, string, struct, uuid
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
+from odradek.core.wire.schema import array, boolean, int16, int32, nested, string, struct, uuid
 
 
 @struct
@@ -14,7 +16,7 @@ class MetadataRequestTopic:
     name: str | None = string(nullable=10)
 
 
-@message(key=3, versions=(0, 13), flexible=9)
+@body_of(ApiKey.METADATA)
 class MetadataRequest:
     """Request topics with the leaders of their partitions, and the addresses of brokers."""
 
@@ -53,7 +55,7 @@ class MetadataResponseTopic:
     topic_authorized_operations: int = int32(since=8, default=-2147483648)
 
 
-@message(key=3, versions=(0, 13), flexible=9)
+@body_of(ApiKey.METADATA)
 class MetadataResponse:
     """The brokers, and the topics with their leaders and replicas."""
 
@@ -77,7 +79,7 @@ class DescribeTopicPartitionsRequestCursor:
     partition_index: int = int32()
 
 
-@message(key=75, versions=(0, 0), flexible=0)
+@body_of(ApiKey.DESCRIBE_TOPIC_PARTITIONS)
 class DescribeTopicPartitionsRequest:
     """Request topics a page at a time (KIP-966)."""
 
@@ -115,7 +117,7 @@ class DescribeTopicPartitionsResponseCursor:
     partition_index: int = int32()
 
 
-@message(key=75, versions=(0, 0), flexible=0)
+@body_of(ApiKey.DESCRIBE_TOPIC_PARTITIONS)
 class DescribeTopicPartitionsResponse:
     """One page of topics, and where the next one begins."""
 

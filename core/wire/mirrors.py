@@ -13,6 +13,8 @@ from __future__ import annotations
 
 from typing import Final
 
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
 from odradek.core.wire.schema import (
     Records,
     array,
@@ -21,7 +23,6 @@ from odradek.core.wire.schema import (
     int16,
     int32,
     int64,
-    message,
     records,
     string,
     struct,
@@ -109,7 +110,7 @@ class MirrorChange:
     partitions: tuple[MirrorStart, ...] = array(MirrorStart)
 
 
-@message(key=20000, versions=(0, 0), flexible=0)
+@body_of(ApiKey.ALTER_MIRRORS)
 class AlterMirrorsRequest:
     """Change mirrored topics, which are copies of topics elsewhere: become a topic's only writer (attach), empty its
     partitions (reset), or make it an ordinary topic (promote). Any broker forwards the request to the controller. Each
@@ -130,7 +131,7 @@ class MirrorChangeResult:
     generation: int = int64()
 
 
-@message(key=20000, versions=(0, 0), flexible=0)
+@body_of(ApiKey.ALTER_MIRRORS)
 class AlterMirrorsResponse:
     """The response to AlterMirrors, with the error code, mirroring state and generation of each topic."""
 
@@ -177,7 +178,7 @@ class MirrorAppendTopic:
     partitions: tuple[MirrorAppend, ...] = array(MirrorAppend)
 
 
-@message(key=20001, versions=(0, 0), flexible=0)
+@body_of(ApiKey.APPEND_MIRRORS)
 class AppendMirrorsRequest:
     """Append batches to mirrored partitions. The request is sent to their leader.
 
@@ -227,7 +228,7 @@ class MirrorPositionTopic:
     partitions: tuple[MirrorPosition, ...] = array(MirrorPosition)
 
 
-@message(key=20001, versions=(0, 0), flexible=0)
+@body_of(ApiKey.APPEND_MIRRORS)
 class AppendMirrorsResponse:
     """The response to AppendMirrors, with the error code and the log position of each partition."""
 
@@ -235,7 +236,7 @@ class AppendMirrorsResponse:
     topics: tuple[MirrorPositionTopic, ...] = array(MirrorPositionTopic)
 
 
-@message(key=20002, versions=(0, 0), flexible=0)
+@body_of(ApiKey.DESCRIBE_MIRRORS)
 class DescribeMirrorsRequest:
     """Request from one broker the topics that are or were mirrored (None: all); other topics are left out.
 
@@ -293,7 +294,7 @@ class DescribedMirror:
     partitions: tuple[MirrorStatus, ...] = array(MirrorStatus)
 
 
-@message(key=20002, versions=(0, 0), flexible=0)
+@body_of(ApiKey.DESCRIBE_MIRRORS)
 class DescribeMirrorsResponse:
     """One page of mirrored topics. If `next_topic` is not None, the next page begins there.
 
@@ -340,7 +341,7 @@ class MirrorCheckpoint:
     sealed: bool = boolean()
 
 
-@message(key=20003, versions=(0, 0), flexible=0)
+@body_of(ApiKey.CHECKPOINT_MIRRORS)
 class CheckpointMirrorsRequest:
     """A partition leader requests that mirror checkpoints be stored in the cluster metadata. It learns the outcome from
     the metadata log."""
@@ -348,7 +349,7 @@ class CheckpointMirrorsRequest:
     partitions: tuple[MirrorCheckpoint, ...] = array(MirrorCheckpoint)
 
 
-@message(key=20003, versions=(0, 0), flexible=0)
+@body_of(ApiKey.CHECKPOINT_MIRRORS)
 class CheckpointMirrorsResponse:
     """Whether the controller has processed the request. It does not say which checkpoints were stored."""
 

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-from odradek.core.wire.schema import bytes_, int16, int32, message, string
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
+from odradek.core.wire.schema import bytes_, int16, int32, string
 
 
-@message(key=20031, versions=(0, 0), flexible=0)
+@body_of(ApiKey.DESCRIBE_NODE_STATE)
 class DescribeNodeStateRequest:
     """Request the state of the node that gets the request.  Every listener serves it, also without a quorum."""
 
 
-@message(key=20031, versions=(0, 0), flexible=0)
+@body_of(ApiKey.DESCRIBE_NODE_STATE)
 class DescribeNodeStateResponse:
     """`state` is a JSON object in UTF-8, to which a later release may add fields.  It is empty after an error."""
 

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from odradek.core.wire.schema import array, int8, int16, int32, int64, message, string, struct
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
+from odradek.core.wire.schema import array, int8, int16, int32, int64, string, struct
 
 
 @struct
@@ -19,7 +21,7 @@ class ListOffsetsTopic:
     partitions: tuple[ListOffsetsPartition, ...] = array(ListOffsetsPartition)
 
 
-@message(key=2, versions=(0, 11), flexible=6)
+@body_of(ApiKey.LIST_OFFSETS)
 class ListOffsetsRequest:
     """Request the offset that belongs to a timestamp, or the start or end offset of a log."""
 
@@ -45,7 +47,7 @@ class ListOffsetsTopicResponse:
     partitions: tuple[ListOffsetsPartitionResponse, ...] = array(ListOffsetsPartitionResponse)
 
 
-@message(key=2, versions=(0, 11), flexible=6)
+@body_of(ApiKey.LIST_OFFSETS)
 class ListOffsetsResponse:
     """The offset found for each partition."""
 
@@ -65,7 +67,7 @@ class DeleteRecordsTopic:
     partitions: tuple[DeleteRecordsPartition, ...] = array(DeleteRecordsPartition)
 
 
-@message(key=21, versions=(0, 2), flexible=2)
+@body_of(ApiKey.DELETE_RECORDS)
 class DeleteRecordsRequest:
     """Delete all records below an offset."""
 
@@ -86,7 +88,7 @@ class DeleteRecordsTopicResult:
     partitions: tuple[DeleteRecordsPartitionResult, ...] = array(DeleteRecordsPartitionResult)
 
 
-@message(key=21, versions=(0, 2), flexible=2)
+@body_of(ApiKey.DELETE_RECORDS)
 class DeleteRecordsResponse:
     """The new log start offset of each partition."""
 
@@ -107,7 +109,7 @@ class OffsetForLeaderTopic:
     partitions: tuple[OffsetForLeaderPartition, ...] = array(OffsetForLeaderPartition)
 
 
-@message(key=23, versions=(2, 4), flexible=4)
+@body_of(ApiKey.OFFSET_FOR_LEADER_EPOCH)
 class OffsetForLeaderEpochRequest:
     """Ask where an epoch ends, to find out where two logs begin to differ (KIP-101)."""
 
@@ -129,7 +131,7 @@ class OffsetForLeaderTopicResult:
     partitions: tuple[EpochEndOffset, ...] = array(EpochEndOffset)
 
 
-@message(key=23, versions=(2, 4), flexible=4)
+@body_of(ApiKey.OFFSET_FOR_LEADER_EPOCH)
 class OffsetForLeaderEpochResponse:
     """The end of the requested epoch in each partition."""
 

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from odradek.core.wire.schema import array, boolean, bytes_, int8, int16, int32, int64, message, nested, string, struct
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
+from odradek.core.wire.schema import array, boolean, bytes_, int8, int16, int32, int64, nested, string, struct
 
 
 @struct
@@ -55,7 +57,7 @@ class PeerStatus:
     """None while the sender starts or stops, and below the feature level `LINK_JUDGEMENT`."""
 
 
-@message(key=20032, versions=(0, 0), flexible=0)
+@body_of(ApiKey.CHECK_PEER)
 class CheckPeerRequest:
     """Report the sender's status, and request that of the receiver. Every listener serves it, also without a quorum."""
 
@@ -68,7 +70,7 @@ class CheckPeerRequest:
     """The size of the padding in the response to a test. The default is also the maximum."""
 
 
-@message(key=20032, versions=(0, 0), flexible=0)
+@body_of(ApiKey.CHECK_PEER)
 class CheckPeerResponse:
     """The status of the node that was checked."""
 

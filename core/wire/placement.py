@@ -6,7 +6,9 @@ Kafka uses these struct names in several messages; here they begin with the name
 
 from __future__ import annotations
 
-from odradek.core.wire.schema import array, boolean, int8, int16, int32, int64, message, string, struct, uuid
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
+from odradek.core.wire.schema import array, boolean, int8, int16, int32, int64, string, struct, uuid
 
 
 @struct
@@ -15,7 +17,7 @@ class TopicPartitions:
     partitions: tuple[int, ...] = array(int32)
 
 
-@message(key=43, versions=(0, 2), flexible=2)
+@body_of(ApiKey.ELECT_LEADERS)
 class ElectLeadersRequest:
     """Elect leaders, preferred or unclean."""
 
@@ -37,7 +39,7 @@ class ReplicaElectionResult:
     partition_result: tuple[PartitionResult, ...] = array(PartitionResult)
 
 
-@message(key=43, versions=(0, 2), flexible=2)
+@body_of(ApiKey.ELECT_LEADERS)
 class ElectLeadersResponse:
     """The response to ElectLeaders, with an error code for each partition."""
 
@@ -58,7 +60,7 @@ class ReassignableTopic:
     partitions: tuple[ReassignablePartition, ...] = array(ReassignablePartition)
 
 
-@message(key=45, versions=(0, 1), flexible=0)
+@body_of(ApiKey.ALTER_PARTITION_REASSIGNMENTS)
 class AlterPartitionReassignmentsRequest:
     """Set or cancel the target replicas of partitions."""
 
@@ -80,7 +82,7 @@ class ReassignableTopicResponse:
     partitions: tuple[ReassignablePartitionResponse, ...] = array(ReassignablePartitionResponse)
 
 
-@message(key=45, versions=(0, 1), flexible=0)
+@body_of(ApiKey.ALTER_PARTITION_REASSIGNMENTS)
 class AlterPartitionReassignmentsResponse:
     """The response to AlterPartitionReassignments, with an error code for each partition."""
 
@@ -97,7 +99,7 @@ class ListPartitionReassignmentsTopics:
     partition_indexes: tuple[int, ...] = array(int32)
 
 
-@message(key=46, versions=(0, 0), flexible=0)
+@body_of(ApiKey.LIST_PARTITION_REASSIGNMENTS)
 class ListPartitionReassignmentsRequest:
     """Ask which reassignments are in progress."""
 
@@ -121,7 +123,7 @@ class OngoingTopicReassignment:
     partitions: tuple[OngoingPartitionReassignment, ...] = array(OngoingPartitionReassignment)
 
 
-@message(key=46, versions=(0, 0), flexible=0)
+@body_of(ApiKey.LIST_PARTITION_REASSIGNMENTS)
 class ListPartitionReassignmentsResponse:
     """The replicas kept, added and removed in each partition."""
 
@@ -155,7 +157,7 @@ class AlterPartitionRequestTopicData:
     partitions: tuple[AlterPartitionRequestPartitionData, ...] = array(AlterPartitionRequestPartitionData)
 
 
-@message(key=56, versions=(2, 3), flexible=2)
+@body_of(ApiKey.ALTER_PARTITION)
 class AlterPartitionRequest:
     """A leader requests another set of in-sync replicas from the controller."""
 
@@ -181,7 +183,7 @@ class AlterPartitionResponseTopicData:
     partitions: tuple[AlterPartitionResponsePartitionData, ...] = array(AlterPartitionResponsePartitionData)
 
 
-@message(key=56, versions=(2, 3), flexible=2)
+@body_of(ApiKey.ALTER_PARTITION)
 class AlterPartitionResponse:
     """The state of each partition as the controller now knows it."""
 

@@ -1,7 +1,7 @@
 """This module packs and unpacks the plain fetches of readers that keep up with their partitions, without building
 message objects.
 
-A *plain* request is a Fetch of version `PLAIN_SINCE` or later in a fetch session, which only names new positions: it
+A *plain* request is a Fetch of one of the `PLAIN_VERSIONS` in a fetch session, which only names new positions: it
 removes no partition from the session, and its partitions have no tagged fields. A plain response has no errors, no
 aborted transactions, no preferred read replica and no tagged fields. In both, each array has fewer than `COUNT_MAX`
 elements, so that its length takes one byte. All other fetches are left to the general codecs, and so is the unpacking
@@ -24,11 +24,12 @@ from odradek.core.wire.schema import INT64_MAX
 from odradek.core.wire.structs import encode_struct
 
 FETCH: Final = 1
-PLAIN_SINCE: Final = 15
-"""From this version on, plain requests and responses have the same layout in all versions."""
+PLAIN_VERSIONS: Final = (15, 16, 17, 18)
+"""The versions in which plain requests and responses have the layout of this module. A new version takes the general
+path until it is added here."""
 
-PLAIN_VERSION: Final = 18
-"""The version in which followers pack their fetches."""
+PLAIN_VERSION: Final = PLAIN_VERSIONS[-1]
+"""The version in which followers pack their fetches, if it is the highest that both nodes support."""
 
 COUNT_MAX: Final = 127
 """A compact array stores its length plus one, and a number below 128 takes one byte. The loops over such an array

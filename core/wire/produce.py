@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from odradek.core.wire.schema import Records, array, int16, int32, int64, message, nested, records, string, struct, uuid
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
+from odradek.core.wire.schema import Records, array, int16, int32, int64, nested, records, string, struct, uuid
 
 
 @struct
@@ -18,7 +20,7 @@ class TopicProduceData:
     partition_data: tuple[PartitionProduceData, ...] = array(PartitionProduceData)
 
 
-@message(key=0, versions=(3, 13), flexible=9)
+@body_of(ApiKey.PRODUCE)
 class ProduceRequest:
     """Append record batches to partitions."""
 
@@ -67,7 +69,7 @@ class NodeEndpoint:
     rack: str | None = string(default=None, nullable=True)
 
 
-@message(key=0, versions=(3, 13), flexible=9)
+@body_of(ApiKey.PRODUCE)
 class ProduceResponse:
     """The offset of each batch, or its error."""
 

@@ -21,9 +21,10 @@ from odradek.core.wire.produce import (
 from odradek.core.wire.registry import APIS
 
 PRODUCE: Final = 0
-FORM_SINCE: Final = 7
-"""The first version of Produce whose requests can be matched against a byte template (`ProduceForm`) instead of being
-decoded. Older versions have other rules for batches, and other fields in the response."""
+FORM_VERSIONS: Final = (7, 8, 9, 10, 11, 12, 13)
+"""The versions of Produce whose requests can be matched against a byte template (`ProduceForm`) instead of being
+decoded. Older versions have other rules for batches, and other fields in the response. A new version takes the general
+path until it is added here."""
 
 _NO_TAGS: Final = bytes(3)
 """The last three bytes of a flexible Produce request in which the partition, the topic and the request have no tagged
@@ -51,7 +52,7 @@ class ProduceForm:
     )
 
     def __init__(self, request: ProduceRequest, version: int, client_id: str | None) -> None:
-        assert version >= FORM_SINCE
+        assert version in FORM_VERSIONS
         assert request.transactional_id is None
         self.name = name = request.topic_data[0].name
         self.topic_id = topic_id = bytes(request.topic_data[0].topic_id)

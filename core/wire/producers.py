@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from odradek.core.wire.schema import array, boolean, int16, int32, int64, message, string, struct
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
+from odradek.core.wire.schema import array, boolean, int16, int32, int64, string, struct
 
 
-@message(key=22, versions=(0, 6), flexible=2)
+@body_of(ApiKey.INIT_PRODUCER_ID)
 class InitProducerIdRequest:
     """Request a producer id, or the next epoch of the one in use."""
 
@@ -17,7 +19,7 @@ class InitProducerIdRequest:
     keep_prepared_txn: bool = boolean(since=6)
 
 
-@message(key=22, versions=(0, 6), flexible=2)
+@body_of(ApiKey.INIT_PRODUCER_ID)
 class InitProducerIdResponse:
     """The producer id and epoch to write with."""
 
@@ -35,7 +37,7 @@ class TopicRequest:
     partition_indexes: tuple[int, ...] = array(int32)
 
 
-@message(key=61, versions=(0, 0), flexible=0)
+@body_of(ApiKey.DESCRIBE_PRODUCERS)
 class DescribeProducersRequest:
     """Ask which producers are writing to partitions."""
 
@@ -66,7 +68,7 @@ class TopicResponse:
     partitions: tuple[PartitionResponse, ...] = array(PartitionResponse)
 
 
-@message(key=61, versions=(0, 0), flexible=0)
+@body_of(ApiKey.DESCRIBE_PRODUCERS)
 class DescribeProducersResponse:
     """The producers for which each partition holds state."""
 
@@ -74,7 +76,7 @@ class DescribeProducersResponse:
     topics: tuple[TopicResponse, ...] = array(TopicResponse)
 
 
-@message(key=67, versions=(0, 0), flexible=0)
+@body_of(ApiKey.ALLOCATE_PRODUCER_IDS)
 class AllocateProducerIdsRequest:
     """A broker's request for a block of producer ids."""
 
@@ -82,7 +84,7 @@ class AllocateProducerIdsRequest:
     broker_epoch: int = int64(default=-1)
 
 
-@message(key=67, versions=(0, 0), flexible=0)
+@body_of(ApiKey.ALLOCATE_PRODUCER_IDS)
 class AllocateProducerIdsResponse:
     """The block of producer ids that the broker may hand out."""
 

@@ -6,7 +6,9 @@ Kafka uses these struct names in several messages; here they begin with the name
 
 from __future__ import annotations
 
-from odradek.core.wire.schema import array, boolean, int16, int32, int64, message, nested, string, struct, uint16, uuid
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
+from odradek.core.wire.schema import array, boolean, int16, int32, int64, nested, string, struct, uint16, uuid
 
 
 @struct
@@ -27,7 +29,7 @@ class VoteRequestTopicData:
     partitions: tuple[VoteRequestPartitionData, ...] = array(VoteRequestPartitionData)
 
 
-@message(key=52, versions=(0, 2), flexible=0)
+@body_of(ApiKey.VOTE)
 class VoteRequest:
     """A candidate requests a vote; in a pre-vote it only asks whether it would get one."""
 
@@ -58,7 +60,7 @@ class VoteResponseNodeEndpoint:
     port: int = uint16()
 
 
-@message(key=52, versions=(0, 2), flexible=0)
+@body_of(ApiKey.VOTE)
 class VoteResponse:
     """Whether the vote is granted, with the leader and epoch that the voter knows."""
 
@@ -90,7 +92,7 @@ class BeginQuorumEpochRequestLeaderEndpoint:
     port: int = uint16()
 
 
-@message(key=53, versions=(0, 1), flexible=1)
+@body_of(ApiKey.BEGIN_QUORUM_EPOCH)
 class BeginQuorumEpochRequest:
     """A new leader announces its epoch."""
 
@@ -123,7 +125,7 @@ class BeginQuorumEpochResponseNodeEndpoint:
     port: int = uint16()
 
 
-@message(key=53, versions=(0, 1), flexible=1)
+@body_of(ApiKey.BEGIN_QUORUM_EPOCH)
 class BeginQuorumEpochResponse:
     """Whether the epoch was accepted."""
 
@@ -162,7 +164,7 @@ class EndQuorumEpochRequestLeaderEndpoint:
     port: int = uint16()
 
 
-@message(key=54, versions=(0, 1), flexible=1)
+@body_of(ApiKey.END_QUORUM_EPOCH)
 class EndQuorumEpochRequest:
     """A leader resigns, and names its preferred successors."""
 
@@ -194,7 +196,7 @@ class EndQuorumEpochResponseNodeEndpoint:
     port: int = uint16()
 
 
-@message(key=54, versions=(0, 1), flexible=1)
+@body_of(ApiKey.END_QUORUM_EPOCH)
 class EndQuorumEpochResponse:
     """Whether the resignation was accepted."""
 
@@ -216,7 +218,7 @@ class DescribeQuorumRequestTopicData:
     partitions: tuple[DescribeQuorumRequestPartitionData, ...] = array(DescribeQuorumRequestPartitionData)
 
 
-@message(key=55, versions=(0, 2), flexible=0)
+@body_of(ApiKey.DESCRIBE_QUORUM)
 class DescribeQuorumRequest:
     """Request the state of the quorum."""
 
@@ -263,7 +265,7 @@ class Node:
     listeners: tuple[DescribeQuorumResponseListener, ...] = array(DescribeQuorumResponseListener)
 
 
-@message(key=55, versions=(0, 2), flexible=0)
+@body_of(ApiKey.DESCRIBE_QUORUM)
 class DescribeQuorumResponse:
     """Leader, epoch and the positions of voters and observers."""
 
@@ -280,7 +282,7 @@ class AddRaftVoterRequestListener:
     port: int = uint16()
 
 
-@message(key=80, versions=(0, 1), flexible=0)
+@body_of(ApiKey.ADD_RAFT_VOTER)
 class AddRaftVoterRequest:
     """Add a voter to the quorum (KIP-853)."""
 
@@ -292,7 +294,7 @@ class AddRaftVoterRequest:
     ack_when_committed: bool = boolean(since=1, default=True)
 
 
-@message(key=80, versions=(0, 1), flexible=0)
+@body_of(ApiKey.ADD_RAFT_VOTER)
 class AddRaftVoterResponse:
     """The error code of adding a voter."""
 
@@ -301,7 +303,7 @@ class AddRaftVoterResponse:
     error_message: str | None = string(nullable=True)
 
 
-@message(key=81, versions=(0, 0), flexible=0)
+@body_of(ApiKey.REMOVE_RAFT_VOTER)
 class RemoveRaftVoterRequest:
     """Remove a voter from the quorum (KIP-853)."""
 
@@ -310,7 +312,7 @@ class RemoveRaftVoterRequest:
     voter_directory_id: bytes = uuid()
 
 
-@message(key=81, versions=(0, 0), flexible=0)
+@body_of(ApiKey.REMOVE_RAFT_VOTER)
 class RemoveRaftVoterResponse:
     """The error code of removing a voter."""
 
@@ -332,7 +334,7 @@ class KRaftVersionFeature:
     max_supported_version: int = int16()
 
 
-@message(key=82, versions=(0, 0), flexible=0)
+@body_of(ApiKey.UPDATE_RAFT_VOTER)
 class UpdateRaftVoterRequest:
     """A voter reports its addresses and versions (KIP-853)."""
 
@@ -352,7 +354,7 @@ class CurrentLeader:
     port: int = int32()
 
 
-@message(key=82, versions=(0, 0), flexible=0)
+@body_of(ApiKey.UPDATE_RAFT_VOTER)
 class UpdateRaftVoterResponse:
     """The error code of the update, and the current leader as far as the node knows it."""
 

@@ -6,7 +6,9 @@ Kafka uses these struct names in several messages; here they begin with the name
 
 from __future__ import annotations
 
-from odradek.core.wire.schema import array, boolean, float64, int8, int16, int32, message, string, struct
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
+from odradek.core.wire.schema import array, boolean, float64, int8, int16, int32, string, struct
 
 
 @struct
@@ -16,7 +18,7 @@ class ComponentData:
     match: str | None = string(nullable=True)
 
 
-@message(key=48, versions=(0, 1), flexible=1)
+@body_of(ApiKey.DESCRIBE_CLIENT_QUOTAS)
 class DescribeClientQuotasRequest:
     """Request the quotas that match a filter."""
 
@@ -42,7 +44,7 @@ class DescribeClientQuotasResponseEntryData:
     values: tuple[ValueData, ...] = array(ValueData)
 
 
-@message(key=48, versions=(0, 1), flexible=1)
+@body_of(ApiKey.DESCRIBE_CLIENT_QUOTAS)
 class DescribeClientQuotasResponse:
     """The matching quotas."""
 
@@ -73,7 +75,7 @@ class AlterClientQuotasRequestEntryData:
     ops: tuple[OpData, ...] = array(OpData)
 
 
-@message(key=49, versions=(0, 1), flexible=1)
+@body_of(ApiKey.ALTER_CLIENT_QUOTAS)
 class AlterClientQuotasRequest:
     """Set or remove quotas."""
 
@@ -94,7 +96,7 @@ class AlterClientQuotasResponseEntryData:
     entity: tuple[AlterClientQuotasResponseEntityData, ...] = array(AlterClientQuotasResponseEntityData)
 
 
-@message(key=49, versions=(0, 1), flexible=1)
+@body_of(ApiKey.ALTER_CLIENT_QUOTAS)
 class AlterClientQuotasResponse:
     """The response to AlterClientQuotas, with an error code for each entity."""
 

@@ -2,14 +2,18 @@
 
 Clients and brokers share this table.  How a broker serves an API is declared elsewhere
 (`core/requests/declaration.py`).
-Invariant: each entry agrees with the declared classes (a test compares them).
+
+Invariant: the range of versions of an API stands only here.  Its request and response get it through `body_of`.
 """
 
+from collections.abc import Callable
 from importlib import import_module
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, TypeVar, dataclass_transform
 
 from odradek.core.wire.keys import ApiKey
-from odradek.core.wire.schema import Shape, shape
+from odradek.core.wire.schema import Shape, message, shape
+
+T = TypeVar("T")
 
 BROKER: Final = ("broker",)
 CONTROLLER: Final = ("controller",)
@@ -186,6 +190,13 @@ APIS: Final[dict[int, ApiSchema]] = {int(api.key): api for api in _TABLE}
 
 NAMES: Final[dict[str, ApiSchema]] = {api.name: api for api in _TABLE}
 """The schema of every API by Kafka's name for it."""
+
+
+@dataclass_transform(kw_only_default=True)
+def body_of(key: ApiKey) -> Callable[[type[T]], type[T]]:
+    """Declare a class as the request or the response of an API, in the versions that the table gives it."""
+    api = APIS[key]
+    return message(key=int(key), versions=(api.lowest, api.highest), flexible=api.flexible)
 
 
 def shapes(key: int) -> tuple[Shape, Shape]:

@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
-from odradek.core.wire.schema import array, bytes_, int16, int64, message, string
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
+from odradek.core.wire.schema import array, bytes_, int16, int64, string
 
 
-@message(key=17, versions=(0, 1))
+@body_of(ApiKey.SASL_HANDSHAKE)
 class SaslHandshakeRequest:
     """Choose a SASL mechanism."""
 
     mechanism: str = string()
 
 
-@message(key=17, versions=(0, 1))
+@body_of(ApiKey.SASL_HANDSHAKE)
 class SaslHandshakeResponse:
     """The SASL mechanisms that are enabled. They are listed even if the handshake succeeded."""
 
@@ -20,14 +22,14 @@ class SaslHandshakeResponse:
     mechanisms: tuple[str, ...] = array(string)
 
 
-@message(key=36, versions=(0, 2), flexible=2)
+@body_of(ApiKey.SASL_AUTHENTICATE)
 class SaslAuthenticateRequest:
     """The client's next token for the chosen mechanism."""
 
     auth_bytes: bytes = bytes_()
 
 
-@message(key=36, versions=(0, 2), flexible=2)
+@body_of(ApiKey.SASL_AUTHENTICATE)
 class SaslAuthenticateResponse:
     """The server's token, and the lifetime of the session."""
 

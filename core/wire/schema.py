@@ -3,7 +3,7 @@
 A declaration gives the names, types and version ranges of fields; `compile` and `interpret` turn it into bytes.
 Invariant: a declaration is cheap: a decorator records the fields, and every function is made on first use.
 
-    @message(key=1, versions=(4, 18), flexible=12)
+    @body_of(ApiKey.FETCH)
     class FetchRequest:
         \"\"\"Ask for records.\"\"\"
 
@@ -241,7 +241,7 @@ def struct(cls: type[T]) -> type[T]:
 @dataclass_transform(kw_only_default=True)
 def message(*, key: int, versions: tuple[int, int], flexible: int | None = None) -> Callable[[type[T]], type[T]]:
     """Declare a class as the body of a request or a response of the API `key`; the ending of the class name says which
-    of the two."""
+    of the two. Declarations use it through `registry.body_of`, which knows the versions of each API."""
 
     def declare(cls: type[T]) -> type[T]:
         return _declare(cls, key, versions, flexible)

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from odradek.core.wire.schema import array, bytes_, int8, int16, int32, message, string, struct
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
+from odradek.core.wire.schema import array, bytes_, int8, int16, int32, string, struct
 
 
 @struct
@@ -10,7 +12,7 @@ class UserName:
     name: str = string()
 
 
-@message(key=50, versions=(0, 0), flexible=0)
+@body_of(ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS)
 class DescribeUserScramCredentialsRequest:
     """Request a description of the SCRAM credentials of users. The secrets are never returned."""
 
@@ -31,7 +33,7 @@ class DescribeUserScramCredentialsResult:
     credential_infos: tuple[CredentialInfo, ...] = array(CredentialInfo)
 
 
-@message(key=50, versions=(0, 0), flexible=0)
+@body_of(ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS)
 class DescribeUserScramCredentialsResponse:
     """Mechanisms and iteration counts of each user."""
 
@@ -56,7 +58,7 @@ class ScramCredentialUpsertion:
     salted_password: bytes = bytes_()
 
 
-@message(key=51, versions=(0, 0), flexible=0)
+@body_of(ApiKey.ALTER_USER_SCRAM_CREDENTIALS)
 class AlterUserScramCredentialsRequest:
     """Set or delete SCRAM credentials."""
 
@@ -71,7 +73,7 @@ class AlterUserScramCredentialsResult:
     error_message: str | None = string(nullable=True)
 
 
-@message(key=51, versions=(0, 0), flexible=0)
+@body_of(ApiKey.ALTER_USER_SCRAM_CREDENTIALS)
 class AlterUserScramCredentialsResponse:
     """The response to AlterUserScramCredentials, with an error code for each user."""
 

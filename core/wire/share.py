@@ -6,6 +6,8 @@ Kafka uses these struct names in several messages; here they begin with the name
 
 from __future__ import annotations
 
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
 from odradek.core.wire.schema import (
     INT32_MAX,
     Records,
@@ -15,7 +17,6 @@ from odradek.core.wire.schema import (
     int16,
     int32,
     int64,
-    message,
     nested,
     records,
     string,
@@ -24,7 +25,7 @@ from odradek.core.wire.schema import (
 )
 
 
-@message(key=76, versions=(1, 1), flexible=1)
+@body_of(ApiKey.SHARE_GROUP_HEARTBEAT)
 class ShareGroupHeartbeatRequest:
     """A share group member's heartbeat."""
 
@@ -48,7 +49,7 @@ class ShareGroupHeartbeatResponseAssignment:
     )
 
 
-@message(key=76, versions=(1, 1), flexible=1)
+@body_of(ApiKey.SHARE_GROUP_HEARTBEAT)
 class ShareGroupHeartbeatResponse:
     """The member's epoch, and its assignment when it changed."""
 
@@ -63,7 +64,7 @@ class ShareGroupHeartbeatResponse:
     )
 
 
-@message(key=77, versions=(1, 1), flexible=1)
+@body_of(ApiKey.SHARE_GROUP_DESCRIBE)
 class ShareGroupDescribeRequest:
     """Request the state of share groups."""
 
@@ -109,7 +110,7 @@ class DescribedGroup:
     authorized_operations: int = int32(default=-2147483648)
 
 
-@message(key=77, versions=(1, 1), flexible=1)
+@body_of(ApiKey.SHARE_GROUP_DESCRIBE)
 class ShareGroupDescribeResponse:
     """State and members of each group."""
 
@@ -144,7 +145,7 @@ class ForgottenTopic:
     partitions: tuple[int, ...] = array(int32)
 
 
-@message(key=78, versions=(1, 2), flexible=1)
+@body_of(ApiKey.SHARE_FETCH)
 class ShareFetchRequest:
     """Acquire records, and acknowledge earlier ones."""
 
@@ -201,7 +202,7 @@ class ShareFetchResponseNodeEndpoint:
     rack: str | None = string(default=None, nullable=True)
 
 
-@message(key=78, versions=(1, 2), flexible=1)
+@body_of(ApiKey.SHARE_FETCH)
 class ShareFetchResponse:
     """Records of each partition, and which of them were acquired."""
 
@@ -234,7 +235,7 @@ class AcknowledgeTopic:
     partitions: tuple[AcknowledgePartition, ...] = array(AcknowledgePartition)
 
 
-@message(key=79, versions=(1, 2), flexible=1)
+@body_of(ApiKey.SHARE_ACKNOWLEDGE)
 class ShareAcknowledgeRequest:
     """Acknowledge records without fetching."""
 
@@ -273,7 +274,7 @@ class ShareAcknowledgeResponseNodeEndpoint:
     rack: str | None = string(default=None, nullable=True)
 
 
-@message(key=79, versions=(1, 2), flexible=1)
+@body_of(ApiKey.SHARE_ACKNOWLEDGE)
 class ShareAcknowledgeResponse:
     """The response to ShareAcknowledge, with an error code for each partition."""
 

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from odradek.core.wire.schema import array, int16, int32, int64, message, string, struct, uuid
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
+from odradek.core.wire.schema import array, int16, int32, int64, string, struct, uuid
 
 
 @struct
@@ -19,7 +21,7 @@ class DescribeShareGroupOffsetsRequestGroup:
     )
 
 
-@message(key=90, versions=(0, 1), flexible=0)
+@body_of(ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS)
 class DescribeShareGroupOffsetsRequest:
     """Request the start offsets of share groups."""
 
@@ -53,7 +55,7 @@ class DescribeShareGroupOffsetsResponseGroup:
     error_message: str | None = string(default=None, nullable=True)
 
 
-@message(key=90, versions=(0, 1), flexible=0)
+@body_of(ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS)
 class DescribeShareGroupOffsetsResponse:
     """The start offsets, by group and topic."""
 
@@ -73,7 +75,7 @@ class AlterShareGroupOffsetsRequestTopic:
     partitions: tuple[AlterShareGroupOffsetsRequestPartition, ...] = array(AlterShareGroupOffsetsRequestPartition)
 
 
-@message(key=91, versions=(0, 0), flexible=0)
+@body_of(ApiKey.ALTER_SHARE_GROUP_OFFSETS)
 class AlterShareGroupOffsetsRequest:
     """Set the start offsets of a share group."""
 
@@ -95,7 +97,7 @@ class AlterShareGroupOffsetsResponseTopic:
     partitions: tuple[AlterShareGroupOffsetsResponsePartition, ...] = array(AlterShareGroupOffsetsResponsePartition)
 
 
-@message(key=91, versions=(0, 0), flexible=0)
+@body_of(ApiKey.ALTER_SHARE_GROUP_OFFSETS)
 class AlterShareGroupOffsetsResponse:
     """The response to AlterShareGroupOffsets, with an error code for each partition."""
 
@@ -110,7 +112,7 @@ class DeleteShareGroupOffsetsRequestTopic:
     topic_name: str = string()
 
 
-@message(key=92, versions=(0, 0), flexible=0)
+@body_of(ApiKey.DELETE_SHARE_GROUP_OFFSETS)
 class DeleteShareGroupOffsetsRequest:
     """Delete the offsets of a share group."""
 
@@ -126,7 +128,7 @@ class DeleteShareGroupOffsetsResponseTopic:
     error_message: str | None = string(default=None, nullable=True)
 
 
-@message(key=92, versions=(0, 0), flexible=0)
+@body_of(ApiKey.DELETE_SHARE_GROUP_OFFSETS)
 class DeleteShareGroupOffsetsResponse:
     """The response to DeleteShareGroupOffsets, with an error code for each topic."""
 

@@ -6,7 +6,9 @@ Kafka uses these struct names in several messages; here they begin with the name
 
 from __future__ import annotations
 
-from odradek.core.wire.schema import array, int8, int16, int32, int64, message, string, struct, uuid
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
+from odradek.core.wire.schema import array, int8, int16, int32, int64, string, struct, uuid
 
 
 @struct
@@ -24,7 +26,7 @@ class InitializeStateData:
     )
 
 
-@message(key=83, versions=(0, 0), flexible=0)
+@body_of(ApiKey.INITIALIZE_SHARE_GROUP_STATE)
 class InitializeShareGroupStateRequest:
     """Create the initial state of share partitions."""
 
@@ -47,7 +49,7 @@ class InitializeStateResult:
     )
 
 
-@message(key=83, versions=(0, 0), flexible=0)
+@body_of(ApiKey.INITIALIZE_SHARE_GROUP_STATE)
 class InitializeShareGroupStateResponse:
     """The response to InitializeShareGroupState, with an error code for each partition."""
 
@@ -68,7 +70,7 @@ class ReadStateData:
     partitions: tuple[ReadShareGroupStateRequestPartitionData, ...] = array(ReadShareGroupStateRequestPartitionData)
 
 
-@message(key=84, versions=(0, 0), flexible=0)
+@body_of(ApiKey.READ_SHARE_GROUP_STATE)
 class ReadShareGroupStateRequest:
     """Request the state of share partitions."""
 
@@ -104,7 +106,7 @@ class ReadStateResult:
     )
 
 
-@message(key=84, versions=(0, 0), flexible=0)
+@body_of(ApiKey.READ_SHARE_GROUP_STATE)
 class ReadShareGroupStateResponse:
     """The state of each partition."""
 
@@ -135,7 +137,7 @@ class WriteStateData:
     partitions: tuple[WriteShareGroupStateRequestPartitionData, ...] = array(WriteShareGroupStateRequestPartitionData)
 
 
-@message(key=85, versions=(0, 1), flexible=0)
+@body_of(ApiKey.WRITE_SHARE_GROUP_STATE)
 class WriteShareGroupStateRequest:
     """Write the state of share partitions."""
 
@@ -158,7 +160,7 @@ class WriteStateResult:
     )
 
 
-@message(key=85, versions=(0, 1), flexible=0)
+@body_of(ApiKey.WRITE_SHARE_GROUP_STATE)
 class WriteShareGroupStateResponse:
     """The response to WriteShareGroupState, with an error code for each partition."""
 
@@ -176,7 +178,7 @@ class DeleteStateData:
     partitions: tuple[DeleteShareGroupStateRequestPartitionData, ...] = array(DeleteShareGroupStateRequestPartitionData)
 
 
-@message(key=86, versions=(0, 0), flexible=0)
+@body_of(ApiKey.DELETE_SHARE_GROUP_STATE)
 class DeleteShareGroupStateRequest:
     """Delete the state of share partitions."""
 
@@ -199,7 +201,7 @@ class DeleteStateResult:
     )
 
 
-@message(key=86, versions=(0, 0), flexible=0)
+@body_of(ApiKey.DELETE_SHARE_GROUP_STATE)
 class DeleteShareGroupStateResponse:
     """The response to DeleteShareGroupState, with an error code for each partition."""
 
@@ -220,7 +222,7 @@ class ReadStateSummaryData:
     )
 
 
-@message(key=87, versions=(0, 1), flexible=0)
+@body_of(ApiKey.READ_SHARE_GROUP_STATE_SUMMARY)
 class ReadShareGroupStateSummaryRequest:
     """Request the start offsets of share partitions, without the delivery state of their records."""
 
@@ -247,7 +249,7 @@ class ReadStateSummaryResult:
     )
 
 
-@message(key=87, versions=(0, 1), flexible=0)
+@body_of(ApiKey.READ_SHARE_GROUP_STATE_SUMMARY)
 class ReadShareGroupStateSummaryResponse:
     """The start offset of each partition."""
 

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from odradek.core.wire.schema import array, int16, int32, int64, message, string, struct
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
+from odradek.core.wire.schema import array, int16, int32, int64, string, struct
 
 
 @struct
@@ -11,7 +13,7 @@ class DescribeShareWaitsRequestTopic:
     partition_indexes: tuple[int, ...] = array(int32)
 
 
-@message(key=20021, versions=(0, 0), flexible=0)
+@body_of(ApiKey.DESCRIBE_SHARE_WAITS)
 class DescribeShareWaitsRequest:
     """Request the waiting records of one share group from the leader of these partitions."""
 
@@ -60,7 +62,7 @@ class DescribeShareWaitsResponseTopic:
     partitions: tuple[DescribeShareWaitsResponsePartition, ...] = array(DescribeShareWaitsResponsePartition)
 
 
-@message(key=20021, versions=(0, 0), flexible=0)
+@body_of(ApiKey.DESCRIBE_SHARE_WAITS)
 class DescribeShareWaitsResponse:
     """The waiting records, by topic and partition."""
 

@@ -6,6 +6,8 @@ Kafka uses these struct names in several messages; here they begin with the name
 
 from __future__ import annotations
 
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
 from odradek.core.wire.schema import (
     INT32_MAX,
     Records,
@@ -13,7 +15,6 @@ from odradek.core.wire.schema import (
     int16,
     int32,
     int64,
-    message,
     nested,
     records,
     string,
@@ -44,7 +45,7 @@ class FetchSnapshotRequestTopicSnapshot:
     partitions: tuple[FetchSnapshotRequestPartitionSnapshot, ...] = array(FetchSnapshotRequestPartitionSnapshot)
 
 
-@message(key=59, versions=(0, 1), flexible=0)
+@body_of(ApiKey.FETCH_SNAPSHOT)
 class FetchSnapshotRequest:
     """Request a piece of a metadata snapshot."""
 
@@ -90,7 +91,7 @@ class NodeEndpoint:
     port: int = uint16()
 
 
-@message(key=59, versions=(0, 1), flexible=0)
+@body_of(ApiKey.FETCH_SNAPSHOT)
 class FetchSnapshotResponse:
     """A range of bytes of the snapshot, and the snapshot's total size."""
 

@@ -6,7 +6,9 @@ Kafka uses these struct names in several messages; here they begin with the name
 
 from __future__ import annotations
 
-from odradek.core.wire.schema import array, boolean, int8, int16, int32, int64, message, nested, string, struct, uint16
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
+from odradek.core.wire.schema import array, boolean, int8, int16, int32, int64, nested, string, struct, uint16
 
 
 @struct
@@ -70,7 +72,7 @@ class StreamsGroupHeartbeatRequestTaskOffset:
     offset: int = int64()
 
 
-@message(key=88, versions=(0, 1), flexible=0)
+@body_of(ApiKey.STREAMS_GROUP_HEARTBEAT)
 class StreamsGroupHeartbeatRequest:
     """A streams member's heartbeat: topology, tasks, join, leave.  Both versions have the same fields, but Kafka
     Streams fills `task_offsets` and `task_end_offsets` only in version 1."""
@@ -139,7 +141,7 @@ class EndpointToPartitions:
     standby_partitions: tuple[TopicPartition, ...] = array(TopicPartition)
 
 
-@message(key=88, versions=(0, 1), flexible=0)
+@body_of(ApiKey.STREAMS_GROUP_HEARTBEAT)
 class StreamsGroupHeartbeatResponse:
     """The member's epoch, and its tasks when they changed."""
 
@@ -169,7 +171,7 @@ class StreamsGroupHeartbeatResponse:
     )
 
 
-@message(key=89, versions=(0, 1), flexible=0)
+@body_of(ApiKey.STREAMS_GROUP_DESCRIBE)
 class StreamsGroupDescribeRequest:
     """Request the state of streams groups."""
 
@@ -304,7 +306,7 @@ class DescribedGroup:
     assignor_name: str | None = string(default=None, nullable=True, since=1, ignorable=True)
 
 
-@message(key=89, versions=(0, 1), flexible=0)
+@body_of(ApiKey.STREAMS_GROUP_DESCRIBE)
 class StreamsGroupDescribeResponse:
     """State, topology and members of each group."""
 

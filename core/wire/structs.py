@@ -1,6 +1,6 @@
 """This module encodes and decodes structures outside frames: keys and values of internal topics, and embedded bytes.
 
-Their classes are declared with `@record` (or `@message`).
+Their classes are declared with `@record` (or `@body_of`).
 
 Invariant: decoding ends at the last byte, or the bytes are rejected. The exceptions are `decode_embedded`, and versions
 above the highest declared one.

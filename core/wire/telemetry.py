@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
-from odradek.core.wire.schema import array, boolean, bytes_, int8, int16, int32, message, string, uuid
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
+from odradek.core.wire.schema import array, boolean, bytes_, int8, int16, int32, string, uuid
 
 
-@message(key=71, versions=(0, 0), flexible=0)
+@body_of(ApiKey.GET_TELEMETRY_SUBSCRIPTIONS)
 class GetTelemetrySubscriptionsRequest:
     """Ask which metrics to push."""
 
     client_instance_id: bytes = uuid()
 
 
-@message(key=71, versions=(0, 0), flexible=0)
+@body_of(ApiKey.GET_TELEMETRY_SUBSCRIPTIONS)
 class GetTelemetrySubscriptionsResponse:
     """The subscription, and how often to push."""
 
@@ -27,7 +29,7 @@ class GetTelemetrySubscriptionsResponse:
     requested_metrics: tuple[str, ...] = array(string)
 
 
-@message(key=72, versions=(0, 0), flexible=0)
+@body_of(ApiKey.PUSH_TELEMETRY)
 class PushTelemetryRequest:
     """Push metrics."""
 
@@ -38,7 +40,7 @@ class PushTelemetryRequest:
     metrics: bytes = bytes_()
 
 
-@message(key=72, versions=(0, 0), flexible=0)
+@body_of(ApiKey.PUSH_TELEMETRY)
 class PushTelemetryResponse:
     """The error code of a push of metrics."""
 

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from odradek.core.wire.schema import array, int16, int32, int64, message, nested, string, struct, uuid
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
+from odradek.core.wire.schema import array, int16, int32, int64, nested, string, struct, uuid
 
 KEEP_LOCAL: Final = -1000
 """The offset with which DeleteRecords ends the conflict of a held partition with its bucket, in favour of the local
@@ -47,7 +49,7 @@ class ReconciledTier:
     old_number: int = int64()
 
 
-@message(key=20010, versions=(0, 0), flexible=0)
+@body_of(ApiKey.ALTER_TIERS)
 class AlterTiersRequest:
     """Carries the changes of tiered storage state that the partition leaders on one broker propose.
 
@@ -61,7 +63,7 @@ class AlterTiersRequest:
     reconciled: tuple[ReconciledTier, ...] = array(ReconciledTier, tag=0)
 
 
-@message(key=20010, versions=(0, 0), flexible=0)
+@body_of(ApiKey.ALTER_TIERS)
 class AlterTiersResponse:
     """Whether the controller has processed the request. Leaders learn from the metadata what was decided."""
 
@@ -69,7 +71,7 @@ class AlterTiersResponse:
     error_code: int = int16()
 
 
-@message(key=20011, versions=(0, 0), flexible=0)
+@body_of(ApiKey.DESCRIBE_TIERS)
 class DescribeTiersRequest:
     """Request a description of what each tiered partition has in the object store. Any broker serves this request."""
 
@@ -92,7 +94,7 @@ class DescribedTieredTopic:
     partitions: tuple[DescribedTier, ...] = array(DescribedTier)
 
 
-@message(key=20011, versions=(0, 0), flexible=0)
+@body_of(ApiKey.DESCRIBE_TIERS)
 class DescribeTiersResponse:
     """The tiered storage state of each partition, as committed by the metadata quorum."""
 

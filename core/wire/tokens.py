@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from odradek.core.wire.schema import array, bytes_, int16, int32, int64, message, string, struct
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
+from odradek.core.wire.schema import array, bytes_, int16, int32, int64, string, struct
 
 
 @struct
@@ -11,7 +13,7 @@ class CreatableRenewers:
     principal_name: str = string()
 
 
-@message(key=38, versions=(1, 3), flexible=2)
+@body_of(ApiKey.CREATE_DELEGATION_TOKEN)
 class CreateDelegationTokenRequest:
     """Create a delegation token."""
 
@@ -21,7 +23,7 @@ class CreateDelegationTokenRequest:
     max_lifetime_ms: int = int64()
 
 
-@message(key=38, versions=(1, 3), flexible=2)
+@body_of(ApiKey.CREATE_DELEGATION_TOKEN)
 class CreateDelegationTokenResponse:
     """The new delegation token and its HMAC."""
 
@@ -38,7 +40,7 @@ class CreateDelegationTokenResponse:
     throttle_time_ms: int = int32()
 
 
-@message(key=39, versions=(1, 2), flexible=2)
+@body_of(ApiKey.RENEW_DELEGATION_TOKEN)
 class RenewDelegationTokenRequest:
     """Extend the expiry time of a token."""
 
@@ -46,7 +48,7 @@ class RenewDelegationTokenRequest:
     renew_period_ms: int = int64()
 
 
-@message(key=39, versions=(1, 2), flexible=2)
+@body_of(ApiKey.RENEW_DELEGATION_TOKEN)
 class RenewDelegationTokenResponse:
     """The new time of expiry."""
 
@@ -55,7 +57,7 @@ class RenewDelegationTokenResponse:
     throttle_time_ms: int = int32()
 
 
-@message(key=40, versions=(1, 2), flexible=2)
+@body_of(ApiKey.EXPIRE_DELEGATION_TOKEN)
 class ExpireDelegationTokenRequest:
     """Set the expiry time of a token, or let it expire now."""
 
@@ -63,7 +65,7 @@ class ExpireDelegationTokenRequest:
     expiry_time_period_ms: int = int64()
 
 
-@message(key=40, versions=(1, 2), flexible=2)
+@body_of(ApiKey.EXPIRE_DELEGATION_TOKEN)
 class ExpireDelegationTokenResponse:
     """The new time of expiry."""
 
@@ -78,7 +80,7 @@ class DescribeDelegationTokenOwner:
     principal_name: str = string()
 
 
-@message(key=41, versions=(1, 3), flexible=2)
+@body_of(ApiKey.DESCRIBE_DELEGATION_TOKEN)
 class DescribeDelegationTokenRequest:
     """Request the tokens of owners."""
 
@@ -105,7 +107,7 @@ class DescribedDelegationToken:
     renewers: tuple[DescribedDelegationTokenRenewer, ...] = array(DescribedDelegationTokenRenewer)
 
 
-@message(key=41, versions=(1, 3), flexible=2)
+@body_of(ApiKey.DESCRIBE_DELEGATION_TOKEN)
 class DescribeDelegationTokenResponse:
     """The tokens found."""
 

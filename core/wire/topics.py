@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from odradek.core.wire.schema import array, boolean, int8, int16, int32, message, string, struct, uuid
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
+from odradek.core.wire.schema import array, boolean, int8, int16, int32, string, struct, uuid
 
 
 @struct
@@ -26,7 +28,7 @@ class CreatableTopic:
     configs: tuple[CreatableTopicConfig, ...] = array(CreatableTopicConfig)
 
 
-@message(key=19, versions=(2, 7), flexible=5)
+@body_of(ApiKey.CREATE_TOPICS)
 class CreateTopicsRequest:
     """Create topics."""
 
@@ -58,7 +60,7 @@ class CreatableTopicResult:
     )
 
 
-@message(key=19, versions=(2, 7), flexible=5)
+@body_of(ApiKey.CREATE_TOPICS)
 class CreateTopicsResponse:
     """The response to CreateTopics, with the error code, id and settings of each topic."""
 
@@ -72,7 +74,7 @@ class DeleteTopicState:
     topic_id: bytes = uuid()
 
 
-@message(key=20, versions=(1, 6), flexible=4)
+@body_of(ApiKey.DELETE_TOPICS)
 class DeleteTopicsRequest:
     """Delete topics, by name or by id."""
 
@@ -89,7 +91,7 @@ class DeletableTopicResult:
     error_message: str | None = string(since=5, default=None, nullable=True, ignorable=True)
 
 
-@message(key=20, versions=(1, 6), flexible=4)
+@body_of(ApiKey.DELETE_TOPICS)
 class DeleteTopicsResponse:
     """The response to DeleteTopics, with an error code for each topic."""
 
@@ -109,7 +111,7 @@ class CreatePartitionsTopic:
     assignments: tuple[CreatePartitionsAssignment, ...] | None = array(CreatePartitionsAssignment, nullable=True)
 
 
-@message(key=37, versions=(0, 3), flexible=2)
+@body_of(ApiKey.CREATE_PARTITIONS)
 class CreatePartitionsRequest:
     """Raise the number of partitions of topics."""
 
@@ -125,7 +127,7 @@ class CreatePartitionsTopicResult:
     error_message: str | None = string(default=None, nullable=True)
 
 
-@message(key=37, versions=(0, 3), flexible=2)
+@body_of(ApiKey.CREATE_PARTITIONS)
 class CreatePartitionsResponse:
     """The response to CreatePartitions, with an error code for each topic."""
 

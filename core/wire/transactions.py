@@ -5,7 +5,9 @@ Kafka uses these struct names in several messages; here they begin with the name
 
 from __future__ import annotations
 
-from odradek.core.wire.schema import array, boolean, int8, int16, int32, int64, message, string, struct, uuid
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
+from odradek.core.wire.schema import array, boolean, int8, int16, int32, int64, string, struct, uuid
 
 
 @struct
@@ -23,7 +25,7 @@ class AddPartitionsToTxnTransaction:
     topics: tuple[AddPartitionsToTxnTopic, ...] = array(AddPartitionsToTxnTopic)
 
 
-@message(key=24, versions=(0, 5), flexible=3)
+@body_of(ApiKey.ADD_PARTITIONS_TO_TXN)
 class AddPartitionsToTxnRequest:
     """Add partitions to a transaction. From version 4 on, which brokers use among themselves, one request can cover
     many transactions."""
@@ -53,7 +55,7 @@ class AddPartitionsToTxnResult:
     topic_results: tuple[AddPartitionsToTxnTopicResult, ...] = array(AddPartitionsToTxnTopicResult)
 
 
-@message(key=24, versions=(0, 5), flexible=3)
+@body_of(ApiKey.ADD_PARTITIONS_TO_TXN)
 class AddPartitionsToTxnResponse:
     """The response to AddPartitionsToTxn, with an error code for each partition."""
 
@@ -65,7 +67,7 @@ class AddPartitionsToTxnResponse:
     )
 
 
-@message(key=25, versions=(0, 4), flexible=3)
+@body_of(ApiKey.ADD_OFFSETS_TO_TXN)
 class AddOffsetsToTxnRequest:
     """Add a group's offsets to a transaction."""
 
@@ -75,7 +77,7 @@ class AddOffsetsToTxnRequest:
     group_id: str = string()
 
 
-@message(key=25, versions=(0, 4), flexible=3)
+@body_of(ApiKey.ADD_OFFSETS_TO_TXN)
 class AddOffsetsToTxnResponse:
     """The error code of adding the group to the transaction."""
 
@@ -83,7 +85,7 @@ class AddOffsetsToTxnResponse:
     error_code: int = int16()
 
 
-@message(key=26, versions=(0, 5), flexible=3)
+@body_of(ApiKey.END_TXN)
 class EndTxnRequest:
     """Commit or abort a transaction."""
 
@@ -93,7 +95,7 @@ class EndTxnRequest:
     committed: bool = boolean()
 
 
-@message(key=26, versions=(0, 5), flexible=3)
+@body_of(ApiKey.END_TXN)
 class EndTxnResponse:
     """The response to EndTxn: an error code and, from version 5, the producer id and epoch to use next."""
 
@@ -119,7 +121,7 @@ class WritableTxnMarker:
     transaction_version: int = int8(since=2, ignorable=True)
 
 
-@message(key=27, versions=(1, 2), flexible=1)
+@body_of(ApiKey.WRITE_TXN_MARKERS)
 class WriteTxnMarkersRequest:
     """Write the markers that end transactions to the logs of their partitions."""
 
@@ -144,7 +146,7 @@ class WritableTxnMarkerResult:
     topics: tuple[WritableTxnMarkerTopicResult, ...] = array(WritableTxnMarkerTopicResult)
 
 
-@message(key=27, versions=(1, 2), flexible=1)
+@body_of(ApiKey.WRITE_TXN_MARKERS)
 class WriteTxnMarkersResponse:
     """The response to WriteTxnMarkers, with an error code for each partition."""
 
@@ -166,7 +168,7 @@ class TxnOffsetCommitRequestTopic:
     partitions: tuple[TxnOffsetCommitRequestPartition, ...] = array(TxnOffsetCommitRequestPartition)
 
 
-@message(key=28, versions=(0, 6), flexible=3)
+@body_of(ApiKey.TXN_OFFSET_COMMIT)
 class TxnOffsetCommitRequest:
     """Commit a group's offsets as part of a transaction."""
 
@@ -193,7 +195,7 @@ class TxnOffsetCommitResponseTopic:
     partitions: tuple[TxnOffsetCommitResponsePartition, ...] = array(TxnOffsetCommitResponsePartition)
 
 
-@message(key=28, versions=(0, 6), flexible=3)
+@body_of(ApiKey.TXN_OFFSET_COMMIT)
 class TxnOffsetCommitResponse:
     """The response to TxnOffsetCommit, with an error code for each partition."""
 
@@ -201,7 +203,7 @@ class TxnOffsetCommitResponse:
     topics: tuple[TxnOffsetCommitResponseTopic, ...] = array(TxnOffsetCommitResponseTopic)
 
 
-@message(key=65, versions=(0, 0), flexible=0)
+@body_of(ApiKey.DESCRIBE_TRANSACTIONS)
 class DescribeTransactionsRequest:
     """Request the state of transactions."""
 
@@ -226,7 +228,7 @@ class DescribeTransactionsResponseTransactionState:
     topics: tuple[TopicData, ...] = array(TopicData)
 
 
-@message(key=65, versions=(0, 0), flexible=0)
+@body_of(ApiKey.DESCRIBE_TRANSACTIONS)
 class DescribeTransactionsResponse:
     """State and partitions of each transaction."""
 
@@ -236,7 +238,7 @@ class DescribeTransactionsResponse:
     )
 
 
-@message(key=66, versions=(0, 2), flexible=0)
+@body_of(ApiKey.LIST_TRANSACTIONS)
 class ListTransactionsRequest:
     """Request the transactions this broker coordinates."""
 
@@ -253,7 +255,7 @@ class ListTransactionsResponseTransactionState:
     transaction_state: str = string()
 
 
-@message(key=66, versions=(0, 2), flexible=0)
+@body_of(ApiKey.LIST_TRANSACTIONS)
 class ListTransactionsResponse:
     """The transactions that match the filters."""
 

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from odradek.core.wire.schema import array, boolean, int16, int32, int64, message, string, struct, uuid
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
+from odradek.core.wire.schema import array, boolean, int16, int32, int64, string, struct, uuid
 
 ITEMS_MAX: Final = 500
 """The most entries and topics in one response to DescribeTrash, and in one EmptyTrash request."""
@@ -12,7 +14,7 @@ GROUPS_MAX: Final = 10
 """The most groups of each kind in one response to DescribeTrash."""
 
 
-@message(key=20040, versions=(0, 0), flexible=0)
+@body_of(ApiKey.DESCRIBE_TRASH)
 class DescribeTrashRequest:
     """Request one page of the trash of the node that gets the request. `cursor` is empty for the first page."""
 
@@ -58,7 +60,7 @@ class TrashTopic:
     expires_ms: int = int64()
 
 
-@message(key=20040, versions=(0, 0), flexible=0)
+@body_of(ApiKey.DESCRIBE_TRASH)
 class DescribeTrashResponse:
     """One page of a node's trash. `next_cursor` is empty on the last page."""
 
@@ -118,7 +120,7 @@ class RestorableTopic:
     brokers: tuple[BrokerCopies, ...] = array(BrokerCopies)
 
 
-@message(key=20041, versions=(0, 0), flexible=0)
+@body_of(ApiKey.RESTORE_TOPICS)
 class RestoreTopicsRequest:
     """Take a topic out of the trash. This version takes one topic in each request."""
 
@@ -146,7 +148,7 @@ class RestoredTopic:
     partitions: tuple[RestoredPartition, ...] = array(RestoredPartition)
 
 
-@message(key=20041, versions=(0, 0), flexible=0)
+@body_of(ApiKey.RESTORE_TOPICS)
 class RestoreTopicsResponse:
     """The result for each topic of the request."""
 
@@ -154,7 +156,7 @@ class RestoreTopicsResponse:
     topics: tuple[RestoredTopic, ...] = array(RestoredTopic)
 
 
-@message(key=20042, versions=(0, 0), flexible=0)
+@body_of(ApiKey.EMPTY_TRASH)
 class EmptyTrashRequest:
     """Erase either deleted topics on all brokers, or the entries with these paths on the node that gets the request.
     What is not in the trash is ignored.
@@ -166,7 +168,7 @@ class EmptyTrashRequest:
     paths: tuple[str, ...] = array(string)
 
 
-@message(key=20042, versions=(0, 0), flexible=0)
+@body_of(ApiKey.EMPTY_TRASH)
 class EmptyTrashResponse:
     """The result of the whole request. The files are removed in the background."""
 

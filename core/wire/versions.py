@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from odradek.core.wire.schema import array, boolean, bytes_, int16, int32, int64, message, string, struct
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import body_of
+from odradek.core.wire.schema import array, boolean, bytes_, int16, int32, int64, string, struct
 
 
-@message(key=18, versions=(0, 5), flexible=3)
+@body_of(ApiKey.API_VERSIONS)
 class ApiVersionsRequest:
     """Ask which APIs and versions are served; the first request of a connection."""
 
@@ -38,7 +40,7 @@ class FinalizedFeatureKey:
     min_version_level: int = int16()
 
 
-@message(key=18, versions=(0, 5), flexible=3)
+@body_of(ApiKey.API_VERSIONS)
 class ApiVersionsResponse:
     """The version ranges served, and the features of the cluster."""
 

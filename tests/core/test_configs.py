@@ -1,6 +1,7 @@
 """Settings as typed values: the tables, what is accepted from a file, and how layers combine."""
 
 import sys
+from collections import namedtuple
 from pathlib import Path
 
 import pytest
@@ -103,11 +104,17 @@ def test_every_setting_has_a_field_or_is_folded_into_another() -> None:
     extra = {"properties", "without_effect", "alone", "controller_listeners", "advertised_controller_listeners"}
     expected = {row.field for name, row in BROKER.items() if name not in configs._ABSORBED}
     assert set(BrokerConfig._fields) - extra - {"secured", "ignored", "warnings"} == expected
-    assert TopicConfig._fields == (
-        *(row.field for row in TOPIC.values()),
-        "record_validation_enable",
-        "schema_validation",
-    )
+    topic_fields = set(TopicConfig._fields) - {"schema_validation"}
+    assert {row.field for row in TOPIC.values()} <= topic_fields <= {row.field for row in ACCEPTED.values()}
+
+
+@pytest.mark.interpreted
+def test_the_order_of_a_topics_fields_does_not_matter(monkeypatch: pytest.MonkeyPatch) -> None:
+    broker, overrides = parse_broker({}), {"retention.ms": "5", "record.validation.enable": "false"}
+    expected = topic_config(overrides, broker)._asdict()
+    monkeypatch.setattr(configs, "TopicConfig", namedtuple("Reversed", reversed(TopicConfig._fields)))
+
+    assert topic_config(overrides, broker)._asdict() == expected
 
 
 def test_a_topics_fields_come_from_settings_of_their_own_name() -> None:

@@ -6,7 +6,7 @@ import pytest
 
 from odradek.core.cluster.neighbours import Neighbour
 from odradek.core.errors import ErrorCode
-from odradek.core.requests import consumer_tail, replication
+from odradek.core.requests import consumer_tail, replication, tail_fetch
 from odradek.core.requests.consumer_tail import ConsumerTailFetch
 from odradek.core.requests.fetch import FetchCall
 from odradek.core.requests.follower_tail import FollowerTailFetch
@@ -156,6 +156,19 @@ def test_nodes_send_the_same_bytes_at_the_same_times_on_both_paths(seed, monkeyp
 
     assert all(served.count(True) > 30 and False in served for served in responses)
     assert fast.frames == general.frames
+
+
+@pytest.mark.interpreted
+@pytest.mark.parametrize("is_named", [True, False])
+def test_the_fast_path_serves_only_the_versions_that_it_names(is_named, monkeypatch):
+    monkeypatch.setattr(tail_fetch, "PLAIN_VERSIONS", (PLAIN_VERSION if is_named else PLAIN_VERSION - 1,))
+    prepared = count_calls(monkeypatch, TailFetch, "__init__")
+    cluster = RecordedCluster()
+
+    cluster.create("t", 1)
+    cluster.run(2_000)
+
+    assert bool(prepared) == is_named
 
 
 @pytest.mark.interpreted

@@ -21,6 +21,7 @@ from odradek.core.wire.plain_fetch import (
     COUNT_MAX,
     FETCH,
     PLAIN_VERSION,
+    PLAIN_VERSIONS,
     FetchForm,
     FetchPosition,
     PlainResponse,
@@ -96,7 +97,16 @@ def read_by_a_follower(response):
 
 
 def test_the_plain_version_is_the_one_that_nodes_use():
-    assert APIS[FETCH].highest == PLAIN_VERSION
+    assert APIS[FETCH].highest == PLAIN_VERSION, "followers have lost their fast path: extend PLAIN_VERSIONS"
+
+
+@pytest.mark.parametrize("version", PLAIN_VERSIONS)
+def test_each_named_version_has_the_packed_layout(version):
+    for seed in range(5):
+        positions, results = drawn_positions(Random(seed)), drawn_results(Random(seed))
+
+        assert FetchForm(request_of({}), version).pack(3, positions) == encode_struct(request_of(positions), version)
+        assert pack_response(5, 77, results) == encode_response(FETCH, version, 5, response_of(results))
 
 
 @pytest.mark.parametrize("seed", range(20))

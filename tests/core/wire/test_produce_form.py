@@ -5,16 +5,16 @@ from random import Random
 import pytest
 
 from odradek.core.wire.frames import decode_request, encode_request, payload
-from odradek.core.wire.produce_form import ProduceForm
+from odradek.core.wire.produce_form import FORM_VERSIONS, ProduceForm
 from tests.support.exchanges import production
 
 
-@pytest.mark.parametrize("version", range(7, 14))
+@pytest.mark.parametrize("version", FORM_VERSIONS)
 def test_what_fits_is_what_the_decoder_reads(version):
     rng = Random(version)
 
     def request(records, index):
-        return production("", records, index, topic_id=b"i" * 16) if version == 13 else production("t", records, index)
+        return production("", records, index, topic_id=b"i" * 16) if version >= 13 else production("t", records, index)
 
     form = ProduceForm(request(b"", 0), version, "ü")
     for size in (0, 1, 126, 127, 128, 16_382, 16_383, 16_384, 70_000):

@@ -30,7 +30,11 @@ def test_only_init_producer_id_has_an_unstable_version() -> None:
 def test_a_version_is_flexible_from_the_first_flexible_one_on() -> None:
     assert [APIS[1].is_flexible(version) for version in (4, 11, 12, 18)] == [False, False, True, True]
     assert not NAMES["SaslHandshake"].is_flexible(1)
-    assert [APIS[1].has(version) for version in (3, 4, 18, 19)] == [False, True, True, False]
+
+
+def test_the_range_of_versions_is_inclusive() -> None:
+    api = APIS[1]._replace(lowest=4, highest=18)
+    assert [api.has(version) for version in (3, 4, 18, 19)] == [False, True, True, False]
 
 
 def test_the_table_loads_no_declarations() -> None:
