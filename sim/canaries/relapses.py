@@ -17,7 +17,7 @@ import attrs
 
 from odradek.sim.canaries.edits import Edit, edited
 from odradek.sim.canaries.scenes import SCENES
-from odradek.sim.plans.plan import Plan, from_json, to_json
+from odradek.sim.plans.plan import Plan, about_from_json, from_json, to_json
 from odradek.sim.run import OK, WRONG, Outcome, perform
 
 
@@ -613,7 +613,7 @@ def renewed(name: str, plan: Plan, tries: int) -> Plan | None:
 
 def review(files: list[Path], tries: int) -> int:
     """Print for each trace whether it still reaches its bug. A trace that does not is replaced if one of `tries`
-    variants does. Returns 0 if every trace with a known bug reaches it."""
+    variants does, and keeps its description. Returns 0 if every trace with a known bug reaches it."""
     worst = OK
     for file in files:
         relapse, plan = RELAPSES.get(file.stem), from_json(file.read_text())
@@ -622,7 +622,7 @@ def review(files: list[Path], tries: int) -> int:
         elif (outcome := relapsed(relapse, plan)).rule in relapse.rules:
             verdict = f"reaches its bug: {outcome.rule} at step {outcome.steps}"
         elif (again := renewed(file.stem, plan, tries)) is not None:
-            file.write_text(to_json(again))
+            file.write_text(to_json(again, about_from_json(file.read_text())))
             verdict = f"was renewed with the seed {again.seed}"
         else:
             worst, verdict = WRONG, f"DOES NOT reach its bug: {outcome.rule or 'it passes'} without the fix"

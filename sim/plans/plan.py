@@ -134,6 +134,18 @@ class Plan:
     """Whether the phase after the faults has fewer operations and shorter waits. Its checks are the same."""
 
 
+@attrs.frozen(kw_only=True)
+class About:
+    """What the file of a stored trace says about the failure that its plan showed. It has no effect on the run."""
+
+    cause: str
+    """What was at fault: "broker" or "checker"."""
+    seen_as: str
+    """The rule that the run broke when the failure was first found, or "a crash"."""
+    description: list[str]
+    """What happened and how it was fixed, as lines of text."""
+
+
 def configured(plan: Plan, config: dict[str, str], limits: dict[str, int]) -> Plan:
     """The plan with these settings and limits in every process."""
     nodes = []
@@ -150,7 +162,7 @@ def with_faults(plan: Plan, faults: Iterable[FaultPlan]) -> Plan:
     return attrs.evolve(plan, faults=ordered, off=tuple(name for name in plan.off if name not in kinds))
 
 
-def to_json(plan: Plan) -> str:
+def to_json(plan: Plan, about: About | None = None) -> str:
     """Encode the plan as JSON for a file.  The keys are sorted, and each node, topic, client and fault has a line of
     its own, so that a diff shows which of them has changed."""
     data = attrs.asdict(plan)
@@ -158,7 +170,9 @@ def to_json(plan: Plan) -> str:
         del data["workloads"]
     if not plan.short_ending:
         del data["short_ending"]
-    fields = (f" {json.dumps(name)}: {_field_to_json(data[name])}" for name in sorted(data))
+    fields = [f" {json.dumps(name)}: {_field_to_json(data[name])}" for name in sorted(data)]
+    if about is not None:
+        fields.insert(0, ' "about": ' + json.dumps(attrs.asdict(about), indent=1).replace("\n", "\n "))
     return "{\n" + ",\n".join(fields) + "\n}\n"
 
 
@@ -182,7 +196,14 @@ def from_json(text: str) -> Plan:
     data["dead"] = tuple(data.get("dead", ()))
     data["voters"] = tuple(data.get("voters", ()))
     data["workloads"] = tuple(data.get("workloads", ()))
+    data.pop("about", None)
     return Plan(**data)
+
+
+def about_from_json(text: str) -> About | None:
+    """What the file of a plan says about its failure; None if it has only the plan."""
+    about = json.loads(text).get("about")
+    return None if about is None else About(**about)
 
 
 def described(plan: Plan) -> list[str]:

@@ -6,20 +6,22 @@ Every plan in traces/open/ shows a limit of the broker or a mistake of a checker
 import re
 import warnings
 from pathlib import Path
+from types import SimpleNamespace
 
 import attrs
 import pytest
 
 from odradek.core.metadata.metadata_log import EPOCHS_SKIPPED
+from odradek.sim.canaries import relapses
 from odradek.sim.canaries.relapses import RELAPSES, relapsed, renewed, variants
 from odradek.sim.canaries.scenes import SCENES
-from odradek.sim.plans.plan import from_json
+from odradek.sim.plans.plan import about_from_json, from_json, to_json
 from odradek.sim.run import OK, perform
 from odradek.sim.world.known_limits import KnownLimit
 
 ROOT = Path(__file__).parent.parent.parent
 TRACES = sorted((ROOT / "traces").glob("*.json"))
-STORY = (ROOT / "traces" / "README.md").read_text()
+README = (ROOT / "traces" / "README.md").read_text()
 VARIANTS = 40
 SHORTEST_LOG = ROOT / "traces" / "last-leader-with-the-shortest-log.json"
 OPEN = ROOT / "traces" / "open"
@@ -45,8 +47,29 @@ def test_a_bug_that_once_was_does_not_come_back(path):
 
 
 @pytest.mark.parametrize("path", TRACES, ids=lambda path: path.stem)
-def test_a_trace_has_its_story(path):
-    assert f"| `{path.name}` |" in STORY
+def test_a_trace_describes_itself(path):
+    about = about_from_json(path.read_text())
+
+    assert about is not None, "see 'Adding a trace' in traces/README.md"
+    assert about.cause in ("broker", "checker")
+    assert about.seen_as
+    assert about.description
+
+
+@pytest.mark.parametrize("is_described", [True, False])
+def test_a_renewed_trace_keeps_its_description(is_described, tmp_path, monkeypatch):
+    plan = from_json(SHORTEST_LOG.read_text())
+    about = about_from_json(SHORTEST_LOG.read_text()) if is_described else None
+    variant = attrs.evolve(plan, seed="another")
+    file = tmp_path / SHORTEST_LOG.name
+    file.write_text(to_json(plan, about))
+    monkeypatch.setattr(relapses, "relapsed", lambda *_: SimpleNamespace(rule=""))
+    monkeypatch.setattr(relapses, "renewed", lambda *_: variant)
+
+    assert relapses.review([file], 1) == OK
+
+    assert from_json(file.read_text()) == variant
+    assert about_from_json(file.read_text()) == about
 
 
 @pytest.mark.parametrize("path", TRACES, ids=lambda path: path.stem)
@@ -96,8 +119,8 @@ def test_a_known_failure_breaks_its_rule(name):
     assert outcome.known_limit == {limit.value: limit for limit in KnownLimit}.get(name)
 
 
-def test_every_known_failure_is_listed_with_its_rule_and_its_cause():
-    rows = re.findall(r"\| `(\S+)\.json` \| `(\S+)` \| (?:limit of the broker|mistake of a checker|unknown) \|", STORY)
+def test_every_known_failure_is_listed_and_names_its_rule():
+    rules = {path.stem: about_from_json(path.read_text()).seen_as for path in OPEN.glob("*.json")}
 
-    assert dict(rows) == {name: rule for name, (rule, _) in KNOWN_FAILURES.items()}
-    assert {path.stem for path in OPEN.glob("*.json")} == set(KNOWN_FAILURES)
+    assert rules == {name: rule for name, (rule, _) in KNOWN_FAILURES.items()}
+    assert set(re.findall(r"\| `(\S+)\.json` \|", README)) == set(KNOWN_FAILURES)
