@@ -10,6 +10,8 @@ from typing import Final
 SERVICE: Final = "the service"
 INPUT: Final = "its input"
 MINUTES_MAX: Final = 1440
+RETRIES_MAX: Final = 5
+"""With more attempts of 30 s each, a client that waits would look like a stalled service."""
 NUMBER_FORMATS: Final = {"short": ">h", "int": ">i", "long": ">q", "float": ">f", "double": ">d"}
 """How Kafka's serializers for Java write each type of number, in the notation of `struct`."""
 STORE_FIELDS: Final = {"schema": "schema"} | {
@@ -36,6 +38,13 @@ def count(text: str) -> int:
     """Parse a positive integer."""
     if not text.isdecimal() or int(text) < 1:
         raise argparse.ArgumentTypeError(f"{text!r} is no number from 1 on")
+    return int(text)
+
+
+def retries(text: str) -> int:
+    """Parse the number of times that a request is repeated."""
+    if not text.isdecimal() or int(text) > RETRIES_MAX:
+        raise argparse.ArgumentTypeError(f"{text!r} is no number from 0 to {RETRIES_MAX}")
     return int(text)
 
 
@@ -67,6 +76,8 @@ def _add_input(group: argparse._ArgumentGroup) -> None:
     about = "+ send the samples to this URL of the service, as HTTP requests"
     add("--post", dest="topic", type=Url, action="append", metavar="URL", help=about)
     add("--method", default="POST", choices=("POST", "PUT", "PATCH", "DELETE"), help="the method of --post (POST)")
+    about = "how often a client repeats a request that got no response, with the same idempotency key (0)"
+    add("--retries", type=retries, default=0, metavar="N", help=about)
     about = (
         "samples for each --topic and --post, as lines or a JSON array; {n}, {uuid} and {time} differ in each record"
     )

@@ -176,7 +176,7 @@ class CallFault:
 
     def _hang_up(self, life: str) -> None:
         """Let the callers of an instance go away in the middle of its work. Many frameworks then cancel the handler."""
-        if not self.has_struck and self._requests.hang_up(observed.service_of(life)):
+        if not self.has_struck and self._requests.hang_up(observed.service_of(life), self._site.target):
             self._record(life, "lost its caller before it had responded")
 
     def _record(self, life: str, text: str) -> None:

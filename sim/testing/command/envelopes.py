@@ -3,8 +3,7 @@
 from collections.abc import Collection
 
 from odradek.io.tools.formats.jsonlines import parsed, record_of
-
-Headers = tuple[tuple[bytes, bytes | None], ...]
+from odradek.sim.testing.judging.model import Headers
 
 
 def opened(sample: bytes, encoded_parts: Collection[str]) -> tuple[bytes | None, bytes | None, Headers]:

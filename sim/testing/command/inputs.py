@@ -4,7 +4,6 @@ Its functions raise ValueError for samples and options that cannot work.
 """
 
 import os
-import re
 import struct
 import time
 import zlib
@@ -14,22 +13,20 @@ from typing import Final
 from urllib.parse import parse_qsl, urlsplit
 
 from odradek.sim.service_options import NUMBER_FORMATS, Url
+from odradek.sim.testing.command.http_client import FORM
 from odradek.sim.testing.command.registry import registry_with
 from odradek.sim.testing.command.samples import PLACEHOLDER, numbered, read_text
+from odradek.sim.testing.command.steps import numbered_step, step_to, texts_in
 from odradek.sim.testing.command.system import Source, System, assignments
-from odradek.sim.testing.judging.fields import flattened
-from odradek.sim.testing.judging.model import Input, Schema
+from odradek.sim.testing.judging.fields import Fields, flattened
+from odradek.sim.testing.judging.model import Headers, Input, Schema, Step, main_step
+from odradek.sim.testing.reporting.redaction import without_secret_fields
 from odradek.sim.world.host import EPOCH_WALL_MS
 
 COUNT_MAX: Final = 100_000
 SPARE_REQUESTS: Final = 40
 SCHEMA_KINDS: Final = {".avsc": "AVRO", ".proto": "PROTOBUF", ".json": "JSON"}
 CHARS_SHOWN: Final = 70
-HEADER_NAME: Final = re.compile(rb"[\w!#$%&'*+.^`|~-]+")
-HEADER_VALUE: Final = re.compile(rb"([^\s\0]([^\r\n\0\v\f]*[^\s\0])?)?")
-"""What HTTP allows as the name and as the value of a header."""
-
-Headers = tuple[tuple[bytes, bytes | None], ...]
 
 
 def inputs_of(system: System, schemas: list[Schema]) -> list[Input]:
@@ -56,6 +53,18 @@ def spare_requests_of(system: System) -> list[Input]:
     return spare
 
 
+def before_of(system: System) -> dict[str, list[Step]]:
+    """Return the value of `ServiceTest.before`."""
+    lists = {"": system.before}
+    lists |= {next(_inputs(system, own, range(1), [])).topic: own.before for own in system.sources if own.before}
+    # The suffix keeps the events of these steps apart from those of the inputs.
+    return {
+        route: [numbered_step(step, 0)._replace(route=f"{step.route} (before)") for step in steps]
+        for route, steps in lists.items()
+        if steps
+    }
+
+
 def schemas_of(system: System) -> list[Schema]:
     """Read the files of `--key-schema` and `--value-schema`. A file without a topic serves each input topic."""
     schemas: dict[Schema, None] = {}
@@ -74,8 +83,13 @@ def schemas_of(system: System) -> list[Schema]:
 
 def _count(source: Source) -> int:
     """By default, samples with a placeholder are repeated, and others are used once."""
-    is_repeated = any(map(PLACEHOLDER.search, [*source.samples, os.fsencode(source.destination)]))
-    count: int = source.options.count or max(len(source.samples), source.options.default_count * is_repeated)
+    texts = [
+        *source.samples,
+        os.fsencode(source.destination),
+        *(text for step in source.steps for text in texts_in(step)),
+    ]
+    is_repeated = any(map(PLACEHOLDER.search, texts))
+    count: int = source.options.count or max(1, len(source.samples), source.options.default_count * is_repeated)
     if count > COUNT_MAX:
         raise ValueError(f"a run takes at most {COUNT_MAX:,} records of a topic, not {count:,}: lower --count")
     return count
@@ -94,6 +108,9 @@ def _inputs(system: System, source: Source, numbers: range, schemas: list[Schema
         return registry.encode(f"{destination}-{part}", text)
 
     for number in numbers:
+        if source.steps:
+            yield _journey(source, number, number % partitions)
+            continue
         try:
             key, value, headers = _parts(source, number, encoded_parts)
             named_headers = {os.fsdecode(name): content for name, content in headers}
@@ -107,7 +124,7 @@ def _inputs(system: System, source: Source, numbers: range, schemas: list[Schema
         record = Input(
             destination, partition, number, encode("key", key), encode("value", value), headers, fields, text
         )
-        yield _as_request(record, source.options.method) if isinstance(destination, Url) else record
+        yield _as_request(record, source) if isinstance(destination, Url) else record
 
 
 def _parts(source: Source, number: int, encoded_parts: list[str]) -> tuple[bytes | None, bytes | None, Headers]:
@@ -150,20 +167,40 @@ def _serialized(option: str, type_name: str, text: bytes | None) -> bytes | None
         raise ValueError(f"{option} {type_name} cannot write {text[:80]!r}: it is no such number") from None
 
 
-def _as_request(record: Input, method: str) -> Input:
-    """Turn an input whose `topic` still holds the value of `--post` into a request."""
-    template = record.topic if "//" in record.topic else f"http://{record.topic}"
-    url = os.fsdecode(numbered(os.fsencode(template), record.number))
+def _as_request(record: Input, source: Source) -> Input:
+    """Turn a record for the URL of `--post` into a journey of one step."""
+    step = step_to(source.options.method, source.destination, record.value or b"", record.headers)
+    step = step._replace(url=numbered_step(step, record.number).url)
+    return record._replace(
+        topic=step.route,
+        fields=record.fields | _fields_of_url(step.url),
+        text=_shown(without_secret_fields(step.body)) or record.text,
+        url=step.url,
+        steps=(step,),
+        retries=source.options.retries,
+    )
+
+
+def _journey(source: Source, number: int, client: int) -> Input:
+    """Return the journey with this running number. The fields of all steps but the main one have a prefix."""
+    steps = tuple(numbered_step(step, number) for step in source.steps)
+    main = main_step(steps)
+    fields: Fields = {}
+    for position, step in reversed(list(enumerate(steps, 1))):
+        headers = {os.fsdecode(name): value for name, value in step.headers}
+        body = dict(parse_qsl(step.body.decode(errors="replace"))) if FORM in headers.values() else step.body
+        own = flattened(value=body or None, headers=headers) | _fields_of_url(step.url)
+        fields |= {f"step {position}." * (step is not main) + path: values for path, values in own.items()}
+    # Reports show the last body by which this journey differs from the others.
+    bodies = [step.body for step, template in zip(steps, source.steps, strict=True) if step.body != template.body]
+    text = _shown(without_secret_fields(bodies[-1] if bodies else main.body or main.url.encode()))
+    journey = Input(main.route, client, number, None, main.body, main.headers, fields, text, main.url)
+    return journey._replace(steps=steps, retries=source.options.retries)
+
+
+def _fields_of_url(url: str) -> Fields:
     parts = urlsplit(url)
-    if parts.scheme != "http" or not parts.hostname or parts.username or not re.fullmatch("[!-~]+", url):
-        advice = "give a URL such as http://localhost:8080/orders, without TLS, a login or a blank"
-        raise ValueError(f"--post cannot send to {record.topic!r}: {advice}")
-    for name, value in record.headers:
-        if not (HEADER_NAME.fullmatch(name) and HEADER_VALUE.fullmatch(value or b"")):
-            raise ValueError(f"HTTP does not allow the header {name[:80]!r} with the value {(value or b'')[:80]!r}")
-    route = f"{method} {parts.hostname}:{parts.port or 80}{urlsplit(template).path}"
-    fields = record.fields | flattened(path=parts.path, query=dict(parse_qsl(parts.query)))
-    return record._replace(topic=route, fields=fields, url=url)
+    return flattened(path=parts.path, query=dict(parse_qsl(parts.query)))
 
 
 def _shown(content: bytes) -> str:

@@ -24,7 +24,7 @@ from odradek.sim.testing.command.sizes import sizes_of
 from odradek.sim.testing.command.system import System, redaction_of, system_file_of, system_of
 from odradek.sim.testing.command.verdict import FAILED, NO_VERDICT, other_targets, verdict_of
 from odradek.sim.testing.observing.observed import GROUP_PROMISES, NO_COMMIT
-from odradek.sim.testing.reporting.redaction import Redact
+from odradek.sim.testing.reporting.redaction import Redact, with_secrets
 from odradek.sim.testing.reporting.report import headline
 from odradek.sim.testing.running.search import Findings, Search
 from odradek.sim.testing.running.simulation import (
@@ -148,7 +148,9 @@ class _Printer:
                 print(text)
             cases.append(failure._replace(text="\n".join([failure.text, *additions])))
             code = FAILED if failure.result == "failure" else NO_VERDICT
-        _write_junit(self._invocation, [*cases, *notes])
+        runs = filter(None, (*findings.passed, findings.failure, findings.shrunk))
+        redact = with_secrets(self._invocation.redact, {secret for run in runs for secret in run.secrets})
+        _write_junit(self._invocation._replace(redact=redact), [*cases, *notes])
         return code
 
     def interrupted(self) -> int:
@@ -210,7 +212,7 @@ def _failed(invocation: _Invocation, real: bool, findings: Findings) -> Case:
     end = words.index("--") if "--" in words else len(words)
     command = shlex.join([*_without_seeds(words[:end]), "--seed"])
     report = failure_report(findings, command, real=real, note=note, tail=f" {shlex.join(words[end:])}".rstrip())
-    page = write_timeline(invocation.name, report, failure, invocation.redact)
+    page = write_timeline(invocation.name, report, failure, with_secrets(invocation.redact, failure.secrets))
     return Case(name, failure.processor_s, "failure", f"{report}\ntimeline: {page.as_uri()}")
 
 

@@ -8,7 +8,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from odradek.sim.service_options import Url
-from odradek.sim.testing.command.inputs import inputs_of, schemas_of, spare_requests_of
+from odradek.sim.testing.command.inputs import before_of, inputs_of, schemas_of, spare_requests_of
 from odradek.sim.testing.command.mechanism import entry_point_of, service_name
 from odradek.sim.testing.command.profile import QUIET_S_MAX
 from odradek.sim.testing.command.samples import read_file
@@ -42,7 +42,7 @@ def service_test(system: System, defaults: dict[str, int] = FULL) -> ServiceTest
     if registry_url and address_of(registry_url) in [address_of(reply.origin) for reply in replies]:
         raise ValueError(f"--http names the address of the schema registry, {registry_url}")
     inputs = inputs_of(system, schemas)
-    distinct = {(record.topic, record.key, record.value, record.headers, record.url) for record in inputs}
+    distinct = {(record.topic, record.key, record.value, record.headers, repr(record.steps)) for record in inputs}
     if options.exactly_once and len(distinct) < len(inputs):
         raise ValueError("--exactly-once needs records that differ: put {n} into the samples")
     return ServiceTest(
@@ -64,6 +64,7 @@ def service_test(system: System, defaults: dict[str, int] = FULL) -> ServiceTest
         replies=replies,
         registry_url=registry_url,
         schemas=schemas,
+        before=before_of(system),
     )
 
 

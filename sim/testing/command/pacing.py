@@ -19,7 +19,7 @@ from odradek.sim.testing.command.profile import (
     kind_of,
     moment_of,
 )
-from odradek.sim.testing.command.requests import Requests, location_of
+from odradek.sim.testing.command.requests import Requests
 from odradek.sim.testing.judging.model import Input, ServiceTest
 from odradek.sim.testing.observing.following import Location
 from odradek.sim.testing.observing.observed import ACK, COMMIT_SENT, FAULT, SOURCE, Event, Partition, spans
@@ -78,7 +78,7 @@ class Pacer:
 
     def _requests_by_success(self, is_success: bool) -> dict[int, Location]:
         indexes = (index for index, response in self.requests.responses.items() if response.is_success == is_success)
-        return {index: location_of(self._test.inputs[index]) for index in indexes}
+        return {index: self.requests.location(index) for index in indexes}
 
     async def play(self, indexes: Sequence[int], faults: Sequence[Fault] | None = None) -> None:
         """Write these inputs, spread over the test's seconds, and return when they and all faults are done. `faults`

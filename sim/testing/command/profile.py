@@ -54,7 +54,7 @@ class Site(NamedTuple):
     kind: str
     """The kind of its events."""
     target: str
-    """The topic, route or statement of a write; empty for any other moment."""
+    """The topic, route or statement of a write, or the route of a step; empty for any other moment."""
     server: str
     """The name of the store, or the `host:port` of the web service; empty for any other moment."""
     is_kafka: bool
@@ -89,15 +89,19 @@ def moment_of(event: Event, names_service: bool) -> str:
     if event.who == observed.SOURCE or event.kind not in (*AIMED, observed.ACK):
         return ""
     service = f" in {observed.program_of_life(event.who)}" if names_service else ""
-    if event.kind not in WRITES:
-        return event.kind + service
     target = _target_of(event)
-    return f"{event.kind} ({target}){service}" if target else ""
+    if target.startswith("GET ") and event.kind in (observed.DELIVERY, observed.RESPONSE):
+        return ""  # A step that only reads has nothing to lose.
+    if target:
+        return f"{event.kind} ({target}){service}"
+    return "" if event.kind in WRITES else event.kind + service
 
 
 def _target_of(event: Event) -> str:
+    if event.kind not in WRITES:
+        return event.detail if (event.detail, 0) in event.offsets and observed.is_route(event.detail) else ""
     targets = [change.target for change in event.changes] or sorted(topic for topic, _ in event.batches)
-    return targets[0] if targets and event.kind in WRITES else ""
+    return targets[0] if targets else ""
 
 
 def _site_of(event: Event, servers: set[str]) -> Site:

@@ -81,13 +81,14 @@ class Learner:
             groups = {group: partitions for group, partitions in groups.items() if group in committing}
             self._show("running it with other timing, and with fewer inputs")
             profile = profile_of([runs[0].result], groups, test)
-            runs += self._perform(size, profile, Reference.RETIMED, Reference.THINNED)
+            for_journeys = [Reference.ABANDONED] * any(len(journey.steps) > 1 for journey in test.inputs)
+            runs += self._perform(size, profile, Reference.RETIMED, Reference.THINNED, *for_journeys)
         for run in runs:
             if run.failure:
                 return run
         for warning in runs[0].warnings:
             self._warn(warning)
-        recordings: list[Recording] = [run.result for run in runs]
+        recordings: list[Recording] = [run.result for run in runs if run.seed != Reference.ABANDONED]
         profile = profile_of(recordings, groups, test)
         if not groups and test.topics:
             self._warn("the service commits no offsets to a fixed group, so a stall shows only in its fetches")

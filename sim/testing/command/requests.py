@@ -1,76 +1,60 @@
-"""This module sends the inputs that are HTTP requests, as the clients behind a load balancer would.
+"""This module sends the inputs that are journeys of HTTP requests, as the clients behind a load balancer would.
 
-Invariant: a request is sent at most once, and only to an instance that has accepted its connection. So a request with a
-2xx response must have its effects, and any other request must have all of them or none.
+Invariant: a request is sent only to an instance that has accepted its connection, and again only if it got no response
+and its input has `retries`. So a request with a successful response must have its effects, and any other request must
+have all of them or none.
 """
 
 import asyncio
-import json
 import time
 from collections import deque
+from collections.abc import Sequence
 from contextlib import closing, suppress
-from typing import Final, NamedTuple
+from typing import Final
 from urllib.parse import urlsplit
-
-import h11
 
 from odradek.core.records.build import build
 from odradek.core.records.read import Record
-from odradek.sim.testing.judging.model import Input
+from odradek.sim.testing.command.http_client import TIMEOUT_S, Session, exchange
+from odradek.sim.testing.judging.model import SETUP, Input, Response, ServiceTest, Step, main_step
 from odradek.sim.testing.observing.following import Location
 from odradek.sim.testing.observing.observed import DELIVERY, FAILED, RESPONSE, Partition, located
+from odradek.sim.testing.reporting.redaction import without_secret_fields
+from odradek.sim.testing.scenarios.world import PromiseBroken
 from odradek.sim.testing.services.stage import Stage
 
-TIMEOUT_S: Final = 30.0
-"""A client gives up if it has no response after this time."""
 POLL_S: Final = 0.5
 BACKOFF_S_MAX: Final = 15.0
 """After a failed request its client pauses, for longer each time, so that one outage does not use up all inputs."""
-READ_BYTES: Final = 1 << 16
-BODY_BYTES_SHOWN: Final = 200
-SERVER_ERROR: Final = 500
+NOT_SENT: Final = Response(None, attempts=0)
+"""The result of a step at whose URL no instance has listened for too long."""
 
 
-class Response(NamedTuple):
-    """This is what a client has learned about one request."""
-
-    status: int | None
-    """None if no response came."""
-    body: bytes = b""
-    """The beginning of the body."""
-
-    @property
-    def is_success(self) -> bool:
-        return self.status is not None and 200 <= self.status < 300
-
-    @property
-    def shows_service(self) -> bool:
-        """Whether the service has done its job. It may rightly refuse a request with a status below 500."""
-        return self.status is not None and self.status < SERVER_ERROR
-
-    def __str__(self) -> str:
-        text = " ".join(self.body.decode(errors="replace").split())
-        return "no response" if self.status is None else f"the status {self.status} {text}".rstrip()
+def steps_of(test: ServiceTest) -> list[Step]:
+    """Return one step for each route to which the test sends requests."""
+    lists = [*test.before.values(), *(request.steps for request in test.spare_requests)]
+    return list({step.route: step for steps in lists for step in steps}.values())
 
 
-def location_of(request: Input) -> Location:
-    """Return the position by which events and reports name a request."""
-    return (request.topic, 0), request.number
-
-
-def servers_of(stage: Stage, request: Input) -> dict[str, str]:
-    """Return the instances that listen at the URL of a request, each with its own host."""
-    url = urlsplit(request.url)
+def servers_of(stage: Stage, step: Step) -> dict[str, str]:
+    """Return the instances that listen at the URL of a step, each with its own host."""
+    url = urlsplit(step.url)
     return stage.servers_at(url.hostname or "", url.port or 80)
 
 
 class Requests:
     """This class holds the HTTP clients of one run. There is one for each `Input.partition` of each route, and it sends
-    its requests one after the other."""
+    its journeys one after the other."""
 
     def __init__(self, stage: Stage, inputs: list[Input], patience_s: float) -> None:
+        self.journeys: dict[int, tuple[Response, ...]] = {}
+        """The results of the steps of each journey that has ended, by the index of its input."""
         self.responses: dict[int, Response] = {}
-        """The result of each request that was sent, by the index of its input."""
+        """The last result of each of these journeys."""
+        self.abandons = False
+        """Whether the clients leave their journeys early, in turn after each step but the last."""
+        self._sessions = {"": Session(stage.observed.secrets)}
+        """What the steps of `ServiceTest.before` have kept, by the same keys."""
         self._stage = stage
         self._inputs = inputs
         self._patience_s = patience_s
@@ -78,10 +62,29 @@ class Requests:
         self._queues: dict[Partition, deque[int]] = {}
         """The due requests of each client that is at work. It is sending the first one."""
         self._connections = 0
-        self._waiting: dict[asyncio.StreamWriter, str] = {}
-        """The connections on which a client waits for its response, each with its instance."""
+        self._waiting: dict[asyncio.StreamWriter, tuple[str, str]] = {}
+        """The connections on which a client waits for its response, each with its instance and its route."""
         self._failing: dict[str, Response] = {}
         """The routes that have not served their latest request, with the result of that request."""
+
+    async def prepare(self, before: dict[str, list[Step]]) -> None:
+        """Take the steps that run once before the inputs. Raises `PromiseBroken` if one has no success."""
+        for route, steps in before.items():
+            self._sessions[route] = self._new_session("")
+            responses = await self._take_steps(steps, self._sessions[route], 0, 0)
+            if not responses[-1].is_success:
+                failed = steps[len(responses) - 1]
+                raise PromiseBroken(f"{SETUP}: {failed.route} got {responses[-1]}. Check that step")
+
+    def location(self, index: int) -> Location:
+        """Return the position by which events and reports name a journey that has ended."""
+        journey = self._inputs[index]
+        sent = sum(response.attempts > 0 for response in self.journeys[index])
+        return (main_step(journey.steps[:sent]).route, 0), journey.number
+
+    def repeated(self) -> set[int]:
+        """Return the journeys in which a request was sent more than once."""
+        return {index for index, own in self.journeys.items() if any(response.attempts > 1 for response in own)}
 
     def release(self, index: int) -> list[asyncio.Task[None]]:
         """Let a request be sent. Returns the task of its client, unless that client is at work already."""
@@ -109,14 +112,18 @@ class Requests:
                 return f"{time.monotonic() - began:.0f} s after the last input, {route} gives {self._failing[route]}"
         return ""
 
-    async def send_unjudged(self, request: Input) -> None:
-        """Send a request that is no input. Any response to it is right, even none."""
-        await self._send(request)
+    async def send_unjudged(self, request: Input, body: bytes) -> None:
+        """Send a journey that is no input, with another body in its main step. Any response is right, even none."""
+        steps = tuple(step._replace(body=body) if step.route == request.topic else step for step in request.steps)
+        await self._send(request._replace(steps=steps, retries=0))
         self._failing.pop(request.topic, None)
 
-    def hang_up(self, instance: str) -> bool:
-        """Close the connections of the clients that wait for an instance, and return whether there was one."""
-        writers = [writer for writer, server in self._waiting.items() if server == instance]
+    def hang_up(self, instance: str, route: str) -> bool:
+        """Close the connections of the clients that wait for an instance, and return whether there was one. An empty
+        `route` stands for all."""
+        writers = [
+            writer for writer, (server, own) in self._waiting.items() if server == instance and route in ("", own)
+        ]
         for writer in writers:
             writer.transport.abort()
         return bool(writers)
@@ -125,46 +132,81 @@ class Requests:
         queue = self._queues[client]
         failures = 0
         while queue:
-            response = await self._send(self._inputs[queue[0]])
-            if response is None:
+            responses = await self._send(self._inputs[queue[0]])
+            index = queue.popleft()
+            if responses[0] != NOT_SENT:
+                self.journeys[index] = responses
+                self.responses[index] = responses[-1]
+            if responses[-1] == NOT_SENT:
                 break
-            self.responses[queue.popleft()] = response
-            failures = 0 if response.shows_service else failures + 1
+            failures = 0 if responses[-1].shows_service else failures + 1
             if failures:
                 await asyncio.sleep(min(BACKOFF_S_MAX, 2 ** (failures - 1)))
         del self._queues[client]
 
-    async def _send(self, request: Input) -> Response | None:
-        """Send a request to the next instance that listens. Returns None if none has listened for too long."""
+    def _new_session(self, route: str) -> Session:
+        return Session(self._stage.observed.secrets, self._sessions.get(route, self._sessions[""]))
+
+    async def _send(self, journey: Input) -> tuple[Response, ...]:
+        steps = journey.steps
+        if self.abandons and len(steps) > 1:
+            steps = steps[: 1 + journey.number % (len(steps) - 1)]
+        responses = await self._take_steps(steps, self._new_session(journey.topic), journey.number, journey.retries)
+        self._failing[journey.topic] = responses[-1]
+        if responses[-1].shows_service:
+            del self._failing[journey.topic]
+        return responses
+
+    async def _take_steps(
+        self, steps: Sequence[Step], session: Session, number: int, retries: int
+    ) -> tuple[Response, ...]:
+        """Send these steps until one has no success, and return their results."""
+        responses: list[Response] = []
+        for step in steps:
+            request = session.completed(step)
+            response = NOT_SENT
+            for attempt in range(1 + retries):
+                if pause_s := min(BACKOFF_S_MAX, 2 ** (attempt - 1)) if attempt else step.wait_s:
+                    await asyncio.sleep(pause_s)
+                if (result := await self._attempt(request, session, number, len(steps) > 1)) == NOT_SENT:
+                    break
+                response = result._replace(attempts=attempt + 1)
+                if response.status is not None:
+                    break
+            responses.append(response)
+            if not response.is_success:
+                break
+        return tuple(responses)
+
+    async def _attempt(self, request: Step, session: Session, number: int, is_one_of_several: bool) -> Response:
+        """Send a request to the next instance that listens, and record that as events."""
         deadline = time.monotonic() + self._patience_s
         while (connection := await self._connect(request)) is None:
             if time.monotonic() >= deadline:
-                self._failing[request.topic] = Response(None)
-                return None
+                return NOT_SENT
             await asyncio.sleep(POLL_S)
         instance, reader, writer = connection
         observed = self._stage.observed
         life = observed.latest_life(instance)
-        route, number = location_of(request)
+        route = request.route, 0
         offsets = {route: range(number, number + 1)}
+        detail = request.route * is_one_of_several  # It gives each step its own moments.
         # As a record batch, the request is followed like any other input. Its path may hold its id.
-        record = Record(0, 0, urlsplit(request.url).path.encode(), request.value or None, ())
+        record = Record(0, 0, urlsplit(request.url).path.encode(), without_secret_fields(request.body) or None, ())
         batch = number.to_bytes(8) + bytes(build([record]))[8:]
-        observed.add(life, DELIVERY, f"received {located(route, number)}", offsets, batches={route: batch})
-        response = Response(None)
-        self._waiting[writer] = instance
-        with closing(writer), suppress(OSError, h11.RemoteProtocolError):
-            response = await asyncio.wait_for(_exchange(request, reader, writer), TIMEOUT_S)
+        observed.add(life, DELIVERY, f"received {located(route, number)}", offsets, detail, batches={route: batch})
+        self._waiting[writer] = instance, request.route
+        with closing(writer):
+            received = await exchange(request, reader, writer)
         del self._waiting[writer]
-        if response.status is not None:
-            tag = "" if response.is_success else FAILED
-            observed.add(life, RESPONSE, f"responded to request {number} with {response}", offsets, tag=tag)
-        self._failing[request.topic] = response
-        if response.shows_service:
-            del self._failing[request.topic]
+        if received is None:
+            return Response(None)
+        response = session.accept(request, received)
+        tag = "" if response.is_success else FAILED
+        observed.add(life, RESPONSE, f"responded to request {number} with {response}", offsets, detail, tag=tag)
         return response
 
-    async def _connect(self, request: Input) -> tuple[str, asyncio.StreamReader, asyncio.StreamWriter] | None:
+    async def _connect(self, request: Step) -> tuple[str, asyncio.StreamReader, asyncio.StreamWriter] | None:
         servers = list(servers_of(self._stage, request).items())
         if servers:
             self._connections += 1
@@ -173,40 +215,3 @@ class Requests:
                 opening = asyncio.open_connection(host, urlsplit(request.url).port or 80)
                 return instance, *await asyncio.wait_for(opening, TIMEOUT_S)
         return None
-
-
-async def _exchange(request: Input, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> Response:
-    """Send a request, and read the head and the first bytes of the body of its response."""
-    url = urlsplit(request.url)
-    body = request.value or b""
-    headers = {b"host": url.netloc.encode(), b"content-type": _media_type(body), b"connection": b"close"}
-    headers |= {name.lower(): value or b"" for name, value in request.headers}
-    headers[b"content-length"] = b"%d" % len(body)
-    headers.pop(b"transfer-encoding", None)
-    target = (url.path or "/") + (f"?{url.query}" if url.query else "")
-    head = h11.Request(method=request.topic.partition(" ")[0], target=target, headers=list(headers.items()))
-    protocol = h11.Connection(h11.CLIENT)
-    writer.write(b"".join(protocol.send(event) or b"" for event in (head, h11.Data(body), h11.EndOfMessage())))
-    while not isinstance(event := protocol.next_event(), h11.Response):
-        if event is h11.NEED_DATA:
-            protocol.receive_data(await reader.read(READ_BYTES))
-        elif not isinstance(event, h11.InformationalResponse):
-            return Response(None)
-    beginning = b""
-    # The status counts even if the body never comes. The client stays until the end, so that no send of the body fails.
-    with suppress(OSError, h11.RemoteProtocolError):
-        async with asyncio.timeout(POLL_S):
-            while isinstance(part := protocol.next_event(), h11.Data) or part is h11.NEED_DATA:
-                if isinstance(part, h11.Data):
-                    beginning = (beginning + part.data)[:BODY_BYTES_SHOWN]
-                else:
-                    protocol.receive_data(await reader.read(READ_BYTES))
-    return Response(event.status_code, beginning)
-
-
-def _media_type(body: bytes) -> bytes:
-    try:
-        json.loads(body)
-    except (ValueError, RecursionError):
-        return b"text/plain; charset=utf-8"
-    return b"application/json"

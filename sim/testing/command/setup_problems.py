@@ -6,9 +6,8 @@ from typing import Final
 
 from odradek.sim.testing.command.coverage import counted
 from odradek.sim.testing.command.profile import largest_commit
-from odradek.sim.testing.command.requests import Response
 from odradek.sim.testing.command.starting import instances_of, the_service
-from odradek.sim.testing.judging.model import SETUP, Outcome, Role, ServiceTest
+from odradek.sim.testing.judging.model import SETUP, Outcome, Response, Role, ServiceTest
 from odradek.sim.testing.judging.roles import Roles
 from odradek.sim.testing.observing import observed
 from odradek.sim.testing.observing.observed import Event, Partition
@@ -59,10 +58,13 @@ def check_effects(test: ServiceTest, world: World, outcome: Outcome, events: lis
         world.warnings.append(f"without any fault, {error}")
 
 
-def check_responses(test: ServiceTest, world: World, responses: dict[int, Response]) -> None:
+def check_responses(test: ServiceTest, world: World, journeys: dict[int, tuple[Response, ...]]) -> None:
     """Raise `PromiseBroken` if a route accepts none of its requests in the plain reference."""
-    for route in dict.fromkeys(request.topic for request in test.spare_requests):
-        own = [response for index, response in responses.items() if test.inputs[index].topic == route]
+    by_route: dict[str, list[Response]] = {step.route: [] for spare in test.spare_requests for step in spare.steps}
+    for index, responses in journeys.items():
+        for step, response in zip(test.inputs[index].steps, responses, strict=False):
+            by_route[step.route].append(response)
+    for route, own in by_route.items():
         failed = [response for response in own if not response.is_success]
         if len(failed) == len(own):
             result = f"the first got {failed[0]}" if failed else "no instance has accepted a connection"

@@ -14,7 +14,7 @@ from odradek.sim.testing.command.mechanism import is_function
 from odradek.sim.testing.command.pacing import POLL_S
 from odradek.sim.testing.command.profile import Profile
 from odradek.sim.testing.command.progress import Progress
-from odradek.sim.testing.command.requests import servers_of
+from odradek.sim.testing.command.requests import servers_of, steps_of
 from odradek.sim.testing.judging.model import SETUP, ServiceTest, TestedService
 from odradek.sim.testing.observing import observed
 from odradek.sim.testing.observing.observed import Event, named, program_of_life
@@ -113,8 +113,7 @@ class Starter:
 
     def _listening(self) -> dict[str, list[str]]:
         """Return the instances that listen for each route of the input."""
-        requests = {request.topic: request for request in self._test.spare_requests}
-        return {route: list(servers_of(self._stage, request)) for route, request in requests.items()}
+        return {step.route: list(servers_of(self._stage, step)) for step in steps_of(self._test)}
 
     def _unready(self) -> str:
         """Return the description of an input that no service takes yet; empty if there is none."""

@@ -153,7 +153,7 @@ class Sweep:
             spare = next(spare for spare in reversed(self._test.spare_requests) if spare.topic == following.topic)
             self._stage.observed.add(observed.SOURCE, FAULT, "sent a request that cannot be parsed", detail=BAD_INPUT)
             self._pacer.has_unjudged_record = True
-            await self._pacer.requests.send_unjudged(spare._replace(value=UNPARSABLE))
+            await self._pacer.requests.send_unjudged(spare, UNPARSABLE)
             await self._pacer.play(share, ())
             return
         first = len(self._events)

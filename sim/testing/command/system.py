@@ -5,11 +5,11 @@ a `System`, so all code after this step is the same for them. The functions rais
 """
 
 from argparse import Namespace
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
 from odradek.sim.testing.command.samples import read_file, samples_in
-from odradek.sim.testing.judging.model import Topic
+from odradek.sim.testing.judging.model import Step, Topic
 from odradek.sim.testing.reporting.redaction import Redact, redaction
 
 FILE_SUFFIXES: Final = (".yaml", ".yml")
@@ -27,6 +27,10 @@ class Source(NamedTuple):
     samples: list[bytes]
     options: Namespace
     """The options that say how samples become records, such as `key_field`."""
+    steps: Sequence[Step] = ()
+    """The steps of a journey, which take the place of samples. The destination is then the route of the main step."""
+    before: Sequence[Step] = ()
+    """The steps that run once, and whose cookies and values all requests of this source get."""
 
 
 class System(NamedTuple):
@@ -39,6 +43,8 @@ class System(NamedTuple):
     topics: dict[str, Topic]
     stores: dict[str, dict[str, str]]
     """The fields of each store in a system file. The options may add to them."""
+    before: Sequence[Step] = ()
+    """The steps that run once for all sources."""
 
 
 def with_defaults(system: System, defaults: dict[str, int]) -> System:

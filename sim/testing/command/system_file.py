@@ -9,37 +9,37 @@
         records: orders.jsonl
 
 Most fields are options of the command line, and are checked by that option's own declaration. So a new option is a
-field of the file too. The exceptions are `command` and `depends_on` from Docker Compose, `samples`, and the fields of
-stores and topics. An option at the top of the file applies to all services and inputs, and one on the command line
-overrides the whole file.
+field of the file too. The exceptions are `command` and `depends_on` from Docker Compose, `samples`, `steps`, `before`,
+and the fields of stores and topics. An option at the top of the file applies to all services and inputs, and one on the
+command line overrides the whole file.
 """
 
 import argparse
 import os
 import re
 import shlex
-from collections.abc import Iterator
 from graphlib import CycleError, TopologicalSorter
 from typing import Any, Final
 
-from odradek.io.tools.apply.fields import Fields, json_text, quoted
+from odradek.io.tools.apply.fields import Fields, quoted
 from odradek.io.tools.apply.yaml_file import read_documents
 from odradek.io.tools.formats.jsonlines import BadLine
-from odradek.sim.service_options import INPUT, SERVICE, STORE_FIELDS, add_service_options
+from odradek.sim.service_options import INPUT, SERVICE, STORE_FIELDS, Url, add_service_options
+from odradek.sim.testing.command.compose import as_text, dependencies_of, environment_of, resolved, texts_of
 from odradek.sim.testing.command.samples import read_text
+from odradek.sim.testing.command.steps import StepReader, names_in, names_kept_by, step_to
 from odradek.sim.testing.command.system import Source, System, sources_of
-from odradek.sim.testing.judging.model import Role, Topic
+from odradek.sim.testing.judging.model import Role, Step, Topic, main_step
 from odradek.sim.testing.stores.description import parse_url
 
-SECTIONS: Final = ("services", "stores", "topics", "inputs")
+SECTIONS: Final = ("services", "stores", "topics", "before", "inputs")
 COMPOSE_NAMES: Final = {"environment": "env", "scale": "instances", "headers": "header"}
 """Further names of fields, mostly those of a compose file, each with the option that it stands for."""
 FOR_CONTAINERS: Final = ("image", "build", "ports", "volumes", "networks")
 ROLES: Final = tuple(role.value for role in Role)
 """The roles that a topic can have. Each is the name of an option that takes the topic."""
 HOST_NAME: Final = re.compile(r"[A-Za-z][A-Za-z0-9_.-]{0,62}")
-VARIABLE: Final = re.compile(r"\$(?:\$|\{(\w+)(?::-([^}]*))?\})")
-"""As in a compose file, `${NAME}` and `${NAME:-default}` stand for a variable of the caller, and `$$` for `$`."""
+HOST_OF_ADDRESS: Final = re.compile(r"\s*(?:[\w:+]+://)?(?:[^/=]*@)?([\w.-]+)")
 PARTITIONS_MAX: Final = 1000
 
 
@@ -47,10 +47,10 @@ def read_system(path: str, words: list[str]) -> System:
     """Read a system file. The caller must have changed to its directory, because all paths in it are relative to that.
     `words` are the arguments of `sim service`. Raises ValueError."""
     try:
-        documents = read_documents(read_text(os.path.basename(path)))
-        if len(documents) != 1 or not isinstance(documents[0][1], Fields):
+        documents = [top for _, top in read_documents(read_text(os.path.basename(path))) if top is not None]
+        if len(documents) != 1 or not isinstance(documents[0], Fields):
             raise BadLine("a system file is one YAML mapping, with the fields services and inputs", 1)
-        return _Reader(words).system(documents[0][1])
+        return _Reader(words).system(documents[0])
     except BadLine as error:
         raise ValueError(f"{path}, line {error.line}: {error}") from None
 
@@ -60,6 +60,7 @@ class _Reader:
 
     def __init__(self, words: list[str]) -> None:
         self._words = words
+        self._steps = StepReader()
         self._parser = argparse.ArgumentParser()
         add_service_options(self._parser)
         self._actions: dict[str, argparse.Action] = {}
@@ -84,8 +85,11 @@ class _Reader:
         described = _entries(top, "services")
         if not described:
             raise top.error("services", 'the file needs "services", each with a name and a command')
-        services = {name: self._service(name, described[name], shared) for name in _start_order(top, described)}
-        return System(self._with_command_line(shared), services, self._sources(top, shared), topics, stores)
+        options = self._with_command_line(shared)
+        order = _start_order(top, described, _provided_hosts(options, stores))
+        services = {name: self._service(name, described[name], shared) for name in order}
+        before = StepReader().steps(top, "before", [])
+        return System(options, services, self._sources(top, shared, before), topics, stores, before)
 
     def _with_command_line(self, options: argparse.Namespace) -> argparse.Namespace:
         """Return a copy of options from the file, in which those of the command line take precedence."""
@@ -103,7 +107,7 @@ class _Reader:
         options = argparse.Namespace(**vars(shared))
         self._apply(fields, "a service", self._groups[SERVICE], ("command", "depends_on"), options)
         options = self._with_command_line(options)
-        words = _texts(fields, "command")
+        words = texts_of(fields, "command")
         if not isinstance(fields["command"], list):
             try:
                 words = shlex.split(words[0])
@@ -126,22 +130,40 @@ class _Reader:
             partitions = fields.integer("partitions", 1, PARTITIONS_MAX)
         return Topic(partitions, {setting: settings.text(setting) for setting in settings})
 
-    def _sources(self, top: Fields, shared: argparse.Namespace) -> list[Source]:
+    def _sources(self, top: Fields, shared: argparse.Namespace, before: list[Step]) -> list[Source]:
         entries = top.get("inputs", [])
         if not isinstance(entries, list) or not all(isinstance(entry, Fields) for entry in entries):
-            raise top.error("inputs", '"inputs" needs a list, in which each entry begins with "- topic:" or "- post:"')
+            raise top.error(
+                "inputs", '"inputs" needs a list, whose entries begin with "- topic:", "- post:" or "- steps:"'
+            )
         options = self._with_command_line(shared)
         sources = sources_of(options) if options.topic or options.records or not entries else []
-        for fields in entries:
-            source = self._source(fields, shared)
+        for fields in sorted(entries, key=lambda fields: "steps" in fields):  # Plain requests keep their routes.
+            source = self._source(fields, shared, before)
             if any(source.destination == other.destination for other in sources):
                 raise BadLine(f"{source.destination} has an input already: put all its samples there", fields.line)
             sources.append(source)
         return sources
 
-    def _source(self, fields: Fields, shared: argparse.Namespace) -> Source:
+    def _source(self, fields: Fields, shared: argparse.Namespace, shared_before: list[Step]) -> Source:
         own = argparse.Namespace(**vars(shared) | {"topic": [], "records": []})
-        self._apply(fields, "an input", self._groups[INPUT], ("samples",), own)
+        before = StepReader().steps(fields, "before", shared_before)
+        if "steps" in fields:
+            self._apply(fields, "an input with steps", ["count", "header", "retries"], ("steps", "before"), own)
+            options = self._with_command_line(own)
+            steps = self._steps.steps(fields, "steps", [*shared_before, *before], options.header)
+            return Source(Url(main_step(steps).route), f"the steps in line {fields.line}", [], options, steps, before)
+        self._apply(fields, "an input", self._groups[INPUT], ("samples", "steps", "before"), own)
+        source = self._source_of_samples(fields, own)
+        if isinstance(source.destination, Url):
+            self._steps.reserve(step_to(source.options.method, source.destination, b"", ()).route)
+        elif before:
+            raise fields.error("before", 'a topic has no "before" of its own: move that to the top of the file')
+        elif kept := names_in(*source.samples) & names_kept_by(shared_before):
+            raise BadLine(f"only a request can use the kept value {{{min(kept)}}}, and not a record", fields.line)
+        return source._replace(before=before)
+
+    def _source_of_samples(self, fields: Fields, own: argparse.Namespace) -> Source:
         has_one_destination = len(own.topic) == 1  # The value of `post` is in that list too.
         if not has_one_destination or len(own.records) + ("samples" in fields) != 1:
             raise BadLine('an input needs one "topic" or "post", and either "records" or "samples"', fields.line)
@@ -153,7 +175,7 @@ class _Reader:
         items = fields["samples"]
         if not isinstance(items, list) or not items:
             raise fields.error("samples", '"samples" needs a list of one or more texts or mappings')
-        samples = [(item if isinstance(item, str) else json_text(item)).encode(errors="replace") for item in items]
+        samples = [as_text(resolved(item, has_variables=False)).encode(errors="replace") for item in items]
         return Source(own.topic[0], f"the samples in line {fields.lines['samples']}", samples, options)
 
     def _apply(
@@ -178,7 +200,7 @@ class _Reader:
         if action.nargs == 0:
             setattr(options, action.dest, fields.boolean(field))
             return
-        texts = _texts(fields, field)
+        texts = environment_of(fields, field) if name == "env" else texts_of(fields, field)
         if not isinstance(action, argparse._AppendAction) and isinstance(fields[field], list):
             texts = [shlex.join(texts) if action.metavar == "COMMAND" else ",".join(texts)]
         for text in texts:
@@ -198,7 +220,7 @@ def _store(name: str, fields: Fields) -> dict[str, str]:
             f"{quoted(name)} cannot be the name of a store: begin with a letter, and use no blank", fields.line
         )
     fields.check_names("a store", "url", *STORE_FIELDS)
-    texts = {field: _texts(fields, field) for field in fields}
+    texts = {field: texts_of(fields, field) for field in fields}
     if "url" in texts:
         try:
             parse_url(texts["url"][0])
@@ -217,43 +239,17 @@ def _entries(top: Fields, section: str) -> dict[str, Fields]:
     return {name: entries.mapping(name) for name in entries}
 
 
-def _start_order(top: Fields, services: dict[str, Fields]) -> list[str]:
-    """Return the names of the services, each after those in its `depends_on`. Stores always start first."""
-    dependencies: dict[str, list[str]] = {}
-    for name, fields in services.items():
-        is_mapping = isinstance(fields.get("depends_on"), Fields)
-        needed = list(fields.mapping("depends_on")) if is_mapping else fields.optional_texts("depends_on")
-        for other in needed:
-            if other not in services and other not in _entries(top, "stores"):
-                raise fields.error("depends_on", f"there is no service or store {quoted(other)}")
-        dependencies[name] = [other for other in needed if other in services]
+def _provided_hosts(options: argparse.Namespace, stores: dict[str, dict[str, str]]) -> set[str]:
+    """Return the names of the stores, and the hosts of all addresses that the test serves or refuses."""
+    addresses = [*options.store, *options.http, *options.refuse, *",".join(options.cluster_address).split(",")]
+    addresses += [options.postgres, options.redis, options.registry, *(store.get("url") for store in stores.values())]
+    return {*stores, *(found[1] for address in addresses if (found := HOST_OF_ADDRESS.match(address or "")))}
+
+
+def _start_order(top: Fields, services: dict[str, Fields], provided: set[str]) -> list[str]:
+    """Return the names of the services, each after those in its `depends_on`."""
+    dependencies = {name: dependencies_of(fields, services, provided) for name, fields in services.items()}
     try:
         return list(TopologicalSorter(dependencies).static_order())
     except CycleError as error:
         raise top.error("services", f"these services depend on each other: {', '.join(error.args[1][1:])}") from None
-
-
-def _texts(fields: Fields, field: str) -> list[str]:
-    """Return the value of a field as texts: one for a scalar or for each item of a list, and `NAME=VALUE` for each
-    member of a mapping."""
-
-    def variable(match: re.Match[str]) -> str:
-        if match[1] is None:
-            return "$"
-        if match[2] is None and match[1] not in os.environ:
-            raise fields.error(field, f"the variable {match[1]} is not set: set it, or write $$ for a dollar sign")
-        return os.environ.get(match[1]) or match[2] or ""
-
-    return [VARIABLE.sub(variable, text) for text in _plain_texts(fields, field)]
-
-
-def _plain_texts(fields: Fields, field: str) -> Iterator[str]:
-    value = fields.get(field)
-    if isinstance(value, Fields):
-        for name, member in value.items():
-            yield f"{name}={member if isinstance(member, str) else json_text(member)}"
-        return
-    for item in value if isinstance(value, list) and value else [value]:
-        if not isinstance(item, str) or "\0" in item:
-            raise fields.error(field, f'"{field}" needs a text, or a list of texts')
-        yield str(item)

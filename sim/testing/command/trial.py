@@ -34,13 +34,15 @@ POLL_S_MAX: Final = 15.0
 
 
 class Reference(IntEnum):
-    """These are the runs without faults, with their seeds. `model.References` describes the last three."""
+    """These are the runs without faults, with their seeds. `model.References` describes those from 1 to 3."""
 
     START = 0
     """This run has no input. It shows the groups of the service, so that the other runs can give them offsets."""
     PLAIN = 1
     RETIMED = 2
     THINNED = 3
+    ABANDONED = 4
+    """Each journey of several steps ends early. This run shows the effects that the first steps have on their own."""
 
 
 async def scenario(test: ServiceTest, profile: Profile, judge: Judge | None, world: World) -> None:
@@ -76,7 +78,8 @@ class Trial:
             await self._starter.wait_for_stable_groups()
         if reference is Reference.START:
             return
-        await self._surroundings.note_initial_state()
+        await self._prepare_for_inputs()
+        self._pacer.requests.abandons = reference is Reference.ABANDONED
         first_event = len(self._observed.events)
         if reference is Reference.RETIMED:
             await self._surroundings.databases.advance_sequences()
@@ -90,7 +93,7 @@ class Trial:
         self._world.result = Recording(outcome, self._observed.clients, events)
         if reference is Reference.PLAIN:
             check_versions(events)
-            check_responses(self._test, self._world, self._pacer.requests.responses)
+            check_responses(self._test, self._world, self._pacer.requests.journeys)
             check_effects(self._test, self._world, outcome, events, self._surroundings.databases.changed)
             check_consumption(outcome, events, lag, self._pacer.unfetched())
             if not self._pacer.unfetched():
@@ -106,7 +109,7 @@ class Trial:
         """Run the service with the faults of the seed, and compare its effects with those of the references."""
         await self._start()
         await self._starter.wait_for_stable_groups()
-        await self._surroundings.note_initial_state()
+        await self._prepare_for_inputs()
         indexes = range(len(self._test.inputs))[: self._controls.records_max]
         self._world.records_produced = len(indexes)
         sweep = Sweep(self._test, self._profile, self._world, self._controls, self._pacer, judge, self._compare)
@@ -130,6 +133,13 @@ class Trial:
         await self._surroundings.prepare()
         await self._starter.migrate()
         await self._starter.start(suffix)
+
+    async def _prepare_for_inputs(self) -> None:
+        """Take the steps that run once beforehand. What the services write until they are quiet again is no effect."""
+        if self._test.before:
+            await self._pacer.requests.prepare(self._test.before)
+            await self._wait_until_quiet()
+        await self._surroundings.note_initial_state()
 
     # The end -----------------------------------------------------------------------------------------------------
 
@@ -224,10 +234,12 @@ class Trial:
             effects,
             written,
             uncommitted=frozenset(index for index, (at, offset) in written.items() if offset in lag.get(at, ())),
-            redelivered=frozenset(index for index, location in written.items() if deliveries[location] > 1),
+            redelivered=frozenset(index for index, location in written.items() if deliveries[location] > 1)
+            | self._pacer.requests.repeated(),
             queues=self._surroundings.queues(list(effects)),
             unconfirmed=self._pacer.unconfirmed,
             unseen=self._surroundings.databases.unseen(),
+            responses=dict(self._pacer.requests.journeys),
         )
 
     def _deliveries(self) -> Counter[tuple[Partition, int]]:

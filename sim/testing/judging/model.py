@@ -1,5 +1,6 @@
 """This module defines the data of `sim service`: the test that the command line describes, and the outcome of a run."""
 
+from collections.abc import Sequence
 from enum import Enum
 from typing import Final, NamedTuple
 
@@ -10,10 +11,72 @@ from odradek.sim.testing.stores.description import StoreDescription
 
 SETUP: Final = "set-up"
 """The rule of a run that failed because the service cannot work as it was set up."""
+SERVER_ERROR: Final = 500
+
+Headers = tuple[tuple[bytes, bytes | None], ...]
+
+
+class Step(NamedTuple):
+    """A step is one HTTP request of a journey. In its texts, `{name}` stands for a value that an earlier step keeps."""
+
+    route: str
+    """The method and the URL with its placeholders, such as `POST shop:8080/carts/{cart}`."""
+    url: str
+    body: bytes
+    headers: Headers
+    keep: dict[str, str] = {}  # noqa: RUF012 - it is never changed
+    """For each value to keep, where the response has it: the path of a field of JSON, or a `/regular expression/`."""
+    statuses: tuple[int, ...] = ()
+    """The statuses that mean success; empty for all from 200 to 299."""
+    wait_s: int = 0
+    """The pause before the request."""
+
+    @property
+    def method(self) -> str:
+        return self.route.partition(" ")[0]
+
+    @property
+    def only_reads(self) -> bool:
+        return self.method == "GET"
+
+
+def main_step(steps: Sequence[Step]) -> Step:
+    """Return the step by which reports name a journey: the last one that writes."""
+    return next((step for step in reversed(steps) if not step.only_reads), steps[-1])
+
+
+class Response(NamedTuple):
+    """This is what a client has learned about one step. Fields with the name of a secret are masked."""
+
+    status: int | None
+    """None if no response came."""
+    body: bytes = b""
+    """The beginning of the body."""
+    is_success: bool = False
+    """Whether it has a status that the step expects, and all values that the step keeps."""
+    fields: Fields = {}  # noqa: RUF012 - it is never changed
+    """The fields of the body below `body`, and the header `location`."""
+    attempts: int = 1
+    """How often the request was sent."""
+    lacks: str = ""
+    """A field or a pattern that the step keeps, and that the response does not have."""
+
+    @property
+    def shows_service(self) -> bool:
+        """Whether the service has done its job. It may rightly refuse a request with a status below 500."""
+        return self.status is not None and self.status < SERVER_ERROR
+
+    def __str__(self) -> str:
+        text = " ".join(self.body.decode(errors="replace").split())
+        text = "no response" if self.status is None else f"the status {self.status} {text}".rstrip()
+        return (
+            text + f", without {self.lacks}" * bool(self.lacks) + f" at attempt {self.attempts}" * (self.attempts > 1)
+        )
 
 
 class Input(NamedTuple):
-    """An input is one record that the test writes for the services, or one HTTP request that it sends to them."""
+    """An input is one record that the test writes for the services, or one *journey*: the HTTP requests that one client
+    sends to them in a row. A journey has the route, the URL, the body and the headers of its `main_step`."""
 
     topic: str
     """The topic of a record. For a request it is the route, such as `POST orders:8080/orders`."""
@@ -23,7 +86,7 @@ class Input(NamedTuple):
     """Its running number among the inputs of its topic."""
     key: bytes | None
     value: bytes | None
-    headers: tuple[tuple[bytes, bytes | None], ...]
+    headers: Headers
     fields: Fields
     text: str
     """The beginning of its value, for reports."""
@@ -31,6 +94,10 @@ class Input(NamedTuple):
     """The URL of a request; empty for a record."""
     timestamp_ms: int = 0
     """The event time of a record. It is the same in every run, however late the record is written."""
+    steps: tuple[Step, ...] = ()
+    """The requests of a journey. It ends at the first one that has no success."""
+    retries: int = 0
+    """How often the client repeats a request that got no response."""
 
 
 class Reply(NamedTuple):
@@ -128,6 +195,9 @@ class ServiceTest(NamedTuple):
     replies: list[Reply]
     registry_url: str | None
     schemas: list[Schema]
+    before: dict[str, list[Step]] = {}  # noqa: RUF012 - it is never changed
+    """The steps that run once before the inputs, by the route of the journeys that get their cookies and values. Those
+    for all journeys come first, under the empty route."""
     shared_directory: str = ""
     """Where all runs keep the prepared data of the stores; empty for the directory that holds those of the runs."""
 
@@ -170,6 +240,8 @@ class Outcome(NamedTuple):
     """The requests that got no response, or one with an error. Each must have all of its effects, or none."""
     unseen: dict[str, str] = {}  # noqa: RUF012 - it is never changed
     """The stores and the files that were written and cannot be read, each with the reason."""
+    responses: dict[int, tuple[Response, ...]] = {}  # noqa: RUF012 - it is never changed
+    """For each journey that has ended, the result of each step that it has taken."""
 
 
 class Recording(NamedTuple):

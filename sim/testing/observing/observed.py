@@ -200,6 +200,8 @@ class Observed:
         """Called first by `add`, to record what has happened before that event."""
         self.after_event: Callable[[Event], None] = lambda event: None
         self.clients = Clients()
+        self.secrets: set[str] = set()
+        """The passwords, cookies and tokens that the HTTP clients of the test have sent or received."""
         self._batch_bytes = 0
         self._counts: Counter[str] = Counter()
         self._lives: dict[str, str] = {}

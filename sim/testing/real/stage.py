@@ -234,6 +234,7 @@ def in_real_time(
             warnings=tuple(world.warnings),
             logs=stage.observed.logs if stage.sees_wire else {},
             is_complete=stage.observed.is_complete,
+            secrets=frozenset(stage.observed.secrets),
             records_produced=world.records_produced,
             result=world.result,
         )

@@ -79,6 +79,7 @@ def simulated(scenario: Scenario, setup: Setup, run: Run, home: str) -> Run:
         events=tuple(stage.observed.events) if run.failure else (),
         logs=stage.observed.logs if run.failure else {},
         is_complete=stage.observed.is_complete,
+        secrets=frozenset(stage.observed.secrets),
         records_produced=world.records_produced,
         result=world.result,
         digest=stage.digest,

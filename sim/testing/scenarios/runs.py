@@ -82,6 +82,8 @@ class Run(NamedTuple):
     """How much later than usual the simulated clocks begin."""
     result: Any = None
     """The value of `World.result` at the end."""
+    secrets: frozenset[str] = frozenset()
+    """See `Observed.secrets`."""
 
     def planned(self) -> "Run":
         """Return the input of this run, without its result."""

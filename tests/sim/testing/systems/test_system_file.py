@@ -112,7 +112,7 @@ def test_a_file_from_windows_is_read(mark):
         (f"{SERVICE}    instances: 0\n", "line 4: \"instances\": '0' is no number from 1 on"),
         (f"{SERVICE}    depends_on: [db]\n", 'line 4: there is no service or store "db"'),
         (f"{SERVICE}    depends_on: [billing]\n", "depend on each other: billing"),
-        (f"{SERVICE}    environment: [A]\n{INPUT}", "takes NAME=VALUE"),
+        (f"{SERVICE}    environment: [=A]\n{INPUT}", "takes NAME=VALUE"),
         (f"{SERVICE}    migrate: ${{UNSET_HERE}}\n", "line 4: the variable UNSET_HERE is not set"),
         (f"{SERVICE}    working_dir: nowhere\n{INPUT}", "no working directory nowhere"),
         (f"{SERVICE}\tinputs: []\n", "line 4: invalid YAML: it is indented with a tab"),
