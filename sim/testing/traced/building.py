@@ -11,15 +11,20 @@ import shlex
 import shutil
 import subprocess
 import tempfile
-from collections.abc import Sequence
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 from zlib import crc32
 
 SOURCES: Final = Path(__file__).parent
 LAUNCHER: Final = "launch"
 CLOCK_LIBRARY: Final = "vdso"
+SHARED_ADDRESS: Final = 0x6F00_0000_0000
+"""Where a traced program has the memory that it shares with the simulator. The kernel maps its loader above that, so it
+must have addresses of at least 47 bits."""
+CLOCK_OFFSET: Final = 0x8000
+"""The position of the clock in the shared memory."""
 LIBRARY_FLAGS: Final = (
+    f"-DCLOCK_ADDRESS={SHARED_ADDRESS + CLOCK_OFFSET}L",
     "-shared",
     "-fPIC",
     "-nostdlib",
@@ -28,16 +33,23 @@ LIBRARY_FLAGS: Final = (
 )
 
 
-def folder_name(definitions: Sequence[str]) -> str:
-    """Return the name of the folder for a build of the present sources with these `-D` options."""
+class Target(NamedTuple):
+    """The `C_DEFINITIONS` and the `VDSO_VERSION` of the processor for which the parts are built."""
+
+    definitions: tuple[str, ...]
+    vdso_version: str
+
+
+def folder_name(target: Target) -> str:
+    """Return the name of the folder for a build of the present sources."""
     sources = b"".join((SOURCES / name).read_bytes() for name in ("launch.c", "vdso.c", "vdso.lds"))
-    return f"compiled_{crc32(sources + ' '.join(definitions).encode()):08x}"
+    return f"compiled_{crc32(sources + repr((LIBRARY_FLAGS, *target)).encode()):08x}"
 
 
-def build(parent: Path, definitions: Sequence[str]) -> Path:
+def build(parent: Path, target: Target) -> Path:
     """Build the parts in a folder of `parent`, unless they are there, and return that folder. Several processes may do
     so at once. Raises OSError."""
-    folder = parent.absolute() / folder_name(definitions)
+    folder = parent.absolute() / folder_name(target)
     if folder.is_dir():
         return folder
     compiler = shlex.split(os.environ.get("CC") or "cc")
@@ -47,7 +59,10 @@ def build(parent: Path, definitions: Sequence[str]) -> Path:
     with tempfile.TemporaryDirectory(dir=folder.parent) as work:
         unfinished = Path(work, "unfinished")
         unfinished.mkdir()
-        for name, flags in ((LAUNCHER, ()), (CLOCK_LIBRARY, (*LIBRARY_FLAGS, *definitions))):
+        versions = Path(work, "versions")
+        versions.write_text(f"{target.vdso_version} {{ global: __*; local: *; }};")
+        library_flags = (*LIBRARY_FLAGS, *target.definitions, "-Xlinker", f"--version-script={versions}")
+        for name, flags in ((LAUNCHER, ()), (CLOCK_LIBRARY, library_flags)):
             command = [*compiler, "-O2", "-s", *flags, "-o", str(unfinished / name), f"{name}.c"]
             done = subprocess.run(command, cwd=SOURCES, stderr=subprocess.PIPE, check=False)
             if done.returncode:
@@ -60,12 +75,12 @@ def build(parent: Path, definitions: Sequence[str]) -> Path:
     return folder
 
 
-def find_or_build(definitions: Sequence[str]) -> Path:
+def find_or_build(target: Target) -> Path:
     """Return the folder with the parts: that of the installation, or else one in the user's cache. Raises OSError."""
-    installed = SOURCES / folder_name(definitions)
+    installed = SOURCES / folder_name(target)
     if os.access(installed / LAUNCHER, os.X_OK):
         return installed
-    return build(user_cache(), definitions)
+    return build(user_cache(), target)
 
 
 def user_cache() -> Path:

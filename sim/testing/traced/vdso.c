@@ -1,5 +1,6 @@
 /* This library replaces the kernel's vDSO, so that a program reads the simulated clock without a stop.
- * libc and Go both find it through AT_SYSINFO_EHDR, even in a static binary, which preloading would not reach. */
+ * libc and Go both find it through AT_SYSINFO_EHDR, even in a static binary, which preloading would not reach.
+ * building.py defines CLOCK_ADDRESS, and the module in processors/ defines SYSTEM_CALL and EXPORTED. */
 #include <sys/syscall.h>
 #include <time.h>
 
@@ -8,7 +9,7 @@
 #define PROCESSOR_READ_NS 100000
 
 struct clock { long now_ns, wall_offset_ns, reads_left, processor_ns; };
-#define CLOCK ((volatile struct clock *)CLOCK_ADDRESS) /* x86_64.py defines CLOCK_ADDRESS and SYSTEM_CALL. */
+#define CLOCK ((volatile struct clock *)CLOCK_ADDRESS)
 
 static long read_clock(int is_wall) {
     long number = SYS_sched_yield;
@@ -17,7 +18,7 @@ static long read_clock(int is_wall) {
     return CLOCK->now_ns + (is_wall ? CLOCK->wall_offset_ns : 0);
 }
 
-int __vdso_clock_gettime(int clock, long result[2]) {
+int EXPORTED(clock_gettime)(int clock, long result[2]) {
     long ns = read_clock(clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE || clock == CLOCK_TAI);
     if (clock == CLOCK_PROCESS_CPUTIME_ID || clock == CLOCK_THREAD_CPUTIME_ID || clock < 0)
         ns = CLOCK->processor_ns += PROCESSOR_READ_NS;
@@ -26,7 +27,7 @@ int __vdso_clock_gettime(int clock, long result[2]) {
     return 0;
 }
 
-int __vdso_gettimeofday(long result[2], int zone[2]) {
+int EXPORTED(gettimeofday)(long result[2], int zone[2]) {
     long ns = read_clock(1);
     if (result) {
         result[0] = ns / SECOND;
@@ -36,7 +37,7 @@ int __vdso_gettimeofday(long result[2], int zone[2]) {
     return 0;
 }
 
-long __vdso_time(long *result) {
+long EXPORTED(time)(long *result) {
     long seconds = read_clock(1) / SECOND;
     if (result) *result = seconds;
     return seconds;

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from odradek.sim.testing.traced import x86_64
+from odradek.sim.testing.traced.processors import x86_64
 from tests.docs.markdown import ROOT
 from tests.sim.testing.traced import probes, program
 from tests.sim.testing.traced.confined import LIKE_DOCKER, confined
@@ -37,7 +37,7 @@ SCENARIO = f"""
 import os, sys
 from functools import partial
 from odradek.sim.testing import simulate
-from odradek.sim.testing.traced import x86_64
+from odradek.sim.testing.traced.processors import x86_64
 
 async def scenario(users_files, world):
     world.expose_cluster("kafka-1.example:9092")

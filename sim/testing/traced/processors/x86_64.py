@@ -1,64 +1,56 @@
-"""All that tracing needs to know of the processor: registers, instructions, addresses and the numbers of system calls.
-
-`setup.py` runs this file without the package, so it imports only the standard library.
-"""
+"""The processor x86-64. The class `Processor` of this package explains the public names."""
 
 import ctypes
 import mmap
-import os
 import struct
-import sys
 from collections.abc import Callable, Sequence
 from functools import cache
 from operator import itemgetter
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
-IS_THIS_MACHINE: Final = sys.platform == "linux" and os.uname().machine == "x86_64" and sys.maxsize > 1 << 32
-AUDIT_ARCHITECTURE: Final = 0xC000003E
-"""How a seccomp filter recognises a system call of this processor."""
+if TYPE_CHECKING:
+    from odradek.sim.testing.traced.processors import Registers
 
-PAGE_BYTES: Final = 4096
-STACK_BYTES: Final = 8 << 20
-SHARED_ADDRESS: Final = 0x6F00_0000_0000
-"""Where a traced program has the memory that it shares with the simulator. The kernel maps its loader above that."""
-CLOCK_OFFSET: Final = 0x8000
-"""The position of the clock in the shared memory."""
-C_DEFINITIONS: Final = (
-    f"-DCLOCK_ADDRESS={SHARED_ADDRESS + CLOCK_OFFSET}L",
+NAME = "x86-64"
+AUDIT_ARCHITECTURE = 0xC000003E
+C_DEFINITIONS: tuple[str, ...] = (
     '-DSYSTEM_CALL(number)=__asm__ volatile("syscall" : "+a"(number) : : "rcx", "r11", "memory")',
+    "-DEXPORTED(name)=__vdso_##name",
 )
+VDSO_VERSION = "LINUX_2.6"
 
-PTRACE_GET_REGISTERS: Final = 12
-PTRACE_SET_REGISTERS: Final = 13
-PTRACE_GET_VECTOR_REGISTERS: Final = 14
-VECTOR_REGISTERS_BYTES: Final = 512
-Registers = ctypes.c_int64 * 27
-"""The kernel's `user_regs_struct`. The following constants are indexes into it."""
-RESULT: Final = 10
-CALL_NUMBER: Final = 15
-INSTRUCTION_POINTER: Final = 16
-STACK_POINTER: Final = 19
-ARGUMENTS: Final = (14, 13, 12, 7, 9, 8)
-CLONE_CHILD_ID: Final = ARGUMENTS[3]
-"""The argument of `clone` with the address at which the child has its thread id."""
+REGISTER_COUNT = 27
+"""The kernel's `user_regs_struct`."""
+RESULT = 10
+CALL_NUMBER = 15
+INSTRUCTION_POINTER = 16
+STACK_POINTER = 19
+ARGUMENTS: tuple[int, ...] = (14, 13, 12, 7, 9, 8)
+CLONE_CHILD_ID = ARGUMENTS[3]
+RESTART_USES_LAST_CALL = False
+
+STAT_LINKS_FORMAT = "Q"
+STAT_LINKS_OFFSET = 16
+STAT_MODE_OFFSET = 24
+STAT_OWNER_OFFSET = 28
+
+SYSTEM_CALL = b"\x0f\x05"
+PAUSES: tuple[bytes, ...] = (b"\xf3\x90",)
+HIDE_RANDOMNESS: tuple[str, tuple[int, ...]] = ("arch_prctl", (0x1012, 0))
+"""After ARCH_SET_CPUID, `cpuid` raises SIGSEGV, and `emulate_processor_query` performs it."""
+HIDDEN_CAPABILITIES: dict[int, int] = {}
+
+_libc: Final = ctypes.PyDLL(None)
+_PTRACE_GETREGS: Final = 12
+_PTRACE_SETREGS: Final = 13
+_PTRACE_GETFPREGS: Final = 14
+_VECTOR_REGISTERS_BYTES: Final = 512
 _RBX: Final = 5
 _RCX: Final = 11
 _RDX: Final = 12
-
-STAT_BEGINNING: Final = "3QI20xq32x2q"
-"""Of a `struct stat`: the device, the inode, the number of links, the mode, the size, and the time of modification."""
-STAT_OWNER_OFFSET: Final = 28
-STAT_SIZES_OFFSET: Final = 48
-STAT_TIMES_OFFSET: Final = 72
-
-SYSTEM_CALL: Final = b"\x0f\x05"
-PAUSE: Final = b"\xf3\x90"
-"""The instruction with which a loop declares that it waits."""
 _RDTSC: Final = b"\x0f\x31"
 _RDTSCP: Final = b"\x0f\x01\xf9"
 _CPUID: Final = b"\x0f\xa2"
-TRAP_PROCESSOR_QUERIES: Final = ("arch_prctl", 0x1012, 0)
-"""The system call (ARCH_SET_CPUID) after which `cpuid` raises SIGSEGV. It fails on processors that cannot do that."""
 _HIDDEN_BITS: Final = {
     1: (0, 0xFF << 24, 1 << 30, 0),
     7: (0, 1 << 18, 0, 0),
@@ -75,9 +67,7 @@ _CPUID_FUNCTION: Final = bytes.fromhex(
 )
 
 
-def argument_reader(formats: Sequence[str]) -> Callable[["ctypes.Array[ctypes.c_int64]"], tuple[int, ...]]:
-    """Return a function that takes the first arguments of a system call from the registers. `formats` has "i" for each
-    argument of 32 bits, and "q" for each of 64 bits."""
+def argument_reader(formats: Sequence[str]) -> Callable[["Registers"], tuple[int, ...]]:
     used = {index: {"i": "i4x", "q": "q"}[form] for index, form in zip(ARGUMENTS, formats, strict=False)}
     unpack = struct.Struct("<" + "".join(used.get(index, "8x") for index in range(CALL_NUMBER))).unpack_from
     if len(used) < 2:
@@ -86,23 +76,34 @@ def argument_reader(formats: Sequence[str]) -> Callable[["ctypes.Array[ctypes.c_
     return lambda registers: reorder(unpack(registers))
 
 
-def general_registers(registers: "ctypes.Array[ctypes.c_int64]") -> tuple[int, ...]:
-    """Return the registers with which a program computes. The flags are left out, since a statistic may change them."""
+def general_registers(registers: "Registers") -> tuple[int, ...]:
     return (*registers[: INSTRUCTION_POINTER + 1], registers[STACK_POINTER])
 
 
-def prepare_call(registers: "ctypes.Array[ctypes.c_int64]", name: str, again: bool) -> None:
-    """Select the system call that a thread makes next. With `again`, the thread has finished a call, and is moved back
-    to the instruction that made it."""
-    registers[RESULT] = registers[CALL_NUMBER] = NUMBERS[name]
-    if again:
-        registers[INSTRUCTION_POINTER] -= len(SYSTEM_CALL)
+def load_registers(tid: int, registers: "Registers") -> None:
+    _libc.ptrace(_PTRACE_GETREGS, tid, None, registers)
 
 
-def emulate_cycle_counter(
-    registers: "ctypes.Array[ctypes.c_int64]", code: bytes, read_clock: Callable[[], int]
-) -> bool:
-    """If `code` begins with an instruction that reads the cycle counter, apply it to the registers and return True."""
+def store_registers(tid: int, registers: "Registers") -> None:
+    _libc.ptrace(_PTRACE_SETREGS, tid, None, registers)
+
+
+def vector_registers(tid: int) -> bytes:
+    registers = ctypes.create_string_buffer(_VECTOR_REGISTERS_BYTES)
+    _libc.ptrace(_PTRACE_GETFPREGS, tid, None, registers)
+    return registers.raw
+
+
+def replace_call(tid: int, registers: "Registers", number: int) -> None:
+    registers[CALL_NUMBER] = number
+
+
+def rewind_to_call(registers: "Registers", number: int) -> None:
+    registers[RESULT] = registers[CALL_NUMBER] = number
+    registers[INSTRUCTION_POINTER] -= len(SYSTEM_CALL)
+
+
+def emulate_cycle_counter(registers: "Registers", code: bytes, read_clock: Callable[[], int]) -> bool:
     if code.startswith(_RDTSCP):
         registers[_RCX] = 0
         registers[INSTRUCTION_POINTER] += len(_RDTSCP)
@@ -114,8 +115,11 @@ def emulate_cycle_counter(
     return True
 
 
-def emulate_processor_query(registers: "ctypes.Array[ctypes.c_int64]", code: bytes) -> bool:
-    """If `code` begins with `cpuid`, apply that to the registers and return True."""
+def fails_when_stepped(code: bytes) -> bool:
+    return False
+
+
+def emulate_processor_query(registers: "Registers", code: bytes) -> bool:
     if not code.startswith(_CPUID):
         return False
     values = (ctypes.c_uint32 * 4)(registers[RESULT], 0, registers[_RCX], 0)
@@ -129,7 +133,7 @@ def emulate_processor_query(registers: "ctypes.Array[ctypes.c_int64]", code: byt
 
 @cache
 def _cpuid_function() -> ctypes.c_char:
-    page = mmap.mmap(-1, PAGE_BYTES, mmap.MAP_PRIVATE, mmap.PROT_READ | mmap.PROT_WRITE | mmap.PROT_EXEC)
+    page = mmap.mmap(-1, mmap.PAGESIZE, mmap.MAP_PRIVATE, mmap.PROT_READ | mmap.PROT_WRITE | mmap.PROT_EXEC)
     page.write(_CPUID_FUNCTION)
     return ctypes.c_char.from_buffer(page)
 
@@ -166,6 +170,4 @@ _NAMES_IN_ORDER: Final = """
     userfaultfd membarrier mlock2 copy_file_range preadv2 pwritev2 pkey_mprotect pkey_alloc pkey_free statx
     io_pgetevents rseq
 """
-NAMES: Final = dict(enumerate(_NAMES_IN_ORDER.split())) | {436: "close_range", 439: "faccessat2"}
-"""The system calls by number: those of Linux 5.0, and two later ones. Programs expect that a kernel may lack others."""
-NUMBERS: Final = {name: number for number, name in NAMES.items()}
+CALL_NAMES = dict(enumerate(_NAMES_IN_ORDER.split())) | {436: "close_range", 439: "faccessat2"}
