@@ -30,6 +30,10 @@ SESSION_LOST: Final = (
     ErrorCode.INVALID_FETCH_SESSION_EPOCH,
 )
 
+LASTING_REFUSAL_MS: Final = 10_000
+"""A refusal of a partition counts against the leader only if it also refuses a fetch that was sent this much later. A
+leader that learns of a change after its followers refuses briefly, and on a full link its next response takes long."""
+
 ARRIVING_MS: Final = 3000
 """For how long after a report of progress long responses count as arriving. The driver needs two measurements, a second
 apart, to report the progress of the next one."""
@@ -82,6 +86,7 @@ class Fetcher:
         "_pauses",
         "_progress_at",
         "_refused_followers",
+        "_requested_at",
         "_subscription",
         "_unprocessed",
         "_waiting_since",
@@ -127,7 +132,9 @@ class Fetcher:
         self._arrived_bytes = 0
         """How many such bytes have arrived between `_waiting_since` and `_progress_at`."""
         self._refused_followers: dict[TopicPartition, Follower] = {}
-        """The followers that have a `Follower.refused_since`."""
+        """The followers that the leader has refused for at least `LASTING_REFUSAL_MS`."""
+        self._requested_at: Instant = 0
+        """When the wait for the latest response began."""
 
     # What is followed --------------------------------------------------------------------------------------------
 
@@ -265,6 +272,7 @@ class Fetcher:
             self._refused(ErrorCode(body.error_code), now, out)
             return
         self._errors = 0
+        self._requested_at = self._waiting_since or now.mono
         self._waiting_since = now.mono if self._subscription.sent > self._fetches_completed else None
         if body.session_id == NO_SESSION and not self._subscription.sessionless:
             out.note("the leader keeps no fetch session, partitions take turns", level="debug")
@@ -307,7 +315,8 @@ class Fetcher:
         if sent is None or follower is None or sent.since > self._fetches_completed or not was_sent_by(follower, sent):
             return
         follower.on_response(sent.position, data, now, out)
-        if follower.refused_since is not None:
+        refused_since = follower.refused_since
+        if refused_since is not None and self._requested_at - refused_since >= LASTING_REFUSAL_MS * MS:
             self._refused_followers[partition] = follower
         elif self._refused_followers:
             self._refused_followers.pop(partition, None)

@@ -4,9 +4,11 @@ from collections import Counter
 
 import pytest
 
+from odradek.core.errors import ErrorCode, Refused
 from odradek.core.events import TrafficMeasured
 from odradek.core.limits import KIB, MIB, Limits
 from odradek.core.quorum import level
+from odradek.core.requests.replica_view import ReplicaView
 from tests.support.bad_machines import MTU_BYTES, BadMachines
 
 CRAWLING_BYTES_PER_S = 30 * KIB
@@ -76,4 +78,29 @@ def test_a_slow_leader_stays_and_its_followers_catch_up_if_no_other_would_do_bet
 
     assert cluster.partition("led").leader_epoch == 0
     assert cluster.labs[1].node.broker.topics["led"].leaders[0].high_watermark == 1
+    assert not cluster.faults(*cluster.labs)
+
+
+@pytest.mark.parametrize("level_max", [level.STALLED_LEADERS, level.NEWEST])
+def test_a_busy_leader_stays_although_it_has_refused_a_new_partition_just_before_a_burst(level_max, monkeypatch):
+    cluster = SlowLinks([1], limits=Limits(level_max=level_max))
+    cluster.slow = ()
+    cluster.run(1000)
+    find = ReplicaView.find
+
+    def refuse(view, broker, key, requested):
+        leader = find(view, broker, key, requested)
+        if leader.name == "new":
+            raise Refused(ErrorCode.UNKNOWN_TOPIC_ID)
+        return leader
+
+    with monkeypatch.context() as patch:
+        patch.setattr(ReplicaView, "find", refuse)
+        cluster.create("new", [1, 2, 3])
+        cluster.run(1000)
+        cluster.slow = [1]
+        assert not cluster.write("led", size=RECORD_BYTES)
+    cluster.run_seconds(50, MIB)
+
+    assert cluster.partition("led").leader_epoch == cluster.partition("new").leader_epoch == 0
     assert not cluster.faults(*cluster.labs)
