@@ -73,7 +73,7 @@ class Leaders:
             if type(replica) is Leader and replica.failure is None and not self.has_requested_isr(replica, now):
                 hand_over = replica.context.hand_overs.by_leader.get(replica)
                 if hand_over is not None and Cause.IMPAIRMENT in hand_over.goals:
-                    continue  # The obligation `isr_requests` bounds its time.
+                    continue  # The obligation `impaired_hand_overs` bounds its time.
                 others = len(replica.isr) - 1
                 if others >= max(1, min(replica.min_isr, len(replica.replicas))):
                     raise Violation(

@@ -8,7 +8,7 @@ from typing import Final
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.quorum.image import TOPIC_RESOURCE
 from odradek.core.replica.follower import Follower
-from odradek.core.replica.hand_over import Cause
+from odradek.core.replica.hand_over import Cause, HandOverPhase
 from odradek.core.replica.hand_overs import IMPAIRED_MS
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, Instant, NodeId
@@ -157,6 +157,14 @@ def isr_requests(subject: Subject) -> Iterator[Pending]:
             yield Pending((leader, leader.partition_epoch, requested_at), what)
         elif hand_over is not None and Cause.IMPAIRMENT in hand_over.goals:
             yield Pending((hand_over, requested_at), f"has not handed over {leader.log.name}", IMPAIRED_MS)
+
+
+def impaired_hand_overs(subject: Subject) -> Iterator[Pending]:
+    """An impaired leader ends its hand-over in time, by force if necessary, also while its fault lasts."""
+    for hand_over in subject.node.broker.replicas.context.hand_overs.by_leader.values():
+        if hand_over.cause is Cause.IMPAIRMENT and hand_over.phase is not HandOverPhase.RELEASED:
+            what = f"is impaired, and still hands over {hand_over.leader.log.name}"
+            yield Pending((hand_over, hand_over.goals[Cause.IMPAIRMENT].due), what, IMPAIRED_MS)
 
 
 def damaged_replicas(subject: Subject) -> Iterator[Pending]:

@@ -59,6 +59,7 @@ OBLIGATIONS: Final = (
     Obligation("FollowerRejoins", replication.absent_from_isr, CLUSTER, 70_000),
     Obligation("ShrunkAtLast", replication.lagging_members, PROCESS, AT_ONCE_MS),
     Obligation("IsrChangeEnds", replication.isr_requests, CLUSTER, PROMISED_MS),
+    Obligation("IsrChangeEnds", replication.impaired_hand_overs, PROCESS, 3000),
     Obligation("DamagedIsCopied", replication.damaged_replicas, PROCESS, 1000, after_damage=True),
     # Coordinators and parked requests
     Obligation("CoordinatorLoads", coordinators.unloaded_shards, SERVICE, PROMISED_MS),
