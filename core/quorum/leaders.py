@@ -61,11 +61,13 @@ def elect(view: View, request: ElectLeadersRequest, moved: Container[TopicPartit
     image = view.image
     changes = PartitionChanges(view)
     live = frozenset(image.live_brokers())
+    staying = {node for node in image.brokers if request.may_put_off and hands_over(image, node)}
     topics = []
     for name, numbers in _requested(image, request):
         results = []
         for number in numbers:
-            code, message = _elect_one(changes, image.topics.get(name), number, request.election_type, live)
+            topic = image.topics.get(name)
+            code, message = _elect_one(changes, topic, number, request.election_type, live, staying)
             if code is ErrorCode.ELECTION_NOT_NEEDED and (image.topics[name].topic_id, number) in moved:
                 code = ErrorCode.NONE
             if code is ErrorCode.ELECTION_NOT_NEEDED and request.topic_partitions is None:
@@ -80,15 +82,23 @@ def elect(view: View, request: ElectLeadersRequest, moved: Container[TopicPartit
 
 
 def _elect_one(
-    changes: PartitionChanges, topic: TopicImage | None, number: int, kind: int, live: frozenset[NodeId]
+    changes: PartitionChanges,
+    topic: TopicImage | None,
+    number: int,
+    kind: int,
+    live: frozenset[NodeId],
+    staying: Container[NodeId],
 ) -> tuple[ErrorCode, str | None]:
-    """Run the election for one partition of an ElectLeaders request, and return its error code and message."""
+    """Run the election for one partition of an ElectLeaders request, and return its error code and message. The
+    leaders on the brokers in `staying` are not replaced."""
     if topic is None or not 0 <= number < len(topic.partitions):
         return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "No such partition"
     old = changes.partition(topic, number)
     if old.leader != NO_LEADER if kind == UNCLEAN else old.leader == old.replicas[0]:
         return ErrorCode.ELECTION_NOT_NEEDED, None
     if kind == PREFERRED and old.replicas[0] in old.isr:
+        if old.leader in staying:
+            return ErrorCode.PREFERRED_LEADER_NOT_AVAILABLE, "The preferred replica has not caught up with the leader."
         is_elected = changes.elect(topic, number, old.replicas[0], live).leader == old.replicas[0]
         return ErrorCode.NONE if is_elected else ErrorCode.PREFERRED_LEADER_NOT_AVAILABLE, None
     changes.label(topic, number, "ElectUnclean" if kind == UNCLEAN else "Elect")

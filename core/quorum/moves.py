@@ -70,3 +70,8 @@ def force(view: View, wanted: Sequence[LeaderMove]) -> Decision[list[NodeId]]:
         if move.successor in state.isr:
             changes.elect(topic, number, move.successor, live)
     return Decision(tuple(changes.records()), [])
+
+
+def put_off(view: View, wanted: Sequence[LeaderMove]) -> Decision[list[NodeId]]:
+    """Leave the leaders whose hand-overs have failed. Force only those of earlier releases, which never hand over."""
+    return force(view, [move for move in wanted if not hands_over(view.image, move.leader)])

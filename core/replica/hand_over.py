@@ -91,7 +91,18 @@ class HandOverPhase(Enum):
 class HandOver:
     """The hand-over of one leader. It is checked by a timer, so that the path of a record pays nothing for it."""
 
-    __slots__ = ("_refused", "_repeat_at", "_since", "_target", "goals", "held", "leader", "phase", "request")
+    __slots__ = (
+        "_is_put_off",
+        "_refused",
+        "_repeat_at",
+        "_since",
+        "_target",
+        "goals",
+        "held",
+        "leader",
+        "phase",
+        "request",
+    )
 
     def __init__(self, leader: Leader, now: Now, out: Out) -> None:
         self.leader = leader
@@ -105,6 +116,8 @@ class HandOver:
         """When the current round or phase began. It is in the future while a reassignment is put off."""
         self._target: Offset = leader.log.end
         """The offset that a successor must reach in this round or pause."""
+        self._is_put_off = False
+        """Whether the next round has yet to begin, after a failed attempt. `_target` is outdated then."""
         self._repeat_at: Instant = 0
         self._refused: set[NodeId] = set()
         """The successors that the controller has refused, for example because they are stopping too."""
@@ -134,6 +147,8 @@ class HandOver:
         """Take the next steps that the progress of the followers, the metadata and the time allow."""
         if self.request is not None:
             self._follow_request(self.request, now, out)
+        if self._is_put_off and self._since <= now.mono:
+            self._enter(HandOverPhase.CATCHING_UP, now, out)
         cause = self.cause
         is_draining = self.phase in (HandOverPhase.DRAINING, HandOverPhase.RELEASED)
         margin_ms = DRAIN_MS if cause is Cause.STOP else 0
@@ -159,6 +174,7 @@ class HandOver:
         if phase is not self.phase:
             self._label(out, "Enter", phase)
         self.phase = phase
+        self._is_put_off = False
         self._since = now.mono
         self._target = self.leader.log.end
         self._restrict_writes()
@@ -236,6 +252,7 @@ class HandOver:
         self._refused.clear()
         if self.goals[cause].due is None:
             self._since += RETRY_MS * MS
+            self._is_put_off = True
         else:
             del self.goals[cause]
 

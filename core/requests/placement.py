@@ -56,20 +56,26 @@ def elect_leaders(broker: Broker, call: Call, now: Now, out: Out) -> None:
             has_written=bool(moved),
         )
 
-    _after_hand_overs(broker, call, wanted, decide, now, out)
+    _after_hand_overs(broker, call, wanted, moves.put_off if call.body.may_put_off else moves.force, decide, now, out)
 
 
 def _after_hand_overs(
-    broker: Broker, call: Call, wanted: list[moves.LeaderMove], decide: Callback, now: Now, out: Out
+    broker: Broker,
+    call: Call,
+    wanted: list[moves.LeaderMove],
+    otherwise: moves.MoveRule,
+    decide: Callback,
+    now: Now,
+    out: Out,
 ) -> None:
-    """Move these leaders, by hand-overs or else by force, and then decide the request. One with too many is decided at
-    once, and so refused."""
+    """Move these leaders by hand-overs, apply the rule `otherwise` where that fails, and then decide the request. A
+    request with too many moves is decided at once, and so refused."""
     tasks = broker.metadata.controller_tasks
     if tasks is None or not 0 < len(wanted) <= broker.limits.partitions_per_request:
         decide(now, out)
         return
     within_ms = min(max(HAND_OVER_MS_MIN, call.body.timeout_ms // 2), HAND_OVER_MS_MAX)
-    tasks.elections.hand_over(wanted, within_ms, moves.force, decide, now)
+    tasks.elections.hand_over(wanted, within_ms, otherwise, decide, now)
 
 
 def _elected(broker: Broker, call: Call, reply: ElectLeadersResponse | None, code: ErrorCode | None, out: Out) -> None:
@@ -97,7 +103,7 @@ def alter_reassignments(broker: Broker, call: Call, now: Now, out: Out) -> None:
     def decide(now: Now, out: Out) -> None:
         respond(broker, call, lambda controller: controller.alter_reassignments(call.body), now, out, SPREAD_MS)
 
-    _after_hand_overs(broker, call, wanted, decide, now, out)
+    _after_hand_overs(broker, call, wanted, moves.force, decide, now, out)
 
 
 def list_reassignments(broker: Broker, call: Call, now: Now, out: Out) -> None:

@@ -24,6 +24,8 @@ class ElectLeadersRequest:
     election_type: int = int8(since=1)
     topic_partitions: tuple[TopicPartitions, ...] | None = array(TopicPartitions, nullable=True)
     timeout_ms: int = int32(default=60000)
+    may_put_off: bool = boolean(since=2, tag=1000, ignorable=True)
+    """Whether a leader stays if its hand-over fails, so that no record is cut. Kafka has no such field."""
 
 
 @struct

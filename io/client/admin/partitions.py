@@ -133,18 +133,23 @@ def _shows_targets(cluster: Cluster, targets: Mapping[TopicPartition, Sequence[i
     )
 
 
-def elect(client: Client, places: Iterable[TopicPartition] | None, kind: int = PREFERRED) -> Outcomes:
+def elect(
+    client: Client, places: Iterable[TopicPartition] | None, kind: int = PREFERRED, *, may_put_off: bool = False
+) -> Outcomes:
     """Elect leaders for the given partitions, or for all partitions if the argument is None. ELECTION_NOT_NEEDED is
     reported only for partitions that were named.
 
     If `kind` is `UNCLEAN`, a replica that is not in sync may be elected, and the records that it lacks are lost.
+    With `may_put_off`, a leader stays while its successor lacks records with acks=1; Apache Kafka ignores that.
     """
 
     def attempt(pending: Iterable[TopicPartition] | None) -> Outcomes:
         named = None
         if pending is not None:
             named = tuple(TopicPartitions(topic=name, partitions=indexes) for name, indexes in by_topic(pending))
-        request = ElectLeadersRequest(election_type=kind, topic_partitions=named, timeout_ms=TIMEOUT_MS)
+        request = ElectLeadersRequest(
+            election_type=kind, topic_partitions=named, timeout_ms=TIMEOUT_MS, may_put_off=may_put_off
+        )
         response = client.controller().ask(request, timeout_s=WAIT_S)
         check(response.error_code, "the election")
         results = response.replica_election_results

@@ -80,7 +80,7 @@ class Execution:
             self._status.say(f"{done} of {len(changes)} partitions done, {sized(copied)} of {sized(total)}.")
         if not changes:  # An earlier run may have been killed after its last move.
             self._release_throttle()
-        for error in elect(self._client, None).values() if elections else ():
+        for error in elect(self._client, None, may_put_off=True).values() if elections else ():
             if error is not None and error.code != ErrorCode.ELECTION_NOT_NEEDED:
                 self._status.say(f"The preferred replica does not lead yet: {error}")
 

@@ -59,9 +59,9 @@ class Cluster(BadMachines):
         client.send(placement.AlterPartitionReassignmentsRequest(topics=(topic,)))
         self.run(0)
 
-    def elect(self):
+    def elect(self, **fields):
         client = self.client(THIRD)
-        client.send(placement.ElectLeadersRequest(topic_partitions=None))
+        client.send(placement.ElectLeadersRequest(topic_partitions=None, **fields))
         return client
 
     def begin(self, cause):
@@ -137,8 +137,8 @@ def test_a_forced_hand_over_says_what_it_cuts(cause, limit_ms):
     assert (OLD, "forced-hand-over") in observer.node.broker.observations.current
 
 
-@pytest.mark.parametrize("cause", ["reassignment", "balance"])
-def test_a_pause_that_fails_ends_by_itself_and_the_move_is_put_off(cause):
+def paused(cause):
+    """Return a cluster in which OLD has just paused, and its followers do not get its last record."""
     cluster = lagging(cause)
     assert cluster.run(1100, lambda: cluster.replica(OLD).context.hand_overs.by_leader)
     cluster.run(1)
@@ -147,6 +147,35 @@ def test_a_pause_that_fails_ends_by_itself_and_the_move_is_put_off(cause):
     cluster.delay_records(NEW, THIRD)
     cluster.acknowledge()
     assert cluster.run(100, lambda: cluster.replica(OLD).is_paused)
+    return cluster
+
+
+def test_the_next_attempt_pauses_no_writes_while_the_successor_still_lags():
+    cluster = paused("reassignment")
+    cluster.run(PAUSE_MS + 100)
+    cluster.delay_records()
+    cluster.run(100)
+    cluster.delay_records(NEW, THIRD)
+    cluster.acknowledge()
+
+    assert not cluster.run(RETRY_MS + 1000, lambda: cluster.replica(OLD).is_paused)
+
+
+@pytest.mark.parametrize("lagging_followers", [(), (NEW,)])
+def test_an_election_for_balance_is_put_off_if_it_would_cut_records(lagging_followers):
+    cluster = lagging("preference", lagging_followers)
+    client = cluster.elect(may_put_off=True)
+
+    assert cluster.run(STALLED_MS + 500, client.responses_waiting)
+    (result,) = client.take().replica_election_results[0].partition_result
+    expected = (OLD, ErrorCode.PREFERRED_LEADER_NOT_AVAILABLE) if lagging_followers else (NEW, ErrorCode.NONE)
+    assert (cluster.leader, result.error_code) == expected
+    assert not cluster.labs[OLD].noted(HAND_OVER_FORCED)
+
+
+@pytest.mark.parametrize("cause", ["reassignment", "balance"])
+def test_a_pause_that_fails_ends_by_itself_and_the_move_is_put_off(cause):
+    cluster = paused(cause)
     held = cluster.send()
 
     assert not cluster.run(PAUSE_MS - 1, held.responses_waiting)
