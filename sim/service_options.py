@@ -109,7 +109,7 @@ def _add_surroundings(group: argparse._ArgumentGroup) -> None:
     add("--redis", metavar="URL", help="serve an empty Redis at this URL")
     about = "serve a store at this URL: PostgreSQL, Redis, MySQL, MariaDB, MongoDB, or any with --store-command"
     _repeated(group, "--store", "URL", about)
-    _repeated(group, "--schema", "[STORE=]FILE", "SQL that prepares a database; STORE is its name or its host")
+    _repeated(group, "--schema", "[STORE=]FILE", "SQL, or a folder of it, for a database; STORE is its name or host")
     _repeated(group, "--store-init", "[STORE=]COMMAND", "fills the directory {data} before the first start")
     _repeated(group, "--store-command", "[STORE=]COMMAND", "starts the server at {port}, with its files in {data}")
     _repeated(group, "--store-prepare", "[STORE=]COMMAND", "runs once against the started server")
@@ -120,6 +120,7 @@ def _add_surroundings(group: argparse._ArgumentGroup) -> None:
     add("--registry", metavar="URL", help="serve a schema registry at this URL (with a schema, http://localhost:8081)")
     about = "answer the requests below this URL with BODY, @FILE or STATUS:BODY (200:{})"
     _repeated(group, "--http", "URL[=REPLY]", about)
+    _repeated(group, "--smtp", "HOST:PORT", "accept mail at this address, with any login; each mail is an effect")
     about = "an address at which nothing listens, such as that of a collector of traces"
     _repeated(group, "--refuse", "HOST:PORT", about)
 
@@ -131,7 +132,12 @@ def _add_verdict(group: argparse._ArgumentGroup) -> None:
     _repeated(group, "--output", "TARGET", about)
     _repeated(group, "--dead-letters", "TARGET", "where it puts inputs that it gives up on; a topic is created")
     _repeated(group, "--bookkeeping", "TARGET", "what it keeps for itself, such as a cache; differences are only noted")
-    _repeated(group, "--ignore", "TARGET", "what is not compared at all; 'group NAME' lets a group go without commits")
+    _repeated(
+        group,
+        "--ignore",
+        "TARGET",
+        "what is not compared at all; 'group NAME' need not commit, 'service NAME' may idle",
+    )
     add("--strict", action="store_true", help="fail for a wrong order, a race, or a total that counts an input twice")
     add("--exactly-once", action="store_true", help="fail if an input has an effect twice")
     add("--junit", metavar="FILE", help="write the results as JUnit XML")

@@ -58,7 +58,9 @@ CELLS_OF_A_SWEEP_MAX: Final = 12
 DOWN_MS: Final = 1000
 SLOW_MS: Final = 20_000
 """This is more than the timeouts that programs usually choose, and less than the 30 s of Kafka's clients."""
-REFUSAL_MS: Final = {observed.SEND: 130_000, observed.DATABASE_COMMIT: 310_000, observed.HTTP_CALL: 310_000}
+REFUSAL_MS: Final = {observed.SEND: 130_000} | dict.fromkeys(
+    (observed.DATABASE_COMMIT, observed.HTTP_CALL, observed.MAIL, observed.SERVICE_CALL), 310_000
+)
 """The longest refusal of each kind of call. Java's producer retries for 120 s. Spring Kafka makes ten attempts, in each
 of which a pool waits 30 s for a connection."""
 LIBRDKAFKA_SEND_MS: Final = 310_000
@@ -117,9 +119,10 @@ def outcomes_at(site: Site) -> tuple[str, ...]:
         return (*ENDINGS, CALL_REFUSED) if site.is_kafka else ENDINGS
     if site.kind == observed.RESPONSE:  # The caller of the service can only hang up.
         return (*ENDINGS, CALL_NO_REPLY)
-    if not site.is_connected:
+    if not site.is_connected or site.kind == observed.SERVICE_REPLY:  # The other faults strike at its caller.
         return ENDINGS
-    errors = (CALL_ERROR,) if site.kind == observed.HTTP_CALL else ()
+    is_http = site.kind in (observed.HTTP_CALL, observed.SERVICE_CALL) and observed.is_route(site.target)
+    errors = (CALL_ERROR,) if is_http else ()
     return (*ENDINGS, *errors, CALL_REFUSED, CALL_NO_REPLY, CALL_SLOW)
 
 
@@ -146,7 +149,11 @@ def aims_of(profile: Profile, test: ServiceTest, kinds: tuple[str, ...], overwri
     cells = [cell for cell in _cells(profile, test, is_real) if cell.kind != "kill" or cell.trigger not in killed_at]
     end_ms = int(test.seconds * 1000)
     if overwrites:
-        refusals = [cell for cell in cells if cell.kind == CALL_REFUSED and kind_of(cell.trigger) in WRITES]
+        refusals = [
+            cell
+            for cell in cells
+            if cell.kind == CALL_REFUSED and kind_of(cell.trigger) in (*WRITES, observed.SERVICE_CALL)
+        ]
         cells += [cell._replace(at_ms=end_ms) for cell in refusals]
     cells.append(Fault(int(test.seconds * 400), BAD_INPUT, EVERY_INSTANCE, 0, 0))
     singles = {seed: cell for seed, cell in (kills | dict(enumerate(cells, CELL_SEEDS))).items() if cell.kind in kinds}

@@ -51,6 +51,8 @@ RETRY_GAP_S: Final = 20.0
 """Kafka's clients never pause this long between two attempts."""
 REPLY_S: Final = 0.5
 """A connection whose reply is lost breaks after this time, in which the server has done its work."""
+UNAVAILABLE: Final = b"HTTP/1.1 503 Service Unavailable\r\nconnection: close\r\ncontent-length: 0\r\n\r\n"
+"""What a load balancer in front of another service responds."""
 
 
 class CallFault:
@@ -129,12 +131,20 @@ class CallFault:
         site = self._site
         if program_of_life(call.life) != site.service or self._awaited_moment:
             return
-        is_aimed = (API_KEYS.get(site.kind), site.target) in call.requests or call.server == site.server
+        is_to_service = site.kind == observed.SERVICE_CALL
+        if is_to_service:
+            is_aimed = call.name == site.target
+        else:
+            is_aimed = (API_KEYS.get(site.kind), site.target) in call.requests or call.server == site.server
         if not is_aimed or not self._lasts():
             return
         if self._fault.kind == CALL_REFUSED:
             call.connection.drop(True, self._refuse(call.life))
-        elif site.is_kafka:
+        elif self._fault.kind == CALL_ERROR and is_to_service:
+            delay_s = self._refuse(call.life)
+            call.connection.reply(UNAVAILABLE, delay_s)
+            call.connection.drop(True, delay_s + REPLY_S)
+        elif site.is_kafka or is_to_service:
             self._disturb_reply(call.life, [call.connection])
         else:
             self._connections[call.connection] = call.life
@@ -192,4 +202,5 @@ class CallFault:
             return f"send to {site.target}"
         if site.is_kafka:
             return CALL_NAMES[API_KEYS[site.kind]]
-        return f"call of {site.target}" if self._fault.kind == CALL_ERROR else f"call to {site.server}"
+        is_named = self._fault.kind == CALL_ERROR or site.kind == observed.SERVICE_CALL
+        return f"call of {site.target}" if is_named else f"call to {site.server}"

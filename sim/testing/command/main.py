@@ -17,13 +17,14 @@ from odradek.sim.testing.command import setup_problems
 from odradek.sim.testing.command.aiming import kinds_chosen
 from odradek.sim.testing.command.campaign import Plan, name_of_run
 from odradek.sim.testing.command.coverage import Coverage
+from odradek.sim.testing.command.isolation import REAL_FILES, environment_with, replacements_for, with_replacements
 from odradek.sim.testing.command.junit import Case, junit_xml
 from odradek.sim.testing.command.mechanism import first_foreign_program, is_traced
 from odradek.sim.testing.command.samples import read_file
 from odradek.sim.testing.command.sizes import sizes_of
 from odradek.sim.testing.command.system import System, redaction_of, system_file_of, system_of
 from odradek.sim.testing.command.verdict import FAILED, NO_VERDICT, other_targets, verdict_of
-from odradek.sim.testing.observing.observed import GROUP_PROMISES, NO_COMMIT
+from odradek.sim.testing.observing.observed import GROUP_PROMISES, LOGIN_REFUSED, NO_COMMIT
 from odradek.sim.testing.reporting.redaction import Redact, with_secrets
 from odradek.sim.testing.reporting.report import headline
 from odradek.sim.testing.running.search import Findings, Search
@@ -170,26 +171,26 @@ def _search(options: argparse.Namespace, plan: Plan, search: Search, interim: Ca
     show = partial(print, file=sys.stderr)
     test = plan.full.test
     foreign = first_foreign_program(test)
-    if options.real:
-        from odradek.sim.testing.command.real_runs import search_in_real_time  # noqa: PLC0415 - start-up time
-
-        return search_in_real_time(plan, search, show, interim)
-    commands = [
-        code for service in test.services if not service.directory for code in (service.entry_point, service.migration)
-    ]
-    parcel = packed(partial(programs, *commands))
-    untraced = search._replace(parcel=parcel, strategy=plan.perform)
-    if not is_traced(test, foreign, options.untraced, show):
-        return search_in_child(untraced, show, interim)
-    traced = plan._replace(small=plan.small.traced(), full=plan.full.traced())
-    findings = search_in_child(search._replace(strategy=traced.perform), show, interim)
-    if findings.failure is None or findings.summary is not None or foreign:
+    if not options.real and is_traced(foreign, options.untraced, show):
+        traced = plan._replace(small=plan.small.traced(), full=plan.full.traced())
+        findings = search_in_child(search._replace(strategy=traced.perform), show, interim)
+        events = findings.failure.events if findings.failure and findings.summary is None else ()
+        if not foreign and any(event.kind == LOGIN_REFUSED for event in events):
+            show(f"warning: with --untraced, Python code needs no certificate. The service then {REAL_FILES}")
         return findings
-    # Some Python services work only untraced, such as one that has the only authority that it trusts in its code.
-    problem = setup_problems.report(findings.failure).partition("\n")[0]
-    show(f"warning: as a traced process, the service fails without a fault, so --untraced is tried: {problem}")
-    second = search_in_child(untraced, show, interim)
-    return findings if second.summary is None else second
+    if replacements := replacements_for(test, os.environ):
+        show(f"variables of your shell that now lead to the test: {', '.join(sorted(replacements))}")
+    small, full = (size._replace(test=with_replacements(size.test, replacements)) for size in (plan.small, plan.full))
+    plan = plan._replace(small=small, full=full)
+    with environment_with(replacements):
+        if options.real:
+            from odradek.sim.testing.command.real_runs import search_in_real_time  # noqa: PLC0415 - start-up time
+
+            return search_in_real_time(plan, search, show, interim)
+        in_this_directory = [service for service in test.services if not service.directory]
+        commands = [code for service in in_this_directory for code in (service.entry_point, service.migration)]
+        untraced = search._replace(parcel=packed(partial(programs, *commands)), strategy=plan.perform)
+        return search_in_child(untraced, show, interim)
 
 
 def programs(*commands: str | None) -> tuple[str | None, ...]:

@@ -10,9 +10,11 @@ from collections.abc import Callable
 from itertools import pairwise
 from typing import Final
 
+from odradek.sim.testing.command.isolation import REAL_FILES
 from odradek.sim.testing.in_process.programs import is_python
 from odradek.sim.testing.judging.model import ServiceTest, TestedService
-from odradek.sim.testing.services.service import name_of, program_of
+from odradek.sim.testing.services.service import FUNCTION, name_of, program_of
+from odradek.sim.testing.traced import function_main
 from odradek.sim.testing.traced.probe import why_impossible
 
 CODE_SUFFIXES: Final = (".jar", ".js", ".mjs", ".cjs", ".ts", ".rb", ".dll", ".java")
@@ -47,9 +49,14 @@ def service_name(entry_point: str) -> str:
     return name_of(entry_point)
 
 
-def is_function(service: TestedService) -> bool:
-    """Return whether a service is given as `module:function`, which is never traced."""
-    return callable(program_of(service.entry_point, (), service.directory))
+def with_commands(service: TestedService) -> TestedService:
+    """Return a service in which each `module:function` has become a command, which can be traced."""
+
+    def command(code: str) -> str:
+        return shlex.join([sys.executable, "-P", function_main.__file__, code]) if FUNCTION.fullmatch(code) else code
+
+    migration = service.migration and command(service.migration)
+    return service._replace(entry_point=command(service.entry_point), migration=migration)
 
 
 def first_foreign_program(test: ServiceTest) -> str:
@@ -73,15 +80,16 @@ def _foreign_programs(service: TestedService) -> list[str]:
     return foreign
 
 
-def is_traced(test: ServiceTest, foreign: str, wants_untraced: bool, show: Callable[[str], object]) -> bool:
+def is_traced(foreign: str, wants_untraced: bool, show: Callable[[str], object]) -> bool:
     """Return whether the service is traced. `foreign` is the result of `first_foreign_program`."""
     if wants_untraced and foreign:
         raise ValueError(f"--untraced runs only Python, and not {foreign}: leave it out, or use `sim service --real`")
-    if wants_untraced or (all(map(is_function, test.services)) and not foreign):
+    if wants_untraced:
         return False
     obstacle = why_impossible()
     if obstacle and foreign:
         raise ValueError(f"{foreign} cannot run on simulated time here ({obstacle}): use `sim service --real`")
     if obstacle:
-        show(f"warning: the service runs as with --untraced: {obstacle}")
+        reach = f"Its network is simulated, but it {REAL_FILES}"
+        show(f"warning: the service runs as with --untraced: {obstacle}. {reach}")
     return not obstacle

@@ -34,13 +34,16 @@ def service_test(system: System, defaults: dict[str, int] = FULL) -> ServiceTest
     if options.quiet_seconds and options.quiet_seconds > QUIET_OPTION_S_MAX:
         raise ValueError(f"--quiet-seconds takes at most {QUIET_OPTION_S_MAX}, not {options.quiet_seconds}")
     cluster_addresses = [address.strip() for addresses in options.cluster_address for address in addresses.split(",")]
-    for address in (*cluster_addresses, *options.refuse):
+    for address in (*cluster_addresses, *options.refuse, *options.smtp):
         parse_endpoint(address)
     schemas = schemas_of(system)
     replies = list(map(_reply, options.http))
     registry_url = options.registry or (DEFAULT_REGISTRY if schemas else None)
     if registry_url and address_of(registry_url) in [address_of(reply.origin) for reply in replies]:
         raise ValueError(f"--http names the address of the schema registry, {registry_url}")
+    web_addresses = map(address_of, filter(None, (registry_url, *(reply.origin for reply in replies))))
+    if taken := {*web_addresses, *cluster_addresses, *options.refuse}.intersection(options.smtp):
+        raise ValueError(f"--smtp names {min(taken)}, which another option names too")
     inputs = inputs_of(system, schemas)
     distinct = {(record.topic, record.key, record.value, record.headers, repr(record.steps)) for record in inputs}
     if options.exactly_once and len(distinct) < len(inputs):
@@ -65,6 +68,8 @@ def service_test(system: System, defaults: dict[str, int] = FULL) -> ServiceTest
         registry_url=registry_url,
         schemas=schemas,
         before=before_of(system),
+        mail_servers=list(dict.fromkeys(options.smtp)),
+        sees_all_calls=not options.real,
     )
 
 

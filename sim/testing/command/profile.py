@@ -16,11 +16,13 @@ from odradek.sim.testing.observing.observed import Event, Partition
 from odradek.sim.testing.services.faults import OF_SERVICES, Fault, draw
 from odradek.sim.world.randomness import between, chosen, stream
 
-WRITES: Final = (observed.SEND, observed.DATABASE_COMMIT, observed.HTTP_CALL)
+WRITES: Final = (observed.SEND, observed.DATABASE_COMMIT, observed.HTTP_CALL, observed.MAIL)
 AIMED: Final = (
     observed.COMMIT_SENT,
     observed.RESPONSE,
+    observed.SERVICE_REPLY,
     *WRITES,
+    observed.SERVICE_CALL,
     observed.TRANSACTION,
     observed.DELIVERY,
     observed.COMMIT,
@@ -54,9 +56,9 @@ class Site(NamedTuple):
     kind: str
     """The kind of its events."""
     target: str
-    """The topic, route or statement of a write, or the route of a step; empty for any other moment."""
+    """The topic, route or statement of a write, or the name of a step or a call; empty for any other moment."""
     server: str
-    """The name of the store, or the `host:port` of the web service; empty for any other moment."""
+    """The name of the store, or the `host:port` of the stand-in; empty for any other moment."""
     is_kafka: bool
     is_connected: bool
     """False if the service reaches the store without a connection, as it does a file of SQLite."""
@@ -90,14 +92,18 @@ def moment_of(event: Event, names_service: bool) -> str:
         return ""
     service = f" in {observed.program_of_life(event.who)}" if names_service else ""
     target = _target_of(event)
-    if target.startswith("GET ") and event.kind in (observed.DELIVERY, observed.RESPONSE):
-        return ""  # A step that only reads has nothing to lose.
+    if target.startswith("GET ") and event.kind in (observed.DELIVERY, observed.RESPONSE, observed.SERVICE_REPLY):
+        return ""  # A request that only reads has nothing to lose.
+    if event.kind == observed.MAIL:
+        target = event.detail
     if target:
         return f"{event.kind} ({target}){service}"
     return "" if event.kind in WRITES else event.kind + service
 
 
 def _target_of(event: Event) -> str:
+    if event.kind in (observed.SERVICE_CALL, observed.SERVICE_REPLY):
+        return event.detail
     if event.kind not in WRITES:
         return event.detail if (event.detail, 0) in event.offsets and observed.is_route(event.detail) else ""
     targets = [change.target for change in event.changes] or sorted(topic for topic, _ in event.batches)
@@ -106,7 +112,9 @@ def _target_of(event: Event) -> str:
 
 def _site_of(event: Event, servers: set[str]) -> Site:
     target = _target_of(event)
-    server = event.detail if event.kind == observed.DATABASE_COMMIT else ""
+    if event.kind in (observed.SERVICE_CALL, observed.SERVICE_REPLY):
+        return Site(observed.program_of_life(event.who), event.kind, target, "", is_kafka=False, is_connected=True)
+    server = event.detail if event.kind in (observed.DATABASE_COMMIT, observed.MAIL) else ""
     if event.kind == observed.HTTP_CALL:
         server = target.split()[1].partition("/")[0]
     is_kafka = not server and not any(observed.is_route(topic) for topic, _ in event.offsets)

@@ -15,6 +15,8 @@ from urllib.parse import urlsplit
 from odradek.io.testing import Cluster
 from odradek.sim.plans.plan import PORT
 from odradek.sim.testing.command.campaign import Plan
+from odradek.sim.testing.command.isolation import reach_in_real_time
+from odradek.sim.testing.command.requests import steps_of
 from odradek.sim.testing.network.addresses import LOCALHOST, parse_endpoint
 from odradek.sim.testing.real.relay import HOST
 from odradek.sim.testing.real.relayed_stage import RELAYED_FAULTS, RelayedStage
@@ -68,14 +70,15 @@ def search_in_real_time(
     urls = filter(None, (test.registry_url, *(reply.origin for reply in test.replies)))
     for address in addresses:
         _check_free(address, "--cluster-address")
-    for address in (*map(address_of, urls), *test.refused_addresses):
+    for address in (*map(address_of, urls), *test.refused_addresses, *test.mail_servers):
         _check_free(address, "its option")
     for address in dict.fromkeys(f"{store.url.host}:{store.url.port}" for store in test.stores if store.url):
         _check_free(address, "its option. If a server runs there already, name it as the `server` of the store")
-    for port in dict.fromkeys(urlsplit(request.url).port or 80 for request in test.spare_requests):
+    for port in dict.fromkeys(urlsplit(step.url).port or 80 for step in steps_of(test)):
         _check_free(f"{LOCALHOST}:{port}", "--post")
     if test.spare_requests and len(test.services) == 1 and test.services[0].instances > 1:
         raise ValueError("with --real, only one instance can listen at the port of --post: give --instances 1")
+    show(f"warning: {reach_in_real_time(test)}")
     show(f"in real time, with these faults: {', '.join(dict.fromkeys((*kinds, *plan.aimed_kinds))) or 'none'}")
     setup = search.setup._replace(kinds=kinds)
     with tempfile.TemporaryDirectory(prefix="odradek-stores-") as directory, Warden(directory):

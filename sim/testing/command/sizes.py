@@ -5,6 +5,8 @@ Invariant: an option that the user has given, on the command line or in a system
 
 from typing import Final, NamedTuple
 
+from odradek.sim.service_options import Url
+from odradek.sim.testing.command.mechanism import with_commands
 from odradek.sim.testing.command.options import service_test
 from odradek.sim.testing.command.system import FULL, System
 from odradek.sim.testing.judging.model import ServiceTest
@@ -21,12 +23,15 @@ class Size(NamedTuple):
 
     def traced(self) -> "Size":
         """Return this size with Python commands as traced processes."""
-        return self._replace(test=self.test._replace(traced=True))
+        services = list(map(with_commands, self.test.services))
+        return self._replace(test=self.test._replace(traced=True, services=services))
 
 
 def sizes_of(system: System) -> tuple[Size, Size]:
     """Return the small and the full size. Raises ValueError for options that cannot work."""
-    full = _size(system, FULL)
+    takes_requests = system.before or any(isinstance(source.destination, Url) for source in system.sources)
+    shares_ports = system.options.real and (takes_requests or len(system.services) > 1)
+    full = _size(system, FULL | {"instances": 1} if shares_ports else FULL)  # Only one can listen at a real port.
     small = _size(system, SMALL)
     if len(small.test.inputs) == len(full.test.inputs):  # With the same schedule, they share their references.
         small = small._replace(test=full.test._replace(services=small.test.services))

@@ -10,7 +10,6 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Final
 
-from odradek.sim.testing.command.mechanism import is_function
 from odradek.sim.testing.command.pacing import POLL_S
 from odradek.sim.testing.command.profile import Profile
 from odradek.sim.testing.command.progress import Progress
@@ -67,6 +66,7 @@ class Starter:
         self._client = controls.client
         self._stage = controls.stage
         self._observed = controls.stage.observed
+        controls.stage.calls.services = [service.name for service in test.services]
 
     async def migrate(self) -> None:
         """Run the migration of each service that has one."""
@@ -88,7 +88,7 @@ class Starter:
                     name=service.name + suffix,
                     env=self._environment(service),
                     cwd=service.directory,
-                    traced=self._test.traced and not is_function(service),
+                    traced=self._test.traced,
                 )
                 instance.always_restarts = True
                 self._stage.add_host(service.name, instance.name)

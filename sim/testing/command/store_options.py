@@ -5,6 +5,7 @@ Its functions raise ValueError for options that cannot work.
 
 import shlex
 import shutil
+from pathlib import Path
 from typing import Any, Final
 
 from odradek.sim.service_options import STORE_FIELDS
@@ -18,10 +19,12 @@ from odradek.sim.testing.stores.server import RECIPES, recipe_for
 from odradek.sim.testing.traced.probe import why_impossible
 
 COMMANDS: Final = ("init", "command", "prepare", "dump", "reset")
+NO_SCHEMAS: Final = (".sh", ".js", ".gz", ".xz", ".zst")
+"""The image of a server would run such files too."""
 KNOWN: Final = "postgresql://, redis://, mysql://, mariadb:// and mongodb://"
 
 StoreFields = dict[str, str]
-"""The `url` of one store and its `STORE_FIELDS`, as the user has written them."""
+"""The `url` of one store and its `STORE_FIELDS`, as the user has written them. `schema` has a path on each line."""
 
 
 def stores_of(system: System) -> list[StoreDescription]:
@@ -35,8 +38,11 @@ def stores_of(system: System) -> list[StoreDescription]:
         if all(fields.get("url") != url for fields in stores.values()):
             stores[_name_for(parse_url(url), stores)] = {"url": url}
     for field, option in STORE_FIELDS.items():
+        given: dict[str, list[str]] = {}
         for setting in getattr(options, option.replace("-", "_")):
-            _assign(stores, field, f"--{option}", setting)
+            name, value = _store_and_value(stores, field, f"--{option}", setting)
+            given.setdefault(name, []).append(value)
+            stores[name][field] = "\n".join(given[name]) if field == "schema" else value
     descriptions = [_description(name, fields, options.real) for name, fields in stores.items()]
     for group in by_server(descriptions):
         _check_server(group, options.real)
@@ -50,8 +56,8 @@ def _name_for(url: StoreUrl, taken: dict[str, StoreFields]) -> str:
     return next(name for name in names if name and name not in taken)
 
 
-def _assign(stores: dict[str, StoreFields], field: str, option: str, setting: str) -> None:
-    """Apply `[STORE=]VALUE`. A store can be named by its name or by its host."""
+def _store_and_value(stores: dict[str, StoreFields], field: str, option: str, setting: str) -> tuple[str, str]:
+    """Split `[STORE=]VALUE`. A store can be named by its name or by its host."""
     selector, _, value = setting.partition("=")
     urls = {name: parse_url(fields["url"]) for name, fields in stores.items() if "url" in fields}
     names = [selector] if selector in stores else [name for name, url in urls.items() if url.host == selector]
@@ -69,14 +75,31 @@ def _assign(stores: dict[str, StoreFields], field: str, option: str, setting: st
         raise ValueError(f"{option} prepares the database of --postgres or --store: give its URL")
     if len(names) > 1:
         raise ValueError(f"{option} must say which store it means, as in {names[0]}=...: there are {', '.join(names)}")
-    stores[names[0]][field] = value
+    return names[0], value
+
+
+def _schema(paths: list[str], url: StoreUrl | None) -> str:
+    """Return the text of these files. A folder stands for its SQL files in the order of their names, as
+    `docker-entrypoint-initdb.d` does in the images of the servers."""
+    files: list[Path] = []
+    for path in map(Path, paths):
+        found = (
+            sorted(file for file in path.glob("*") if file.suffix in (".sql", *NO_SCHEMAS)) if path.is_dir() else [path]
+        )
+        if not found:
+            raise ValueError(f"the folder {path} has no file *.sql")
+        if path.is_dir() and (other := next((file for file in found if file.suffix in NO_SCHEMAS), None)):
+            raise ValueError(f"{other} is no plain SQL: list the files of the schema, and run a script with --migrate")
+        files += found
+    separator = "\n" if url and url.product is Product.MONGODB else "\n;\n"
+    return separator.join(read_text(str(file)) for file in files)
 
 
 def _description(name: str, fields: StoreFields, is_real: bool) -> StoreDescription:
     url = parse_url(fields["url"]) if "url" in fields else None
     commands: dict[str, Any] = {field: _words(name, field, fields[field]) for field in COMMANDS if field in fields}
     server = parse_endpoint(fields["server"]) if "server" in fields else None
-    schema = read_text(fields["schema"]) if "schema" in fields else ""
+    schema = _schema(fields.get("schema", "").splitlines(), url)
     description = StoreDescription(name, url, schema, server=server, **commands)
     if url is None and (not description.dump or fields.keys() - {"dump", "prepare"}):
         raise ValueError(f"the store {name} needs a url. Only a store in files has none, and just `dump` and `prepare`")

@@ -25,6 +25,7 @@ from odradek.sim.testing.scenarios.http_stand_in import (
     idempotency_key,
     route_of,
 )
+from odradek.sim.testing.scenarios.smtp_stand_in import Mail, SmtpStandIn, mail_target
 from odradek.sim.testing.scenarios.world import PromiseBroken, World
 from odradek.sim.testing.services.stage import Stage
 
@@ -46,7 +47,7 @@ class Surroundings:
         self._client = client
         self._observed = stage.observed
         self._calls: dict[Target, dict[object, Fields]] = {}
-        """The HTTP calls of each route, by their idempotency keys or else by their numbers."""
+        """The mails, and the HTTP calls of each route, by their idempotency keys or else by their numbers."""
         self._initial_records: dict[Partition, int] = {}
         """How many records each partition had when the services were ready."""
         self._registry = registry_with(test.schemas) if test.registry_url else None
@@ -58,6 +59,8 @@ class Surroundings:
             world.serve_http(test.registry_url, self._registry)
         for address in dict.fromkeys(address_of(reply.origin) for reply in test.replies):
             world.serve_http(address, partial(self._reply, address))
+        for address in test.mail_servers:
+            world.run_stand_in(address, SmtpStandIn(stage, address, partial(self._note_mail, address)).serve())
 
     async def prepare(self) -> None:
         """Start the databases, and create the named topics."""
@@ -113,6 +116,11 @@ class Surroundings:
             calls = self._calls.setdefault(target, {})
             calls.setdefault(idempotency_key(request) or len(calls), fields)
         return reply.status, reply.body, {"content-type": reply.media_type}
+
+    def _note_mail(self, address: str, mail: Mail) -> None:
+        mails = self._calls.setdefault(Target(mail_target(address), True), {})
+        parts = {"from": mail.sender, "to": mail.recipients, "subject": mail.subject, "body": mail.text}
+        mails[len(mails)] = flattened(**parts, attachments=mail.attachments)
 
     def _named_topics(self, role: Role) -> list[str]:
         return [match[1] for name in self._test.demands.names(role) if (match := TOPIC_NAME.fullmatch(name))]

@@ -220,13 +220,17 @@ def _store(name: str, fields: Fields) -> dict[str, str]:
             f"{quoted(name)} cannot be the name of a store: begin with a letter, and use no blank", fields.line
         )
     fields.check_names("a store", "url", *STORE_FIELDS)
+    for field, value in fields.items():
+        if isinstance(value, dict):
+            raise fields.error(field, f'"{field}" needs a text, or a list of texts')
     texts = {field: texts_of(fields, field) for field in fields}
     if "url" in texts:
         try:
             parse_url(texts["url"][0])
         except ValueError as error:
             raise fields.error("url", str(error)) from None
-    return {field: shlex.join(own) if isinstance(fields[field], list) else own[0] for field, own in texts.items()}
+    joined = {field: shlex.join(own) if isinstance(fields[field], list) else own[0] for field, own in texts.items()}
+    return joined | ({"schema": "\n".join(texts["schema"])} if "schema" in texts else {})
 
 
 def _entries(top: Fields, section: str) -> dict[str, Fields]:
@@ -241,7 +245,8 @@ def _entries(top: Fields, section: str) -> dict[str, Fields]:
 
 def _provided_hosts(options: argparse.Namespace, stores: dict[str, dict[str, str]]) -> set[str]:
     """Return the names of the stores, and the hosts of all addresses that the test serves or refuses."""
-    addresses = [*options.store, *options.http, *options.refuse, *",".join(options.cluster_address).split(",")]
+    addresses = [*options.store, *options.http, *options.smtp, *options.refuse]
+    addresses += ",".join(options.cluster_address).split(",")
     addresses += [options.postgres, options.redis, options.registry, *(store.get("url") for store in stores.values())]
     return {*stores, *(found[1] for address in addresses if (found := HOST_OF_ADDRESS.match(address or "")))}
 

@@ -11,6 +11,7 @@ from typing import Final
 
 from odradek.sim.testing.command.aiming import ENDINGS
 from odradek.sim.testing.command.commits import check_commits
+from odradek.sim.testing.command.idle_services import check_each_service
 from odradek.sim.testing.command.pacing import POLL_S, Pacer
 from odradek.sim.testing.command.profile import EVERY_INSTANCE, QUIET_S_MAX, WRITES, Profile, largest_commit
 from odradek.sim.testing.command.progress import Progress
@@ -96,6 +97,7 @@ class Trial:
             check_responses(self._test, self._world, self._pacer.requests.journeys)
             check_effects(self._test, self._world, outcome, events, self._surroundings.databases.changed)
             check_consumption(outcome, events, lag, self._pacer.unfetched())
+            check_each_service(self._test, self._observed.events)
             if not self._pacer.unfetched():
                 await check_commits(self._test, self._profile, self._client, self._observed.events, lag)
         batch = largest_commit(events)

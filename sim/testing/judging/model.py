@@ -198,6 +198,10 @@ class ServiceTest(NamedTuple):
     before: dict[str, list[Step]] = {}  # noqa: RUF012 - it is never changed
     """The steps that run once before the inputs, by the route of the journeys that get their cookies and values. Those
     for all journeys come first, under the empty route."""
+    mail_servers: Sequence[str] = ()
+    """The `host:port` of each stand-in for SMTP."""
+    sees_all_calls: bool = True
+    """False in real time, where a call to another service is seen only if it uses the name of that service."""
     shared_directory: str = ""
     """Where all runs keep the prepared data of the stores; empty for the directory that holds those of the runs."""
 

@@ -82,8 +82,10 @@ class Network:
         """Makes the tap for a connection between a process and the machine of this name."""
         self.gateway = gateway
         """Makes the gateway, if any, for a connection of a process to a host name that leads to a machine."""
-        self.before_send: Callable[[SimulatedProcess, Conn, list[tuple[int, str]]], None] = lambda *call: None
+        self.before_send: Callable[[SimulatedProcess, Conn, bytes, list[tuple[int, str]]], None] = lambda *call: None
         """Called before a connection gets bytes from the process that has opened it, with the result of `Tap.sent`."""
+        self.before_reply: Callable[[Conn, bytes], None] = lambda *reply: None
+        """Called before a connection gets bytes from the process that has accepted it."""
         self.authority = authority
         self.escapes = escapes
         self.sockets: dict[int, SimulatedSocket] = {}

@@ -19,3 +19,6 @@ class SimulatedConnection(NamedTuple):
         # The bytes are held until just after the reset, which discards them.
         self.conn.pipes[to_server].delay(int(seconds * SECOND) + 1)
         self.conn.net.world.after(int(seconds * SECOND), "net", partial(self.conn.reset, 0))
+
+    def reply(self, data: bytes, seconds: float) -> None:
+        self.conn.net.world.after(int(seconds * SECOND), "net", partial(self.conn.send, False, data))

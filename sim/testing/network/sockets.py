@@ -298,7 +298,9 @@ class SimulatedSocket:
         elif self._conn is not None and self._tap is not None:
             requests = self._tap.sent(plain)
             if plain and not self._is_server:
-                self._network.before_send(self.process, self._conn, requests)
+                self._network.before_send(self.process, self._conn, plain, requests)
+            elif plain:
+                self._network.before_reply(self._conn, plain)
             self._conn.send(not self._is_server, plain)
         return len(data)
 

@@ -121,6 +121,9 @@ class Diagnosis:
             finding = Finding(kind, record, target, f"reached {target} too often")
             if len(deliveries) < 2:
                 return finding
+            if observed.is_route(record.topic):
+                advice = "Recognise a repetition by its idempotency key, and pass that key on"
+                return finding._replace(possibility=f"Its client got no response, and sent it again. {advice}.")
             life = self._events[deliveries[0]].who
             reason, evidence = self._why_not_committed(life, deliveries[0], deliveries[1])
             text = f"It was delivered again: {life} {reason}. {IDEMPOTENT}"
@@ -142,7 +145,7 @@ class Diagnosis:
             if cause:
                 return finding._replace(cause=cause, evidence=evidence)
         text = f"{life} committed past it before it reached {finding.target}"
-        writes = (observed.ACK, observed.DATABASE_COMMIT, observed.HTTP_CALL)
+        writes = (observed.ACK, observed.DATABASE_COMMIT, observed.HTTP_CALL, observed.MAIL)
         end = self._end_of(life, commit)
         faults = [at for at in range(commit) if self._events[at].detail.startswith("db-")][-1:]
         was_working = end is not None and self._events[end].ms - self._events[delivery].ms < WORKING_MS
@@ -537,7 +540,10 @@ class Diagnosis:
         if left is None or self._events[left].kind == FAULT:
             return UNKNOWN
         commit = history.commit_past(record, delivery, (COMMIT_SENT, COMMIT))
-        work = next(history.of_life(life, (observed.STORED, observed.DATABASE_COMMIT, observed.HTTP_CALL), left), None)
+        work = next(
+            history.of_life(life, (observed.STORED, observed.DATABASE_COMMIT, observed.HTTP_CALL, observed.MAIL), left),
+            None,
+        )
         rejoined = next(history.of_life(life, (observed.ASSIGNED,), left), None)
         refusal = next(history.of_life(life, (REFUSED, observed.SEND), left), None)
         went_on = [position for position in (work, refusal) if position is not None]

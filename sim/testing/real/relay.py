@@ -13,6 +13,7 @@ from contextlib import closing, suppress
 from typing import Final, NamedTuple
 
 from odradek.sim.testing.network.security.gateway import Gateway
+from odradek.sim.testing.observing.service_calls import ServiceCallTap
 from odradek.sim.testing.observing.watching import Watcher
 from odradek.sim.testing.observing.wire import ConnectionTap, Conversation
 from odradek.sim.testing.services.calls import Call, Calls
@@ -89,11 +90,14 @@ class RelayedConnection:
         self._dropped.add(to_server)
         asyncio.get_running_loop().call_later(seconds, self._client.writer.transport.abort)
 
-    async def carries_call(self, requests: Sequence[tuple[int, str]] = ()) -> bool:
+    def reply(self, data: bytes, seconds: float) -> None:
+        asyncio.get_running_loop().call_later(seconds, self._client.writer.write, data)
+
+    async def carries_call(self, requests: Sequence[tuple[int, str]] = (), name: str = "") -> bool:
         """Report that the life sends bytes, wait while they are held, and return whether they go on to the server."""
         self._life.conversation.clients.servers.add(self._server)
         if self._life.calls.on_send is not None:
-            self._life.calls.on_send(Call(self._life.name, self._server, self, requests))
+            self._life.calls.on_send(Call(self._life.name, self._server, self, requests, name))
         return await self._carries(True)
 
     async def carries_reply(self) -> bool:
@@ -162,6 +166,30 @@ class Relay:
     async def _hold(self, until: Callable[[], float]) -> None:
         """Wait until this time, and until the path to the node is open."""
         await self._life.hold(lambda: max(until(), self._life.cut_until.get(self._node, 0)))
+
+
+async def relay_between_services(life: Life, tap: ServiceCallTap, client: Stream, server: Stream) -> None:
+    """Carry the bytes of a connection from a life to another service, until one end closes."""
+    connection = RelayedConnection(life, tap.address, client)
+
+    async def carry_calls() -> None:
+        with suppress(OSError):
+            while data := await client.reader.read(READ_BYTES):
+                if await connection.carries_call(name=tap.from_caller(data)):
+                    server.writer.write(data)
+                    await server.writer.drain()
+        with suppress(OSError):
+            server.writer.write_eof()
+
+    async def carry_replies() -> None:
+        with closing(client.writer), closing(server.writer), suppress(OSError):
+            while data := await server.reader.read(READ_BYTES):
+                tap.from_callee(data)
+                if await connection.carries_reply():
+                    client.writer.write(data)
+                    await client.writer.drain()
+
+    await asyncio.gather(carry_calls(), carry_replies())
 
 
 def _encoded(port: int) -> bytes:

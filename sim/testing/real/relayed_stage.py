@@ -5,6 +5,7 @@ Invariant: it listens only on 127.0.0.1. The scenario's own client reaches the n
 """
 
 import asyncio
+import re
 import socket
 import tempfile
 from collections.abc import Callable, Coroutine
@@ -18,12 +19,13 @@ from typing import Any, Final, TypeVar
 from odradek.sim.testing.network.addresses import Endpoint, parse_endpoint
 from odradek.sim.testing.network.security.gateway import Gateway
 from odradek.sim.testing.observing.observed import LOGIN_REFUSED, service_of
+from odradek.sim.testing.observing.service_calls import ServiceCallTap
 from odradek.sim.testing.observing.watching import Watcher
 from odradek.sim.testing.observing.wire import Conversation
 from odradek.sim.testing.real.databases import RealDatabase
 from odradek.sim.testing.real.owners import owning_session
 from odradek.sim.testing.real.proxy import RealProxy
-from odradek.sim.testing.real.relay import HOST, Life, Relay, RelayedConnection, Stream
+from odradek.sim.testing.real.relay import HOST, Life, Relay, RelayedConnection, Stream, relay_between_services
 from odradek.sim.testing.real.stage import FAULTS, RealCluster, RealStage
 from odradek.sim.testing.real.warden import Warden
 from odradek.sim.testing.scenarios.kept import stem_of
@@ -32,6 +34,8 @@ from odradek.sim.testing.stores.exchanges import Dialect
 from odradek.sim.testing.stores.recorder import Recorder
 
 RELAYED_FAULTS: Final = (*FAULTS, "cut", "db-restart")
+ADDRESS: Final = re.compile(r"(?:^|(?<=//)|(?<=[@,=\s]))([\w.-]+):(\d{2,5})(?=$|[/,;?\s])")
+"""A host and a port, alone or in a URL."""
 
 Relaying = Callable[[Life, Stream], Coroutine[Any, Any, None]]
 SomeDatabase = TypeVar("SomeDatabase", bound=RealDatabase)
@@ -55,6 +59,8 @@ class RelayedStage(RealStage):
         """For each port from which a relay has connected, the service for which it did."""
         self._web_services: dict[int, str] = {}
         """The address of each stand-in, by the port of the scenario that serves it."""
+        self._service_ports: dict[str, int] = {}
+        """The port of the relay for each `name:port` at which a service is called."""
         self._databases: list[RealDatabase] = []
         self._listeners: list[socket.socket] = []
         self._tasks: set[asyncio.Task[None]] = set()
@@ -64,7 +70,8 @@ class RelayedStage(RealStage):
             port: self._listen(0, partial(self._relay, [port])) for port in self._node_names
         }
         variables = cluster_variables(",".join(f"{HOST}:{port}" for port in self._relay_ports.values()))
-        variables |= {"PYTHONUNBUFFERED": "1"} | self.credentials.authority.with_variables(launch.environment)
+        given = {name: ADDRESS.sub(self._relayed_address, value) for name, value in launch.environment.items()}
+        variables |= {"PYTHONUNBUFFERED": "1"} | self.credentials.authority.with_variables(given)
         # As in a container, each life has its own temporary files, such as the state of Kafka Streams.
         temporary = variables.setdefault("TMPDIR", tempfile.mkdtemp(dir=self._home))
         variables["JAVA_TOOL_OPTIONS"] = f'-Djava.io.tmpdir="{temporary}" {variables["JAVA_TOOL_OPTIONS"]}'
@@ -127,6 +134,22 @@ class RelayedStage(RealStage):
 
     def delay_writes(self, life: str, seconds: float) -> None:
         self._life(life).writes_delayed_until = monotonic() + seconds
+
+    def _relayed_address(self, address: re.Match[str]) -> str:
+        """Return the address of a relay in place of that of a service, whose name no real resolver knows."""
+        if address[1] not in self.calls.services or len(self.calls.services) == 1:
+            return address[0]
+        if address[0] not in self._service_ports:
+            callee = Endpoint(address[1], int(address[2]))
+            self._service_ports[address[0]] = self._listen(0, partial(self._relay_to_service, callee))
+        return f"{HOST}:{self._service_ports[address[0]]}"
+
+    async def _relay_to_service(self, callee: Endpoint, life: Life, client: Stream) -> None:
+        """Relay a connection only if a service of this run listens at the port, and not some other program."""
+        for instance in self.servers_at(*callee):
+            if (server := await self._connect(life, callee.port)) is not None:
+                tap = ServiceCallTap(self.observed, life.name, self.observed.latest_life(instance), str(callee))
+                await relay_between_services(life, tap, client, server)
 
     def _life(self, name: str) -> Life:
         return next(life for life in self._lives.values() if life.name == name)

@@ -23,7 +23,8 @@ ROWS_MAX: Final = 5000
 STEPS_MAX: Final = 14
 WORK: Final = (
     *(observed.ACK, observed.DELIVERY, observed.RESPONSE, observed.COMMIT_SENT, observed.COMMIT, observed.TRANSACTION),
-    *(observed.DATABASE_COMMIT, observed.SEND, observed.STORED, observed.HTTP_CALL),
+    *(observed.DATABASE_COMMIT, observed.SEND, observed.STORED, observed.HTTP_CALL, observed.MAIL),
+    *(observed.SERVICE_CALL, observed.SERVICE_REPLY),
 )
 ROUTINE: Final = (*WORK, observed.STATEMENT, observed.JOIN_SENT, observed.JOIN_ENDED)
 ERRORS: Final = (

@@ -26,7 +26,8 @@ from odradek.sim.testing.network.holding import SimulatedConnection
 from odradek.sim.testing.network.scheduler import SECOND, WALL_NS, Scheduler, SimulatedProcess, SimulatedThread
 from odradek.sim.testing.network.security.authority import Authority
 from odradek.sim.testing.network.security.gateway import Credentials, Gateway
-from odradek.sim.testing.observing.observed import LOGIN_REFUSED, SCENARIO, Observed
+from odradek.sim.testing.observing.observed import LOGIN_REFUSED, SCENARIO, Observed, program_of_life
+from odradek.sim.testing.observing.service_calls import ServiceCallTap
 from odradek.sim.testing.observing.watching import Watcher
 from odradek.sim.testing.observing.wire import ConnectionTap, Conversation
 from odradek.sim.testing.services.calls import Call, Calls
@@ -133,6 +134,9 @@ class VirtualStage:
         self.network = Network.active = Network(self.net, self._tap, self._gateway, self.credentials.authority, escapes)
         self.calls = Calls()
         self.network.before_send = self._before_send
+        self.network.before_reply = self._before_reply
+        self._call_taps: dict[int, ServiceCallTap] = {}
+        """The tap of each connection between two services, by the number of the connection."""
         self._web_services: dict[int, str] = {}
         """The address of each stand-in, by the port of the scenario that serves it."""
         for node in self.nodes:
@@ -270,11 +274,25 @@ class VirtualStage:
             del self._faults.gone[host.name]
             self._faults.up(host)
 
-    def _before_send(self, process: SimulatedProcess, conn: Conn, requests: list[tuple[int, str]]) -> None:
+    def _before_send(self, process: SimulatedProcess, conn: Conn, data: bytes, requests: list[tuple[int, str]]) -> None:
         server = self._web_services.get(conn.port, "") if conn.server == SCENARIO else conn.server
         self.observed.clients.servers.add(server)
+        name = tap.from_caller(data) if (tap := self._call_tap(process, conn)) else ""
         if self.calls.on_send is not None:
-            self.calls.on_send(Call(process.name, server, SimulatedConnection(conn), requests))
+            self.calls.on_send(Call(process.name, server, SimulatedConnection(conn), requests, name))
+
+    def _call_tap(self, process: SimulatedProcess, conn: Conn) -> ServiceCallTap | None:
+        callee = program_of_life(conn.server)
+        caller = program_of_life(conn.client)
+        services = self.calls.services
+        if callee in services and caller in services and caller != callee and conn.number not in self._call_taps:
+            life = self.observed.latest_life(conn.server)
+            self._call_taps[conn.number] = ServiceCallTap(self.observed, process.name, life, f"{callee}:{conn.port}")
+        return self._call_taps.get(conn.number)
+
+    def _before_reply(self, conn: Conn, data: bytes) -> None:
+        if conn.number in self._call_taps:
+            self._call_taps[conn.number].from_callee(data)
 
     def _gateway(self, process: SimulatedProcess, host: str, peer: str) -> Gateway | None:
         """Only the nodes and the scenario's stand-ins have a gateway. A service serves TLS with its own certificate."""

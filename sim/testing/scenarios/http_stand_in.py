@@ -11,7 +11,7 @@ import inspect
 import json
 import re
 import socket
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Coroutine, Mapping
 from contextlib import closing, suppress
 from typing import Any, Final, NamedTuple
 from urllib.parse import parse_qsl, urlsplit
@@ -19,6 +19,7 @@ from urllib.parse import parse_qsl, urlsplit
 import h11
 
 from odradek.sim.testing.observing.observed import FAILED, FAULT, HTTP_CALL, LOST_RESPONSE, Change
+from odradek.sim.testing.observing.service_calls import route_name
 from odradek.sim.testing.services.stage import Stage
 from odradek.sim.world.randomness import stream
 
@@ -73,8 +74,8 @@ def address_of(url: str) -> str:
 
 
 def route_of(address: str, request: HttpRequest) -> str:
-    """Return the method and the URL of a request, without the segments that have a digit and so are most likely ids."""
-    return f"{request.method} {address}" + re.sub(r"/[^/]*\d[^/]*(?<!/v\d)", "/…", request.path)
+    """Return the name that the requests of one kind share, such as `PUT pay:80/charges/…`."""
+    return route_name(request.method, address, request.path)
 
 
 def idempotency_key(request: HttpRequest) -> str:
@@ -84,6 +85,23 @@ def idempotency_key(request: HttpRequest) -> str:
 
 def _with_scheme(url: str) -> str:
     return url if "//" in url else f"http://{url}"
+
+
+async def serve_connections(
+    stage: Stage, listener: socket.socket, serve: Callable[[socket.socket, str], Coroutine[Any, Any, None]]
+) -> None:
+    """Give each connection to `serve`, with the name of its service. Raises what that raises."""
+    loop = asyncio.get_running_loop()
+    listener.setblocking(False)
+    try:
+        async with asyncio.TaskGroup() as connections:
+            while True:
+                connection, address = await loop.sock_accept(listener)
+                connections.create_task(serve(connection, stage.client_at(*address)))
+    except ExceptionGroup as errors:
+        raise errors.exceptions[0] from None
+    finally:
+        listener.close()
 
 
 class HttpStandIn:
@@ -106,17 +124,7 @@ class HttpStandIn:
 
     async def serve(self) -> None:
         """Serve until the task is cancelled. Raises what the handler raises."""
-        loop = asyncio.get_running_loop()
-        self._listener.setblocking(False)
-        try:
-            async with asyncio.TaskGroup() as connections:
-                while True:
-                    connection, address = await loop.sock_accept(self._listener)
-                    connections.create_task(self._serve_connection(connection, self._stage.client_at(*address)))
-        except ExceptionGroup as errors:
-            raise errors.exceptions[0] from None
-        finally:
-            self._listener.close()
+        await serve_connections(self._stage, self._listener, self._serve_connection)
 
     async def _serve_connection(self, connection: socket.socket, client: str) -> None:
         reader, writer = await asyncio.open_connection(sock=connection)

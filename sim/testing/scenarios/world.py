@@ -226,9 +226,13 @@ class World:
         if address_of(url) in self._stand_ins:
             raise ValueError(f"{address_of(url)} has a stand-in already: let one handler serve all its paths")
         stand_in = HttpStandIn(self._stage, self.seed, url, handler, timeouts)
-        self._stand_ins[stand_in.address] = asyncio.create_task(stand_in.serve())
-        self._stand_ins[stand_in.address].add_done_callback(self._stand_in_ended)
+        self.run_stand_in(stand_in.address, stand_in.serve())
         return stand_in
+
+    def run_stand_in(self, address: str, serving: Coroutine[Any, Any, None]) -> None:
+        """Run the server of an address until the scenario ends.  If it raises an exception, the run fails."""
+        self._stand_ins[address] = asyncio.create_task(serving)
+        self._stand_ins[address].add_done_callback(self._stand_in_ended)
 
     def _stand_in_ended(self, task: asyncio.Task[None]) -> None:
         if not task.cancelled() and self._play_task is not None:

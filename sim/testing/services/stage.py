@@ -1,5 +1,6 @@
 """A stage is what a scenario runs on: a cluster, and a way to start processes. It is either simulated or real."""
 
+import os
 import re
 from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple, Protocol
@@ -42,8 +43,10 @@ class WrittenFile(NamedTuple):
 
 
 def cluster_variables(bootstrap_servers: str) -> dict[str, str]:
-    """Return the environment variables from which every service can learn the cluster's address."""
-    return {"KAFKA_BOOTSTRAP_SERVERS": bootstrap_servers, "ODRADEK_BROKERS": bootstrap_servers}
+    """Return the environment variables from which every service can learn the cluster's address. Two further usual
+    names are set if the service would otherwise inherit another cluster through them."""
+    inherited = [name for name in ("KAFKA_BROKERS", "SPRING_KAFKA_BOOTSTRAP_SERVERS") if name in os.environ]
+    return dict.fromkeys(("KAFKA_BOOTSTRAP_SERVERS", "ODRADEK_BROKERS", *inherited), bootstrap_servers)
 
 
 class Process(Protocol):

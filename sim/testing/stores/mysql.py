@@ -1,5 +1,6 @@
 """This module is the recipe of MariaDB and MySQL. Their own command-line client prepares and dumps them."""
 
+import re
 from collections.abc import Iterator
 from contextlib import suppress
 from functools import cached_property
@@ -72,6 +73,12 @@ ADVANCE: Final = """
     where table_schema not in ('mysql', 'sys', 'information_schema', 'performance_schema')
     and extra like '%auto_increment%' and data_type in ('mediumint', 'int', 'bigint')"""
 """This query returns the statements that advance each AUTO_INCREMENT."""
+NEEDS_ACCOUNTS: Final = re.compile(
+    r"\b(grant|revoke|privileges|set\s+password|(create|replace|alter|drop|rename)\s+(user|role))\b", re.IGNORECASE
+)
+"""MariaDB accepts any login, except while it is prepared with a schema that has such statements."""
+CREATION: Final = re.compile(r"^[ \t]*create\s+(user|database|schema)\s++(?!if\s)", re.IGNORECASE | re.MULTILINE)
+"""A script may create the user and the database of its URL, which exist already."""
 
 HEADER_BYTES: Final = 4
 """A packet begins with three bytes for its length, and one for its number."""
@@ -181,7 +188,8 @@ class MySql(Recipe):
         words = [str(self._server), *self._options(tools), "--bind-address=127.0.0.1", f"--port={tools.server.port}"]
         (tools.directory / "socket").unlink(missing_ok=True)  # The server would try to connect to one that is left.
         words += [f"--socket={tools.directory}/socket", f"--pid-file={tools.directory}/pid"]
-        if self._is_mariadb:
+        needs_accounts = any(NEEDS_ACCOUNTS.search(store.schema) for store in self._descriptions)
+        if self._is_mariadb and (tools.has_prepared_data or not needs_accounts):
             return [*words, "--skip-grant-tables"]
         logins = {"root": ""} | {url.user or "root": url.password for url in self._urls}
         statements = [
@@ -189,9 +197,9 @@ class MySql(Recipe):
             f"grant all on *.* to {_text(user)}@'%' with grant option;\n"
             for user, password in logins.items()
         ]
-        (tools.directory / "users.sql").write_text(
-            "".join(["drop user if exists root@localhost;\n", *statements]), "utf-8"
-        )
+        if not self._is_mariadb:
+            statements.insert(0, "drop user if exists root@localhost;\n")
+        (tools.directory / "users.sql").write_text("".join(statements), "utf-8")
         return [*words, f"--init-file={tools.directory}/users.sql"]
 
     def _options(self, tools: Tools) -> list[str]:
@@ -213,7 +221,7 @@ class MySql(Recipe):
             name = "`" + url.database.replace("`", "``") + "`"
             use = f"create database if not exists {name}; use {name}; " if url.database else ""
             if description.schema or (use and not self._is_running):
-                await self._execute(tools, url, use + description.schema)
+                await self._execute(tools, url, use + CREATION.sub(r"\g<0>if not exists ", description.schema))
 
     async def advance_sequences(self, tools: Tools) -> None:
         if not self._is_running and (statements := await self._execute(tools, self._urls[0], ADVANCE)):

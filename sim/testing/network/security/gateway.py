@@ -17,6 +17,8 @@ from odradek.sim.testing.network.security.logins import Login
 
 CLIENT_HELLO: Final = b"\x16\x03"
 """The first bytes of TLS. As the size of a Kafka request they would mean more than 350 MiB."""
+STARTTLS: Final = b"STARTTLS\r\n"
+"""After this command of SMTP, the next bytes of the client may begin TLS."""
 RECORD_BYTES_MAX: Final = 1 << 14
 TRUST_ADVICE: Final = "Let it trust the test authority: in --env, {ca} is its PEM file and {truststore} one for Java"
 
@@ -47,6 +49,8 @@ class Gateway:
         self._login = Login(credentials.passwords, self.from_server) if is_kafka else None
         self._has_begun = False
         self._tls: ssl.SSLObject | None = None
+        self._unsent = b""
+        """What the server has sent during the handshake, such as the greeting of SMTP."""
         self._incoming = ssl.MemoryBIO()
         self._outgoing = ssl.MemoryBIO()
 
@@ -60,7 +64,7 @@ class Gateway:
             return b""
         if not self._has_begun and CLIENT_HELLO.startswith(data[:2]):
             self._tls = _wrap_bio(self._authority.server_context(self._host), self._incoming, self._outgoing, True)
-        self._has_begun = True
+        self._has_begun = self._tls is not None or data[: len(STARTTLS) + 1].upper() != STARTTLS
         try:
             plain = data if self._tls is None else self._decrypt(self._tls, data)
             return plain if self._login is None else self._login.filter(plain)
@@ -75,8 +79,11 @@ class Gateway:
         """Add what the server has sent to `to_client`."""
         if self._tls is None:
             self.to_client += plain
-        elif plain and not self.is_closed:
-            self._tls.write(plain)
+        elif self._tls.version() is None:
+            self._unsent += plain
+        elif (plain or self._unsent) and not self.is_closed:
+            self._tls.write(self._unsent + plain)
+            self._unsent = b""
             self.to_client += self._outgoing.read()
 
     def _decrypt(self, tls: ssl.SSLObject, data: bytes) -> bytes:
@@ -90,4 +97,5 @@ class Gateway:
                 tls.unwrap()
         finally:
             self.to_client += self._outgoing.read()
+        self.from_server(b"")
         return bytes(plain)
