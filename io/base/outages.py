@@ -3,6 +3,9 @@
 A call fails at once only if the service refuses it. After any other failure it is retried, until the outage has lasted
 for a certain time. That time counts for the service, and not for each call: during a long outage each call is tried
 once, so a program that can work without the service does not wait again and again.
+
+An outage begins when a request fails, and not when that request was sent. Otherwise a request that hangs until its
+timeout would use up the time for its own retries.
 """
 
 from math import inf
@@ -37,10 +40,10 @@ class Outage:
         """Record that the service works."""
         self._last_failure_at = -inf
 
-    def record_failure(self, sent_at: float) -> float:
-        """Record a retriable failure of a request, and return the monotonic time at which retries end."""
-        if sent_at > self._last_failure_at + FORGOTTEN_S:
-            self._began_at = sent_at
+    def record_failure(self, call_began_at: float, first_failed_at: float) -> float:
+        """Record a retriable failure of a call, and return the time at which retries end. All times are monotonic."""
+        if call_began_at > self._last_failure_at + FORGOTTEN_S:
+            self._began_at = first_failed_at
         self._last_failure_at = monotonic()
         return self._began_at + (self._retry_s if self.has_responded else min(self._retry_s, FIRST_CONTACT_S))
 
@@ -51,12 +54,14 @@ class Attempts:
     def __init__(self, outage: Outage) -> None:
         self._outage = outage
         self._began_at = monotonic()
+        self._first_failed_at = inf
         self._pause_ms = 0
 
     def pause(self) -> bool:
         """Sleep after a retriable failure, and return True. If the time for retries is over, return False at once."""
         self._pause_ms = BACKOFF.after(self._pause_ms)
-        if monotonic() + self._pause_ms / 1000 > self._outage.record_failure(self._began_at):
+        self._first_failed_at = min(self._first_failed_at, monotonic())
+        if monotonic() + self._pause_ms / 1000 > self._outage.record_failure(self._began_at, self._first_failed_at):
             return False
         sleep(self._pause_ms / 1000)
         return True

@@ -9,6 +9,7 @@ import os
 import socket
 import sys
 from collections.abc import Callable
+from time import monotonic
 
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.exchange import NoResponse, send_request
@@ -27,13 +28,14 @@ def main(argv: list[str]) -> int:
     if not argv or argv[0] not in commands:
         raise Usage(f"this image has only {', '.join(commands)}: keep Confluent's image for a service that needs more")
     args = commands[argv[0]].parse_args(argv[1:])
+    deadline = monotonic() + args.seconds
     attempts = Outage(args.seconds, has_responded=True).attempts()
     while True:
         try:
             args.check(args)
             return 0
         except (ClientError, NoResponse, OSError) as error:
-            if not attempts.pause():
+            if monotonic() >= deadline or not attempts.pause():
                 raise Failed(f"{argv[0]}: not ready after {args.seconds:g} s: {error}") from None
 
 

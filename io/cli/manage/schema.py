@@ -242,7 +242,9 @@ def _parser(verb: str, summary: str, *examples: str) -> Parser:
     prog = f"odradek schema {verb}"
     parser = Parser(prog, summary, "\n".join(["examples:", *(f"  {prog} {example}".rstrip() for example in examples)]))
     add_registry_options(parser, REGISTRY)
-    parser.add_argument("--timeout", metavar="S", type=positive, default=30.0, help="how long to wait for it (30)")
+    parser.add_argument(
+        "--timeout", metavar="S", type=positive, default=30.0, help="how long each attempt may wait (30)"
+    )
     output_option(parser, "one document")
     return parser
 

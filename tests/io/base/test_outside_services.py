@@ -17,6 +17,7 @@ from odradek.io.web.registry.client import RegistryClient
 from odradek.io.web.registry.errors import RegistryError
 
 DROP, CUT = "closes the connection at once", "closes it inside the response"
+HANG = "closes it when more than any timeout has passed on the clock of the retries"
 
 
 class Service(BaseHTTPRequestHandler):
@@ -27,7 +28,9 @@ class Service(BaseHTTPRequestHandler):
         self.server.requests.append((self.path, self.headers["Proxy-Authorization"]))
         status = self.server.failures.pop(0) if self.server.failures else 200
         body = json.dumps(self.server.document).encode()
-        if status != DROP:
+        if status == HANG:
+            self.server.clock.now += 100
+        elif status != DROP:
             self.send_response_only(200 if status == CUT else status)
             self.send_header("Content-Length", str(len(body) + (status == CUT)))
             self.end_headers()
@@ -39,12 +42,13 @@ class Service(BaseHTTPRequestHandler):
 
 
 @pytest.fixture
-def service(monkeypatch):
+def service(monkeypatch, clock):
     monkeypatch.setenv("no_proxy", "127.0.0.1")
     with ThreadingHTTPServer(("127.0.0.1", 0), Service) as server:
         server.url = f"http://127.0.0.1:{server.server_port}"
         server.requests, server.failures = [], []
         server.document = {}
+        server.clock = clock
         threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         yield server
         server.shutdown()
@@ -52,7 +56,7 @@ def service(monkeypatch):
 
 @pytest.fixture(autouse=True)
 def clock(monkeypatch):
-    """The time of the retries, which passes only in their pauses."""
+    """The time of the retries, which passes only in their pauses and while a request hangs."""
     clock = SimpleNamespace(now=1000.0)
     for module in (outages, oauth):
         monkeypatch.setattr(module, "monotonic", lambda: clock.now)
@@ -88,6 +92,25 @@ def test_a_passing_failure_is_retried(service, make_call):
 
 
 @each_service
+def test_a_request_that_has_hung_leaves_the_whole_time_for_retries(service, make_call):
+    service.failures = [HANG, DROP, 503]
+
+    assert make_call(service)()
+
+
+@each_service
+def test_a_service_that_keeps_hanging_gets_one_retry_for_all_calls(service, make_call):
+    call = make_call(service)
+    service.failures = [HANG] * 100
+
+    for _ in range(3):
+        with pytest.raises((oauth.ProviderUnavailable, RegistryError, Rejected)):
+            call()
+
+    assert len(service.requests) == 4
+
+
+@each_service
 def test_a_refusal_is_not_retried(service, make_call):
     service.failures = [401]
 
@@ -110,7 +133,7 @@ def test_only_the_first_call_of_each_long_outage_waits(service, make_call, clock
     assert max(waits) <= outages.RETRY_S
 
 
-@pytest.mark.parametrize("failure", [DROP, 504])
+@pytest.mark.parametrize("failure", [DROP, HANG, 504])
 def test_a_delete_that_may_have_happened_is_not_repeated(service, failure):
     service.failures = [failure]
 
