@@ -15,9 +15,12 @@ from odradek.io.client.admin.configs import GROUP, config_resources
 from odradek.io.client.errors import ClientError
 from odradek.io.tools.mirror.rounds import RoundReport
 
+QuotaValue = tuple[Entity, str, float]
+"""An entity with the name and the value of one of its quotas."""
+
 
 class AccessCopier:
-    """A copier of ACLs and quotas, which remembers what the source had in the previous round.
+    """A copier of ACLs and quotas, which remembers what the source had in earlier rounds.
 
     `acls` and `quotas` each run one round, and raise `ClientError` if a cluster cannot be used.
     """
@@ -26,7 +29,7 @@ class AccessCopier:
         self._source = source
         self._target = target
         self._acls: set[Acl] = set()
-        self._quotas: dict[Entity, dict[str, float]] = {}
+        self._quotas: set[QuotaValue] = set()
 
     def acls(self) -> RoundReport:
         """Copy the ACLs. New entries are created before old ones are deleted, so that a resource is never without an
@@ -46,9 +49,11 @@ class AccessCopier:
         """Copy each quota by itself. One that the source has removed is removed if it still has the copied value."""
         at_source, at_target = self._source.list_quotas(), self._target.list_quotas()
         errors = []
-        for entity in {**self._quotas, **at_source}:
+        # A value is remembered for as long as the target has it, so a removal that has failed is tried again.
+        self._quotas = (self._quotas & _quota_values(at_target)) | _quota_values(at_source)
+        for entity in at_target | at_source:
             present = at_target.get(entity, {})
-            copied = [key for key, value in self._quotas.get(entity, {}).items() if present.get(key) == value]
+            copied = [key for key, value in present.items() if (entity, key, value) in self._quotas]
             wanted = dict.fromkeys(copied) | at_source.get(entity, {})
             for key in [key for key in wanted if present.get(key) != wanted[key]]:
                 try:
@@ -58,7 +63,9 @@ class AccessCopier:
                         raise
                     owner = ", ".join(f"{kind} {name or '(default)'}" for kind, name in entity)
                     errors.append(f"the quota {key} of {owner} is not copied: {error}")
-        self._quotas = at_source
+                else:
+                    if key in present:
+                        self._quotas.discard((entity, key, present[key]))
         return RoundReport(errors=errors)
 
     def differences(self) -> list[str]:
@@ -100,3 +107,7 @@ class AccessCopier:
                     f"the settings of groups are not copied: set those of {abbreviated_list(groups)} at the target"
                 )
         return warnings
+
+
+def _quota_values(quotas: dict[Entity, dict[str, float]]) -> set[QuotaValue]:
+    return {(entity, key, value) for entity, values in quotas.items() for key, value in values.items()}

@@ -76,6 +76,20 @@ def test_a_refused_quota_leaves_the_others_of_its_user(target):
     assert (len(report.errors), target.list_quotas()) == (1, {shop: {"producer_byte_rate": 1000.0}})
 
 
+def test_a_quota_is_removed_although_its_last_change_was_refused_and_one_set_by_hand_stays(target):
+    shop = (("user", "shop"),)
+    quota = {"producer_byte_rate": 1000.0}
+    rounds = [{shop: quota}, {shop: {"producer_byte_rate": -1.0}}, {}, {}]
+    copier = AccessCopier(SimpleNamespace(list_quotas=iter(rounds).__next__), target)
+
+    assert [len(copier.quotas().errors) for _ in range(3)] == [0, 1, 0]
+    assert target.list_quotas() == {}
+
+    target.alter_quotas(shop, quota)
+    copier.quotas()
+    assert target.list_quotas() == {shop: quota}
+
+
 @pytest.mark.parametrize("is_set_by_hand", [False, True])
 def test_a_forced_promotion_ends_the_mode_import_unless_an_operator_has_set_it(odradek, tmp_path, is_set_by_hand):
     with (
