@@ -20,6 +20,7 @@ from odradek.core.maintenance.compaction.copying import clean
 from odradek.core.maintenance.compaction.job import CleaningJob, CleaningResult
 from odradek.core.maintenance.compaction.streams import DamagedInput
 from odradek.core.types import Buffer, FileName
+from odradek.io.base.private_files import FILE_MODE
 from odradek.io.base.system import system
 from odradek.io.broker.cleaning import unfinished
 from odradek.io.broker.disk import read_at, write_all
@@ -65,7 +66,7 @@ class WorkerFiles:
         if space.f_blocks and space.f_bavail * space.f_frsize - len(data) < spare:
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
         if self._output is None:
-            fd = os.open(self._temporary, FILE_FLAGS | os.O_CREAT | os.O_EXCL, 0o640, dir_fd=self._files.root)
+            fd = os.open(self._temporary, FILE_FLAGS | os.O_CREAT | os.O_EXCL, FILE_MODE, dir_fd=self._files.root)
             self._output = OpenFile(file, fd, 0)
         write_all(self._output, [data])
         self._unsynced += len(data)

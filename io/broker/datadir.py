@@ -16,7 +16,7 @@ from odradek.core.quorum.identity import Identity, id_bytes, id_text
 from odradek.core.security.sasl.records import UserScramCredentialRecord
 from odradek.core.wire.primitives import WireError
 from odradek.core.wire.structs import decode_struct, encode_struct
-from odradek.io.base.private_files import DIRECTORY_MODE, private_opener
+from odradek.io.base.private_files import DIRECTORY_MODE, FILE_MODE, private_opener
 from odradek.io.base.properties import BadProperties, parse
 from odradek.io.base.system import system
 from odradek.io.broker.failed_sync import drop_unwritten_pages
@@ -190,7 +190,7 @@ def _marker(path: str) -> dict[str, str] | None:
 
 def _lock(path: str) -> int:
     try:
-        fd = os.open(os.path.join(path, LOCK), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o640)
+        fd = os.open(os.path.join(path, LOCK), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, FILE_MODE)
     except OSError as error:
         _refuse(path, error)
     try:

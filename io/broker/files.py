@@ -16,6 +16,7 @@ from threading import Lock
 
 from odradek.core.errors import Broken
 from odradek.core.types import Buffer, FileName
+from odradek.io.base.private_files import DIRECTORY_MODE, FILE_MODE
 
 NEVER_CUT = 1 << 62
 NEVER_APPENDED = -(1 << 30)
@@ -171,7 +172,7 @@ class Files:
             above, _, last = directory.rpartition("/")
             fd = self.open_directory(above)
             try:
-                os.mkdir(last, 0o750, dir_fd=fd)
+                os.mkdir(last, DIRECTORY_MODE, dir_fd=fd)
             except FileExistsError:
                 continue
             finally:
@@ -334,7 +335,7 @@ class Files:
         except FileNotFoundError:
             return None
         try:
-            fd = os.open(last, FILE_FLAGS | flags, 0o640, dir_fd=directory)
+            fd = os.open(last, FILE_FLAGS | flags, FILE_MODE, dir_fd=directory)
         except FileNotFoundError:
             return None
         finally:

@@ -22,6 +22,7 @@ from odradek.core.errors import Broken
 from odradek.core.log.journal import JOURNAL_NAME
 from odradek.core.metrics.durations import Durations
 from odradek.core.types import FileName, Instant
+from odradek.io.base.private_files import FILE_MODE
 from odradek.io.base.system import system
 from odradek.io.broker.files import NO_DESCRIPTOR, Files, OpenFile, temporary
 
@@ -332,7 +333,7 @@ class Syncer:
     def _write_anew(self, directory: int, base_name: str, data: bytes) -> None:
         temporary_name = temporary(base_name)
         flags = os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_NOFOLLOW | os.O_CLOEXEC
-        fd = os.open(temporary_name, flags, 0o640, dir_fd=directory)
+        fd = os.open(temporary_name, flags, FILE_MODE, dir_fd=directory)
         try:
             view = memoryview(data)
             try:

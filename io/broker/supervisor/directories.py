@@ -6,7 +6,7 @@ Invariant: all directories belong to one cluster.  Nothing is changed while a no
 
 import os
 from collections.abc import Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from random import Random
 
 from odradek.core.quorum.identity import new_identity
@@ -68,6 +68,8 @@ def _check_first(claim: DataDir, nodes: Sequence[NodeSettings]) -> None:
 
 def _write_settings(path: str, node: NodeSettings) -> None:
     """Write the properties file of a node. Only its owner may read it, because settings can hold passwords."""
+    with suppress(FileNotFoundError):
+        os.unlink(path)  # On a shared volume, the file of the previous start may belong to another user.
     with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w", encoding="utf-8") as file:
         file.write("# Written by odradek cluster serve at each start.\n")
         file.writelines(f"{escaped(name)}={escaped(value)}\n" for name, value in node.properties.items())
