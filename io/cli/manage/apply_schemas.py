@@ -13,6 +13,7 @@ from urllib.parse import quote
 
 from odradek.io.base.errors import Failed
 from odradek.io.base.installer import install_command
+from odradek.io.base.text import shown
 from odradek.io.cli.manage.apply_subjects import DEFAULT_LEVEL
 from odradek.io.cli.manage.schema_files import format_of, read_source, reference
 from odradek.io.tools.apply.declarations import DeclaredSchema
@@ -111,7 +112,11 @@ class SchemaPlanner:
         differences = [Difference(_name(subject), "compatibility", level, schema.compatibility)]
         execute = _failing(partial(self._registry.set_level, subject, schema.compatibility))
         validate = _failing(partial(self._check_mode, subject, ("READWRITE", "IMPORT")))
-        if self._add(Change(schema.origin, differences, execute, validate)):
+        protections = []
+        if schema.compatibility == "NONE" and self._last_with_level[subject] is schema:
+            owner = f"{shown(_name(subject))} at {self._registry.url}"
+            protections.append(f"For {owner}: With NONE, schemas are accepted that consumers cannot read.")
+        if self._add(Change(schema.origin, differences, execute, validate, ended_protections=protections)):
             self._levels[subject] = schema.compatibility
 
     def _plan_version(self, schema: DeclaredSchema, subject: str, source: Source) -> int | None:

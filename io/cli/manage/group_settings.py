@@ -2,10 +2,12 @@
 
 from odradek.io.base.errors import Usage
 from odradek.io.base.text import shown
+from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_result
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client
 from odradek.io.cli.shared.value_types import setting_pair
 from odradek.io.client.admin.configs import GROUP, change_configs
+from odradek.io.tools.destructive.settings import changing_settings
 
 
 def alter(argv: list[str]) -> int:
@@ -37,8 +39,11 @@ def alter(argv: list[str]) -> int:
         raise Usage("nothing to change: use -c KEY=VALUE or --delete-config KEY")
     if both := sorted(values.keys() & args.delete_config):
         raise Usage(f"{shown(both[0])} is both set and deleted")
+    changes = values | dict.fromkeys(args.delete_config)
     with client(args) as connected:
-        change_configs(connected, GROUP, args.name, values | dict.fromkeys(args.delete_config))
+        step = changing_settings(connected, GROUP, args.name, changes)
+        change_configs(connected, GROUP, args.name, changes)
+        announce(connected, step)
     text = f"Completed updating config for group {shown(args.name)}."
     show_result(args.output, text, group=args.name, result="altered")
     return 0

@@ -6,9 +6,11 @@ from random import SystemRandom
 from odradek.core.quorum.identity import new_cluster_id
 from odradek.io.base.errors import Usage
 from odradek.io.base.text import shown
+from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shims.options import INT, Options, connect, required
 from odradek.io.client import Client
 from odradek.io.client.admin.configs import CLIENT_METRICS, change_configs, config_resources, describe_configs
+from odradek.io.tools.destructive.steps import DestructiveStep
 
 
 def main(argv: list[str]) -> None:
@@ -46,6 +48,8 @@ def _alter(client: Client, args: argparse.Namespace) -> None:
 def _delete(client: Client, args: argparse.Namespace) -> None:
     entries = describe_configs(client, CLIENT_METRICS, [args.name])[args.name]
     change_configs(client, CLIENT_METRICS, args.name, dict.fromkeys(entry.name for entry in entries))
+    what_goes = f"This deletes the subscription {shown(args.name)} to client metrics."
+    announce(client, DestructiveStep(what_goes, "--alter can create it again."))
     print(f"Deleted client metrics config for {shown(args.name)}.")
 
 

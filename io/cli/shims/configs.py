@@ -127,7 +127,7 @@ def _is_absent(client: Client, kind: str, name: str) -> bool:
 
 def _alter(client: Client, kind: int, name: str, values: dict[str, str | None]) -> None:
     loss = shortening(client, name, values) if kind == TOPIC else None
-    step = changing_settings(client, kind, name, values, loss) if kind in (TOPIC, BROKER) else None
+    step = changing_settings(client, kind, name, values, loss)
     change_configs(client, kind, name, values)
     announce(client, step)
 

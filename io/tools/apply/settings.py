@@ -127,7 +127,7 @@ def _change(
 
 
 def _ended_protections(plan: Plan, resource: ConfigResource, values: Mapping[str, str | None]) -> list[str]:
-    step = changing_settings(plan.client, *resource, values) if resource.kind in (TOPIC, BROKER) else None
+    step = changing_settings(plan.client, *resource, values)
     return [f"For {resource}: {text}" for text in step.ended_protections] if step else []
 
 

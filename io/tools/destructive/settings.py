@@ -1,15 +1,16 @@
-"""What a change of the settings of a topic or of brokers destroys, and which protections it ends."""
+"""What a change of the settings of a topic, a group or brokers destroys, and which protections it ends."""
 
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from math import inf
 
+from odradek.core.config.shares import COPY, DEAD_LETTERS
 from odradek.core.config.topic_policy import NAME_RULE
 from odradek.io.base.quantities import UNITS_MS
 from odradek.io.base.text import shown
 from odradek.io.client import Client
-from odradek.io.client.admin.configs import TOPIC, ConfigEntry, describe_configs
+from odradek.io.client.admin.configs import GROUP, TOPIC, ConfigEntry, describe_configs
 from odradek.io.client.errors import ClientError
 from odradek.io.tools.apply.deleting_settings import (
     TRASH_LIMITS,
@@ -31,6 +32,7 @@ PROTECTIVE_SWITCHES = {
     "remote.log.copy.disable": ("false", "new records get no copy in the bucket"),
     "confluent.key.schema.validation": ("true", "keys without a registered schema are accepted"),
     "confluent.value.schema.validation": ("true", "values without a registered schema are accepted"),
+    COPY: ("true", "new dead letters lack the key and the value of their records"),
 }
 """For each of these settings, the value that protects, and what can happen with the other value."""
 
@@ -42,6 +44,7 @@ PROTECTIVE_LEVELS = {
     "topic.policy.min.insync.replicas": "topics may acknowledge writes with fewer copies",
     "topic.policy.min.replication.factor": "topics may have fewer replicas",
     NAME_RULE: "new topics may have any name",
+    DEAD_LETTERS: "a record that is rejected or delivered too often gets no dead letter",
     **dict.fromkeys(TRASH_LIMITS, "the trash is erased sooner, also what it holds now"),
 }
 """For each of these settings, what can happen with a value of a lower `_level`."""
@@ -53,7 +56,7 @@ def changing_settings(
 ) -> DestructiveStep | None:
     """Describe a change before it is made, or return None if it destroys nothing and ends no protection.
 
-    `kind` is `TOPIC` or `BROKER`. For a topic, `loss` is the estimate of the records that the change deletes.
+    `kind` is the type of the resource. For a topic, `loss` is the estimate of the records that the change deletes.
     """
     keys = [key for key in changes if can_delete_records(key) or key in PROTECTIVE_SWITCHES.keys() | PROTECTIVE_LEVELS]
     if not keys:
@@ -64,6 +67,8 @@ def changing_settings(
     protections = tuple(_ended_protections(old, new))
     if kind == TOPIC:
         resource = f"topic {shown(name)}"
+    elif kind == GROUP:
+        resource = f"group {shown(name)}"
     else:
         resource = f"broker {shown(name)}" if name else "all brokers"
         if any(
@@ -112,7 +117,7 @@ def _ended_protections(old: Mapping[str, str], new: Changes) -> Iterator[str]:
             ends = normalized(old.get(name, protective)) == [protective] and normalized(value or "") != [protective]
         elif name in PROTECTIVE_LEVELS:
             consequence = PROTECTIVE_LEVELS[name]
-            ends = value is None or _level(name, value) < (_level(name, old[name]) if name in old else inf)
+            ends = (0 if value is None else _level(name, value)) < (_level(name, old[name]) if name in old else inf)
         else:
             continue
         if ends:
@@ -123,7 +128,7 @@ def _level(name: str, value: str) -> float:
     """Return how much this value of a setting protects. A negative number means no limit, which protects most."""
     if name == "durability":
         return DURABILITY_LEVELS.get(value.strip(), inf)
-    if name == NAME_RULE:
+    if name in (NAME_RULE, DEAD_LETTERS):
         return inf if value.strip() else 0
     return limit_of(value)
 

@@ -73,6 +73,17 @@ def fill(registry):
     registry.set_level(None, "FORWARD")
 
 
+def test_only_a_level_of_none_is_announced_as_the_end_of_a_protection(cluster):
+    apply, _ = cluster
+
+    checked, unchecked = (
+        apply("--execute", text=f"schemas: [{{subject: price, compatibility: {level}}}]") for level in ("FULL", "NONE")
+    )
+
+    assert (checked.code, checked.err) == (0, "")
+    assert "consumers cannot read" in unchecked.err
+
+
 def test_an_export_gives_an_empty_registry_the_same_schemas_and_levels(cluster, odradek):
     apply, registry = cluster
     fill(registry)
@@ -89,6 +100,7 @@ def test_an_export_gives_an_empty_registry_the_same_schemas_and_levels(cluster, 
         execution = apply_to_copy("--json", "--execute", text=exported)
         assert (preview.code, execution.code) == (3, 0), preview.err + execution.err
         assert [row | {"result": "changed"} for row in preview.objects] == execution.objects
+        assert "consumers cannot read" not in execution.err
         assert contents(copy) == contents(registry)
         assert apply_to_copy("--strict", text=exported).lines == MATCHES
 

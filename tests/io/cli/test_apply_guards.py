@@ -300,6 +300,14 @@ def test_pruning_never_ends_the_protection_of_a_topic(broker, apply, odradek):
     assert setting(odradek, "ledger", "deletion.protection") == "true"
 
 
+def test_pruning_the_dead_letter_topic_of_a_group_has_a_warning(broker, apply, odradek):
+    odradek.ok("group", "alter", "workers", "-c", "errors.deadletterqueue.topic.name=dlq.jobs")
+
+    outcome = apply("groups: [{name: workers, config: {share.delivery.count.limit: 3}}]", "--prune")
+
+    assert "gets no dead letter" in outcome.err
+
+
 def test_a_declared_value_ends_a_protection_with_a_warning_that_names_the_cluster(broker, apply, odradek):
     odradek.ok("topic", "create", "ledger", "-c", "deletion.protection=true")
 

@@ -5,6 +5,7 @@ import re
 
 import pytest
 
+from odradek.core.config.shares import COPY, DEAD_LETTERS
 from odradek.io.base.masking import MASK
 from odradek.io.broker import serve
 from odradek.io.broker.datadir import NODE_FILE_NAME
@@ -59,6 +60,11 @@ def run(odradek, broker, name, tmp_path, monkeypatch):
         (["broker alter --defaults -c log.retention.bytes=1GB"], "every topic that inherits"),
         (["group reset-offsets NAME --topic NAME --to latest"], "does not keep the old offsets"),
         (["group reset-offsets NAME --topic NAME --to latest --execute", "group delete NAME"], "cannot be undone"),
+        (
+            [f"group alter NAME -c {DEAD_LETTERS}=dlq.a", f"group alter NAME --delete-config {DEAD_LETTERS}"],
+            "no dead letter",
+        ),
+        ([f"group alter NAME -c {COPY}=true", f"group alter NAME -c {COPY}=false"], "lack the key and the value"),
         (["quota set --user NAME producer_byte_rate=1MB", "quota remove --user NAME"], "more general quota"),
         (
             ["acl add --allow-principal User:a --operation Read --topic NAME", "acl remove --topic NAME"],
@@ -81,6 +87,8 @@ def test_a_destructive_step_names_its_cluster_and_its_consequence(run, broker, l
         "topic alter NAME -c retention.ms=30d -c deletion.protection=true -c min.compaction.lag.ms=1h",
         "topic alter NAME -c deletion.protection=false --delete-config min.insync.replicas",
         "topic alter NAME -c durability=sync",
+        f"group alter NAME -c {DEAD_LETTERS}=dlq.a -c {COPY}=false",
+        f"group alter NAME --delete-config {DEAD_LETTERS}",
         "topic delete NAME-absent --if-exists",
     ],
 )
@@ -161,14 +169,14 @@ def test_the_password_of_a_misspelled_option_is_not_repeated(odradek):
     assert f"--sasl-password {MASK}" in odradek("topic", "list", "--sasl-password", "made-up").err
 
 
-@pytest.fixture
-def usual_umask():
-    before = os.umask(0o022)
-    yield
-    assert os.umask(before) == 0o022
+@pytest.fixture(params=[0o022, 0o002], ids=["usual", "group-writable"])
+def umask(request):
+    before = os.umask(request.param)
+    yield request.param
+    assert os.umask(before) == request.param
 
 
-def test_new_data_is_private_and_what_exists_stays_as_it_is(odradek, tmp_path, usual_umask):
+def test_new_data_is_private_and_what_exists_stays_as_it_is(odradek, tmp_path, umask):
     home = tmp_path / "home"
     for folder in ("data", "backup", "export"):
         (home / folder).mkdir(parents=True)
@@ -185,7 +193,7 @@ def test_new_data_is_private_and_what_exists_stays_as_it_is(odradek, tmp_path, u
 
     new = {path: path.stat().st_mode for path in home.rglob("*") if path not in modes}
     assert {".log", ".parquet", ".json"} <= {path.suffix for path in new}
-    assert [path for path, mode in new.items() if mode & 0o047 != 0o040] == []
+    assert [path for path, mode in new.items() if mode & 0o067 != 0o060 & ~umask] == []
     assert {path: path.stat().st_mode for path in modes} == modes
     assert {path.read_text() for path in foreign} == {"a week of work"}
     in_root = [path.name for path in new if path.parent == home / "data" and path.is_file()]

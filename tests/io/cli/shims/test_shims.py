@@ -338,7 +338,7 @@ def test_client_metrics_features_and_endpoints(kafka, at_broker, name):
     assert name in kafka("client-metrics --list").lines
     assert "  metrics=a.,b." in kafka(f"client-metrics --describe --name {name}").lines
     assert f"client-metric {name} are:" in kafka("configs --describe --entity-type client-metrics").out
-    kafka(f"client-metrics --delete --name {name}")
+    assert "Warning: Cluster " in kafka(f"client-metrics --delete --name {name}").err
     assert "doesn't exist" in kafka(f"configs --describe --client-metrics {name}").out
 
     level = re.search(r"metadata.version\t.*FinalizedVersionLevel: (\S+)", kafka("features describe").out)[1]
