@@ -263,7 +263,9 @@ def test_all_settings_of_a_topic_are_shown_with_their_defaults_and_words(cluster
         assert entry.value is not None
         assert entry.documentation
         assert entry.config_type == ACCEPTED[entry.name].type
-        assert entry.read_only == (entry.name == "durability")
+        assert entry.read_only == ACCEPTED[entry.name].odradek_only
+    assert entries["durability"].read_only
+    assert not entries["retention.ms"].read_only
 
 
 def test_all_settings_of_the_broker_are_shown(cluster: Any) -> None:
