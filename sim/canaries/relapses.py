@@ -92,7 +92,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "sim.checkers.account.risks", "self.on_all_groups_lost()", "pass", "NoDoubleOwnership"
     ),
     "retry-of-a-record-lost-in-an-election": _without(
-        "sim.history.walks", "if self.view.more:", "if False:", "int-nonmonotonic-poll"
+        "sim.history.client_order", "if self.view.duplicates:", "if False:", "int-nonmonotonic-poll"
     ),
     "retry-of-a-record-lost-in-a-repair": _without(
         "sim.checkers.account.leader_logs", " or record in self.destroyed:", ":", "duplicate"

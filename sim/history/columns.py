@@ -1,22 +1,28 @@
-"""The book stores a history in columns: every finished operation becomes rows of numbers.
+"""This module stores a history, the list of all that clients did and saw, in columns of numbers.
 
-A million entries with millions of reads fit in memory because a read costs twelve bytes: the number of the value and
-its offset. A key is a partition. `kid` is the number of a key, and `vid` the number of a value under one key; values of
-two keys never share a number.
+The terms are those of Jepsen. A *process* is a client. An *operation* is a send, a poll or a transaction, and takes two
+*lines* of the history: its invocation and its completion. Lines are in the order of time. A *key* is a partition, and
+a *value* identifies one record in it.
 
-Invariant: operations are numbered in the order of their completion, and that number indexes every column of operations.
+Keys, values and operations are numbered from 0 (`key_id`, `value_id`, `op`), and these numbers index the columns.
+Values of two keys never share an id. A read thus costs twelve bytes, for the id of the value and its offset, so that
+millions of reads fit in memory.
+
+Invariant: operations are numbered in the order of their completion.
 """
 
 from array import array
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from odradek.sim.history.shares import ShareBook
+from odradek.sim.history.shares import ShareHistory
 
 type_names = ("ok", "fail", "info")
 OK, FAIL, INFO = range(3)
+"""The *type* of an operation is its outcome: it succeeded, it certainly had no effect, or its outcome is unknown."""
 kind_names = ("send", "poll", "txn")
 SEND, POLL, TXN = range(3)
+"""The *kind* of an operation: it only sends, it only polls, or it is a transaction that may do both."""
 UNKNOWN = -1
 
 Value = int | str
@@ -46,6 +52,7 @@ class Commit(NamedTuple):
     member: str
     classic: bool  # False: the consumer protocol of KIP-848, where members of one group differ in epoch
     incarnation: int
+    """How often the group had been removed before. Its generations begin at 1 again each time."""
 
 
 class Fetched(NamedTuple):
@@ -81,23 +88,23 @@ class Owned(NamedTuple):
     incarnation: int
 
 
-class OddFields(NamedTuple):
+class ChangedFields(NamedTuple):
     """A record whose timestamp, headers or key bytes were read differently from how they were sent (canonical JSON of
     both)."""
 
-    vid: int
+    value_id: int
     op: int
     sent: str
     read: str
 
 
-class Book:
-    """A book holds the operations of one client history as columns of numbers, to save memory. `Reader` fills it once,
-    and the checker's rules only read it."""
+class History:
+    """The operations of all clients, as columns of numbers. `Reader` fills it once, and the rules only read it."""
 
     __slots__ = (
         "began_ns",
         "causes",
+        "changed_fields",
         "commits",
         "completed",
         "ended_ns",
@@ -107,49 +114,55 @@ class Book:
         "fields",
         "final_keys",
         "final_line",
+        "first_run",
+        "first_write",
+        "ids_by_value",
         "invoked",
         "key_ids",
         "key_names",
         "kinds",
         "moves",
-        "odd_fields",
         "owned",
         "process_names",
         "processes",
         "read_offset",
-        "read_vid",
+        "read_value",
         "rebalanced",
-        "run_end",
         "run_key",
-        "run_of_op",
+        "run_start",
         "shares",
         "transactional",
         "transactional_keys",
         "types",
         "uncommitted",
-        "value_ids",
         "value_key",
         "value_line",
         "value_writer",
         "values",
-        "write_of_op",
         "write_offset",
-        "write_vid",
+        "write_value",
     )  # fmt: skip
 
     def __init__(self) -> None:
-        self.shares = ShareBook()
+        self.shares = ShareHistory()
         self.entries = 0
+        """The number of lines in the history."""
         # keys and values
         self.key_ids: dict[str, int] = {}
         self.key_names: list[str] = []
-        self.value_ids: list[dict[Value, int]] = []  # per key
+        self.ids_by_value: list[dict[Value, int]] = []
+        """By key id: the id of each value of that key."""
         self.values: list[Value] = []
+        """By value id: the value itself."""
         self.value_key = array("i")
-        self.value_line = array("q")  # line of the send's invocation; 0: never sent
-        self.value_writer = array("i")  # operation that sent it, or UNKNOWN
+        """By value id: the id of its key."""
+        self.value_line = array("q")
+        """By value id: the line at which its send was invoked, or 0 if it was never sent."""
+        self.value_writer = array("i")
+        """By value id: the operation that sent it, or UNKNOWN."""
         self.fields: dict[int, str] = {}
-        self.odd_fields: list[OddFields] = []
+        """By value id: the timestamp, headers and record key with which it was sent, as JSON."""
+        self.changed_fields: list[ChangedFields] = []
         # processes
         self.process_names: list[str] = []
         # operations
@@ -158,20 +171,28 @@ class Book:
         self.transactional = bytearray()
         self.uncommitted = bytearray()  # 1: its polls read at read_uncommitted
         self.processes = array("i")
-        self.invoked = array("q")  # line
-        self.completed = array("q")  # line
+        self.invoked = array("q")
+        """By operation: the line of its invocation. `completed` has the line of its completion."""
+        self.completed = array("q")
         self.began_ns = array("q")
         self.ended_ns = array("q")
         self.rebalanced: dict[int, frozenset[int]] = {}
-        # what operations wrote: op → [write_of_op[op], write_of_op[op + 1])
-        self.write_of_op = array("q", [0])
-        self.write_vid = array("i")
+        """By operation: the keys that a rebalance assigned or revoked while it ran."""
+        # what operations sent
+        self.first_write = array("q", [0])
+        """By operation: the index of its first row in `write_value` and `write_offset`. Its rows end where those of the
+        next operation begin, so there is one more entry than there are operations."""
+        self.write_value = array("i")
         self.write_offset = array("q")
-        # what operations read: op → runs of one key each → [run_end[run - 1], run_end[run])
-        self.run_of_op = array("q", [0])
+        # what operations read
+        self.first_run = array("q", [0])
+        """By operation: the index of its first run, in the same way. A *run* is all that one operation read from one
+        key."""
         self.run_key = array("i")
-        self.run_end = array("q", [0])  # run → end, shifted by one: run_end[run] is where run starts
-        self.read_vid = array("i")
+        """By run: the id of its key."""
+        self.run_start = array("q", [0])
+        """By run: the index of its first row in `read_value` and `read_offset`, in the same way."""
+        self.read_value = array("i")
         self.read_offset = array("q")
         # everything that is neither a send nor a poll
         self.moves: list[Move] = []
@@ -180,6 +201,7 @@ class Book:
         self.ends: list[EndSeen] = []
         self.owned: list[Owned] = []
         self.causes: dict[str, int] = {}
+        """How many operations ended with each error, by their type and the text of the error."""
         self.final_line = 0  # line where the final phase begins; 0: none was marked
         self.final_keys: set[int] = set()  # keys that a client read from the beginning in the final phase
         self.transactional_keys: set[int] = set()
@@ -190,51 +212,54 @@ class Book:
         """Return the number that stands for a partition (a "key" of the history), and assign one if the key is new. An
         int key and its decimal text are the same key."""
         text = str(name)
-        kid = self.key_ids.get(text)
-        if kid is None:
-            kid = self.key_ids[text] = len(self.key_names)
+        key_id = self.key_ids.get(text)
+        if key_id is None:
+            key_id = self.key_ids[text] = len(self.key_names)
             self.key_names.append(text)
-            self.value_ids.append({})
-        return kid
+            self.ids_by_value.append({})
+        return key_id
 
-    def value(self, kid: int, value: Value) -> int:
-        """Return the number that stands for a value of the key `kid`, and assign one if the value is new."""
-        known = self.value_ids[kid]
-        vid = known.get(value)
-        if vid is None:
-            vid = known[value] = len(self.values)
+    def value(self, key_id: int, value: Value) -> int:
+        """Return the number that stands for a value of the key `key_id`, and assign one if the value is new."""
+        known = self.ids_by_value[key_id]
+        value_id = known.get(value)
+        if value_id is None:
+            value_id = known[value] = len(self.values)
             self.values.append(value)
-            self.value_key.append(kid)
+            self.value_key.append(key_id)
             self.value_line.append(0)
             self.value_writer.append(UNKNOWN)
-        return vid
+        return value_id
 
     # -- reading back ------------------------------------------------------------------------------------------------
 
     @property
     def ops(self) -> int:
+        """The number of operations."""
         return len(self.types)
 
     def writes(self, op: int) -> "array[int]":
-        return self.write_vid[self.write_of_op[op] : self.write_of_op[op + 1]]
+        """Return the ids of the values that the operation sent, in order."""
+        return self.write_value[self.first_write[op] : self.first_write[op + 1]]
 
     def write_offsets(self, op: int) -> "array[int]":
-        return self.write_offset[self.write_of_op[op] : self.write_of_op[op + 1]]
+        """Return the acknowledged offset of each of these values, or UNKNOWN."""
+        return self.write_offset[self.first_write[op] : self.first_write[op + 1]]
 
     def reads(self, op: int) -> "array[int]":
         """Return the numbers of all values that the operation read, grouped by key."""
-        first, last = self.run_of_op[op], self.run_of_op[op + 1]
-        return self.read_vid[self.run_end[first] : self.run_end[last]]
+        first, last = self.first_run[op], self.first_run[op + 1]
+        return self.read_value[self.run_start[first] : self.run_start[last]]
 
     def read_offsets(self, op: int) -> "array[int]":
-        first, last = self.run_of_op[op], self.run_of_op[op + 1]
-        return self.read_offset[self.run_end[first] : self.run_end[last]]
+        first, last = self.first_run[op], self.first_run[op + 1]
+        return self.read_offset[self.run_start[first] : self.run_start[last]]
 
     def runs(self, op: int) -> Iterator[tuple[int, int, int]]:
-        """Yield (key, start, end) for each key that the operation read. `start` and `end` are indexes into `read_vid`
+        """Yield (key, start, end) for each key that the operation read. `start` and `end` are indexes into `read_value`
         and `read_offset`."""
-        for run in range(self.run_of_op[op], self.run_of_op[op + 1]):
-            yield self.run_key[run], self.run_end[run], self.run_end[run + 1]
+        for run in range(self.first_run[op], self.first_run[op + 1]):
+            yield self.run_key[run], self.run_start[run], self.run_start[run + 1]
 
     # -- texts for reports -------------------------------------------------------------------------------------------
 

@@ -9,9 +9,9 @@ Invariant: the newest value of a record key is never allowed to be missing.
 import json
 from collections.abc import Iterator
 
-from odradek.sim.history.book import INFO, OK, Book
+from odradek.sim.history.columns import INFO, OK, History
 from odradek.sim.history.findings import Findings
-from odradek.sim.history.leg import IsolationView
+from odradek.sim.history.isolation_view import IsolationView
 from odradek.sim.history.reader import NEVER, canonical
 from odradek.sim.history.terms import Terms
 
@@ -20,14 +20,14 @@ Versions = list[tuple[int, bool]]
 tombstone."""
 
 
-def versions_by_key(book: Book, terms: Terms) -> list[Versions]:
-    compacted = {book.key_ids[name] for name in terms.compacted if name in book.key_ids}
+def versions_by_key(history: History, terms: Terms) -> list[Versions]:
+    compacted = {history.key_ids[name] for name in terms.compacted if name in history.key_ids}
     found: dict[tuple[int, str], Versions] = {}
-    for vid, text in book.fields.items() if compacted else ():
-        fields = json.loads(text) if book.value_key[vid] in compacted else None
+    for value_id, text in history.fields.items() if compacted else ():
+        fields = json.loads(text) if history.value_key[value_id] in compacted else None
         if isinstance(fields, dict) and "key" in fields:
-            versions = found.setdefault((book.value_key[vid], canonical(fields["key"])), [])
-            versions.append((vid, bool(fields.get("tombstone"))))
+            versions = found.setdefault((history.value_key[value_id], canonical(fields["key"])), [])
+            versions.append((value_id, bool(fields.get("tombstone"))))
     return list(found.values())
 
 
@@ -37,42 +37,48 @@ def removable(view: IsolationView, table: list[Versions]) -> Iterator[tuple[int,
 
     A send whose offset no client learned may be that newer value, if it is a tombstone or was itself replaced.
     """
-    book = view.book
+    history = view.history
     for versions in table:
         unplaced = [
-            (book.value_line[vid], tombstone)
-            for vid, tombstone in versions
-            if view.at[vid] < 0 and book.types[book.value_writer[vid]] in {OK, INFO}
+            (history.value_line[value_id], tombstone)
+            for value_id, tombstone in versions
+            if view.offset_of[value_id] < 0 and history.types[history.value_writer[value_id]] in {OK, INFO}
         ]
         earliest = min((line for line, _ in unplaced), default=NEVER)
         since = earliest if any(tombstone for _, tombstone in unplaced) else NEVER
-        for vid, tombstone in sorted(versions, key=lambda entry: view.at[entry[0]], reverse=True):
-            op = book.value_writer[vid]
-            if tombstone or (book.transactional[op] and not view.committed(op)):
-                yield vid, 0
+        for value_id, tombstone in sorted(versions, key=lambda entry: view.offset_of[entry[0]], reverse=True):
+            op = history.value_writer[value_id]
+            if tombstone or (history.transactional[op] and not view.committed(op)):
+                yield value_id, 0
             elif since < NEVER:
-                yield vid, since
-            if view.at[vid] >= 0 and book.types[op] in {OK, INFO}:
-                since = min(since, earliest, book.value_line[vid])
+                yield value_id, since
+            if view.offset_of[value_id] >= 0 and history.types[op] in {OK, INFO}:
+                since = min(since, earliest, history.value_line[value_id])
 
 
 def check_resurrected(view: IsolationView, table: list[Versions], findings: Findings) -> None:
     """Check the rule resurrected: no final reading ends with a value of a record key for which a later tombstone was
     committed."""
-    book = view.book
-    if not table or not book.final_line:
+    history = view.history
+    if not table or not history.final_line:
         return
     readings: dict[int, dict[int, int]] = {}  # process → value → the operation that read it
-    for op, type_ in enumerate(book.types):
-        if type_ == OK and view.judged[op] and book.invoked[op] > book.final_line:
-            readings.setdefault(book.processes[op], {}).update(dict.fromkeys(book.reads(op), op))
+    for op, type_ in enumerate(history.types):
+        if type_ == OK and view.checks_reads[op] and history.invoked[op] > history.final_line:
+            readings.setdefault(history.processes[op], {}).update(dict.fromkeys(history.reads(op), op))
     for versions in table:
-        deleted = [view.at[vid] for vid, tombstone in versions if tombstone and view.committed(book.value_writer[vid])]
+        deleted = [
+            view.offset_of[value_id]
+            for value_id, tombstone in versions
+            if tombstone and view.committed(history.value_writer[value_id])
+        ]
         for read in readings.values() if deleted else ():
-            seen = [(view.at[vid], vid, tombstone) for vid, tombstone in versions if vid in read]
-            offset, vid, tombstone = max(seen, default=(0, 0, True))
+            seen = [
+                (view.offset_of[value_id], value_id, tombstone) for value_id, tombstone in versions if value_id in read
+            ]
+            offset, value_id, tombstone = max(seen, default=(0, 0, True))
             if not tombstone and offset < max(deleted):
-                key, value = book.key_names[book.value_key[vid]], book.values[vid]
+                key, value = history.key_names[history.value_key[value_id]], history.values[value_id]
                 text = f"key {key} value {value!r} (offset {offset}): deleted at offset {max(deleted)}, and still read"
-                text += f" as the newest by {book.op_text(read[vid])}"
-                findings.add("resurrected", text, key=key, lines=book.op_lines(read[vid]), value=value)
+                text += f" as the newest by {history.op_text(read[value_id])}"
+                findings.add("resurrected", text, key=key, lines=history.op_lines(read[value_id]), value=value)

@@ -1,4 +1,4 @@
-"""This module finds dependency cycles (rule 6): operations that must have happened before themselves.
+"""This module finds dependency cycles: operations that must have happened before themselves.
 
 The edges are write-read (wr), write-write (ww), process order and realtime order.
 
@@ -12,10 +12,10 @@ Invariant: every cycle lies inside one window. Outside of windows no edge points
 
 from collections.abc import Iterator
 
-from odradek.sim.history.book import INFO, Book
+from odradek.sim.history.columns import INFO, History
 from odradek.sim.history.findings import Findings
 from odradek.sim.history.graph import components, shortest_cycle
-from odradek.sim.history.leg import IsolationView
+from odradek.sim.history.isolation_view import IsolationView
 
 WW_ALLOWED = "write-write edges were asked for, and Kafka does not isolate writes"
 Edges = dict[int, list[int]]
@@ -28,7 +28,8 @@ LEVELS = (
     ("G0-realtime", ("ww", "process", "realtime")),
     ("G1c-realtime", ("ww", "wr", "process", "realtime")),
 )
-"""Each class of cycle with the kinds of edges that are enough for it, the most severe class first."""
+"""Each class of cycle with the kinds of edges that are enough for it, the most severe class first. The names are
+Adya's: G0 is a cycle of writes, and G1c one of writes and reads."""
 
 REASONS = {"ww": "which wrote behind it", "process": "the next of that process", "realtime": "which began later"}
 
@@ -50,39 +51,44 @@ def _report(view: IsolationView, graph: "_Graph", component: list[int], findings
         for subcomponent in smaller:
             if not findings.wants(error):
                 findings.add(
-                    error, f"cycle among operations {subcomponent[0]} ...", lines=view.book.op_lines(*subcomponent[:16])
+                    error,
+                    f"cycle among operations {subcomponent[0]} ...",
+                    lines=view.history.op_lines(*subcomponent[:16]),
                 )
                 continue
             cycle = shortest_cycle(subcomponent, lambda vertex, edges=edges: edges.get(vertex, []))  # type: ignore[misc]
             steps = [graph.step_text(a, b, kinds) for a, b in zip(cycle, [*cycle[1:], cycle[0]], strict=True)]
             allowed = WW_ALLOWED if ww_deps and error.startswith("G1c") else ""
             text = "".join([f"{len(cycle)} operations, each before the next", *(f"\n  {step}" for step in steps)])
-            findings.add(error, text, lines=view.book.op_lines(*cycle), allowed=allowed, steps=steps)
+            findings.add(error, text, lines=view.history.op_lines(*cycle), allowed=allowed, steps=steps)
         if smaller:
             return
 
 
-def _line(book: Book, op: int) -> int:
-    return book.invoked[op] if book.run_of_op[op] == book.run_of_op[op + 1] else book.completed[op]
+def _line(history: History, op: int) -> int:
+    """Return the line that stands for an operation: its completion if it read anything, and otherwise its
+    invocation."""
+    return history.invoked[op] if history.first_run[op] == history.first_run[op + 1] else history.completed[op]
 
 
 def _dependencies(view: IsolationView, op: int) -> Iterator[int]:
     """Yield the operations whose values this operation read. At read_uncommitted, values of transactions are left out,
     because they prove nothing about the transaction's end."""
-    book, writer = view.book, view.book.value_writer
-    if view.judged[op]:
-        for vid in book.reads(op):
-            other = writer[vid]
-            if other >= 0 and other != op and not (view.uncommitted and book.transactional[other]):
+    history, writer = view.history, view.history.value_writer
+    if view.checks_reads[op]:
+        for value_id in history.reads(op):
+            other = writer[value_id]
+            if other >= 0 and other != op and not (view.uncommitted and history.transactional[other]):
                 yield other
 
 
 def _overwrites(view: IsolationView) -> Iterator[tuple[int, int]]:
-    writer = view.book.value_writer
+    """Yield the write-write edges: the pairs of operations whose values follow one another in a partition."""
+    writer = view.history.value_writer
     for order in view.order:
         before = -1
-        for vid in order:
-            op = writer[vid]
+        for value_id in order:
+            op = writer[value_id]
             if op >= 0:
                 if before >= 0 and before != op:
                     yield before, op
@@ -92,11 +98,11 @@ def _overwrites(view: IsolationView) -> Iterator[tuple[int, int]]:
 def _windows(view: IsolationView, ww_deps: bool) -> list[list[int]]:
     """Return the groups of operations among which a dependency cycle is possible. Each group lies in one range of
     history lines (a window) that is spanned by edges from a later line to an earlier one."""
-    book = view.book
+    history = view.history
     spans: list[tuple[int, int]] = []
-    lines = [_line(book, op) for op in range(book.ops)]
+    lines = [_line(history, op) for op in range(history.ops)]
     for op, line in enumerate(lines):
-        if book.run_of_op[op] < book.run_of_op[op + 1]:
+        if history.first_run[op] < history.first_run[op + 1]:
             latest = max((lines[other] for other in _dependencies(view, op)), default=0)
             if latest > line:
                 spans.append((line, latest))
@@ -113,7 +119,7 @@ def _windows(view: IsolationView, ww_deps: bool) -> list[list[int]]:
             merged.append((start, end))
     windows: list[list[int]] = [[] for _ in merged]
     at = 0
-    for line, op in sorted(zip(lines, range(book.ops), strict=True)):
+    for line, op in sorted(zip(lines, range(history.ops), strict=True)):
         while at < len(merged) and line > merged[at][1]:
             at += 1
         if at < len(merged) and line >= merged[at][0]:
@@ -126,7 +132,7 @@ class _Graph:
     write-read, write-write, process order and realtime order."""
 
     def __init__(self, view: IsolationView, window: list[int], ww_deps: bool) -> None:
-        self.leg, self.book = view, view.book
+        self.history = view.history
         self.kinds: dict[str, Edges] = {"wr": {}, "process": {}, "realtime": {}}
         inside = set(window)
         for op in window:
@@ -145,19 +151,21 @@ class _Graph:
     def _time(self, window: list[int]) -> None:
         """Add the edges of process order, and those edges of realtime order that no others imply. An operation with an
         unknown outcome (type info) may take effect after its completion, so no realtime edge leaves it."""
-        book = self.book
+        history = self.history
         last: dict[int, int] = {}
         ended: list[int] = []
-        events = sorted([(book.invoked[op], 0, op) for op in window] + [(book.completed[op], 1, op) for op in window])
+        events = sorted(
+            [(history.invoked[op], 0, op) for op in window] + [(history.completed[op], 1, op) for op in window]
+        )
         for _, completion, op in events:
             if not completion:
-                if book.processes[op] in last:
-                    self._edge("process", last[book.processes[op]], op)
-                last[book.processes[op]] = op
+                if history.processes[op] in last:
+                    self._edge("process", last[history.processes[op]], op)
+                last[history.processes[op]] = op
                 for other in ended:
                     self._edge("realtime", other, op)
-            elif book.types[op] != INFO:
-                ended = [other for other in ended if book.completed[other] > book.invoked[op]]
+            elif history.types[op] != INFO:
+                ended = [other for other in ended if history.completed[other] > history.invoked[op]]
                 ended.append(op)
 
     def merged(self, kinds: "tuple[str, ...] | dict[str, Edges]", inside: set[int]) -> Edges:
@@ -172,10 +180,11 @@ class _Graph:
 
     def step_text(self, before: int, after: int, kinds: tuple[str, ...]) -> str:
         """Describe why one operation comes before another, by the first kind of edge that connects them."""
-        book = self.book
+        history = self.history
         kind = next(kind for kind in kinds if after in self.kinds.get(kind, {}).get(before, ()))
-        edge_text = f"{book.op_text(before)} --{kind}--> {book.op_text(after)}"
+        edge_text = f"{history.op_text(before)} --{kind}--> {history.op_text(after)}"
         if kind == "wr":
-            vid = next(vid for vid in book.reads(after) if book.value_writer[vid] == before)
-            return f"{edge_text}: which read its {book.values[vid]!r} of key {book.key_names[book.value_key[vid]]}"
+            value_id = next(value_id for value_id in history.reads(after) if history.value_writer[value_id] == before)
+            key = history.key_names[history.value_key[value_id]]
+            return f"{edge_text}: which read its {history.values[value_id]!r} of key {key}"
         return f"{edge_text}: {REASONS[kind]}"

@@ -5,27 +5,27 @@ Invariant: a fetched offset is reported only if no order of the commits that rea
 
 from bisect import bisect_left
 
-from odradek.sim.history.book import FAIL, OK, Book, Commit, Fetched
+from odradek.sim.history.columns import FAIL, OK, Commit, Fetched, History
 from odradek.sim.history.findings import Findings
 from odradek.sim.history.reader import NEVER
 
 
-def check_committed(book: Book, findings: Findings) -> None:
+def check_committed(history: History, findings: Findings) -> None:
     """Check the committed offsets as one register for each group and key. A fetch may return the value of any commit
     that was not certainly overwritten before the fetch began. It must never return what only failed commits wrote, nor
     an older value."""
     registers: dict[tuple[str, int], _Register] = {}
-    for commit in sorted(book.commits, key=lambda attempt: attempt.invoked):
+    for commit in sorted(history.commits, key=lambda attempt: attempt.invoked):
         registers.setdefault((commit.group, commit.key), _Register()).add(commit)
     for register in registers.values():
         register.close()
-    for fetched in sorted(book.fetched, key=lambda fetch: fetch.completed):
+    for fetched in sorted(history.fetched, key=lambda fetch: fetch.completed):
         register = registers.setdefault((fetched.group, fetched.key), _Register())
-        _judge_fetch(book, register, fetched, findings)
+        _judge_fetch(history, register, fetched, findings)
 
 
-def _judge_fetch(book: Book, register: "_Register", fetched: Fetched, findings: Findings) -> None:
-    key = book.key_names[fetched.key]
+def _judge_fetch(history: History, register: "_Register", fetched: Fetched, findings: Findings) -> None:
+    key = history.key_names[fetched.key]
     candidates = [written for written in register.wrote.get(fetched.offset, []) if written.invoked < fetched.completed]
     not_failed = [candidate for candidate in candidates if candidate.type != FAIL]
     fetch = f"offset {fetched.offset} fetched at lines {fetched.invoked}-{fetched.completed}"
@@ -95,17 +95,17 @@ class _Register:
         self.latest.append(commit if newer else self.latest[-1])
 
 
-def check_zombies(book: Book, findings: Findings) -> None:
+def check_zombies(history: History, findings: Findings) -> None:
     """Check the rule zombie-commit: no commit is accepted in a generation older than one that had committed or was
     assigned keys before the commit began. Under KIP-848 the members of one group differ in epoch, so there each member
     is compared only with itself."""
     events: list[tuple[int, int, Commit | None, tuple[str, int, str], int]] = []
-    for commit in book.commits:
+    for commit in history.commits:
         if commit.type == OK and commit.generation >= 0:
             scope = (commit.group, commit.incarnation, "" if commit.classic else commit.member)
             events.append((commit.invoked, 1, commit, scope, commit.generation))
             events.append((commit.completed, 0, None, scope, commit.generation))
-    for owned in book.owned:
+    for owned in history.owned:
         scope = (owned.group, owned.incarnation, "" if owned.classic else owned.member)
         events.append((owned.line, 0, None, scope, owned.generation))
     newest: dict[tuple[str, int, str], tuple[int, int]] = {}
@@ -115,7 +115,7 @@ def check_zombies(book: Book, findings: Findings) -> None:
             if known is None or generation > known[0]:
                 newest[scope] = (generation, line)
         elif known is not None and generation < known[0]:
-            key, began, ended = book.key_names[accepted.key], accepted.invoked, accepted.completed
+            key, began, ended = history.key_names[accepted.key], accepted.invoked, accepted.completed
             findings.add(
                 "zombie-commit",
                 f"group {accepted.group!r} key {key}: offset {accepted.offset} of generation {generation} accepted "
@@ -128,15 +128,15 @@ def check_zombies(book: Book, findings: Findings) -> None:
             )
 
 
-def check_exclusive(book: Book, findings: Findings) -> None:
+def check_exclusive(history: History, findings: Findings) -> None:
     """Check the rule group-exclusivity: within one generation of a group, a partition is assigned to only one
     member."""
     owners: dict[tuple[str, int, int, int], tuple[str, int]] = {}
-    for owned in book.owned:
+    for owned in history.owned:
         scope = (owned.group, owned.incarnation, owned.generation, owned.key)
         member, line = owners.setdefault(scope, (owned.member, owned.line))
         if member != owned.member:
-            key = book.key_names[owned.key]
+            key = history.key_names[owned.key]
             findings.add(
                 "group-exclusivity",
                 f"group {owned.group!r} generation {owned.generation}: key {key} given to {member!r} (line {line}) "

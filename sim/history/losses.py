@@ -1,59 +1,66 @@
 """These rules find values that should have been read and were not.
 
-They are rule 3 (lost-write), unseen, and the stricter rules vanished and torn-txn.
+A *key* is a partition, and a *value* identifies one record in it. An operation is OK if it succeeded, and INFO if its
+outcome is unknown. In the *final phase* of a history, clients read every partition again from its beginning.
 
 Invariant: only values of operations that must have committed are reported as missing.
 """
 
-from odradek.sim.history.book import INFO, OK, UNKNOWN
+from odradek.sim.history.columns import INFO, OK, UNKNOWN
 from odradek.sim.history.findings import Findings
-from odradek.sim.history.leg import IsolationView, Witnesses
+from odradek.sim.history.isolation_view import IsolationView, ValueReads
 
 
 def check_lost(view: IsolationView, findings: Findings) -> None:
     """Check the rule lost-write: a committed value was never read, although a later value was. "Later" is measured by
     the greatest first position of any value that was read, so that a duplicated value cannot make others look lost."""
-    book = view.book
+    history = view.history
     displaced: list[list[int]] = [[] for _ in view.order]  # values that are not in the order: another has their offset
-    for kid, _, vids in view.conflicts:
-        displaced[kid] += [vid for vid in vids if view.index[vid] < 0]
-    for kid, order in enumerate(view.order):
+    for key_id, _, value_ids in view.conflicts:
+        displaced[key_id] += [value_id for value_id in value_ids if view.position_of[value_id] < 0]
+    for key_id, order in enumerate(view.order):
         bound, farthest = UNKNOWN, UNKNOWN
-        for vid in order:
-            if view.ok_read[vid] and view.first(vid) > bound:
-                bound, farthest = view.first(vid), vid
-        witnesses = None
-        for vid in order[: bound + 1] + displaced[kid]:
-            writer = book.value_writer[vid]
-            if view.ok_read[vid] or writer < 0 or view.last(vid) > bound or not view.committed(writer):
+        for value_id in order:
+            if view.was_read[value_id] and view.first_position(value_id) > bound:
+                bound, farthest = view.first_position(value_id), value_id
+        value_reads = None
+        for value_id in order[: bound + 1] + displaced[key_id]:
+            writer = history.value_writer[value_id]
+            if (
+                view.was_read[value_id]
+                or writer < 0
+                or view.last_position(value_id) > bound
+                or not view.committed(writer)
+            ):
                 continue
-            if vid in view.removable:
+            if value_id in view.removable:
                 continue
-            witnesses = witnesses or Witnesses(view, [farthest])
-            reader = witnesses.readers(farthest, OK)[0]
-            key, value, position = book.key_names[kid], book.values[vid], view.first(vid)
+            value_reads = value_reads or ValueReads(view, [farthest])
+            reader = value_reads.readers(farthest, OK)[0]
+            key, value, position = history.key_names[key_id], history.values[value_id], view.first_position(value_id)
             findings.add(
                 "lost-write",
-                f"key {key} value {value!r} (offset {view.at[vid]}, index {position}): sent by {book.op_text(writer)}, "
-                f"never read, though {book.values[farthest]!r} (index {bound}) was, by {book.op_text(reader)}",
+                f"key {key} value {value!r} (offset {view.offset_of[value_id]}, index {position}): "
+                f"sent by {history.op_text(writer)}, "
+                f"never read, though {history.values[farthest]!r} (index {bound}) was, by {history.op_text(reader)}",
                 key=key,
-                lines=book.op_lines(writer, reader),
+                lines=history.op_lines(writer, reader),
                 value=value,
                 index=position,
                 max_read_index=bound,
-                max_read=book.values[farthest],
+                max_read=history.values[farthest],
             )
 
 
 def check_unseen(view: IsolationView, findings: Findings) -> None:
     """Check the rule unseen: a value was acknowledged, and was never read by the end of a history that is declared
     complete."""
-    book = view.book
-    for vid, op in enumerate(book.value_writer):
-        if op >= 0 and book.types[op] == OK and not view.ok_read[vid] and vid not in view.removable:
-            key, value = book.key_names[book.value_key[vid]], book.values[vid]
-            text = f"key {key} value {value!r}: sent by {book.op_text(op)}, never read by any ok operation"
-            findings.add("unseen", text, key=key, lines=book.op_lines(op), value=value)
+    history = view.history
+    for value_id, op in enumerate(history.value_writer):
+        if op >= 0 and history.types[op] == OK and not view.was_read[value_id] and value_id not in view.removable:
+            key, value = history.key_names[history.value_key[value_id]], history.values[value_id]
+            text = f"key {key} value {value!r}: sent by {history.op_text(op)}, never read by any ok operation"
+            findings.add("unseen", text, key=key, lines=history.op_lines(op), value=value)
 
 
 def check_vanished(view: IsolationView, findings: Findings, *, complete: bool) -> None:
@@ -62,29 +69,38 @@ def check_vanished(view: IsolationView, findings: Findings, *, complete: bool) -
     Only a final phase can show this, because a lost tail leaves no later value that would trigger lost-write. A reading
     that is not complete may have stopped early, so then only the values that it read past are reported.
     """
-    book = view.book
-    if not book.final_keys:
+    history = view.history
+    if not history.final_keys:
         return
-    again = bytearray(len(book.values))
-    farthest = [UNKNOWN] * len(book.key_names)
-    for op, type_ in enumerate(book.types):
-        if type_ == OK and view.judged[op] and book.invoked[op] > book.final_line:
-            for vid in book.reads(op):
-                again[vid] = 1
-                farthest[book.value_key[vid]] = max(farthest[book.value_key[vid]], view.at[vid])
+    again = bytearray(len(history.values))
+    farthest = [UNKNOWN] * len(history.key_names)
+    for op, type_ in enumerate(history.types):
+        if type_ == OK and view.checks_reads[op] and history.invoked[op] > history.final_line:
+            for value_id in history.reads(op):
+                again[value_id] = 1
+                farthest[history.value_key[value_id]] = max(
+                    farthest[history.value_key[value_id]], view.offset_of[value_id]
+                )
     gone = [
-        vid
-        for vid, kid in enumerate(book.value_key)
-        if view.ok_read[vid] and not again[vid] and kid in book.final_keys and book.value_line[vid]
-        if vid not in view.removable
-        if complete or view.at[vid] < farthest[kid]
+        value_id
+        for value_id, key_id in enumerate(history.value_key)
+        if view.was_read[value_id]
+        and not again[value_id]
+        and key_id in history.final_keys
+        and history.value_line[value_id]
+        if value_id not in view.removable
+        if complete or view.offset_of[value_id] < farthest[key_id]
     ]
-    witnesses = Witnesses(view, gone)
-    for vid in gone:
-        key, value, reader = book.key_names[book.value_key[vid]], book.values[vid], witnesses.readers(vid, OK)[0]
-        seen = f"read by {book.op_text(reader)}"
-        text = f"key {key} value {value!r} (offset {view.at[vid]}): {seen}, missing from the final reading"
-        findings.add("vanished", text, key=key, lines=witnesses.lines([vid]), value=value, offset=view.at[vid])
+    value_reads = ValueReads(view, gone)
+    for value_id in gone:
+        key = history.key_names[history.value_key[value_id]]
+        value = history.values[value_id]
+        reader = value_reads.readers(value_id, OK)[0]
+        seen = f"read by {history.op_text(reader)}"
+        text = f"key {key} value {value!r} (offset {view.offset_of[value_id]}): {seen}, missing from the final reading"
+        findings.add(
+            "vanished", text, key=key, lines=value_reads.lines([value_id]), value=value, offset=view.offset_of[value_id]
+        )
 
 
 def check_torn(view: IsolationView, findings: Findings) -> None:
@@ -92,21 +108,27 @@ def check_torn(view: IsolationView, findings: Findings) -> None:
     value that was seen means that it committed."""
     if view.uncommitted:
         return
-    book = view.book
-    for op, type_ in enumerate(book.types):
-        if type_ not in {OK, INFO} or not book.transactional[op]:
+    history = view.history
+    for op, type_ in enumerate(history.types):
+        if type_ not in {OK, INFO} or not history.transactional[op]:
             continue
-        vids = [vid for vid in book.writes(op) if view.ok_read[vid] or vid not in view.removable]
-        seen = [vid for vid in vids if view.ok_read[vid]]
-        if not seen or len(seen) == len(vids):
+        value_ids = [
+            value_id for value_id in history.writes(op) if view.was_read[value_id] or value_id not in view.removable
+        ]
+        seen = [value_id for value_id in value_ids if view.was_read[value_id]]
+        if not seen or len(seen) == len(value_ids):
             continue
-        missing = [(book.key_names[book.value_key[vid]], book.values[vid]) for vid in vids if not view.ok_read[vid]]
-        there = [(book.key_names[book.value_key[vid]], book.values[vid]) for vid in seen]
+        missing = [
+            (history.key_names[history.value_key[value_id]], history.values[value_id])
+            for value_id in value_ids
+            if not view.was_read[value_id]
+        ]
+        there = [(history.key_names[history.value_key[value_id]], history.values[value_id]) for value_id in seen]
         findings.add(
             "torn-txn",
-            f"{book.op_text(op)}: read {_named(there)}, never {_named(missing)}",
+            f"{history.op_text(op)}: read {_named(there)}, never {_named(missing)}",
             key=missing[0][0],
-            lines=book.op_lines(op),
+            lines=history.op_lines(op),
             seen=there,
             missing=missing,
         )

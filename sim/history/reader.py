@@ -1,6 +1,6 @@
-"""The reader validates the entries of a history, and stores them in the columns of a `Book`.
+"""The reader validates the entries of a history, and stores them in the columns of a `History`.
 
-Invariant: every row of the book is one whole operation.  A malformed entry is rejected with its line number; its
+Invariant: every row of these columns is one whole operation.  A malformed entry is rejected with its line number; its
 meaning is never guessed.
 
 An entry is a mapping as JSON gives it; lists may be tuples.  `type` is invoke, ok, fail or info; `process` any name.
@@ -41,7 +41,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
 from odradek.sim.history import shares
-from odradek.sim.history.book import (
+from odradek.sim.history.columns import (
     FAIL,
     INFO,
     OK,
@@ -49,12 +49,12 @@ from odradek.sim.history.book import (
     SEND,
     TXN,
     UNKNOWN,
-    Book,
+    ChangedFields,
     Commit,
     EndSeen,
     Fetched,
+    History,
     Move,
-    OddFields,
     Owned,
 )
 from odradek.sim.history.terms import Terms, stated
@@ -90,30 +90,29 @@ class Pending(NamedTuple):
 
 
 class Reader:
-    """A reader turns the entries of a history into a `Book`. Pass each entry to `add`, then take the book from
-    `finish`."""
+    """A reader builds a `History`. Pass each entry to `add`, then take the result from `finish`."""
 
     def __init__(self, terms: Terms) -> None:
         self.terms = terms
-        self.book = Book()
+        self.history = History()
         self.pending: dict[Any, Pending] = {}
         self.retired: dict[Any, int] = {}
         self.process_ids: dict[Any, int] = {}
         self.late_fields: list[tuple[int, int, str]] = []  # read before its sender was seen
 
     def add(self, entry: Mapping[str, Any]) -> None:
-        """Add the next entry to the book. Raises Malformed, after which the book must not be used."""
-        self.book.entries += 1
+        """Add the next entry to the history. Raises Malformed, after which the history must not be used."""
+        self.history.entries += 1
         try:
             self._add(entry)
         except Malformed:
             raise
         except MALFORMED_ERRORS as why:
-            raise _malformed(self.book.entries, why) from why
+            raise _malformed(self.history.entries, why) from why
 
-    def finish(self) -> Book:
-        """Return the book after the last entry was added. Operations that are still pending get the type "info": their
-        outcome is unknown."""
+    def finish(self) -> History:
+        """Return the history after the last entry was added. Operations that are still pending get the type "info":
+        their outcome is unknown."""
         for process, pending in sorted(self.pending.items(), key=lambda item: item[1].line):
             try:
                 self._complete(process, pending, {"type": "info"}, INFO, NEVER)
@@ -121,19 +120,19 @@ class Reader:
                 raise _malformed(pending.line, why) from why
         self.pending.clear()
         try:
-            self.book.shares.finish()
+            self.history.shares.finish()
         except MALFORMED_ERRORS as why:
-            raise _malformed(self.book.entries, why) from why
-        for vid, op, read in self.late_fields:
-            self._compare_fields(vid, op, read)
-        return self.book
+            raise _malformed(self.history.entries, why) from why
+        for value_id, op, read in self.late_fields:
+            self._compare_fields(value_id, op, read)
+        return self.history
 
     # -- one entry ---------------------------------------------------------------------------------------------------
 
     def _add(self, entry: Mapping[str, Any]) -> None:
-        line, f = self.book.entries, entry["f"]
+        line, f = self.history.entries, entry["f"]
         if f == "config":
-            if self.book.ops or self.pending:
+            if self.history.ops or self.pending:
                 raise Malformed(line, "config must come before the first operation")
             self.terms = stated(self.terms, entry["value"])
             return
@@ -141,10 +140,10 @@ class Reader:
         if process == "nemesis":
             return
         if f.startswith(shares.PREFIX):
-            self.book.shares.add(line, entry)
+            self.history.shares.add(line, entry)
             return
         if f == "final":
-            self.book.final_line = self.book.final_line or line
+            self.history.final_line = self.history.final_line or line
             return
         if process is None or (f not in KINDS and f not in OTHERS):
             raise Malformed(line, f"an operation needs a process and a known f, not process {process!r} and f {f!r}")
@@ -159,7 +158,7 @@ class Reader:
             self.retired[process] = line
         if type_ != OK and entry.get("error") is not None:
             cause = f"{entry['type']}: {entry['error']}"
-            self.book.causes[cause] = self.book.causes.get(cause, 0) + 1
+            self.history.causes[cause] = self.history.causes.get(cause, 0) + 1
         self._complete(process, pending, entry, type_, line)
 
     def _invoke(self, process: Any, entry: Mapping[str, Any], line: int) -> None:
@@ -183,17 +182,17 @@ class Reader:
         self.pending[process] = Pending(line, f, entry, writes)
 
     def _declare(self, mop: Any, line: int) -> int:
-        book, value = self.book, mop[2]
+        history, value = self.history, mop[2]
         if not isinstance(value, int | str) or isinstance(value, bool):
             raise Malformed(line, f"a value is an integer or a string, not {value!r}")
-        vid = book.value(book.key(mop[1]), value)
-        if book.value_line[vid]:
-            first = book.value_line[vid]
+        value_id = history.value(history.key(mop[1]), value)
+        if history.value_line[value_id]:
+            first = history.value_line[value_id]
             raise Malformed(line, f"value {value!r} was sent to key {mop[1]!r} at line {first} too: values are unique")
-        book.value_line[vid] = line
+        history.value_line[value_id] = line
         if len(mop) > 3:
-            book.fields[vid] = canonical(mop[3])
-        return vid
+            history.fields[value_id] = canonical(mop[3])
+        return value_id
 
     # -- completions -------------------------------------------------------------------------------------------------
 
@@ -201,7 +200,7 @@ class Reader:
         number = self.process_ids.get(process)
         if number is None:
             number = self.process_ids[process] = len(self.process_ids)
-            self.book.process_names.append(str(process))
+            self.history.process_names.append(str(process))
         f = pending.f
         if f in KINDS:
             self._operation(number, pending, entry, type_, line)
@@ -213,126 +212,128 @@ class Reader:
             group = str(merged(pending, entry)["group"])
             for key, offset in entry["value"].items():
                 fetched_offset = None if offset is None or offset < 0 else int(offset)
-                self.book.fetched.append(Fetched(group, self.book.key(key), fetched_offset, pending.line, line))
+                self.history.fetched.append(Fetched(group, self.history.key(key), fetched_offset, pending.line, line))
         elif f == "end-offsets" and type_ == OK:
             stable = merged(pending, entry).get("isolation") == "read_committed"
             for key, seen in entry["value"].items():
                 end, epoch = (seen, None) if isinstance(seen, int) else (seen[0], seen[1])
-                self.book.ends.append(EndSeen(self.book.key(key), end, epoch, stable, pending.line, line))
+                self.history.ends.append(EndSeen(self.history.key(key), end, epoch, stable, pending.line, line))
 
     def _operation(self, process: int, pending: Pending, entry: Mapping[str, Any], type_: int, line: int) -> None:
-        book, op, kind = self.book, self.book.ops, KINDS[pending.f]
+        history, op, kind = self.history, self.history.ops, KINDS[pending.f]
         transactional = kind == TXN or bool(entry.get("txn", pending.entry.get("txn", self.terms.transactional)))
         isolation = entry.get("isolation", pending.entry.get("isolation"))
-        book.kinds.append(kind)
-        book.types.append(type_)
-        book.transactional.append(transactional)
-        book.uncommitted.append(self.terms.uncommitted if isolation is None else isolation == "read_uncommitted")
-        book.processes.append(process)
-        book.invoked.append(pending.line)
-        book.completed.append(line)
-        book.began_ns.append(pending.entry.get("time", UNKNOWN))
-        book.ended_ns.append(entry.get("time", UNKNOWN))
+        history.kinds.append(kind)
+        history.types.append(type_)
+        history.transactional.append(transactional)
+        history.uncommitted.append(self.terms.uncommitted if isolation is None else isolation == "read_uncommitted")
+        history.processes.append(process)
+        history.invoked.append(pending.line)
+        history.completed.append(line)
+        history.began_ns.append(pending.entry.get("time", UNKNOWN))
+        history.ended_ns.append(entry.get("time", UNKNOWN))
         value = entry.get("value")
         polls = self._writes(op, pending, value if value is not None else pending.entry["value"], line)
         self._reads(op, polls, line)
         if transactional:
-            book.transactional_keys.update(book.value_key[vid] for vid in pending.writes)
+            history.transactional_keys.update(history.value_key[value_id] for value_id in pending.writes)
         if "rebalance_log" in entry:
-            self._rebalances(op, entry["rebalance_log"], line, book.process_names[process])
+            self._rebalances(op, entry["rebalance_log"], line, history.process_names[process])
         offsets = entry.get("offsets", pending.entry.get("offsets"))
         if offsets:
             commit_type = TYPES[offsets["type"]] if "type" in offsets else type_
-            self._commit(offsets, pending, commit_type, line, book.process_names[process])
+            self._commit(offsets, pending, commit_type, line, history.process_names[process])
 
     def _writes(self, op: int, pending: Pending, mops: Any, line: int) -> list[Mapping[Any, Any]]:
         """Store the values that an operation's sends wrote, and return the results of its polls. `mops` are the single
         sends and polls of the operation."""
-        book, polls, done = self.book, [], 0
+        history, polls, done = self.history, [], 0
         for mop in mops:
             if mop[0] == "poll":
                 if len(mop) > 1 and mop[1]:
                     polls.append(mop[1])
                 continue
             offset, value = mop[2] if isinstance(mop[2], list | tuple) else (None, mop[2])
-            vid = book.value_ids[book.key(mop[1])].get(value, UNKNOWN)
-            if mop[0] != "send" or done == len(pending.writes) or pending.writes[done] != vid:
+            value_id = history.ids_by_value[history.key(mop[1])].get(value, UNKNOWN)
+            if mop[0] != "send" or done == len(pending.writes) or pending.writes[done] != value_id:
                 raise Malformed(line, f"{mop!r} completes what line {pending.line} did not invoke")
             done += 1
-            book.write_vid.append(vid)
-            book.write_offset.append(UNKNOWN if offset is None or offset < 0 else offset)
-        if book.types[op] == OK and done != len(pending.writes):
+            history.write_value.append(value_id)
+            history.write_offset.append(UNKNOWN if offset is None or offset < 0 else offset)
+        if history.types[op] == OK and done != len(pending.writes):
             raise Malformed(line, f"an ok completion must hold every send of line {pending.line}")
-        for vid in pending.writes[done:]:
-            book.write_vid.append(vid)
-            book.write_offset.append(UNKNOWN)
-        for vid in pending.writes:
-            book.value_writer[vid] = op
-        book.write_of_op.append(len(book.write_vid))
+        for value_id in pending.writes[done:]:
+            history.write_value.append(value_id)
+            history.write_offset.append(UNKNOWN)
+        for value_id in pending.writes:
+            history.value_writer[value_id] = op
+        history.first_write.append(len(history.write_value))
         return polls
 
     def _reads(self, op: int, polls: list[Mapping[Any, Any]], line: int) -> None:
-        book = self.book
+        history = self.history
         by_key: dict[int, list[Any]] = {}
         for poll in polls:
             for name, records in poll.items():
-                by_key.setdefault(book.key(name), []).extend(records)
-        vids, offsets = book.read_vid, book.read_offset
-        for kid, records in by_key.items():
+                by_key.setdefault(history.key(name), []).extend(records)
+        value_ids, offsets = history.read_value, history.read_offset
+        for key_id, records in by_key.items():
             if not records:
                 continue
-            known = book.value_ids[kid]
+            known = history.ids_by_value[key_id]
             for record in records:
-                vid = known.get(record[1])
-                if vid is None:
-                    vid = book.value(kid, record[1])
-                vids.append(vid)
+                value_id = known.get(record[1])
+                if value_id is None:
+                    value_id = history.value(key_id, record[1])
+                value_ids.append(value_id)
                 offsets.append(record[0])
                 if len(record) > 2:
-                    self._fields(vid, op, canonical(record[2]))
-            if min(offsets[book.run_end[-1] :]) < 0:
-                raise Malformed(line, f"key {book.key_names[kid]!r} was read at a negative offset")
-            book.run_key.append(kid)
-            book.run_end.append(len(vids))
-        book.run_of_op.append(len(book.run_key))
+                    self._fields(value_id, op, canonical(record[2]))
+            if min(offsets[history.run_start[-1] :]) < 0:
+                raise Malformed(line, f"key {history.key_names[key_id]!r} was read at a negative offset")
+            history.run_key.append(key_id)
+            history.run_start.append(len(value_ids))
+        history.first_run.append(len(history.run_key))
 
-    def _fields(self, vid: int, op: int, read: str) -> None:
-        if self.book.value_line[vid]:
-            self._compare_fields(vid, op, read)
+    def _fields(self, value_id: int, op: int, read: str) -> None:
+        if self.history.value_line[value_id]:
+            self._compare_fields(value_id, op, read)
         else:
-            self.late_fields.append((vid, op, read))
+            self.late_fields.append((value_id, op, read))
 
-    def _compare_fields(self, vid: int, op: int, read: str) -> None:
-        sent = self.book.fields.get(vid)
+    def _compare_fields(self, value_id: int, op: int, read: str) -> None:
+        sent = self.history.fields.get(value_id)
         if sent is not None and sent != read:
-            self.book.odd_fields.append(OddFields(vid, op, sent, read))
+            self.history.changed_fields.append(ChangedFields(value_id, op, sent, read))
 
     # -- positions, groups, offsets ----------------------------------------------------------------------------------
 
     def _move(self, process: int, pending: Pending, type_: int, line: int) -> None:
-        book, value = self.book, pending.entry["value"]
+        history, value = self.history, pending.entry["value"]
         positions: dict[int, int | None]
         if pending.f == "seek":
-            positions = {book.key(key): offset for key, offset in value.items()}
+            positions = {history.key(key): offset for key, offset in value.items()}
         else:
             start = 0 if pending.entry.get("seek_to_beginning") else None
-            positions = {book.key(key): start for key in value}
-        if book.final_line and pending.line > book.final_line and type_ == OK:
-            book.final_keys.update(kid for kid, offset in positions.items() if offset == 0)
-        book.moves.append(Move(book.ops, line, process, pending.f, type_, positions))
+            positions = {history.key(key): start for key in value}
+        if history.final_line and pending.line > history.final_line and type_ == OK:
+            history.final_keys.update(key_id for key_id, offset in positions.items() if offset == 0)
+        history.moves.append(Move(history.ops, line, process, pending.f, type_, positions))
 
     def _rebalances(self, op: int, log: Iterable[Mapping[str, Any]], line: int, process: str) -> None:
-        book, touched = self.book, set[int]()
+        history, touched = self.history, set[int]()
         for event in log:
-            keys = [book.key(key) for key in event["keys"]]
+            keys = [history.key(key) for key in event["keys"]]
             touched.update(keys)
             generation = event.get("generation")
             if event.get("event", "assigned") == "assigned" and generation is not None and generation >= 0:
                 member, group = str(event.get("member", process)), str(event.get("group", ""))
                 classic, incarnation = event.get("protocol") != "consumer", int(event.get("incarnation", 0))
-                book.owned.extend(Owned(group, generation, kid, member, line, classic, incarnation) for kid in keys)
+                history.owned.extend(
+                    Owned(group, generation, key_id, member, line, classic, incarnation) for key_id in keys
+                )
         if touched:
-            book.rebalanced[op] = frozenset(touched)
+            history.rebalanced[op] = frozenset(touched)
 
     def _commit(self, offsets: Mapping[str, Any], pending: Pending, type_: int, line: int, process: str) -> None:
         group, member = str(offsets["group"]), str(offsets.get("member", process))
@@ -340,9 +341,9 @@ class Reader:
         generation, classic = -1 if generation is None else generation, offsets.get("protocol") != "consumer"
         incarnation = int(offsets.get("incarnation", 0))
         for key, offset in offsets["value"].items():
-            kid = self.book.key(key)
-            commit = Commit(group, kid, offset, type_, pending.line, line, generation, member, classic, incarnation)
-            self.book.commits.append(commit)
+            key_id = self.history.key(key)
+            commit = Commit(group, key_id, offset, type_, pending.line, line, generation, member, classic, incarnation)
+            self.history.commits.append(commit)
 
 
 def merged(pending: Pending, entry: Mapping[str, Any]) -> dict[str, Any]:

@@ -56,7 +56,7 @@ class Acknowledged(NamedTuple):
     completed: int | None
 
 
-class ShareBook:
+class ShareHistory:
     """This class collects and checks the entries of share groups. Pass each entry to `add`, call `finish`, and then
     take the `findings`."""
 
@@ -166,11 +166,9 @@ class ShareBook:
     ) -> Iterator[ShareFinding]:
         """Check that a record before the start offset was accepted, was rejected, or was delivered as often as the
         limit allows."""
-        deliveries, acks, name = (
-            self.delivered.get(record_id, []),
-            self.acknowledged.get(record_id, []),
-            _name(record_id),
-        )
+        deliveries = self.delivered.get(record_id, [])
+        acks = self.acknowledged.get(record_id, [])
+        name = _name(record_id)
         most = max([delivery.deliveries for delivery in deliveries], default=0)
         if most > limit:
             yield ShareFinding(BEYOND_LIMIT, line, f"{name} was delivered {most} times, its limit is {limit}")

@@ -21,7 +21,7 @@ class Terms:
     transaction wrote to such a key, its offsets begin at 0 and have no gaps."""
 
     compacted: tuple[str, ...] = ()
-    """Keys of compacted topics: a value may be missing once a newer one has its record key (see tables.py)."""
+    """Keys of compacted topics: a value may be missing once a newer one has its record key (see compacted.py)."""
 
     transactional: bool = False
     """Every operation ran in a transaction, not only those with `f: txn`."""

@@ -15,7 +15,7 @@ from odradek.sim.checkers.account.ledger import Ledger
 from odradek.sim.checkers.account.stored import StoredRecord
 from odradek.sim.checkers.model import NamedPartition, text_of
 from odradek.sim.history.findings import Finding
-from odradek.sim.history.leg import SHOWN_MAX
+from odradek.sim.history.isolation_view import SHOWN_MAX
 
 
 class Observation(NamedTuple):

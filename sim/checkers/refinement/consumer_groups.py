@@ -37,7 +37,8 @@ LABEL: Final = "Consumer"
 """The name under which the group coordinator reports, for the simulator's checks, every action of a consumer or streams
 group. The first argument of such a report is the name of the specific action."""
 
-TAKEN_BACK: Final = "Discard"
+DISCARD: Final = "Discard"
+"""The action with which the coordinator reports that it has taken a change of the group back."""
 
 
 @lru_cache(maxsize=1)
@@ -46,53 +47,56 @@ def module() -> Spec:
     return Spec.load(Path(specs.__path__[0]) / "GroupConsumer.tla")
 
 
-def _part(partition: TopicPartition | Task) -> Value:
+def _partition(partition: TopicPartition | Task) -> Value:
+    """Return a partition or a task as a value of the specification, which treats both alike."""
     name, index = partition
     return (name if isinstance(name, str) else name.hex(), index)
 
 
-def _parts(partitions: Iterable[TopicPartition | Task]) -> frozenset[Value]:
-    return frozenset(map(_part, partitions))
+def _partitions(partitions: Iterable[TopicPartition | Task]) -> frozenset[Value]:
+    return frozenset(map(_partition, partitions))
 
 
 def _active(tasks: Mapping[Any, Any]) -> dict[Task, Any]:
-    return {task: since for (role, task), since in tasks.items() if role == ACTIVE}
+    """Return the entries of a streams member's active tasks. Its other tasks are not compared."""
+    return {task: epoch for (role, task), epoch in tasks.items() if role == ACTIVE}
 
 
-def _held(held: Mapping[Any, int]) -> Value:
-    return function({_part(partition): since for partition, since in held.items()})
+def _with_epochs(epochs: Mapping[Any, int]) -> Value:
+    """Return a TLA+ function from each partition of a member to the epoch since which the member has it."""
+    return function({_partition(partition): epoch for partition, epoch in epochs.items()})
 
 
-def seen(group: ConsumerGroup | StreamsGroup) -> Seen:
+def observed(group: ConsumerGroup | StreamsGroup) -> Seen:
     """Return the values of the specification's variables that the coordinator has for this group."""
-    own: Any = _active if isinstance(group, StreamsGroup) else dict
+    compared: Any = _active if isinstance(group, StreamsGroup) else dict
     members = {
         member.id: Fn(
             epoch=member.epoch,
-            assigned=_held(own(member.assigned)),
-            revoking=_held(own(member.revoking)),
-            target=_parts(own(member.target)),
+            assigned=_with_epochs(compared(member.assigned)),
+            revoking=_with_epochs(compared(member.revoking)),
+            target=_partitions(compared(member.target)),
         )
         for member in group.members.values()
     }
     return {"epoch": group.epoch, "targetEpoch": group.target_epoch, "members": function(members)}
 
 
-def action(name: str, *given: Any) -> Label:
+def action(name: str, *arguments: Any) -> Label:
     """Translate an action that the group coordinator has reported (a label) into an action of the TLA+ specification.
     The labels of a consumer group omit the arguments that only streams groups have."""
     if name == "Replace":
-        old, new, inherits = given
+        old, new, inherits = arguments
         return name, (old, new, boolean(inherits))
     if name == "Assign":
-        return name, ({member: _parts(target) for member, target in given[0].items()},)
+        return name, ({member: _partitions(target) for member, target in arguments[0].items()},)
     if name == "Reconcile":
-        member, owned, wanted, *delays = given
+        member, owned, wanted, *delays = arguments
         waits, locked = delays or (False, ())
-        return name, (member, _parts(owned), _parts(wanted), boolean(waits), _parts(locked))
+        return name, (member, _partitions(owned), _partitions(wanted), boolean(waits), _partitions(locked))
     if name == "Commit":
-        return name, (*given[:2], _parts(given[2]))
-    return name, given
+        return name, (*arguments[:2], _partitions(arguments[2]))
+    return name, arguments
 
 
 class ConsumerGroups(Tie):
@@ -107,6 +111,7 @@ class ConsumerGroups(Tie):
         """Whether this checker empties the list in which each group coordinator reports its actions (`labels`). It does
         so if no other checker reads that list."""
         self.walks: dict[str, tuple[ConsumerGroup | StreamsGroup, Walk]] = {}
+        """By the name of a node: its object for the group, and the state of the specification for that object."""
         self.coordinators: dict[str, None] = {}
         """The nodes that had the group after their last step."""
 
@@ -130,24 +135,26 @@ class ConsumerGroups(Tie):
             if shard.serving and isinstance(group, ConsumerGroup | StreamsGroup):
                 began = perf_counter_ns()
                 self.coordinators[host.name] = None
-                self._follow(host.name, group, [label for label in shard.labels or () if label.group == group.id])
+                self._check_group(host.name, group, [label for label in shard.labels or () if label.group == group.id])
                 self.spent_ns += perf_counter_ns() - began
             if self.clears:
                 shard.labels = []
 
-    def _follow(self, node: str, group: ConsumerGroup | StreamsGroup, labels: list[GroupAction]) -> None:
-        own = [label.witnesses for label in labels if label.action == LABEL]
+    def _check_group(self, node: str, group: ConsumerGroup | StreamsGroup, labels: list[GroupAction]) -> None:
+        """Take the actions that a coordinator has reported in one step, and compare the result with its group. If the
+        group is a new object, or changes were undone, begin again from its present state."""
+        reported = [label.witnesses for label in labels if label.action == LABEL]
         last, walk = self.walks.get(node, (None, None))
         if (
             walk is None
             or last is not group
-            or (TAKEN_BACK,) in own
+            or (DISCARD,) in reported
             or any(label.action == "Refused" for label in labels)
         ):
-            values: Seen = {"reads": frozenset(), **seen(group)}
+            values: Seen = {"reads": frozenset(), **observed(group)}
             state = tuple([values[name] for name in module().variables])
             walk = Walk(module(), f"{node} group {group.id}", state, self.world.count)
             walk.take([], {})
             self.walks[node] = (group, walk)
         elif labels:
-            walk.take([action(*witnesses) for witnesses in own], seen(group))
+            walk.take([action(*witnesses) for witnesses in reported], observed(group))

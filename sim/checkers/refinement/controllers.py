@@ -175,7 +175,7 @@ class Decided:
         if now.life and not apply(walk["life"], broker) and now.life == apply(first["reg"], broker):
             # It registered before the partition was created, and has applied both by now.
             led = [(first["epoch"], broker, now.life)] if first["leader"] == broker else []
-            walk.stand({"life": with_value(walk["life"], broker, now.life), "led": walk["led"].union(led)})
+            walk.set_variables({"life": with_value(walk["life"], broker, now.life), "led": walk["led"].union(led)})
         committed = self._count(high_watermark) - walk["high"]
         applied = self._count(now.applied) - apply(walk["seen"], broker)
         steps: list[tuple[str, tuple[Any, ...]]] = [("Commit", ())] * committed + [("Learn", (broker,))] * applied
@@ -221,7 +221,7 @@ class Decided:
         gone = first - 1
         if gone:
             del self.ends[:gone]
-            walk.stand(
+            walk.set_variables(
                 {
                     "log": log[gone:],
                     "high": high_watermark - gone,

@@ -120,14 +120,14 @@ class Eligible:
         replicas, self.replicas = self.replicas, frozenset(partition.replicas)
         if label.action in ("Replace", "GiveUp"):
             last = seen["ctl"]["last"] or frozenset([partition.leader])
-            self.walk.stand({"ctl": Fn({**self.walk["ctl"], "last": last})})
+            self.walk.set_variables({"ctl": Fn({**self.walk["ctl"], "last": last})})
         steps = self._steps(label, seen["ctl"]["leader"]) if replicas == self.replicas else None
         self.is_quorum_recovered |= label.action == "RecoverQuorum"
         if steps is None or (is_undecidable(partition) and label.action != "Reconcile"):
             self._assume(label, seen)
         elif self._is_overdue(label, image):
             broker = label.witnesses[0]
-            self.walk.stand({"up": self.walk["up"] - {broker}, "sure": self.walk["sure"] | {broker}})
+            self.walk.set_variables({"up": self.walk["up"] - {broker}, "sure": self.walk["sure"] | {broker}})
             self._take([step for step in steps if step[0] in JOINS], seen, label)
             self.walk.take([("Crash", (broker, frozenset()))], {})
         else:
@@ -144,7 +144,7 @@ class Eligible:
             # Each replica that is no longer eligible counts as crashed.
             lost = (walk["ctl"]["isr"] | walk["ctl"]["elr"]) - seen["ctl"]["isr"] - seen["ctl"]["elr"]
             state["count"] = Fn({**walk["count"], "crashes": walk["count"]["crashes"] + len(lost)})
-        walk.stand(state)
+        walk.set_variables(state)
 
     def _is_overdue(self, label: DecisionAction, image: Image) -> bool:
         """Whether the controller's decision `label` registers a broker process that had lost no records, but whose
@@ -195,7 +195,7 @@ class Eligible:
             case "AlterIsr", (asks, _, isr):
                 now = Fn({"epoch": walk["ctl"]["epoch"], "isr": walk["ctl"]["isr"]})
                 known = function({node: now if node == asks else apply(walk["seen"], node) for node in self.brokers})
-                walk.stand({"seen": known, "mute": frozenset()})
+                walk.set_variables({"seen": known, "mute": frozenset()})
                 late = self._late(asks)
                 return [("AlterIsr", (asks, frozenset([member.broker_id for member in isr]), leader)), *late]
             case "GiveUp", (broker,) if broker in walk["ctl"]["isr"] | walk["ctl"]["elr"]:
@@ -217,7 +217,7 @@ class Eligible:
     def _all_follow(self) -> None:
         """Let no broker act as the leader, because a replica reports its log only when it knows that."""
         follower = Fn({"epoch": 0, "isr": frozenset()})
-        self.walk.stand({"seen": function(dict.fromkeys(self.brokers, follower))})
+        self.walk.set_variables({"seen": function(dict.fromkeys(self.brokers, follower))})
 
     def _lose_records(self, brokers: Collection[int]) -> list[Step]:
         """Return the actions by which these replicas have lost committed records, if a fault can explain that. It may
@@ -232,7 +232,7 @@ class Eligible:
         empty if the process still runs."""
         if broker in self.walk["up"]:
             return []
-        self.walk.stand({"up": self.walk["up"] | {broker}})
+        self.walk.set_variables({"up": self.walk["up"] | {broker}})
         return [("Kill", (broker,))]
 
     def _gone(self, broker: int) -> list[Step]:
@@ -254,7 +254,7 @@ class Eligible:
         was = dict(zip(walk.spec.variables, state, strict=True))
         lost = walk["up"] - was["up"]
         sure = (walk["sure"] - lost) | (was["sure"] & lost)
-        walk.stand({"ctl": was["ctl"], "fenced": was["fenced"], "up": walk["up"] - lost, "sure": sure})
+        walk.set_variables({"ctl": was["ctl"], "fenced": was["fenced"], "up": walk["up"] - lost, "sure": sure})
 
     def learned(self, broker: int, now: Known, high_watermark: int) -> None:
         """Forgets the states before the last committed one. The specification Controller checks what brokers know."""

@@ -1,10 +1,16 @@
 """This module maps a classic consumer group of the broker to the specification GroupClassic.
 
+The coordinator reports what it does as *labels*. This module repeats them as actions of the specification, and compares
+the result with the coordinator's *shard*: its state for one partition of `__consumer_offsets`. The variables are:
+
     state, gen, leader, members    the `Group`; a member is joined or waiting while its JoinGroup or SyncGroup is parked
-    ledger                         the part of the shard's `Ledger` that concerns this group
+    ledger                         the group's generation and offsets, as a replay of the whole log would give them
     tail                           the records beyond the high watermark; each takes one offset of the log, in order
     owns, ackedOffset              what members have received in responses
     base, syncs, commits, reads    not observable: only the actions change them
+
+`base` is the ledger after the committed records only. `syncs`, `commits` and `reads` are the responses to SyncGroup,
+OffsetCommit and OffsetFetch that are under way. The field `upto` of each counts the records of `tail` that it awaits.
 
 Which records have survived a failover is known only when the next shard has read its log, so the action is taken then.
 
@@ -68,11 +74,13 @@ def _read_parts(assignment: bytes) -> Value:
 
 
 def classic(shard: Shard, name: str) -> Group | None:
+    """Return the group with this name, if it exists and uses the classic protocol."""
     group = shard.groups.get(name)
     return group if isinstance(group, Group) else None
 
 
 def members(group: Group | None) -> Value:
+    """Return the variable `members` for a group."""
     group_members = group.members.values() if group is not None else ()
     return function(
         {
@@ -88,6 +96,7 @@ def members(group: Group | None) -> Value:
 
 
 def ledger(shard: Shard, group: str) -> Value:
+    """Return the variable `ledger`: the group's stored generation, its offsets, and those of open transactions."""
     stored = shard.ledger.metadata.get(group)
     generation = Fn(gen=0, leader=NO_ONE, assigned=())
     if stored is not None:
@@ -107,24 +116,24 @@ def ledger(shard: Shard, group: str) -> Value:
 def actions(label: GroupLabel) -> list[Label]:
     """Translate an action that the group coordinator has reported (a label) into actions of the specification
     GroupClassic."""
-    name, given = label.action, label.witnesses
+    name, arguments = label.action, label.witnesses
     if name == "Join":
-        return [("Join", (given[0], given[1] or NO_ONE))]
+        return [("Join", (arguments[0], arguments[1] or NO_ONE))]
     if name == "Assign":
-        leader, generation, brought = given
-        return [("Assign", (leader, generation, {member: parts(what) for member, what in brought.items()}))]
+        leader, generation, assignments = arguments
+        return [("Assign", (leader, generation, {member: parts(what) for member, what in assignments.items()}))]
     if name in ("CommitOffset", "TxnCommit"):
-        member, generation, changes, *producer_id = given
+        member, generation, changes, *producer_id = arguments
         epoch = max(generation, -1)
         return [
             (name, (member, epoch, (change.name.topic, change.name.partition), change.value.offset, *producer_id))
             for change in changes
         ]
     if name == "Expire":
-        return [("Expire", (frozenset(given),))]
+        return [("Expire", (frozenset(arguments),))]
     if name == "SyncTimeout":
-        return [("SyncTimeout", (frozenset(given[0]), given[1] or NO_ONE))]
-    return [(name, tuple([NO_ONE if witness is None else witness for witness in given]))]
+        return [("SyncTimeout", (frozenset(arguments[0]), arguments[1] or NO_ONE))]
+    return [(name, tuple([NO_ONE if witness is None else witness for witness in arguments]))]
 
 
 class Loaded(NamedTuple):
@@ -153,18 +162,18 @@ class GroupWalk:
         self.loaded: Loaded | None = None
         self.last: Group | None = None
         """The object that the shard had for the group after the last labelled step."""
-        self.outlived: frozenset[Value] = frozenset()
+        self.late_responses: frozenset[Value] = frozenset()
         """The responses that were in flight when offsets or the group expired, or when the shard was reloaded. The
         specification forgets them then, but they can still arrive."""
         self.overwritten: set[Value] = set()
         """The in-flight responses to commits that were followed by a commit of a lower offset. They guarantee
         nothing."""
 
-    def go(self, labels: list[Label], ends: list[int], high_watermark: int, shard: Shard) -> None:
+    def take_step(self, labels: list[Label], ends: list[int], high_watermark: int, shard: Shard) -> None:
         """Take the actions `labels`, whose records end at the offsets `ends`, and commit the records below
         `high_watermark`."""
         self.ends += ends
-        refused = sum(int(given[0]) for action, given in labels if action == "Refused")
+        refused = sum(int(arguments[0]) for action, arguments in labels if action == "Refused")
         if refused:
             del self.ends[-refused:]
         done = sum(1 for end in self.ends if end <= high_watermark)
@@ -173,11 +182,13 @@ class GroupWalk:
             self.loaded = None
             labels = [*labels, ("CommitTail", (done,))]
         if any(action in ("Expire", "ExpireGroup") for action, _ in labels):
-            self._outlive(len(self.walk["tail"]))
-        self._go_back([given for action, given in labels if action in ("CommitOffset", "TxnCommit")])
-        self.walk.take(self._with_drops(labels, shard), self._seen(shard))
+            self._keep_late_responses(len(self.walk["tail"]))
+        self._allow_lower_offsets(
+            [arguments for action, arguments in labels if action in ("CommitOffset", "TxnCommit")]
+        )
+        self.walk.take(self._with_drops(labels, shard), self._observed(shard))
 
-    def _go_back(self, commits: list[Any]) -> None:
+    def _allow_lower_offsets(self, commits: list[Any]) -> None:
         """When one of `commits` has a lower offset than an earlier commit, stop requiring that the higher offset
         survives, because the last commit wins.
 
@@ -194,7 +205,7 @@ class GroupWalk:
                 self.overwritten.discard(responses[-1])
             acked = dict(self.walk["ackedOffset"])
             if acked.get(partition, 0) > offset:
-                self.walk.stand({"ackedOffset": function(acked | {partition: offset})})
+                self.walk.set_variables({"ackedOffset": function(acked | {partition: offset})})
 
     def has_pending_offsets(self, producer_id: int) -> bool:
         """Return whether the specification holds offsets of this producer's open transaction."""
@@ -204,21 +215,22 @@ class GroupWalk:
     def undone(self, to: int) -> None:
         """A full disk has undone the records from offset `to` on. Responses that wait for earlier records are still
         sent."""
-        self._outlive(sum(end <= to for end in self.ends))
+        self._keep_late_responses(sum(end <= to for end in self.ends))
 
-    def _outlive(self, records: int) -> None:
+    def _keep_late_responses(self, records: int) -> None:
+        """Remember the responses that wait for at most this number of records, because they can still arrive."""
         responses = self.walk["syncs"] | self.walk["commits"]
-        self.outlived |= {Fn({**response, "upto": 0}) for response in responses if response["upto"] <= records}
+        self.late_responses |= {Fn({**response, "upto": 0}) for response in responses if response["upto"] <= records}
 
     def _with_drops(self, labels: list[Label], shard: Shard) -> list[Label]:
         """Return the actions `labels`, with the action Drop added before or after them if the coordinator has removed
         the group's object from memory. The coordinator does not report that removal as an action itself."""
         before, self.last = self.last, classic(shard, self.group)
-        if self.last is not before and self.walk["gen"] and self.walk.could("Drop", ()):
+        if self.last is not before and self.walk["gen"] and self.walk.allows("Drop", ()):
             labels = [("Drop", ()), *labels]
         return [*labels, ("Drop", ())] if self.last is None else labels
 
-    def _seen(self, shard: Shard) -> Seen:
+    def _observed(self, shard: Shard) -> Seen:
         group = classic(shard, self.group)
         return {
             "serving": from_python(shard.serving),
@@ -231,18 +243,19 @@ class GroupWalk:
 
     def assigned(self, member: str, generation: int, assignment: bytes) -> None:
         """A member has received its assignment."""
-        self._receives("ReceiveSync", {"to": member, "gen": generation, "parts": parts(assignment)})
+        self._check_response("ReceiveSync", {"to": member, "gen": generation, "parts": parts(assignment)})
 
     def committed(self, member: str, offsets: dict[NamedPartition, int]) -> None:
         """A member has received the response to an offset commit."""
         for partition, offset in offsets.items():
-            self._receives("ReceiveCommit", {"by": member, "part": partition, "offset": offset})
+            self._check_response("ReceiveCommit", {"by": member, "part": partition, "offset": offset})
 
-    def _receives(self, action: str, fields: dict[str, Any]) -> None:
+    def _check_response(self, action: str, fields: dict[str, Any]) -> None:
+        """Check that the specification has sent a response that a member has received, unless it is a late one."""
         response = from_python(fields | {"upto": 0})
-        if response in self.overwritten and self.walk.could(action, (response,)):
+        if response in self.overwritten and self.walk.allows(action, (response,)):
             return
-        if response not in self.outlived or self.walk.could(action, (response,)):
+        if response not in self.late_responses or self.walk.allows(action, (response,)):
             self.walk.take([(action, (response,))], {})
 
     def failed_over(self, shard: Shard, high_watermark: int) -> None:
@@ -251,26 +264,27 @@ class GroupWalk:
         base, loaded, ends = self.loaded or (self.walk["base"], (), [])
         tail, found = (*loaded, *self.walk["tail"]), ledger(shard, self.group)
         for kept in range(len(tail), -1, -1):
-            if self._fold(base, tail[:kept]) == found:
+            if self._replay(base, tail[:kept]) == found:
                 break
         else:
             what = f"{self.walk.name}: loaded {show(found)}, committed was {show(base)}, then {show(tail)}"
             raise Violation("StateEqualsReplay", what)
         lost = kept < len(loaded)
         if lost:
-            self.walk.stand({"base": base, "tail": tail})
+            self.walk.set_variables({"base": base, "tail": tail})
         self.loaded, self.ends = Loaded(base, tail[:kept], [*ends, *self.ends][:kept]), []
         self.settle(high_watermark)
-        self.walk.take([("Failover", (kept if lost else kept - len(loaded),)), ("Load", ())], self._seen(shard))
+        self.walk.take([("Failover", (kept if lost else kept - len(loaded),)), ("Load", ())], self._observed(shard))
 
     def settle(self, high_watermark: int) -> None:
         """Treat the loaded records below the high watermark as committed: they cannot be lost any more."""
         if self.loaded is not None:
             base, tail, ends = self.loaded
             done = sum(end <= high_watermark for end in ends)
-            self.loaded = Loaded(self._fold(base, tail[:done]), tail[done:], ends[done:]) if ends[done:] else None
+            self.loaded = Loaded(self._replay(base, tail[:done]), tail[done:], ends[done:]) if ends[done:] else None
 
-    def _fold(self, base: Value, tail: Value) -> Value:
+    def _replay(self, base: Value, tail: Value) -> Value:
+        """Return the ledger that results from applying the records `tail` to the ledger `base`."""
         return self.walk.spec.evaluate("Fold", args=(base, tail))
 
 
@@ -281,21 +295,23 @@ class ShardWalk:
         self.title = title
         self.count = count
         self.groups: dict[str, GroupWalk] = {}
-        self.left_alone: dict[str, None] = {}
+        self.excluded: dict[str, None] = {}
+        """The groups that are no longer compared."""
         self.compared_once: dict[str, None] = {}
-        """The groups that are compared, or were before they were left alone."""
+        """The groups that are compared, or were before they were excluded."""
         self.host: ShardHost[Shard] | None = None
         self.shard: Shard | None = None
         self.serving = False
         self.end = 0
+        """The end offset of the shard's log after the last step, or -1 while the shard loads."""
         self.high_watermark = -1
 
-    def leave_all(self) -> None:
+    def exclude_all(self) -> None:
         """Stop comparing the groups that exist, because damage has taken committed records from the shard's log."""
-        self.left_alone |= dict.fromkeys(self.groups)
+        self.excluded |= dict.fromkeys(self.groups)
         self.groups.clear()
 
-    def same(self, host: ShardHost[Shard]) -> bool:
+    def is_unchanged(self, host: ShardHost[Shard]) -> bool:
         """Whether nothing has happened since the last step."""
         shard, leader = host.shard, host.leader
         return (
@@ -326,13 +342,15 @@ class ShardWalk:
             for walk in self.groups.values():
                 walk.failed_over(shard, self.high_watermark)
         elif shard.labels:
-            self._labelled(shard, host)
+            self._take_labels(shard, host)
         else:
-            self._committed(shard, host.leader.high_watermark)
+            self._follow_commits(shard, host.leader.high_watermark)
         self.end = host.leader.log.end
         shard.labels.clear()
 
-    def _labelled(self, shard: Shard, host: ShardHost[Shard]) -> None:
+    def _take_labels(self, shard: Shard, host: ShardHost[Shard]) -> None:
+        """Sort the labels of a step by group, compute the end offset of each record that they wrote, and take their
+        actions. A transaction marker is one record for all groups of its transaction."""
         assert shard.labels is not None
         taken: dict[str, list[Label]] = {}
         ends: dict[str, list[int]] = {}
@@ -346,7 +364,7 @@ class ShardWalk:
                     ends.setdefault(group, []).append(end)
                 continue
             if label.action in NOT_MODELLED or label.group in shard.ledger.records:
-                self.left_alone[label.group] = None
+                self.excluded[label.group] = None
                 self.groups.pop(label.group, None)
             for action in actions(label):
                 taken.setdefault(label.group, []).append(action)
@@ -354,26 +372,27 @@ class ShardWalk:
                     end += 1
                     ends.setdefault(label.group, []).append(end)
         for group, labels in taken.items():
-            if group in self.left_alone:
+            if group in self.excluded:
                 continue
             walk = self.groups.get(group)
             if walk is None:
                 walk = self.groups[group] = GroupWalk(group, f"{self.title} group {group}", self.count)
                 self.compared_once[group] = None
-            walk.go(labels, ends.get(group, []), host.leader.high_watermark, shard)
-        self._committed(shard, host.leader.high_watermark)
+            walk.take_step(labels, ends.get(group, []), host.leader.high_watermark, shard)
+        self._follow_commits(shard, host.leader.high_watermark)
 
     def _groups_in_transaction(self, producer_id: int, taken: dict[str, list[Label]]) -> list[str]:
         """Return the groups for which a producer has pending offsets. `taken` holds the earlier actions of the current
         step, which the specification has not seen yet."""
         groups = [group for group, walk in self.groups.items() if walk.has_pending_offsets(producer_id)]
         for group, labels in taken.items():
-            if any(action == "TxnCommit" and given[-1] == producer_id for action, given in labels):
+            if any(action == "TxnCommit" and arguments[-1] == producer_id for action, arguments in labels):
                 groups.append(group)
         return list(dict.fromkeys(groups))
 
-    def _committed(self, shard: Shard, high_watermark: int) -> None:
+    def _follow_commits(self, shard: Shard, high_watermark: int) -> None:
+        """Commit the records below the high watermark, in the specification of each group."""
         for walk in self.groups.values():
             walk.settle(high_watermark)
             if walk.ends and walk.ends[0] <= high_watermark:
-                walk.go([], [], high_watermark, shard)
+                walk.take_step([], [], high_watermark, shard)

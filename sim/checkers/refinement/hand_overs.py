@@ -92,7 +92,7 @@ def _follow_acknowledgements(walk: Walk, acked_end: int) -> None:
     if acked_end > walk["acked"]:
         walk.take([("Acknowledge", (acked_end,))], {})
     elif acked_end < walk["acked"]:
-        walk.stand({"acked": acked_end})  # A full disk has undone appends, whose producers got an error.
+        walk.set_variables({"acked": acked_end})  # A full disk has undone appends, whose producers got an error.
 
 
 def _follow_copies(walk: Walk, leader: Leader) -> None:

@@ -22,7 +22,7 @@ from collections.abc import Callable, Collection, Hashable, Mapping, Sequence
 from typing import Any
 
 from odradek.sim.checkers.refinement.past import Past
-from odradek.sim.checkers.refinement.walk import Walk, judged_of
+from odradek.sim.checkers.refinement.walk import Walk, rules_of
 from odradek.sim.world import Violation
 from odradek.specs.checker.spec import Spec, State
 from odradek.specs.checker.trace import ASSUME, OBSERVE
@@ -109,7 +109,7 @@ class LabelledWalk(Walk):
         if self.backlog is not None:
             self.backlog.run()  # The deferred checks belong to the earlier rules.
         self.spec = spec
-        self.steps, self.invariants = judged_of(spec, frozenset(self._suspended))
+        self.steps, self.invariants = rules_of(spec, frozenset(self._suspended))
         self.judged = None
 
     # Messages --------------------------------------------------------------------------------------------------------

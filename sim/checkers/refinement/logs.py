@@ -1,21 +1,24 @@
 """This module maps a log of the broker to the specification LogStorage.
 
-It defines which attribute of a `Log` is which variable, and which event or effect is the label of which action.  The
-rules themselves are in the specification.
+It infers the specification's actions from what each step of the node did to the log, and compares the result with the
+`Log`. The rules themselves are in the specification. A `Piece` is a batch with its position in its file. The variables
+get their values as follows:
 
-Invariant: it reads the node, its effects and the files after a crash; the ghost `acked` is what was acknowledged.
+    mem              the batches that the node has appended, and has not truncated or deleted since
+    cache            those of them that are written to the page cache
+    disk             those of them that are durable, in their segment or in the commit journal
+    hw, leaderEpoch  the high watermark and the epoch of the leader
+    acked            the batches that were acknowledged to clients
+    start, written, durable, active, epochCache   the corresponding attributes of the `Log`
+    stale, diskStart, proven, cleanMark, trusted  not observable: only the actions change them
 
-    mem          what `Append` effects requested, below `log.end`, in segments that the log has
-    cache, disk  of these, what lies before `written.position` and before `covered` of its segment
-    hw           `Leader.high_watermark`;   leaderEpoch  `Leader.epoch`
-    start, written, durable, active, epochCache   the attributes of those names
-    stale, diskStart, proven, cleanMark, trusted  cannot be seen: the actions alone move them
-
-What a crash left is known only when the next process has read the files.  The crash is labelled then.  If the
-faults allow the log to have lost what it promised, the walk begins again at the files that are left.
+What a crash left is known only when the next process has read the files, so the action for the crash is taken then. If
+the injected faults excuse a loss, the comparison (the *walk*) begins again from the files that are left.
 
 A log may grow for a whole run, and the specification reads all of it at each step.  So the specification's own actions
 remove old segments from the walk, as if a client had deleted their records.
+
+Invariant: it only reads the node, its effects, and the files after a crash.
 """
 
 from collections.abc import Callable, Container, Iterable, Sequence
@@ -114,7 +117,7 @@ def held(log: Log, disk: Disk, floor: int, upto: int) -> list[Piece]:
     return found
 
 
-class Leads(Protocol):
+class LogLeader(Protocol):
     """The leader of a log: its high watermark and its epoch."""
 
     @property
@@ -148,10 +151,12 @@ class LogWalk:
         self.count = count
         self.walk: Walk | None = None
         self.stages = Stages()
+        """The batches of the log, sorted into appended, written and durable ones."""
         self.deaths: list[bool] = []
         """For each death since the log was last seen: whether power was cut."""
         self.acked: frozenset[int] = frozenset()
         self.generation = 0
+        """`Log.generation` after the last step. It changes when the log is truncated or emptied."""
         self.partition: NamedPartition | None = None
         self.floor = 0
         """The base offset of the first segment that the specification's state still has. Older segments were dropped
@@ -159,9 +164,11 @@ class LogWalk:
         self.epochs: tuple[Any, Value] = ((), ())
         """A cache: the leader epochs and the floor that were mapped last, and the resulting value of `epochCache`."""
         self.sync = True
+        """Whether the log has the durability `sync`."""
 
     @property
     def followed(self) -> bool:
+        """Whether the log is being compared."""
         return self.walk is not None
 
     def has_lost(self, log: Log) -> bool:
@@ -205,10 +212,10 @@ class LogWalk:
         found = frozenset(read)
         if may_have_lost:
             walk = self._begin_again(log, found, walk["leaderEpoch"])
-        labels = [] if may_have_lost else [*self._acks(walk), *self._crash(walk, log, found, clean)]
+        labels = [] if may_have_lost else [*self._ack_actions(walk), *self._crash_actions(walk, log, found, clean)]
         last_disk = self._disk_after(walk, found)
         known = frozenset(
-            [item.batch for item in pieces if item.batch in last_disk and item.ends_at <= _covered(log, item)]
+            [item.batch for item in pieces if item.batch in last_disk and item.ends_at <= _durable_bytes(log, item)]
         )
         epochs = tuple([_epoch(pair) for pair in log.epochs.entries if pair[1] <= end])
         labels.append(("Recover", (read, known, self._from_floor(epochs))))
@@ -236,13 +243,16 @@ class LogWalk:
             self.walk = Walk(module(self.sync, damaged), self.title, walk.state, self.count)
             self.walk.take([("FindDamage", ())], {})
 
-    def _acks(self, walk: Walk) -> list[Label]:
+    def _ack_actions(self, walk: Walk) -> list[Label]:
+        """Return the action that marks the batches which clients saw acknowledged, and which must thus survive."""
         high_watermark = walk["hw"]
-        below = [b for b in walk["mem"] if b["next"] <= high_watermark]
-        acknowledged = [b for b in below if not self.acked.isdisjoint(range(b["base"], b["next"]))]
+        below = [batch for batch in walk["mem"] if batch["next"] <= high_watermark]
+        acknowledged = [batch for batch in below if not self.acked.isdisjoint(range(batch["base"], batch["next"]))]
         return [("Ack", (frozenset(acknowledged),))] if acknowledged and walk["phase"] in ("up", "closing") else []
 
-    def _crash(self, walk: Walk, log: Log, read: frozenset[Value], clean: bool) -> list[Label]:
+    def _crash_actions(self, walk: Walk, log: Log, read: frozenset[Value], clean: bool) -> list[Label]:
+        """Return the actions for each shutdown, kill and power cut since the log was last seen. `read` are the batches
+        that the new process has found in the files."""
         labels: list[Label] = []
         if walk["diskStart"] < log.start:
             labels.append(("RecordStart", (log.start,)))
@@ -262,32 +272,35 @@ class LogWalk:
         return labels
 
     def _disk_after(self, walk: Walk, read: frozenset[Value]) -> frozenset[Value]:
+        """Return the batches that are durable after these crashes. Whatever has survived a power cut is durable."""
         disk: frozenset[Value] = walk["disk"]
         return disk | read if any(self.deaths) else disk
 
     # A step ----------------------------------------------------------------------------------------------------------
 
     def stepped(
-        self, node: Node, log: Log, leader: Leads | None, event: ev.Event, new: list[Piece], removed: list[int]
+        self, node: Node, log: Log, leader: LogLeader | None, event: ev.Event, new: list[Piece], removed: list[int]
     ) -> None:
-        """Take the actions that explain what a step of the node did to this log, and compare the result."""
+        """Take the actions that explain what a step of the node did to this log, and compare the result. The step has
+        appended the batches `new`, and removed the segment files with the base offsets `removed`."""
         walk = self.walk
         assert walk is not None
         first = min([item.base for item in new]) if new else log.end
         stages, marks = self.stages, self._marks(log)
         stages.keep(first, marks)
         cache = walk["cache"]
-        dropped = cache is not stages.cache and not {b["seg"] for b in cache - stages.cache} <= marks.keys()
+        dropped = cache is not stages.cache and not {batch["seg"] for batch in cache - stages.cache} <= marks.keys()
         end = stages.pieces[-1].next if stages.pieces else min(log.end, first)
-        labels = self._labels(walk, node, log, leader, event, end, new, removed, stages.move(marks))
+        labels = self._infer_actions(walk, node, log, leader, event, end, new, removed, stages.move(marks))
         for item in new:
             stages.add(item)
 
-        walk.take(labels, self._seen(log, leader), self._in_segments if dropped else whole)
+        walk.take(labels, self._observed(log, leader), self._in_segments if dropped else whole)
         if len(stages.pieces) > BATCHES_MAX and (len(marks) > 1 or min(marks) > walk["start"]):
-            self._shorten(walk, log, leader)
+            self._drop_old_segments(walk, log, leader)
 
     def _marks(self, log: Log) -> SegmentMarks:
+        """Return how many bytes of each segment are written, and how many are durable."""
         marks = {}
         for segment in log.segments:
             if segment.base >= self.floor:
@@ -299,9 +312,9 @@ class LogWalk:
         the files."""
         if variable not in ("cache", "disk"):
             return value
-        return value.difference([b for b in value - self.stages.cache if b["seg"] not in self.stages.marks])
+        return value.difference([batch for batch in value - self.stages.cache if batch["seg"] not in self.stages.marks])
 
-    def _shorten(self, walk: Walk, log: Log, leader: Leads | None) -> None:
+    def _drop_old_segments(self, walk: Walk, log: Log, leader: LogLeader | None) -> None:
         """Drop old segments from the specification's state, to keep it small, as far as they are wholly committed and
         `BATCHES_KEPT` batches remain. The first remaining segment has a durable batch, so that it exists after any
         crash."""
@@ -310,34 +323,36 @@ class LogWalk:
         floor = max([base for base in stages.marks if base <= most], default=0)
         if floor <= walk["start"] or walk["phase"] != "up" or walk["ioFailed"] or walk["cutting"] != -1:
             return
-        gone = sorted({b["seg"] for b in walk["cache"] if b["seg"] < floor})
+        gone = sorted({batch["seg"] for batch in walk["cache"] if batch["seg"] < floor})
         self.floor = floor
         self.stages = Stages([item for item in stages.pieces if item.segment >= floor])
         self.stages.move(self._marks(log))
         labels: list[Label] = [("DeleteRecords", (floor,)), ("RecordStart", (floor,))]
-        walk.take([*labels, *[("RemoveFiles", (segment,)) for segment in gone]], self._seen(log, leader))
+        walk.take([*labels, *[("RemoveFiles", (segment,)) for segment in gone]], self._observed(log, leader))
 
-    def _labels(
+    def _infer_actions(
         self,
         walk: Walk,
         node: Node,
         log: Log,
-        leader: Leads | None,
+        leader: LogLeader | None,
         event: ev.Event,
         end: int,
         new: list[Piece],
         removed: list[int],
         passed: tuple[Sequence[Value], Sequence[Value]],
     ) -> list[Label]:
+        """Return the actions that lead from the specification's state to that of the log. `end` is the log's end offset
+        before the appends of this step. `passed` has the batches that became written, and those that became durable."""
         labels = _synced_cuts(walk, log)
         active = walk["active"]
         known = walk["epochCache"]
         if log.generation != self.generation:
             self.generation = log.generation
-            if any(b["next"] > end for b in walk["mem"]):
+            if any(batch["next"] > end for batch in walk["mem"]):
                 labels.append(("TruncateTo", (end,)))
                 known = walk.spec.evaluate("CutEnd", args=(known, end))
-                left = tuple([b for b in walk["mem"] if b["next"] <= end])
+                left = tuple([batch for batch in walk["mem"] if batch["next"] <= end])
                 active = walk.spec.evaluate("LastSegment", args=(left, end))
         epoch = leader.epoch if leader is not None else log.epochs.latest
         if (leader is not None and epoch > walk["leaderEpoch"]) or begins_anew(known, log, epoch):
@@ -350,7 +365,7 @@ class LogWalk:
             labels += [("Write", (batch,)) for batch in written if batch not in cache]
         fresh = frozenset(synced) - walk["disk"] if synced else frozenset()
         if fresh or log.durable > walk["durable"]:
-            labels.append(("Flush", (fresh, max(log.durable, self.floor))))  # As in `_seen`.
+            labels.append(("Flush", (fresh, max(log.durable, self.floor))))  # As in `_observed`.
         if leader is not None and leader.high_watermark > walk["hw"]:
             labels.append(("AdvanceHw", (leader.high_watermark,)))
         if node.store.committer.refusal and node.stage in (Stage.STOPPING, Stage.HALTED) and walk["phase"] == "up":
@@ -377,7 +392,8 @@ class LogWalk:
             labels.append(("DiskError", ()))
         return labels
 
-    def _seen(self, log: Log, leader: Leads | None) -> Seen:
+    def _observed(self, log: Log, leader: LogLeader | None) -> Seen:
+        """Return the variables of the specification that can be read from the log and its leader."""
         stages, floor, epochs = self.stages, self.floor, log.epochs
         if (epochs.epochs, epochs.starts, floor) != self.epochs[0]:
             mapped = self._from_floor(tuple([_epoch(pair) for pair in epochs.entries]))
@@ -423,7 +439,7 @@ def _removals(walk: Walk, log: Log, removed: list[int]) -> list[Label]:
     log's current start, which may be later, and which a crash would undo. Segments beyond the log's end are ignored,
     because a truncation removed them.
     """
-    ends = {b["seg"]: b["next"] for b in sorted(walk["cache"], key=lambda b: b["next"])}
+    ends = {batch["seg"]: batch["next"] for batch in sorted(walk["cache"], key=lambda batch: batch["next"])}
     gone = [segment for segment in removed if segment < log.start and segment in ends]
     recorded = min(log.start, max([ends[segment] for segment in gone], default=0))
     labels: list[Label] = [("RecordStart", (recorded,))] if walk["diskStart"] < recorded else []
@@ -441,7 +457,7 @@ def _epoch(pair: tuple[int, int]) -> Value:
     return Fn({"epoch": pair[0], "start": pair[1]})
 
 
-def _covered(log: Log, item: Piece) -> int:
+def _durable_bytes(log: Log, item: Piece) -> int:
     segment = log.segment_at(item.segment)
     return segment.covered if segment is not None else 0
 

@@ -150,7 +150,7 @@ class MirroredPartition:
         stored, state = image.mirrors.partition(partition), image.mirrors.topics[partition.topic_id].state
         if self.resets < 0:
             self.resets, self.end = 0, stored.start_offset
-            self.walk.stand({"end": self.end, "copied": self.end})
+            self.walk.set_variables({"end": self.end, "copied": self.end})
         while self.resets < stored.resets:
             self.resets, self.end, self.stored = self.resets + 1, stored.start_offset, {}
             self.walk.take([("Reset", (self.end,))], {"resets": self.resets})
@@ -186,7 +186,7 @@ class MirroredPartition:
         """A producer of the target has received the acknowledgement of this record, with its offset."""
         acked = self.walk["acked"]
         assert isinstance(acked, frozenset)
-        self.walk.stand({"acked": acked | {described(record, header)}})
+        self.walk.set_variables({"acked": acked | {described(record, header)}})
 
 
 def _has_delete_horizon(host: Host, log: str) -> bool:
@@ -241,7 +241,7 @@ class Mirrored(Tie):
             mirrored = self.partitions.get((replica.name, replica.partition.partition))
             if mirrored is not None and mirrored.timely and _has_delete_horizon(host, name):
                 mirrored.timely = False
-                mirrored.walk.stand({"timely": boolean(False)})
+                mirrored.walk.set_variables({"timely": boolean(False)})
 
     def began(self, host: Host) -> None:
         self.last_bounds[host.name] = {}
@@ -297,4 +297,4 @@ class Mirrored(Tie):
     def issued(self, producer_id: int) -> None:
         """Record that the target cluster has issued this producer id."""
         for mirrored in self.partitions.values():
-            mirrored.walk.stand({"issued": frozenset({producer_id})})
+            mirrored.walk.set_variables({"issued": frozenset({producer_id})})

@@ -98,7 +98,7 @@ class PartitionWalk:
         """The offset after the last record that a client has read, or has seen acknowledged."""
         self._lost_end = 0
         """The highest offset that was committed before a loss. Responses with lost records may still arrive."""
-        self.walk.stand(self._variables())
+        self.walk.set_variables(self._variables())
 
     # The steps of replicas -------------------------------------------------------------------------------------------
 
@@ -142,7 +142,7 @@ class PartitionWalk:
                 self.losses.replica_returned(node, state)
                 is_shortened = replica_restarts.is_shortened(step, survived)
                 self.losses.are_allowed |= is_shortened and node in self.metadata.eligible
-                self.walk.stand({"count": COUNTERS[self.losses.are_allowed]})
+                self.walk.set_variables({"count": COUNTERS[self.losses.are_allowed]})
                 replica_restarts.crash(step, survived)
             if state.broker_epoch <= replica.state.broker_epoch:
                 raise step.violation(f"a new process has a role in the old broker epoch {state.broker_epoch}")
@@ -189,7 +189,7 @@ class PartitionWalk:
                 self._commits.append((node, replica.state))
         if self._read_knowledge() and not self.losses.are_allowed:
             self._check_received()
-        self.walk.show(self._shared_variables())
+        self.walk.step_to(self._shared_variables())
         states = [replica.state for replica in self.replicas.values() if replica.state is not ABSENT]
         if any(state.length - self.history.omitted > BATCHES_MAX for state in states):
             common = alike([state.batches[: state.length] for state in states])
@@ -299,7 +299,7 @@ class PartitionWalk:
         self._received_end = survived.ends[-1] if survived.ends else 0
         self._commits = deque([(node, leader.state)])
         self.losses.end(leader.state.batches[: leader.state.length])
-        self.walk.stand(variables)
+        self.walk.set_variables(variables)
         self.walk.count("spec partitions judged anew after a loss")
 
     # Long logs -------------------------------------------------------------------------------------------------------

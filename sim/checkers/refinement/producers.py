@@ -277,7 +277,7 @@ class ProducerWalk:
             client = apply(walk["client"], producer_id)
             clients[producer_id] = Fn({**client, "pending": client["pending"] - self.lost})
         acked = frozenset([(*batch, offset) for *batch, offset in walk["acked"] if offset < end])
-        walk.stand({"hw": end, "acked": acked, "client": function(clients), "forgotten": self.erased})
+        walk.set_variables({"hw": end, "acked": acked, "client": function(clients), "forgotten": self.erased})
 
     def _forgot(self, walk: Walk) -> None:
         """Stop checking this partition if it has lost the state of some producers together with their segment files.

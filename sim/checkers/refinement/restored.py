@@ -143,7 +143,7 @@ def check_decision(walk: Walk, label: DecisionAction, record: PartitionChangeRec
     if label.action == "Reconcile":
         walk.take([("Reconcile", (present, label.witnesses[0]))], {})
     elif label.action == "GiveWay":
-        disputing = [node for node in present if walk.could("GiveWay", (node,))]
+        disputing = [node for node in present if walk.allows("GiveWay", (node,))]
         walk.take([("GiveWay", (min(disputing or present),))], {})
     else:
         eligible = frozenset(before.elr) - label.witnesses[0]

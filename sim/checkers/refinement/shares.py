@@ -1,5 +1,9 @@
 """This module maps the share partitions of one group and one topic to the specification SharePartition.
 
+The leader of a partition hands records to the members of a share group (KIP-932), and sends their delivery states to
+the share coordinator, which stores them. Both report what they do as *labels*, which this module repeats as actions of
+the specification. Its variables get their values as follows:
+
     views                       the `Flight` (in-flight records) of each `SharePartition`, by the epoch of its leader
     stored                      the state of the share coordinator after the last committed record
     accepted                    the acknowledgements that responses have confirmed to members
@@ -18,7 +22,7 @@ from collections.abc import Iterable
 from functools import lru_cache
 from pathlib import Path
 from time import perf_counter_ns
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from odradek import specs
 from odradek.core import effects as ef
@@ -48,6 +52,7 @@ from odradek.specs.checker.spec import Spec
 from odradek.specs.tla.values import Fn, Value, boolean, function
 
 BY_MEMBER: Final = ("Acquire", "Accept", "Reject", "Release")
+"""The actions that have a member of the group among their arguments."""
 ARCHIVING_ACTIONS: Final = ("Reject", "Release", "Skip", "Archive")
 """The actions after which a record is archived, if it is finished."""
 
@@ -73,6 +78,7 @@ def _stored(epoch: int, start: int, ranges: Iterable[StateRange]) -> Value:
 
 
 def _view(flight: Flight) -> Value:
+    """Return a leader's in-flight records as its entry of `views`, without those that were never delivered."""
     records = {
         at: _record(span.state, span.count, span.member)
         for span in flight.spans
@@ -83,12 +89,24 @@ def _view(flight: Flight) -> Value:
 
 
 def _action(epoch: int, name: str, first: int = 0, after: int = 0, member: str = "") -> Label:
+    """Translate a label of the leader in `epoch` into an action on the offsets from `first` to just before `after`."""
     offsets = frozenset(range(first, after))
-    return name, (epoch, member, offsets) if name in BY_MEMBER else (epoch, offsets) if offsets else (epoch,)
+    if name in BY_MEMBER:
+        return name, (epoch, member, offsets)
+    return name, (epoch, offsets) if offsets else (epoch,)
 
 
-def _send(epoch: int, ranges: list[StateRange]) -> Label:
+def _send_action(epoch: int, ranges: list[StateRange]) -> Label:
+    """Return the action in which a leader sends the states of these records to the share coordinator."""
     return "Send", (epoch, frozenset(at for first, after, _, _ in ranges for at in range(first, after)))
+
+
+class LogPosition(NamedTuple):
+    """The position of a share coordinator's record. `shard` is its partition of the share state topic."""
+
+    shard: int
+    leader_epoch: int
+    offset: int
 
 
 class SharePartitions(Tie):
@@ -101,10 +119,12 @@ class SharePartitions(Tie):
         self.group = group
         self.spec = module(limit, letters, backoff)
         self.walks: dict[int, LabelledWalk] = {}
+        """The state of the specification for each partition of the topic, by its index."""
         self.epochs: dict[int, int] = {}
+        """For each partition, the leader epoch in the coordinator's committed state."""
         self.flights: dict[str, dict[SharePartition, Flight]] = {}
         """For each node, the share partitions that it has loaded."""
-        self.written: dict[tuple[int, int, int], StateWritten] = {}
+        self.uncommitted: dict[LogPosition, StateWritten] = {}
         """The uncommitted records of share coordinators, by their partition, leader epoch and offset."""
         self.committed: dict[int, int] = {}
         """For each partition of the share state topic, the offset up to which commits have been processed."""
@@ -142,13 +162,15 @@ class SharePartitions(Tie):
             raise Violation("StepAllowed", f"share partition {index}: {what}")
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
+        """Check a step of a node, first as a share coordinator and then as a leader. A label in `shares.labels` is
+        either a record that a coordinator has written, or a newly loaded share partition with its in-flight records."""
         assert host.node is not None
         if SHARE_STATE_TOPIC not in host.node.broker.coordinators:
             return
         began, shares = perf_counter_ns(), SHARE_PARTITIONS.of(host.node.broker)
         labels, shares.labels = shares.labels or [], []
         flights = self.flights.setdefault(host.name, {})
-        self._commit(
+        self._follow_commits(
             shares, [label for label in labels if isinstance(label, StateWritten) and label.key.group == self.group]
         )
         flights |= {
@@ -158,7 +180,7 @@ class SharePartitions(Tie):
         }
         for partition, flight in list(flights.items()):
             if flight.labels or partition.failure is not None:
-                self._follow(partition, flight)
+                self._check_leader(partition, flight)
             if partition.failure is not None:
                 del flights[partition]
         self.spent_ns += perf_counter_ns() - began
@@ -169,12 +191,15 @@ class SharePartitions(Tie):
             self.walks[index] = LabelledWalk(self.spec, f"share partition {index}", self.world.count, shared)
         return self.walks[index]
 
-    def _follow(self, partition: SharePartition, flight: Flight) -> None:
+    def _check_leader(self, partition: SharePartition, flight: Flight) -> None:
+        """Take the actions that a leader has reported, and compare the result with its in-flight records."""
         walk, epoch = self._walk(partition.key.partition), partition.leader.epoch
         labels, flight.labels = flight.labels or [], []
         if epoch in walk["over"]:
             labels.insert(0, ("Return",))
-        walk.take([_send(epoch, label[1]) if label[0] == "Send" else _action(epoch, *label) for label in labels], {})
+        walk.take(
+            [_send_action(epoch, label[1]) if label[0] == "Send" else _action(epoch, *label) for label in labels], {}
+        )
         walk.compare(epoch, {"views": _view(flight)})
         self._follow_outcomes(partition.key.partition, labels, flight)
         if partition.failure is not None:
@@ -193,23 +218,30 @@ class SharePartitions(Tie):
                 if span.state in FINISHED:
                     self._check_outcome(index, range(span.first, span.after), span.state, "the leader")
 
-    def _commit(self, shares: Shares, new: list[StateWritten]) -> None:
-        self.written |= {
-            (written.leader.partition.partition, written.leader.epoch, written.offset): written for written in new
-        }
-        for shard, host in shares.shards.hosts.items() if self.written else ():
+    def _follow_commits(self, shares: Shares, new: list[StateWritten]) -> None:
+        """Remember the `new` records of this node's coordinators, and check those that are committed now. A record is
+        skipped if one of another leader epoch has taken its offset."""
+        for written in new:
+            position = LogPosition(written.leader.partition.partition, written.leader.epoch, written.offset)
+            self.uncommitted[position] = written
+        if not self.uncommitted:
+            return
+        for shard, host in shares.shards.hosts.items():
             leader: Leader = host.leader
-            for undone in [at for at in self.written if at[:2] == (shard, leader.epoch) and at[2] >= leader.log.end]:
-                del self.written[undone]
-            for at in sorted(
-                [at for at in self.written if at[0] == shard and at[2] < leader.high_watermark], key=lambda at: at[2]
-            ):
-                committed = self.written.pop(at)
-                if at[2] >= self.committed.get(shard, 0) and leader.log.epochs.around(at[2])[0] == at[1]:
-                    self._store(committed)
+            positions = [position for position in self.uncommitted if position.shard == shard]
+            for position in sorted(positions, key=lambda position: position.offset):
+                if position.leader_epoch == leader.epoch and position.offset >= leader.log.end:
+                    del self.uncommitted[position]  # The append was undone.
+                elif position.offset < leader.high_watermark:
+                    written = self.uncommitted.pop(position)
+                    is_new = position.offset >= self.committed.get(shard, 0)
+                    if is_new and leader.log.epochs.around(position.offset)[0] == position.leader_epoch:
+                        self._check_stored(written)
             self.committed[shard] = max(leader.high_watermark, self.committed.get(shard, 0))
 
-    def _store(self, written: StateWritten) -> None:
+    def _check_stored(self, written: StateWritten) -> None:
+        """Take the action for a committed record, and compare the result with the coordinator's state. Store is a
+        leader's write of states, and Read is its first read, which fences earlier leaders."""
         entry: Any = written.entry
         index, stored = written.key.partition, written.stored
         assert stored is not None, "no state of this group is deleted"

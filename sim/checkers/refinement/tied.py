@@ -25,7 +25,7 @@ from odradek.sim.checkers.refinement.branches import Branches
 from odradek.sim.checkers.refinement.changed_logs import ChangedLogs
 from odradek.sim.checkers.refinement.damage import Damage
 from odradek.sim.checkers.refinement.groups import GroupWalk, ShardWalk
-from odradek.sim.checkers.refinement.logs import Leads, LogWalk, appended_pieces, leading_quorum, removed_segments
+from odradek.sim.checkers.refinement.logs import LogLeader, LogWalk, appended_pieces, leading_quorum, removed_segments
 from odradek.sim.checkers.refinement.producers import ProducerWalk
 from odradek.sim.checkers.refinement.stages import Piece
 from odradek.sim.checkers.refinement.tie import Compared, Tie, Unspecified
@@ -54,7 +54,7 @@ def clocked(method: Callable[Concatenate["Tied", Given], Made]) -> Callable[Conc
     return taken
 
 
-def _leader_of(node: Node, log: str) -> Leads | None:
+def _leader_of(node: Node, log: str) -> LogLeader | None:
     """Return the leader of a log, or None if the node does not lead it yet."""
     if log == METADATA_LOG:
         return leading_quorum(node)
@@ -110,7 +110,7 @@ class Tied(Tie):
             self.producers[host.name][log].walk = None
         for shard in self.shards.values():
             if shard.host is not None and shard.host.leader.log.name == log:
-                shard.leave_all()
+                shard.exclude_all()
 
     def live_walks(self) -> list[Walk]:
         """Return the walks of the groups."""
@@ -147,10 +147,10 @@ class Tied(Tie):
             if shard is None:
                 shard = self.shards[index] = ShardWalk(f"{host.name} shard {index}", self.world.count)
             # Requests do not reach the shard of a quarantined log.
-            if not shard.same(shard_host) and not shard_host.leader.log.quarantined:
+            if not shard.is_unchanged(shard_host) and not shard_host.leader.log.quarantined:
                 log = shard_host.leader.log
                 if log.end < shard.high_watermark and self.damage.affects(host, log.name):
-                    shard.leave_all()
+                    shard.exclude_all()
                 shard.stepped(shard_host)
         self.spent_ns += perf_counter_ns() - began
 

@@ -1,14 +1,22 @@
-"""Ties every tiered partition to `Tiering`.
+"""This module checks that tiered storage takes only steps that the specification `specs/Tiering.tla` allows.
 
-    log             the files of a replica, read when its local start moves, and when it leads, proposes or deletes
-    leader, epoch   the newest image of any node; so is `tier`, whose `needs` and `recs` are read from the bucket
-    hw              the leader's high watermark, when it proposes a manifest or a log start
-    store           the puts and deletes that have taken effect; an id is the number in a name, and the name's end
+A partition's *tier* is the part of its log that is in the bucket. The leader uploads segments and a manifest that lists
+them, and proposes that manifest to the controller. Once the metadata has it, replicas may delete their local copies.
 
-A record is its offset, and the epoch and CRC of its batch.  A walk ends with its tier.
+This module observes the nodes and the bucket, and repeats each change as an action of the specification. The run fails
+if the action is not allowed, or breaks an invariant. The variables of the specification get their values as follows:
 
-RetainedAsConfigured is judged here too: a leader wants a higher log start only if a client has requested it, or if the
-records from there on still have `retention.bytes`.  No run is long enough for `retention.ms`.
+    log             the records in a replica's files, read when its local start moves, and when it leads or proposes
+    leader, epoch   the partition in the newest metadata that any node has applied
+    tier            the tier in that metadata; its objects (`needs`) and records (`recs`) are read from the bucket
+    hw              the leader's high watermark at the time when it proposes a manifest or a log start offset
+    store           the objects that exist in the bucket
+
+A record is identified by its offset, and by the leader epoch and the CRC of its batch. The comparison of a partition
+ends when its topic is deleted, or its tiering is switched off.
+
+The rule RetainedAsConfigured is checked here too: a leader proposes a higher log start offset only if a client has
+requested it, or if at least `retention.bytes` remain. No run is long enough for `retention.ms`.
 """
 
 from collections.abc import Iterable
@@ -48,10 +56,12 @@ from odradek.specs.tla.values import Fn, Value
 
 @cache
 def module(nodes: int) -> Spec:
+    """Return the specification for a cluster with this number of nodes."""
     return Spec.load(Path(specs.__path__[0]) / "Tiering.tla", constants={"Replicas": set(range(1, nodes + 1))})
 
 
 def _records(headers: Iterable[Header]) -> list[tuple[int, str]]:
+    """Return the records of these batches as the specification has them."""
     return [
         (offset, f"{header.leader_epoch} {header.crc:x}")
         for header in headers
@@ -59,7 +69,9 @@ def _records(headers: Iterable[Header]) -> list[tuple[int, str]]:
     ]
 
 
-def _id(text: str) -> Value:
+def _object_id(text: str) -> Value:
+    """Return the specification's id for the object with this name: the number of its upload, and its name within the
+    folder of the tier."""
     name = names.parse_name(text)
     assert name is not None, text
     return (name.number, text.removeprefix(name.folder))
@@ -73,96 +85,113 @@ class Content(NamedTuple):
     records: list[tuple[int, str]]
 
 
-class Sighting(NamedTuple):
+class ObservedLog(NamedTuple):
     """The state of a replica's log after the last step of its node."""
 
     log: Log
     generation: int
+    """`Log.generation`, which changes when the log is truncated or emptied."""
     start: int
     end: int
     segments: list[Segment]
 
 
 class TierWalk:
-    """This class checks one partition's tier, its records in the bucket of tiered storage, against the TLA+
-    specification Tiering. A new generation of the tier gets a new checker."""
+    """The comparison of one tiered partition with the specification."""
 
     def __init__(self, title: str, world: World, nodes: int, objects: Objects, folder: str) -> None:
         self.walk = Walk(module(nodes), title, module(nodes).initial()[0], world.count)
+        """The current state of the specification. `walk["hw"]` reads a variable."""
         self.objects = objects
+        """The content of the simulated bucket, by the name of each object."""
         self.folder = folder
+        """The prefix of the names of this tier's objects."""
         self.tier = Tier(0, 0, 0, 0)
+        """The tier in the newest metadata, from which `epoch` and `leader` come too."""
         self.epoch = -1
+        """The leader epoch. The specification's epoch is higher by one, because its 0 precedes the first election."""
         self.leader = 0
         self.serving = False
-        self.sightings: dict[int, Sighting] = {}
-        self.starts: dict[int, int] = {}
+        """Whether the elected replica has begun to lead in this epoch."""
+        self.observed_logs: dict[int, ObservedLog] = {}
+        """By node id: the log of its replica when it was last observed."""
+        self.local_starts: dict[int, int] = {}
+        """By node id: the first offset on its disk, as the specification has it."""
         self.last_proposal: tuple[object, ...] = ()
         """The log start offset and the state of the uploaded records (`Tier`) that the leader wanted to propose to the
         controller after its last step."""
-        self.proposers: dict[str, int] = {}
+        self.proposal_epochs: dict[str, int] = {}
         """By the name of a manifest, the leader epoch in which it was proposed."""
-        self.segments: dict[str, Content] = {}
-        self.sizes: dict[int, int] = {}
+        self.uploaded_segments: dict[str, Content] = {}
+        """A cache of `_read_segment`, by the name of the segment's index."""
+        self.batch_sizes: dict[int, int] = {}
         """The size of each batch that a leader has had, by its base offset."""
 
     def take(self, action: str, *witnesses: Value) -> None:
+        """Take one action of the specification with the arguments `witnesses`. Raises Violation if it is not
+        allowed."""
         self.walk.take([(action, witnesses)], {})
 
-    def decided(self, tier: Tier, leader: int, epoch: int) -> None:
+    def follow_metadata(self, tier: Tier, leader: int, epoch: int) -> None:
         """Take the actions that lead to the tier, leader and leader epoch of the newest metadata image."""
-        old, self.tier = self.tier, tier
+        old = self.tier
+        self.tier = tier
         if tier.manifest and tier.number != old.number:
-            self._choose(tier)
-            self.take("Decide", self.proposers.get(tier.manifest, -1), tier.number, tier.end)
+            self._drop_rival_proposals(tier)
+            self.take("Decide", self.proposal_epochs.get(tier.manifest, -1), tier.number, tier.end)
         if tier.start != old.start:
             self.take("Advance", tier.start, tier.number)
         if epoch != self.epoch:
-            self.epoch, self.leader, self.serving = epoch, leader, False
+            self.epoch = epoch
+            self.leader = leader
+            self.serving = False
             self.take("Elect", max(1, leader), epoch + 1)
 
-    def _choose(self, tier: Tier) -> None:
+    def _drop_rival_proposals(self, tier: Tier) -> None:
         """Among the specification's proposals with the same number as `tier`, keep only the one with the manifest that
         the controller accepted. There can be two, because a leader that restarts within its epoch uploads the same
         records again, and the action `Decide` cannot tell them apart."""
-        proposals, manifest = self.walk["proposals"], _id(tier.manifest)
+        proposals, manifest = self.walk["proposals"], _object_id(tier.manifest)
         rivals = [proposal for proposal in proposals if proposal["number"] == tier.number]
         others = {proposal for proposal in rivals if all(need["id"] != manifest for need in proposal["needs"])}
         if 0 < len(others) < len(rivals):
-            self.walk.stand({"proposals": proposals - others})
+            self.walk.set_variables({"proposals": proposals - others})
 
-    def _show(self, node: int, disk: Disk, segments: Iterable[Segment], end: int) -> None:
-        start = self.starts.get(node, 0)
+    def _read_log(self, node: int, disk: Disk, segments: Iterable[Segment], end: int) -> None:
+        """Read the records of a replica from its files, and make them its `log` in the specification. The action Become
+        stands for all appends and truncations since the last reading."""
+        start = self.local_starts.get(node, 0)
         files = [disk.files.get(segment.file) for segment in dict.fromkeys(segments)]
         headers = [
             header for file in files if file is not None and file.cache for header in parsed_file(intact(file)).headers
         ]
         if self.serving and node == self.leader:
-            self.sizes |= {header.base_offset: header.size for header in headers}
+            self.batch_sizes |= {header.base_offset: header.size for header in headers}
         records = frozenset([record for record in _records(headers) if start <= record[0] < end])
         self.take("Become", node, Fn(start=start, end=end, recs=records))
 
-    def moved(self, node: int, replica: Leader | Follower, disk: Disk) -> None:
-        """Take the actions that explain a change of the replica on `node`."""
-        log, before = replica.log, self.sightings.get(node)
-        self.sightings[node] = Sighting(log, log.generation, log.start, log.end, log.segments[:])
-        leads = isinstance(replica, Leader) and replica.epoch == self.epoch and not self.serving
-        if log.start < self.starts.get(node, 0):
-            self.starts[node] = log.start
-            self._show(node, disk, log.segments, log.end)
-        elif log.start > self.starts.get(node, 0):
-            if before is not None and self._has_kept(node, before, log):
-                self._show(node, disk, [*before.segments, *log.segments], log.end)
+    def follow_replica(self, node: int, replica: Leader | Follower, disk: Disk) -> None:
+        """Take the actions that explain a change of the replica on `node`: Trim if it has deleted old segments, Reset
+        if it has emptied its log, and Lead if it has begun to lead."""
+        log, before = replica.log, self.observed_logs.get(node)
+        self.observed_logs[node] = ObservedLog(log, log.generation, log.start, log.end, log.segments[:])
+        begins_to_lead = isinstance(replica, Leader) and replica.epoch == self.epoch and not self.serving
+        if log.start < self.local_starts.get(node, 0):
+            self.local_starts[node] = log.start
+            self._read_log(node, disk, log.segments, log.end)
+        elif log.start > self.local_starts.get(node, 0):
+            if before is not None and self._has_kept_records(node, before, log):
+                self._read_log(node, disk, [*before.segments, *log.segments], log.end)
                 self.take("Trim", node, log.start)
             else:
                 self.take("Reset", node, log.start)
-            self.starts[node] = log.start
-        if leads:
-            self._show(node, disk, log.segments, log.end)
+            self.local_starts[node] = log.start
+        if begins_to_lead:
+            self._read_log(node, disk, log.segments, log.end)
             self.take("Lead")
             self.serving = True
 
-    def _has_kept(self, node: int, before: Sighting, log: Log) -> bool:
+    def _has_kept_records(self, node: int, before: ObservedLog, log: Log) -> bool:
         """Return whether the log has kept its records since the observation `before`, instead of being emptied. After a
         restart this is assumed only for the serving leader, which may restart within its epoch and apply a new log
         start offset before it is observed again."""
@@ -170,60 +199,73 @@ class TierWalk:
             return before.generation == log.generation
         return self.serving and node == self.leader
 
-    def wanted(self, leader: Leader, start: int, proposed: Tier | None, disk: Disk, deleted: int) -> None:
-        """Check the log start and the manifest that the serving leader wants to propose. Clients have requested the
-        deletion of records below `deleted`."""
+    def check_proposal(self, leader: Leader, start: int, proposed: Tier | None, disk: Disk, deleted_below: int) -> None:
+        """Check the log start offset and the manifest that the leader is about to propose to the controller. Clients
+        have requested the deletion of the records before `deleted_below`."""
         if (start, proposed) == self.last_proposal:
             return
-        moves = start > max(deleted, self.tier.start) and self.last_proposal[:1] != (start,)
+        is_retention = start > max(deleted_below, self.tier.start) and self.last_proposal[:1] != (start,)
         self.last_proposal = (start, proposed)
-        self._show(self.leader, disk, leader.log.segments, leader.log.end)
-        if moves:
-            self._judge_start(leader.log, start)
+        self._read_log(self.leader, disk, leader.log.segments, leader.log.end)
+        if is_retention:
+            self._check_retention(leader.log, start)
         if leader.high_watermark > self.walk["hw"]:
             self.take("Commit", leader.high_watermark)
-        if proposed is not None and proposed.number > self.tier.number and proposed.manifest not in self.proposers:
-            self.proposers[proposed.manifest] = self.epoch + 1
-            needs, records = self._listed(proposed.manifest, proposed.end)
+        if (
+            proposed is not None
+            and proposed.number > self.tier.number
+            and proposed.manifest not in self.proposal_epochs
+        ):
+            self.proposal_epochs[proposed.manifest] = self.epoch + 1
+            needs, records = self._read_manifest(proposed.manifest, proposed.end)
             content = {"needs": frozenset(needs), "recs": frozenset(records)}
             self.take("Propose", Fn(epoch=self.epoch + 1, number=proposed.number, end=proposed.end, **content))
 
-    def _judge_start(self, log: Log, start: int) -> None:
+    def _check_retention(self, log: Log, start: int) -> None:
         """Check that retention may move the log start offset to `start`: the records from there on must still total at
         least `retention.bytes`. Appends in flight count too, although they are in no file yet."""
-        left = sum(size for base, size in self.sizes.items() if base >= start)
-        left += sum(segment.size - segment.written.position for segment in log.segments)
-        if not 0 <= log.config.retention_bytes <= left:
-            raise Violation("RetainedAsConfigured", f"{self.walk.name}: {left} bytes are left from {start} on")
+        retained_bytes = sum(size for base, size in self.batch_sizes.items() if base >= start)
+        retained_bytes += sum(segment.size - segment.written.position for segment in log.segments)
+        if not 0 <= log.config.retention_bytes <= retained_bytes:
+            raise Violation(
+                "RetainedAsConfigured", f"{self.walk.name}: {retained_bytes} bytes are left from {start} on"
+            )
 
-    def _listed(self, name: str, end: int) -> Content:
+    def _read_manifest(self, name: str, end: int) -> Content:
         """Return the content of the manifest or manifest page `name`, which ends at the offset `end`."""
-        found = Content([Fn(id=_id(name), next=end)], [])
+        found = Content([Fn(id=_object_id(name), next=end)], [])
         for entry in formats.decode_manifest(self.objects[name]) if name in self.objects else ():
             if entry.next > self.tier.start:
-                below = self._listed(entry.name(self.folder), entry.next) if entry.level else self._segment(entry)
+                below = (
+                    self._read_manifest(entry.name(self.folder), entry.next)
+                    if entry.level
+                    else self._read_segment(entry)
+                )
                 found.needs.extend(below.needs)
                 found.records.extend(below.records)
         return found
 
-    def _segment(self, entry: formats.ManifestEntry) -> Content:
+    def _read_segment(self, entry: formats.ManifestEntry) -> Content:
+        """Return the objects of an uploaded segment, and the intact records that the bucket has in them."""
         name = entry.name(self.folder)
-        if name not in self.segments:
-            named, records = [name], []
+        if name not in self.uploaded_segments:
+            object_names, records = [name], []
             if name in self.objects:
                 index = formats.decode_index(self.objects[name])
-                named += [entry.name(self.folder, names.PRODUCERS)] if index.producers else []
+                object_names += [entry.name(self.folder, names.PRODUCERS)] if index.producers else []
                 for chunk in index.chunks:
-                    named.append(entry.name(self.folder, names.part_kind(chunk.part)))
-                    data = self.objects.get(named[-1], b"")[chunk.at : chunk.at + chunk.size]
+                    object_names.append(entry.name(self.folder, names.part_kind(chunk.part)))
+                    data = self.objects.get(object_names[-1], b"")[chunk.at : chunk.at + chunk.size]
                     records += _records(header for at, header in scan(data) if check_crc(data, at))
-            self.segments[name] = Content([Fn(id=_id(object_name), next=entry.next) for object_name in named], records)
-        return self.segments[name]
+            self.uploaded_segments[name] = Content(
+                [Fn(id=_object_id(object_name), next=entry.next) for object_name in object_names], records
+            )
+        return self.uploaded_segments[name]
 
 
 class Tiers(Tie):
-    """This class checks all tiered partitions of one run. `deletions` has, for each partition, the offset below which
-    clients requested the deletion of records."""
+    """The comparison of all tiered partitions of one run. The simulator calls it after each step of a node, and after
+    each change of the bucket."""
 
     def __init__(
         self,
@@ -235,29 +277,35 @@ class Tiers(Tie):
         damage: Damage,
     ) -> None:
         self.damage = damage
-        self.left: set[TopicPartition] = set()
-        """The partitions that are no longer compared, because a replica has lost records through damage."""
+        """Knows which logs the injected faults of disks may have changed."""
+        self.excluded: set[TopicPartition] = set()
+        """The partitions that are no longer compared, because a replica was repaired, or has lost records through
+        damage."""
         self.deletions = deletions
+        """For each partition, the offset below which clients have requested the deletion of records."""
         self.world = world
         self.nodes = nodes
         self.bucket = bucket
         self.marks = marks
+        """By the name of a node: what other checkers know of it, including the replicas that its last step changed."""
         self.applied = 0
+        """The highest offset of the metadata log that any node has applied."""
         self.walks: dict[TopicPartition, TierWalk] = {}
-        self.met: dict[TopicPartition, None] = {}
+        self.known: dict[TopicPartition, None] = {}
+        """The partitions that have ever had a tier. Only the first tier of each is compared."""
 
     def compared(self) -> Compared:
         """Return which tiered partitions are being compared."""
-        return {"Tiering": [partition in self.walks for partition in (*self.walks, *self.left)]}
+        return {"Tiering": [partition in self.walks for partition in (*self.walks, *self.excluded)]}
 
     def repaired(self, host: Host, log: str) -> None:
         """Stop comparing a partition whose log was rewritten."""
         for partition in [partition for partition in self.walks if log_name(partition) == log]:
-            self._leave(partition)
+            self._exclude(partition)
 
-    def _leave(self, partition: TopicPartition) -> None:
+    def _exclude(self, partition: TopicPartition) -> None:
         del self.walks[partition]
-        self.left.add(partition)
+        self.excluded.add(partition)
 
     def began(self, host: Host) -> None:
         """Do nothing: the logs of a process are examined when they have roles."""
@@ -277,52 +325,56 @@ class Tiers(Tie):
             None,
         )
         if walk is not None and not self.stopped:
-            walk.take("Put" if isinstance(effect, ef.PutObject) else "Collect", _id(effect.name))
+            walk.take("Put" if isinstance(effect, ef.PutObject) else "Collect", _object_id(effect.name))
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
+        """Check what a step of a node has changed: the metadata, then its replicas, then the proposals of its
+        leaders."""
         node = host.node
         if node is None or node.life.stage not in AMONG_NODES:
             return
         began, broker = perf_counter_ns(), node.broker
         if broker.metadata.applied > self.applied:
             self.applied = broker.metadata.applied
-            self._learn(broker.metadata.image)
+            self._follow_image(broker.metadata.image)
         tiering = TIERING.if_loaded(broker)
         if broker.ready and tiering is not None:
             for replica in self.marks[host.name].changes.replicas:
                 if replica.partition in self.walks and not replica.log.quarantined:
-                    self._moved(host, broker.config.node_id, replica)
+                    self._check_replica(host, broker.config.node_id, replica)
             for partition, led in tiering.led.items():
                 walk = self.walks.get(partition)
                 if walk is not None and walk.serving and led.leader.epoch == walk.epoch and led.is_current:
-                    deleted = self.deletions.get((led.leader.name, partition.partition), 0)
-                    walk.wanted(led.leader, led.start, led.proposed, host.disk, deleted)
+                    deleted_below = self.deletions.get((led.leader.name, partition.partition), 0)
+                    walk.check_proposal(led.leader, led.start, led.proposed, host.disk, deleted_below)
         self.spent_ns += perf_counter_ns() - began
 
-    def _moved(self, host: Host, node: int, replica: Leader | Follower) -> None:
+    def _check_replica(self, host: Host, node: int, replica: Leader | Follower) -> None:
+        """Check a changed replica, and that it has read back from the bucket whatever it has deleted locally."""
         walk, log = self.walks[replica.partition], replica.log
-        before = walk.sightings.get(node)
+        before = walk.observed_logs.get(node)
         is_shorter = before is not None and before.log is not log and log.end < before.log.durable
         if is_shorter and self.damage.affects(host, log.name):
-            self._leave(replica.partition)
+            self._exclude(replica.partition)
             return
-        walk.moved(node, replica, host.disk)
+        walk.follow_replica(node, replica, host.disk)
         if before is not None and before.log is log:
             check_discarded(self.bucket, host.name, walk.tier, before.start, min(before.end, log.start))
 
-    def _learn(self, image: Image) -> None:
+    def _follow_image(self, image: Image) -> None:
+        """Apply newer metadata: stop comparing the tiers that are gone, begin with new ones, and update the others."""
         for partition, walk in list(self.walks.items()):
             tier = image.tiers.get(partition)
             if tier is None or names.folder_of(image.incarnation, partition, tier.generation) != walk.folder:
                 del self.walks[partition]
         for partition, tier in image.tiers.items():
-            if partition not in self.met and (tier.number, tier.end) == (0, 0):
+            if partition not in self.known and (tier.number, tier.end) == (0, 0):
                 title = f"{image.topics_by_id[partition.topic_id].name} {log_name(partition)}"
                 folder = names.folder_of(image.incarnation, partition, tier.generation)
                 self.walks[partition] = TierWalk(title, self.world, self.nodes, self.bucket.objects, folder)
-            self.met[partition] = None
+            self.known[partition] = None
             state = image.partition(partition)
             if state is None:
                 raise Violation("TierEndsWithItsTopic", f"{log_name(partition)} has a tier, and does not exist")
             if partition in self.walks:
-                self.walks[partition].decided(tier, state.leader, state.leader_epoch)
+                self.walks[partition].follow_metadata(tier, state.leader, state.leader_epoch)

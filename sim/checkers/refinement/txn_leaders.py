@@ -1,6 +1,10 @@
 """This module maps the leader of a partition to the specification TxnPartition, and a group coordinator to TxnOffsets.
 The group is that of the copiers, the simulated clients that commit offsets in transactions.
 
+Each batch that the leader appends (a `Link`, which knows the batch before it) becomes an action. From these actions the
+specification derives an `image`: the state of the transactions after all records of the log. The parts on the left are
+compared with the node's own state on the right:
+
     image.open, image.aborted, Lso     `Producers.txns`, `Log.last_stable_offset`
     image.visible, Unstable            `GroupLedger.offsets`, `.pending`
     gen, members                       the `Group`, when offsets of a transaction are appended
@@ -46,27 +50,31 @@ class ImageWalk:
         self.walk = Walk(spec, title, spec.initial()[0], count)
 
     def load(self, base: Link, head: Link) -> None:
+        """Begin with the log of a new leader, whose last committed batch is `base`, and whose last batch is `head`."""
         image = base.notes[self.name][0] if base.data else self.walk.spec.evaluate("Nothing")
         self.walk.take([("Load", (image, self._records(head.since(base.end))))], {})
 
-    def append(self, link: Link, labels: list[Label]) -> None:
+    def append(self, batch: Link, labels: list[Label]) -> None:
+        """Take the actions for an appended batch, and store their result with the batch, for later leaders."""
         walk, before = self.walk, len(self.walk["tail"])
         walk.take(labels, {})
-        link.notes[self.name] = (walk["image"], walk["tail"][before:])
+        batch.notes[self.name] = (walk["image"], walk["tail"][before:])
 
-    def advance(self, links: list[Link]) -> None:
-        if count := len(self._records(links)):
+    def advance(self, batches: list[Link]) -> None:
+        """Move the high watermark past these batches."""
+        if count := len(self._records(batches)):
             self.walk.take([("AdvanceHw", (count,))], {})
 
-    def _records(self, links: list[Link]) -> tuple[Any, ...]:
-        return tuple([record for link in links for record in link.notes[self.name][1]])
+    def _records(self, batches: list[Link]) -> tuple[Any, ...]:
+        return tuple([record for batch in batches for record in batch.notes[self.name][1]])
 
 
-def partition_labels(link: Link) -> list[Label]:
-    header = link.header
+def partition_labels(batch: Link) -> list[Label]:
+    """Return the action of TxnPartition for one batch. Bytes 2 to 5 of a marker's value are the coordinator's epoch."""
+    header = batch.header
     producer, size = (header.producer_id, header.producer_epoch), header.last_offset_delta + 1
     if header.is_control:
-        return [("Marker", (*producer, int.from_bytes((link.records[0].value or b"")[2:6], "big"), link.kind))]
+        return [("Marker", (*producer, int.from_bytes((batch.records[0].value or b"")[2:6], "big"), batch.kind))]
     return [("TxnAppend", (*producer, size)) if header.is_transactional else ("Plain", (size,))]
 
 
@@ -81,37 +89,37 @@ def compare_partition(walk: Walk, leader: Leader, compacted: bool) -> None:
         walk.take([("Delete", (log.start,))], {})
     if log.rebuild is not None:
         return
-    txns, lso, stable = (
-        log.producers.txns,
-        walk.spec.evaluate("Lso", walk.state),
-        log.last_stable_offset(leader.high_watermark),
-    )
-    _equal(walk, "LsoIsFirstOpen", set(txns.open.items()), walk["image"]["open"])
-    _equal(
+    txns = log.producers.txns
+    lso = walk.spec.evaluate("Lso", walk.state)
+    stable = log.last_stable_offset(leader.high_watermark)
+    _require_equal(walk, "LsoIsFirstOpen", set(txns.open.items()), walk["image"]["open"])
+    _require_equal(
         walk, "LsoIsFirstOpen", {stable}, {lso if leader.high_watermark == walk["base"]["end"] else min(lso, stable)}
     )
-    aborted, wanted = set(txns.aborted(log.start, log.end)), walk["image"]["aborted"]
-    if aborted != wanted:
+    aborted, expected = set(txns.aborted(log.start, log.end)), walk["image"]["aborted"]
+    if aborted != expected:
         floor = lso if compacted else log.start
-        spared = {marker for _, first, marker in wanted if first < floor}
-        _equal(
-            walk, "AbortedIndexExact", *[{txn for txn in side if txn[2] not in spared} for side in (aborted, wanted)]
+        forgettable = {marker for _, first, marker in expected if first < floor}
+        _require_equal(
+            walk,
+            "AbortedIndexExact",
+            *[{txn for txn in side if txn[2] not in forgettable} for side in (aborted, expected)],
         )
 
 
-def offsets_labels(link: Link, shard: Shard) -> list[Label]:
+def offsets_labels(batch: Link, shard: Shard) -> list[Label]:
     """Returns the actions of TxnOffsets for one batch. Simulated clients write their generation and member id into the
     metadata of an offset, from where they are read here."""
-    producer_id = link.header.producer_id
-    if link.header.is_control:
-        return [("Marker", (producer_id, link.kind))]
+    producer_id = batch.header.producer_id
+    if batch.header.is_control:
+        return [("Marker", (producer_id, batch.kind))]
     labels: list[Label] = []
-    for record in link.records:
+    for record in batch.records:
         key = read_key(record.key or b"")
         if not isinstance(key, OffsetKey) or key.group != GROUP:
             continue
         value = None if record.value is None else read_offset(record.value)
-        if value is None or link.kind == "plain":
+        if value is None or batch.kind == "plain":
             labels.append(("CommitOffset", (key[1:], -1 if value is None else value.offset)))
             continue
         # A group without members is gone if an abort in the same step took its only offsets.
@@ -122,16 +130,19 @@ def offsets_labels(link: Link, shard: Shard) -> list[Label]:
 
 
 def compare_offsets(walk: Walk, shard: Shard) -> None:
+    """Compare the group's committed offsets, and those of its open transactions, with the specification."""
     visible = {(partition, value.offset) for partition, value in shard.ledger.offsets_of(GROUP).items()}
-    wanted = {(entry["part"], entry["offset"]) for entry in walk["image"]["visible"] if entry["offset"] >= 0}
-    _equal(walk, "MaterializedBeforeMarkerAck", visible, wanted)
-    offers = shard.ledger.pending_of(GROUP)
-    pending = {(pid, partition, value.offset) for partition in offers for pid, value in offers[partition]}
+    expected = {(entry["part"], entry["offset"]) for entry in walk["image"]["visible"] if entry["offset"] >= 0}
+    _require_equal(walk, "MaterializedBeforeMarkerAck", visible, expected)
+    pending_offsets = shard.ledger.pending_of(GROUP)
+    pending = {
+        (pid, partition, value.offset) for partition in pending_offsets for pid, value in pending_offsets[partition]
+    }
     unstable = {(entry["pid"], entry["part"], entry["offset"]) for entry in walk.spec.evaluate("Unstable", walk.state)}
-    _equal(walk, "StableReadHasNoPending", pending, unstable)
+    _require_equal(walk, "StableReadHasNoPending", pending, unstable)
 
 
-def _equal(walk: Walk, rule: str, found: set[Any], wanted: set[Any]) -> None:
-    if found != wanted:
-        what = f"only the node has {sorted(found - wanted)}, only the specification {sorted(wanted - found)}"
+def _require_equal(walk: Walk, rule: str, found: set[Any], expected: set[Any]) -> None:
+    if found != expected:
+        what = f"only the node has {sorted(found - expected)}, only the specification {sorted(expected - found)}"
         raise Violation(rule, f"{walk.name}: {what}")

@@ -43,17 +43,21 @@ class Walk:
         """The trace lines of this walk, or None if no trace file is being written for its specification."""
         self.spec = spec
         self.index = spec.index
+        """The position of each variable in a state, which is a tuple."""
         self.tally = f"spec {spec.modules.root.name}."
+        """The beginning of the names under which the run counts the actions of this specification."""
         self.name = name
         self.state = state
         self._count = count
         self.taken: dict[str, int] = {}
         """How often this walk has taken each action, by the name of the action's counter (see `fairness.py`)."""
-        self.steps, self.invariants = judged_of(spec)
+        self.steps, self.invariants = rules_of(spec)
+        """The action properties, which must hold for each pair of successive states, and the invariants."""
         self.judged: State | None = None
         """The last state of the specification in which every invariant held, or for which that check was deferred until
         later."""
         self.backlog = BACKLOG.get()
+        """The queue of deferred checks, or None if each check runs at once."""
 
     def count(self, tally: str) -> None:
         """Count an action that was taken, for the run and for this walk."""
@@ -91,15 +95,15 @@ class Walk:
             "StepAllowed", f"{self.name}: after {_action_names(labels)}: {self._agreed(reached[0], seen, look)}"
         )
 
-    def show(self, seen: Seen) -> None:
+    def step_to(self, seen: Seen) -> None:
         """Set the specification's variables to the observed values `seen`, as one step that names no action. The
         specification's invariants and its properties of steps are checked."""
         before = self.state
-        self.stand(seen, OBSERVE)
+        self.set_variables(seen, OBSERVE)
         if self.state is not before:
             self._judge_step(before, self.state, "a step")
 
-    def stand(self, seen: Seen, how: str = ASSUME) -> None:
+    def set_variables(self, seen: Seen, how: str = ASSUME) -> None:
         """Sets variables without taking a step, so that only the invariants are checked. `how` is the label of the
         change in a trace."""
         index, state, changed = self.index, list(self.state), False
@@ -114,7 +118,7 @@ class Walk:
         if changed:
             self._judge()
 
-    def could(self, action: str, witnesses: Sequence[Any], **before: Value) -> bool:
+    def allows(self, action: str, witnesses: Sequence[Any], **before: Value) -> bool:
         """Whether the specification would allow the action with the arguments `witnesses` in the current state, if the
         variables in `before` had the given values."""
         return bool(self.spec.successors(self._before(before), action, witnesses))
@@ -126,6 +130,7 @@ class Walk:
         return all(self.spec.holds(invariant, state) is None for invariant in invariants)
 
     def _before(self, values: Seen) -> State:
+        """Return the current state with these variables replaced."""
         state = list(self.state)
         for variable, value in values.items():
             state[self.index[variable]] = value
@@ -156,13 +161,14 @@ class Walk:
         return Violation("StepAllowed", f"{self.name}: {action}({arguments}) is not allowed: {why}")
 
     def _judge(self) -> None:
+        """Check the invariants in the current state, at once or through the backlog."""
         if self.backlog is None:
-            self._holds(self.judged, self.state)
+            self._check_invariants(self.judged, self.state)
         else:
-            self.backlog.add(self._holds, self.judged, self.state)
+            self.backlog.add(self._check_invariants, self.judged, self.state)
         self.judged = self.state
 
-    def _holds(self, before: State | None, state: State) -> None:
+    def _check_invariants(self, before: State | None, state: State) -> None:
         """Check the invariants in `state`. Only those are evaluated that read a variable which has changed since
         `before`."""
         name = self.invariants.broken(before, state)
@@ -170,12 +176,13 @@ class Walk:
             raise Violation(name, f"{self.name}: {self.spec.holds(name, state)}")
 
     def _judge_step(self, before: State, after: State, action: str) -> None:
+        """Check the action properties on one step, at once or through the backlog."""
         if self.backlog is None:
-            self._allows(before, after, action)
+            self._check_properties(before, after, action)
         elif self.steps.all:
-            self.backlog.add(self._allows, before, after, action)
+            self.backlog.add(self._check_properties, before, after, action)
 
-    def _allows(self, before: State, after: State, action: str) -> None:
+    def _check_properties(self, before: State, after: State, action: str) -> None:
         """Check the action properties on a pair of states. Each allows stuttering, so only those are evaluated that
         read a variable which has changed."""
         name = self.steps.broken(before, after)
@@ -212,7 +219,7 @@ class Rules:
 
 
 @lru_cache(maxsize=64)
-def judged_of(spec: Spec, suspended: frozenset[str] = frozenset()) -> tuple[Rules, Rules]:
+def rules_of(spec: Spec, suspended: frozenset[str] = frozenset()) -> tuple[Rules, Rules]:
     """Returns the action properties of a specification, and its invariants except the `suspended` ones."""
     steps = [_step_of(spec, name) for name in spec.config.properties]
     invariants = [name for name in spec.config.invariants if name not in suspended]

@@ -21,8 +21,8 @@ def test_a_wrong_state_is_found_at_the_end_though_a_later_one_is_right():
     def stray():
         with batched():
             one = walk()
-            one.stand({"hw": 5})
-            one.stand({"hw": 0})
+            one.set_variables({"hw": 5})
+            one.set_variables({"hw": 0})
             passed.append(True)
 
     with pytest.raises(BrokenEarlier, match=r"^WatermarksOrdered"):

@@ -31,8 +31,8 @@ def group():
 
 
 def test_a_group_whose_deletion_is_refused_has_its_stored_generation_again(group):
-    group.go(EMPTIED, [1], 1, shard(1, stored=1))
-    group.go([("ExpireGroup", ()), REFUSED], [2], 1, shard(1, stored=1))
+    group.take_step(EMPTIED, [1], 1, shard(1, stored=1))
+    group.take_step([("ExpireGroup", ()), REFUSED], [2], 1, shard(1, stored=1))
 
     assert group.walk["gen"] == 1
 
@@ -44,26 +44,26 @@ def test_a_group_whose_deletion_is_refused_has_its_stored_members_again(group):
 
 
 def test_a_group_without_a_record_may_be_dropped_at_once(group):
-    group.go([*EMPTIED, REFUSED], [1], 0, shard())
+    group.take_step([*EMPTIED, REFUSED], [1], 0, shard())
 
     assert group.walk["gen"] == 0
 
 
 def test_a_group_without_a_record_may_be_dropped_between_two_steps(group):
-    group.go([*EMPTIED, REFUSED], [1], 0, shard(1))
-    group.go(EMPTIED, [1], 0, shard(1, stored=1))
+    group.take_step([*EMPTIED, REFUSED], [1], 0, shard(1))
+    group.take_step(EMPTIED, [1], 0, shard(1, stored=1))
 
     assert group.walk["gen"] == 1
 
 
 def test_a_group_with_a_record_may_not_be_dropped(group):
     with pytest.raises(Violation, match="Drop"):
-        group.go(EMPTIED, [1], 0, shard(stored=1))
+        group.take_step(EMPTIED, [1], 0, shard(stored=1))
 
 
 def test_an_answer_may_arrive_after_its_group_expired_if_it_was_given(group):
-    group.go([*STABLE, *EMPTIED[1:]], [1, 2], 0, shard(2, stored=2))
-    group.go([("ExpireGroup", ())], [3], 3, shard())
+    group.take_step([*STABLE, *EMPTIED[1:]], [1, 2], 0, shard(2, stored=2))
+    group.take_step([("ExpireGroup", ())], [3], 3, shard())
     group.assigned("a", 1, b"")
 
     with pytest.raises(Violation, match="ReceiveSync"):
@@ -84,10 +84,10 @@ def commit(offset):
 
 @pytest.mark.parametrize("answered_first", [True, False])
 def test_a_late_commit_of_a_lower_offset_holds(group, answered_first):
-    group.go([commit(13)], [1], 1, holding(13))
+    group.take_step([commit(13)], [1], 1, holding(13))
     if answered_first:
         group.committed("", {PLACE: 13})
-    group.go([commit(12)], [2], 2, holding(12))
+    group.take_step([commit(12)], [2], 2, holding(12))
     if not answered_first:
         group.committed("", {PLACE: 13})
 
@@ -95,7 +95,7 @@ def test_a_late_commit_of_a_lower_offset_holds(group, answered_first):
 
 
 def test_the_answer_to_an_overwritten_commit_still_waits_for_the_log(group):
-    group.go([commit(13), commit(12)], [1, 2], 0, holding(12))
+    group.take_step([commit(13), commit(12)], [1, 2], 0, holding(12))
 
     with pytest.raises(Violation, match="ReceiveCommit"):
         group.committed("", {PLACE: 13})
@@ -116,4 +116,4 @@ def test_a_marker_that_overwrites_a_later_commit_is_found(group):
     labels = [("TxnCommit", ("", -1, PLACE, 12, 7)), commit(13), ("Marker", (7, True))]
 
     with pytest.raises(Violation, match="ledger is"):
-        group.go(labels, [1, 2, 3], 3, holding(12))
+        group.take_step(labels, [1, 2, 3], 3, holding(12))

@@ -228,7 +228,7 @@ def test_a_batch_of_an_epoch_that_a_marker_has_fenced_is_found():
         SimpleNamespace(producer_id=7, producer_epoch=0, base_sequence=0, last_offset_delta=0)
     )
     (message,) = partition.transactional_messages
-    assert partition.walk.could("Take", (message, 0))
+    assert partition.walk.allows("Take", (message, 0))
 
     with pytest.raises(Violation, match=r"Take.* is not allowed.*Verdict"):
         partition.walk.take([("Marker", (7, 1)), ("Take", (message, 1))], {})

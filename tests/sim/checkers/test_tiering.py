@@ -23,11 +23,11 @@ def replica():
 def test_a_later_start_in_another_generation_is_a_reset_unless_the_serving_leader_restarted(node, restarts, action):
     walk, taken, first = TierWalk("t", World("1"), 2, {}, "folder/"), [], replica()
     walk.leader, walk.serving, walk.take = 1, True, lambda *step: taken.append(step)
-    walk.moved(node, first, DISK)
+    walk.follow_replica(node, first, DISK)
     again = replica() if restarts else first
     again.log.start, again.log.generation = 5, 2
 
-    walk.moved(node, again, DISK)
+    walk.follow_replica(node, again, DISK)
 
     assert taken[-1] == (action, node, 5)
 
@@ -36,9 +36,9 @@ def test_a_later_start_in_another_generation_is_a_reset_unless_the_serving_leade
 def test_of_two_uploads_of_the_same_records_in_one_epoch_the_one_with_the_decided_manifest_counts(
     manifest, monkeypatch
 ):
-    monkeypatch.setattr(tiering, "_id", lambda text: (1, text))
+    monkeypatch.setattr(tiering, "_object_id", lambda text: (1, text))
     walk = TierWalk("t", World("1"), 1, {}, "folder/")
-    walk.decided(Tier(0, 0, 0, 0), 1, 0)
+    walk.follow_metadata(Tier(0, 0, 0, 0), 1, 0)
     records = frozenset({(0, "0 a")})
     walk.take("Become", 1, Fn(start=0, end=1, recs=records))
     walk.take("Lead")
@@ -46,8 +46,8 @@ def test_of_two_uploads_of_the_same_records_in_one_epoch_the_one_with_the_decide
     for name in ("first", "second"):
         walk.take("Put", (1, name))
         walk.take("Propose", Fn(epoch=1, number=1, end=1, needs=frozenset({Fn(id=(1, name), next=1)}), recs=records))
-        walk.proposers[name] = 1
+        walk.proposal_epochs[name] = 1
 
-    walk.decided(Tier(0, 1, 0, 1, manifest=manifest), 1, 0)
+    walk.follow_metadata(Tier(0, 1, 0, 1, manifest=manifest), 1, 0)
 
     assert [need["id"] for need in walk.walk["tier"]["needs"]] == [(1, manifest)]

@@ -254,7 +254,7 @@ class KRaftMapping(LogMapping):
 
     def resume(self) -> None:
         """Check all invariants again, because each voter that had forgotten something has caught up."""
-        self.walk.stand({"sent": frozenset()})
+        self.walk.set_variables({"sent": frozenset()})
         self.walk.suspend(())
 
 

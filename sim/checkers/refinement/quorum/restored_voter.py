@@ -135,7 +135,7 @@ class RestoredVoterMapping(Mapping):
         if epoch < self._newest_epoch:
             self.walk.perform(name, action, witnesses, senders, leader=name)
         elif forgetful > (1 if is_by_rule else 0):
-            self.walk.stand({"leader": nobody_among(self.members.names)})
+            self.walk.set_variables({"leader": nobody_among(self.members.names)})
             self.walk.perform(name, action, witnesses, senders, leader=name)
         else:
             self.walk.perform(name, action, witnesses, senders)
