@@ -44,7 +44,6 @@ NOT_RUN = {
     ("docs/using/simulation.md", "services:"): OWN_SYSTEM,
     ("docs/using/iceberg.md", "export PYICEBERG"): "has URLs of files; the scenario configures such a catalog",
     ("docs/operating/compiled.md", "pip install"): "compiles for minutes; .ci/release does it, and tests the build",
-    ("docs/operating/compiled.md", "ODRADEK_COMPILED="): "needs that build; tests/long/compiled runs the command",
     ("docs/operating/containers.md", "docker build"): "needs Docker",
     ("docs/using/ci.md", "from testcontainers"): "needs Docker",
     ("docs/operating/kubernetes.md", "docker build"): CLUSTER,

@@ -1,4 +1,4 @@
-"""The table of modules in `verification.md` agrees with `specs/` and with the comparisons that runs make."""
+"""The table of modules in `specs/README.md` agrees with that folder, and with the comparisons that runs make."""
 
 import re
 from functools import cache
@@ -17,7 +17,7 @@ from odradek.specs.checker.config import read_config
 
 SPECS = Path(specs.__path__[0])
 ROOT = Path(__file__).parent.parent.parent
-PAGE = (ROOT / "docs/reference/verification.md").read_text()
+SECTION = (ROOT / "specs/README.md").read_text().partition("## Each module")[2].partition("\n## ")[0]
 COMPARISONS = "".join(path.read_text() for path in (ROOT / "sim/checkers/refinement").rglob("*.py"))
 
 
@@ -27,7 +27,7 @@ class Row(NamedTuple):
     runs: str
 
 
-ROWS = [line.strip("| ").split(" | ") for line in PAGE.partition("## Each module")[2].splitlines() if line[:3] == "| `"]
+ROWS = [line.strip("| ").split(" | ") for line in SECTION.splitlines() if line[:3] == "| `"]
 TABLE = {module: Row(*cells) for modules, *cells in ROWS for module in re.findall(r"`(\w+)`", modules)}
 
 
