@@ -26,6 +26,7 @@ from odradek.sim.testing.traced.file_times import BEFORE_RUN_NS, FileTimes, Iden
 ALIAS: Final = HOME_ALIAS.encode()
 RENAMES_MAX: Final = 1000
 KERNEL_FILES: Final = re.compile(rb"/(proc|sys|dev(?!/shm(/|$)))(/|$)")
+SHARED_FILES: Final = re.compile(re.escape(ALIAS) + rb"(/|\Z)|" + KERNEL_FILES.pattern)
 
 
 class Entry(NamedTuple):
@@ -73,6 +74,8 @@ class Overlay:
         """The user's files that have a copy. A descriptor that was opened before still leads to the original."""
         self.known_directories: set[bytes] = set()
         """A cache of seen paths that are directories, and no links."""
+        self._is_unchanged = True
+        """Whether the instance has no file of its own yet, so that `real` need not look for one."""
         self._hidden: set[bytes] = set()
         self._renamed: deque[tuple[bytes, bytes]] = deque(maxlen=RENAMES_MAX)
         """The old and the new path of each copy that was renamed, the earliest first."""
@@ -83,11 +86,15 @@ class Overlay:
         """Return the real path at which a file is read. It does not exist if the instance has no such file."""
         if self.is_shared(path):
             return with_folder_replaced(path, ALIAS, self.home)
+        if self._is_unchanged:
+            return path
         own = self.upper + path
         return own if self._is_hidden(path) or posix.access(own, os.F_OK, follow_symlinks=False) else path
 
     def seen(self, real_path: bytes) -> bytes:
         """Return the path under which the instance knows a real one."""
+        if not real_path.startswith((self.upper, self.home)):
+            return real_path
         if is_within(real_path, self.upper):
             return real_path[len(self.upper) :] or b"/"
         return with_folder_replaced(real_path, self.home, ALIAS)
@@ -101,7 +108,7 @@ class Overlay:
         return path
 
     def is_shared(self, path: bytes) -> bool:
-        return not self.is_private or is_within(path, ALIAS) or KERNEL_FILES.match(path) is not None
+        return not self.is_private or SHARED_FILES.match(path) is not None
 
     def is_original(self, real_path: bytes) -> bool:
         """Whether a real path leads to a file of the user's, which must not change."""
@@ -198,6 +205,7 @@ class Overlay:
     def _copy(self, source: bytes, status: os.stat_result, target: bytes, with_content: bool) -> None:
         """Copy one file, so that neither it nor its directory looks changed. The copy belongs to the simulator's user,
         so a service can write to /var/log without being root."""
+        self._is_unchanged = False
         mode = status.st_mode
         folder = os.path.dirname(target.rstrip(b"/"))
         folder_before = self.times.entry(posix.lstat(folder), folder)

@@ -453,6 +453,24 @@ def optional_calls():
 
 
 @probe
+def statx_beside_stat():
+    def examined(path, flags=0, directory=-100):
+        status = ctypes.create_string_buffer(256)
+        if libc.statx(directory, path, flags, 0x7FF, status):
+            return errno.errorcode[ctypes.get_errno()]
+        other = os.stat(path or directory, follow_symlinks=flags != 0x100)
+        return struct.unpack_from("28xH2xQq64xq", status) == (other.st_mode, other.st_ino, other.st_size, other[8])
+
+    os.symlink("examined", "examined-link")
+    with open("examined", "wb", buffering=0) as file:
+        file.write(b"four")
+        paths = (b"examined", b"examined-link", b"examined/", b"absent", b".", b"/proc/self/fd")
+        without_buffer = libc.statx(-100, b"examined", 0, 0x7FF, None)
+        special = [examined(b"examined-link", 0x100), examined(b"", 0x1000, file.fileno()), without_buffer]
+        return [*map(examined, paths), *special]
+
+
+@probe
 def the_real_id():
     return os.readlink("/proc/self") == str(os.getpid())
 
