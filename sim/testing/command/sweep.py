@@ -15,7 +15,7 @@ from typing import Final
 from odradek.sim.testing.command.aiming import BAD_INPUT, ENDINGS
 from odradek.sim.testing.command.call_faults import CallFault
 from odradek.sim.testing.command.pacing import POLL_S, Pacer
-from odradek.sim.testing.command.profile import DELAYED_SENDS, Profile
+from odradek.sim.testing.command.profile import DELAYED_SENDS, Profile, kind_of
 from odradek.sim.testing.command.progress import Progress
 from odradek.sim.testing.judging.judge import Judge, is_missing
 from odradek.sim.testing.judging.model import Difference, ServiceTest
@@ -103,8 +103,13 @@ class Sweep:
             has_struck = await self._end_processes(fault, share)
         else:
             call_fault = CallFault(fault, self._test, self._profile, self._world, self._stage, self._pacer.requests)
-            await self._pacer.play(share, ())
+            # Some clients, such as kafkajs, repeat a refused commit only with their next record.
+            refuses_commit = (fault.kind, kind_of(fault.trigger)) == (observed.CALL_REFUSED, observed.COMMIT_SENT)
+            keeps_last = refuses_commit and len(share) > 1 and len(self._faults) > 1
+            await self._pacer.play(share[:-1] if keeps_last else share, ())
             await call_fault.finish()
+            if keeps_last:
+                await self._pacer.play(share[-1:], ())
             has_struck = call_fault.has_struck
         if has_struck:
             self.struck[fault.trigger, fault.kind] = False
