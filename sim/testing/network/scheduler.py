@@ -70,7 +70,7 @@ class Scheduler:
         """How often the running thread has read a clock or taken a lock in its turn, that is, since it last began to
         run. Simulated time stands still during a turn, so a high count reveals a loop that waits without blocking."""
         self.stretches_short_waits = False
-        """Whether a thread of librdkafka that keeps waking every millisecond is woken less often."""
+        """Whether a thread that keeps waking every millisecond, as in librdkafka and kafkajs, is woken less often."""
         self._numbers = 0
 
     def end_busy_wait(self) -> None:

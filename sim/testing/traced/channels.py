@@ -274,7 +274,7 @@ class Stream(Socket):
         if size := min(size, self.unread):
             self.unread -= size
             self.simulated.recv(size)
-            self.life.has_used_network = True
+            self.life.record_network_use()
             if self.simulated.peek(self.unread, self.unread + 1):
                 self.wake()
 
@@ -294,7 +294,7 @@ class Stream(Socket):
 
     def send_part(self, thread: Thread, descriptor: int, data: bytes) -> None:
         """Send bytes for which there is `room`."""
-        self.life.has_used_network = True
+        self.life.record_network_use()
         if self.simulated.is_broken:  # The peer has closed. Its machine responds to these bytes with a reset.
             self._fail(EPIPE)
             return

@@ -14,7 +14,7 @@ from errno import EINTR, EINVAL
 from typing import TYPE_CHECKING, Final
 
 from odradek.core.types import MS
-from odradek.sim.testing.network.scheduler import SECOND
+from odradek.sim.testing.network.scheduler import SECOND, scheduler
 from odradek.sim.testing.traced.account import Account
 from odradek.sim.testing.traced.calls.table import CONDITIONS, HANDLERS, CallFailed
 from odradek.sim.testing.traced.file_times import Identity
@@ -61,6 +61,10 @@ BUSY_TURNS_MAX: Final = 20
 YIELD_NS: Final = 50_000
 DELAY_NS_MAX: Final = 20 * MS
 """The longest delay of a thread that spins, and of a timer that keeps firing each millisecond."""
+SILENCE_DIVISOR: Final = 4
+STRETCHED_DELAY_NS_MAX: Final = 250 * MS
+"""With `Scheduler.stretches_short_waits`, such a timer may instead be delayed by this fraction of the time since its
+life has last used the network, up to this limit. So a timeout that began with a request is at most a quarter late."""
 RANDOM_DEVICES: Final = (os.makedev(1, 8), os.makedev(1, 9))
 
 
@@ -252,7 +256,11 @@ class Thread(Tracee):
         if not 0 < deadline - self.clock[NOW] <= MS:
             return deadline
         self.idle_timeouts += 1
-        return deadline + min(MS << 2 * min(self.idle_timeouts - 1, 5), DELAY_NS_MAX) - MS
+        delay_ns_max = DELAY_NS_MAX
+        if scheduler().stretches_short_waits:
+            silence_ns = self.clock[NOW] - self.life.network_used_ns
+            delay_ns_max = min(max(DELAY_NS_MAX, silence_ns // SILENCE_DIVISOR), STRETCHED_DELAY_NS_MAX)
+        return deadline + min(MS << 2 * min(self.idle_timeouts - 1, 5), delay_ns_max) - MS
 
     def begin_turn(self) -> None:
         divisor = SPINNING_DIVISOR if self.busy_turns > BUSY_TURNS_MAX else 1
