@@ -138,7 +138,10 @@ def _add_verdict(group: argparse._ArgumentGroup) -> None:
         "TARGET",
         "what is not compared at all; 'group NAME' need not commit, 'service NAME' may idle",
     )
-    add("--strict", action="store_true", help="fail for a wrong order, a race, or a total that counts an input twice")
+    about = "fail for a new outcome, a wrong order, a race, or a total that counts an input twice"
+    add("--strict", action="store_true", help=about)
+    add("--approve", action="store_true", help="write all outcomes but losses to a file; with it, any other one fails")
+    add("--approved-file", metavar="FILE", help="that file (NAME.outcomes, after the system file or the service)")
     add("--exactly-once", action="store_true", help="fail if an input has an effect twice")
     add("--junit", metavar="FILE", help="write the results as JUnit XML")
 

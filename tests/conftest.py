@@ -52,6 +52,9 @@ sys.dont_write_bytecode = False
 
 os.environ["ODRADEK_PROFILE"] = ""  # No test reaches the cluster of a developer's current profile.
 
+# Many tests plant a loss, and `sim service` would simulate an idle hour for each.  Those of late effects undo this.
+os.environ["SIM_LATE_SECONDS"] = "0"
+
 if os.environ.get("ODRADEK_COMPILED"):  # The nodes in this process use the build too.
     compiled.use(os.environ["ODRADEK_COMPILED"])
 

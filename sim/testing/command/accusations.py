@@ -5,16 +5,20 @@ The judge infers from three runs without faults which fields are determined by t
 such as the duration of a migration, can be equal in those runs by chance. So a seed that shows a loss or a wrong state
 is repeated without its faults. What differs there too is no longer compared, and the seed is judged again.
 
+On simulated time, the seed then runs once more, and goes on for an hour. If that brings a missing effect, it is *late*:
+from then on every run waits that long, and the seed is judged again.
+
 Invariant: the judge changes only here, in the process that forks the runs, and only while none is in progress. Each
-later run gets the changed judge. Every change removes a comparison, so a seed is judged again only a bounded number of
-times.
+later run gets the changed judge. Every change removes a comparison or lengthens the wait, so a seed is judged again
+only a bounded number of times.
 """
 
 from collections.abc import Callable, Generator, Sequence
 from contextlib import closing
 
-from odradek.sim.testing.judging.judge import Judge, may_be_chance
-from odradek.sim.testing.judging.model import Difference, Role, TrialResult
+from odradek.sim.testing.judging.judge import Judge, is_provisional, may_be_chance
+from odradek.sim.testing.judging.model import Difference, TrialResult
+from odradek.sim.testing.reporting.report import headline
 from odradek.sim.testing.running.search import Runner
 from odradek.sim.testing.scenarios.runs import Run, Scenario
 
@@ -25,6 +29,8 @@ class CheckingRunner:
 
     def __init__(self, runner: Runner, judge: Judge, show: Callable[[str], object]) -> None:
         self.can_repeat = runner.can_repeat
+        self.revisions = 0
+        """How often a check has changed the judge."""
         self._runner = runner
         self._judge = judge
         self._show = show
@@ -58,7 +64,8 @@ class CheckingRunner:
     def confirms(self, run: Run) -> bool:
         """Repeat a failed run without its faults if necessary, and return whether its failure stands. If not, the judge
         has changed, and the run must be repeated."""
-        if self._needs_check(run) and self._withdraw_accusation(run):
+        if self._needs_check(run) and (self._withdraw_accusation(run) or self._finds_late_effects(run)):
+            self.revisions += 1
             return False
         self._confirmed_seeds.add(run.seed)
         return True
@@ -74,8 +81,7 @@ class CheckingRunner:
         for planned in (*remaining, None):  # The last pass only notes the failures of the last run.
             for difference in self._failures(run):
                 judge.failed.setdefault(difference.target, f"in seed {run.seed}: {judge.sentence(difference)}")
-            outputs = [target for target in judge.roles.targets(Role.OUTPUT) if target in judge.checked]
-            undecided = [target.name for target in outputs if target not in judge.failed]
+            undecided = [target.name for target in judge.checked_outputs if target not in judge.failed]
             if planned is None or not judge.failed or not undecided:
                 return
             self._show(f"running seed {planned.seed} for a verdict on {', '.join(undecided)}")
@@ -101,3 +107,22 @@ class CheckingRunner:
             return False
         self._show(f"seed {run.seed} differs without faults too; judging it again without what varies by itself")
         return True
+
+    def _finds_late_effects(self, run: Run) -> bool:
+        """Repeat a run, and let it go on for an hour. Returns whether that has changed the judge."""
+        judge = self._judge
+        waited_s = judge.late_s
+        longest_s = judge.demands.late_s_max
+        if not (self.can_repeat and waited_s < longest_s and any(map(is_provisional, self._failures(run)))):
+            return False
+        suspicion = judge.sentence(next(filter(is_provisional, self._failures(run))))
+        self._show(f"so far, {suspicion}; seed {run.seed} goes on for {longest_s} simulated seconds")
+        judge.waits_an_hour = True
+        (longer,) = self._runner.results([run.planned()])
+        judge.waits_an_hour = False
+        if not (isinstance(longer.result, TrialResult) and longer.result.outcomes):
+            self._show(f"warning: that wait for late effects was not completed: {headline(longer)}")
+            return False
+        for target, seconds in longer.result.late_s.items():
+            judge.late[target] = max((seconds, run.seed), judge.late.get(target, (0, 0)))
+        return judge.late_s > waited_s

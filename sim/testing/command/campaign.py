@@ -23,7 +23,7 @@ from odradek.sim.testing.command.registry import registry_with
 from odradek.sim.testing.command.sizes import Size
 from odradek.sim.testing.command.survival import Survival
 from odradek.sim.testing.command.trial import scenario
-from odradek.sim.testing.command.verdict import verdict_of
+from odradek.sim.testing.command.verdict import failure_without_faults, verdict_of
 from odradek.sim.testing.judging.model import SETUP, ServiceTest, TrialResult
 from odradek.sim.testing.observing.observed import CRASH, NO_COMMIT
 from odradek.sim.testing.running.search import ClusterRunner, Findings, Search, repeated_and_shrunk
@@ -159,11 +159,7 @@ class _Campaign:
             self._show(f"groups: {', '.join(profile.groups) or 'none'}; checks: {checks}")
             self._show(f"roles: {'; '.join(self._coverage.roles) or 'the service writes nothing'}")
         self._learned[len(size.test.inputs)] = learned
-        for passed in self._passed:  # The verdict describes their differences with the judge of this round.
-            passed.result.differences[:] = [
-                difference for difference in passed.result.differences if difference.target in judge.roles.assignments
-            ]
-        return Findings([], summary=self._coverage) if judge.demands.strict and judge.flaws else None
+        return Findings([], summary=self._coverage) if failure_without_faults(judge) else None
 
     # The aimed runs ----------------------------------------------------------------------------------------------
 
@@ -189,8 +185,7 @@ class _Campaign:
     def _confirmed(self, failure: Run) -> Run | None:
         """Return the smallest run that shows the failure of an aimed run, once its accusation is checked. Returns None
         if the run passes after that check."""
-        judge = self._coverage.judge
-        withdrawals = sum(map(len, judge.withdrawn.values()))
+        revisions = self._checker.revisions
         cells = self._aims.sweeps.get(failure.seed, {})
         seeds = {(cell.trigger, cell.kind): seed for seed, cell in cells.items()}
         struck = failure.result.struck if isinstance(failure.result, TrialResult) else seeds
@@ -200,7 +195,7 @@ class _Campaign:
             self._show(f"trying only {self._coverage.aimed[seed]}")
             if single := self._first_failure(self._checker, self._aimed_runs([seed])):
                 return single
-            if sum(map(len, judge.withdrawn.values())) > withdrawals:
+            if self._checker.revisions > revisions:
                 return self._first_failure(self._checker, [failure.planned()])
         if failure.rule == "process" and cells:  # It has run out of real time, and each of its cells has passed alone.
             return None
@@ -209,9 +204,11 @@ class _Campaign:
         return self._first_failure(self._checker, [failure.planned()])
 
     def _missed_cells(self, sweep: int) -> list[int]:
-        """Return the seeds of the cells of a sweep that have struck neither there nor alone."""
+        """Return the seeds of the cells of a sweep that have struck neither there nor alone. A fault can leave a
+        total uncertain for the rest of its sweep, so each cell of a sweep that could not compare an output counts."""
         tried = {passed.seed for passed in self._passed}
-        struck = [cell for passed in self._passed if passed.seed == sweep for cell in passed.result.struck]
+        results = [passed.result for passed in self._passed if passed.seed == sweep]
+        struck = [cell for result in results if not self._coverage.after([result]).uncompared for cell in result.struck]
         cells = self._aims.sweeps.get(sweep, {})
         return [seed for seed, cell in cells.items() if (cell.trigger, cell.kind) not in struck and seed not in tried]
 
@@ -290,7 +287,7 @@ def _may_need_more_inputs(learned: Learned | Run) -> bool:
     """Return whether a service has shown too little, as one does that writes or commits only large batches."""
     if isinstance(learned, Run):
         return learned.rule in (SETUP, NO_COMMIT) and all(event.kind != CRASH for event in learned.events)
-    return not learned.judge.checked or bool(Coverage(learned.judge, {}).obstacle)
+    return not learned.judge.checked or bool(learned.judge.vanished or Coverage(learned.judge, {}).obstacle)
 
 
 def _real_s() -> float:

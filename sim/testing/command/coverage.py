@@ -5,11 +5,14 @@ from typing import Final, NamedTuple
 
 from odradek.sim.testing.judging.fields import name_of
 from odradek.sim.testing.judging.judge import Judge
-from odradek.sim.testing.judging.model import Role, Target
+from odradek.sim.testing.judging.model import Role, Target, TrialResult
 from odradek.sim.testing.judging.roles import NAMED
 from odradek.sim.testing.observing.observed import WRONG_STATE
 
 VARIES: Final = "its effects differ between runs without faults, or do not depend on the input"
+NEVER_COMPARED: Final = "no run could compare it, since it depends on inputs that failed or still waited"
+INDENT: Final = " " * 13
+"""The width of the labels in the verdict."""
 ROLE_PHRASES: Final = {
     Role.OUTPUT: "is an output",
     Role.DEAD_LETTERS: "holds dead letters",
@@ -28,6 +31,13 @@ class Coverage(NamedTuple):
     """A seed that has passed, and has taken other steps in a second run."""
     survival: Sequence[str] = ()
     """The lines of the verdict about the aimed faults."""
+    uncompared: Sequence[Target] = ()
+    """The outputs that have a check, but in which no run has compared anything."""
+
+    def after(self, results: Sequence[TrialResult]) -> "Coverage":
+        """Return what the runs with these results have really checked."""
+        outputs = self.judge.checked_outputs if results else []
+        return self._replace(uncompared=[own for own in outputs if not any(run.compared.get(own) for run in results)])
 
     @property
     def checked(self) -> list[str]:
@@ -41,13 +51,15 @@ class Coverage(NamedTuple):
         for target, state in (judge.per_key | judge.running_totals).items():
             if self._is_judged(target):
                 phrases.append(f"{target.name}, by the final state of {counted(len(state.expected), 'key')}")
+        for target in filter(self._is_judged, judge.by_outcome):
+            phrases.append(f"{target.name}, by the outcome of each input")
         return phrases
 
     @property
     def unchecked(self) -> dict[str, str]:
         """Why something could not be compared, by its name. A table with a race is reported as that instead."""
         judge = self.judge
-        reasons = dict(judge.unseen)
+        reasons = judge.unseen | {target.name: NEVER_COMPARED for target in self.uncompared}
         for target in filter(self._is_judged, judge.unchecked):
             if (WRONG_STATE, target) not in judge.flaws:
                 reasons["a part of " * (target in judge.per_input) + target.name] = VARIES
@@ -76,12 +88,13 @@ class Coverage(NamedTuple):
         """Why runs without a failure are no pass; empty if they are."""
         judge = self.judge
         outputs = judge.roles.targets(Role.OUTPUT)
+        compared = [target for target in judge.checked_outputs if target not in self.uncompared]
         for target in outputs:
             if any(not difference.paths for difference in judge.withdrawn.get(target, ())):
                 return f"Effects are missing from {target.name} in some runs without faults."
-            if target not in judge.checked and judge.roles.assignments[target].reason == NAMED:
+            if target not in compared and judge.roles.assignments[target].reason == NAMED:
                 return f"The output that you have named could not be checked: {target.name}."
-        if any(target in judge.checked for target in outputs):
+        if compared:
             return ""
         if outputs:
             return "No output could be checked."
@@ -92,10 +105,15 @@ class Coverage(NamedTuple):
         return "--exactly-once needs an output." if judge.demands.exactly_once else ""
 
     def _is_judged(self, target: Target) -> bool:
-        is_bookkeeping = self.judge.roles.assignments[target].role is Role.BOOKKEEPING
-        return not (is_bookkeeping or target in self.judge.failed)
+        is_bookkeeping = self.judge.has_role(target, Role.BOOKKEEPING)
+        return not (is_bookkeeping or target in self.judge.failed or target in self.uncompared)
 
 
 def counted(number: int, noun: str) -> str:
     """Return a number with its noun, such as `1 key` or `2 keys`."""
     return f"{number} {noun}{'s' * (number != 1)}"
+
+
+def labelled_line(label: str, text: str) -> str:
+    """Return a line of the verdict."""
+    return f"{label}:".ljust(len(INDENT)) + text

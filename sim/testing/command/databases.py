@@ -10,8 +10,9 @@ from pathlib import Path
 from typing import Final
 
 from odradek.sim.testing.command.written_files import WrittenFiles
-from odradek.sim.testing.judging.fields import Fields, flattened
+from odradek.sim.testing.judging.fields import LETTERS, Fields, flattened
 from odradek.sim.testing.judging.model import SETUP, ServiceTest, Target
+from odradek.sim.testing.observing.observed import DATABASE_COMMIT
 from odradek.sim.testing.real.databases import RealPostgres, RealRedis
 from odradek.sim.testing.real.relayed_stage import RelayedStage
 from odradek.sim.testing.scenarios.world import PromiseBroken, World
@@ -28,7 +29,10 @@ from odradek.sim.testing.stores.redis_state import Key, read_keys
 from odradek.sim.testing.stores.server import FileStore, Server, recipe_for
 
 ADVANCE_SEQUENCES: Final = """
-    select setval(seqrelid, nextval(seqrelid) + 10000) from pg_sequence where seqmax - 30000 > seqstart"""
+    select setval(seqrelid, nextval(seqrelid) + least(10000 * rank, (seqmax - seqstart) / 2))
+    from (select *, row_number() over (order by seqrelid) as rank from pg_sequence) as ranked
+    where seqmax - 30000 > seqstart and seqstart >= 0"""
+"""This gives each sequence a range of its own, so that its numbers cannot be taken for those of another."""
 NO_DUMP: Final = "no command prints its state. Give it a `dump`"
 
 Tables = dict[str, Counter[str]]
@@ -53,6 +57,8 @@ class Databases:
         self._initial_keys: dict[str, list[Key]] = {}
         """This and the previous one are by the name of the server."""
         self._dumped_targets: set[str] = set()
+        self._stored_words: set[str] = set()
+        self._events_read = 0
 
     async def start(self) -> None:
         """Start the servers, and apply their schemas."""
@@ -164,6 +170,17 @@ class Databases:
         used = {f"the store {server.name}": NO_DUMP for server in self._unseen_servers if server.clients}
         has_file_store = any(isinstance(store, FileStore) for store in self._dumped)
         return used | self._files.unread(is_home_read=has_file_store)
+
+    def stored_words(self) -> frozenset[str]:
+        """Return the words in all changes that the stores have committed so far."""
+        events = self._stage.observed.events
+        for event in events[self._events_read :]:
+            if event.kind == DATABASE_COMMIT:
+                self._stored_words.update(
+                    word.lower() for own in event.changes for word in LETTERS.findall(own.content)
+                )
+        self._events_read = len(events)
+        return frozenset(self._stored_words)
 
     def queues(self) -> set[str]:
         """Return the names of the targets that the services may have deleted from. Only a log could rule that out, so

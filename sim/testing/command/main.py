@@ -20,6 +20,8 @@ from odradek.sim.testing.command.coverage import Coverage
 from odradek.sim.testing.command.isolation import REAL_FILES, environment_with, replacements_for, with_replacements
 from odradek.sim.testing.command.junit import Case, junit_xml
 from odradek.sim.testing.command.mechanism import first_foreign_program, is_traced
+from odradek.sim.testing.command.options import approved_file_of
+from odradek.sim.testing.command.outcome_table import OutcomeTable
 from odradek.sim.testing.command.samples import read_file
 from odradek.sim.testing.command.sizes import sizes_of
 from odradek.sim.testing.command.system import System, redaction_of, system_file_of, system_of
@@ -45,8 +47,8 @@ INTERRUPTED: Final = 130
 INTERRUPTION: Final = "The command was interrupted."
 REAL_S_PER_FAULT: Final = 120
 """Each fault may cost the service a start, which is slow for a traced JVM on a busy machine."""
-LIMIT_S: Final = 7200.0
-"""The simulated time that a run may take. Each of its faults may cost the service a timeout of minutes."""
+LIMIT_S: Final = 86_400.0
+"""The simulated time that a run may take. Each of its faults may be followed by an hour's wait for late effects."""
 
 
 class _Invocation(NamedTuple):
@@ -74,7 +76,9 @@ def run(options: argparse.Namespace) -> int:
     with chdir(os.path.dirname(path) or os.curdir):
         system = read_system(path, options.words[options.words.index("service") + 1 :])
         invocation = _Invocation(options.words, Path(path).stem, junit or system.options.junit, redaction_of(system))
-        return _test_system(system, invocation)
+        if system.options.approve and not options.approve:
+            raise ValueError(f"{path}: with `approve` in the file, no new outcome would ever fail: give --approve once")
+        return _test_system(system._replace(name=invocation.name), invocation)
 
 
 def _test_system(system: System, invocation: _Invocation) -> int:
@@ -108,7 +112,12 @@ def _test_system(system: System, invocation: _Invocation) -> int:
         findings = _search(options, plan, Search(packed(programs), setup, [], options.shrink), printer.interim)
     except KeyboardInterrupt:
         return printer.interrupted()
-    return printer.final(findings)
+    code = printer.final(findings)
+    if options.approve and code != NO_VERDICT and findings.summary is not None:
+        print(*OutcomeTable(findings).approve(approved_file_of(options, invocation.name)), sep="\n")
+    elif options.approve:
+        print("Nothing was approved.")
+    return code
 
 
 class _Printer:
@@ -145,6 +154,8 @@ class _Printer:
             failure = self._failure or _failed(self._invocation, self._is_real, findings)
             additions = [UNREPEATABLE] * (self._failure is not None and findings.took_other_steps)
             additions += other_targets(findings)
+            if findings.summary is not None and (table := OutcomeTable(findings).lines()):
+                additions += ["", *table]
             for text in additions if self._failure else [failure.text, *additions]:
                 print(text)
             cases.append(failure._replace(text="\n".join([failure.text, *additions])))
@@ -230,6 +241,6 @@ def _write_junit(invocation: _Invocation, cases: list[Case]) -> None:
 def _without_seeds(words: list[str]) -> list[str]:
     kept = []
     for previous, word in zip(["", *words], words, strict=False):
-        if previous not in ("--seed", "--seeds") and word.partition("=")[0] not in ("--seed", "--seeds"):
+        if previous not in ("--seed", "--seeds") and word.partition("=")[0] not in ("--seed", "--seeds", "--approve"):
             kept.append(word)
     return ["sim", *kept]

@@ -8,19 +8,21 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from odradek.sim.service_options import Url
+from odradek.sim.testing.command.approvals import SUFFIX, read_approvals
 from odradek.sim.testing.command.inputs import before_of, inputs_of, schemas_of, spare_requests_of
 from odradek.sim.testing.command.mechanism import entry_point_of, service_name
 from odradek.sim.testing.command.profile import QUIET_S_MAX
 from odradek.sim.testing.command.samples import read_file
 from odradek.sim.testing.command.store_options import stores_of
 from odradek.sim.testing.command.system import FULL, System, assignments, with_defaults
-from odradek.sim.testing.judging.model import Demands, Reply, Role, ServiceTest, TestedService
+from odradek.sim.testing.judging.model import HOUR_S, Approvals, Demands, Reply, Role, ServiceTest, TestedService
 from odradek.sim.testing.network.addresses import parse_endpoint
 from odradek.sim.testing.scenarios.http_stand_in import address_of
 from odradek.sim.testing.traced.commands import processors_of
 
 DEFAULT_REGISTRY: Final = "http://localhost:8081"
 STATUS: Final = re.compile(r"([2-5]\d\d)(?::|$)")
+LATE_VARIABLE: Final = "SIM_LATE_SECONDS"
 REAL_QUIET_S: Final = 10.0
 QUIET_OPTION_S_MAX: Final = 300
 """A run with faults is taken for stalled after little more than this time."""
@@ -48,6 +50,7 @@ def service_test(system: System, defaults: dict[str, int] = FULL) -> ServiceTest
     distinct = {(record.topic, record.key, record.value, record.headers, repr(record.steps)) for record in inputs}
     if options.exactly_once and len(distinct) < len(inputs):
         raise ValueError("--exactly-once needs records that differ: put {n} into the samples")
+    approvals = _approvals(options, approved_file_of(options, system.name or services[0].name))
     return ServiceTest(
         services=services,
         traced=False,
@@ -59,7 +62,9 @@ def service_test(system: System, defaults: dict[str, int] = FULL) -> ServiceTest
         partitions=options.partitions,
         seconds=options.seconds,
         quiet_s=options.quiet_seconds or (REAL_QUIET_S if options.real else QUIET_S_MAX),
-        demands=Demands(_roles(options), options.exactly_once, options.strict),
+        demands=Demands(
+            _roles(options), options.exactly_once, options.strict, approvals, options.approve, _late_s_max()
+        ),
         passwords=dict(map(_user, options.user)),
         cluster_addresses=cluster_addresses,
         refused_addresses=options.refuse,
@@ -88,6 +93,25 @@ def _service(name: str, options: Namespace) -> TestedService:
         directory=directory,
         migration=options.migrate,
     )
+
+
+def approved_file_of(options: Namespace, name: str) -> str:
+    """Return the file of approved outcomes for the system file or the service with this name."""
+    return options.approved_file or name + SUFFIX
+
+
+def _approvals(options: Namespace, path: str) -> Approvals | None:
+    if options.approve and not os.access(os.path.dirname(path) or os.curdir, os.W_OK):
+        raise ValueError(f"--approve cannot write {path}: its directory is missing or read-only")
+    is_required = options.approved_file and not options.approve
+    return read_approvals(path) if is_required or os.path.lexists(path) else None
+
+
+def _late_s_max() -> int:
+    text = os.environ.get(LATE_VARIABLE) or str(HOUR_S)
+    if not text.isdecimal() or int(text) > HOUR_S:
+        raise ValueError(f"{LATE_VARIABLE} takes a number from 0 to {HOUR_S}, not {text!r}")
+    return int(text)
 
 
 def _roles(options: Namespace) -> dict[str, Role]:

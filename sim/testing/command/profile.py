@@ -62,6 +62,8 @@ class Site(NamedTuple):
     is_kafka: bool
     is_connected: bool
     """False if the service reaches the store without a connection, as it does a file of SQLite."""
+    tables: tuple[str, ...] = ()
+    """The tables, collections and families of keys that a database commit changes."""
 
 
 class Profile(NamedTuple):
@@ -118,8 +120,15 @@ def _site_of(event: Event, servers: set[str]) -> Site:
     if event.kind == observed.HTTP_CALL:
         server = target.split()[1].partition("/")[0]
     is_kafka = not server and not any(observed.is_route(topic) for topic, _ in event.offsets)
+    tables = tuple(dict.fromkeys(change.table for change in event.changes if change.table))
     return Site(
-        observed.program_of_life(event.who), event.kind, target, server, is_kafka, not server or server in servers
+        observed.program_of_life(event.who),
+        event.kind,
+        target,
+        server,
+        is_kafka,
+        not server or server in servers,
+        tables,
     )
 
 
@@ -156,7 +165,7 @@ def profile_of(recordings: Sequence[Recording], groups: dict[str, list[Partition
             commits.setdefault(event.who, []).append(event.ms)
     session_ms = min(clients.session_ms, TIMEOUT_MS_MAX)
     longest_ms = min(max(clients.rebalance_ms, clients.transaction_ms, METADATA_AGE_MS), TIMEOUT_MS_MAX)
-    leaves_lag = any(recording.outcome.uncommitted for recording in recordings)
+    leaves_lag = any(recording.observation.uncommitted for recording in recordings)
     return Profile(
         groups=groups,
         session_ms=session_ms,

@@ -94,8 +94,9 @@ class Learner:
             self._warn("the service commits no offsets to a fixed group, so a stall shows only in its fetches")
         elif profile.lag_max:
             self._warn("the service leaves its last records uncommitted until more arrive")
-        outcomes = References(*(recording.outcome for recording in recordings))
-        return Learned(profile, Judge(test.inputs, outcomes, test.demands))
+        observations = References(*(recording.observation for recording in recordings))
+        abandoned = next((run.result.observation for run in runs if run.seed == Reference.ABANDONED), None)
+        return Learned(profile, Judge(test.inputs, observations, test.demands, abandoned))
 
     def _perform(self, size: Size, profile: Profile, *references: Reference) -> list[Run]:
         self._runner.setup = self._runner.setup._replace(nodes=size.nodes)

@@ -7,7 +7,7 @@ from typing import Final
 from odradek.sim.testing.command.coverage import counted
 from odradek.sim.testing.command.profile import largest_commit
 from odradek.sim.testing.command.starting import instances_of, the_service
-from odradek.sim.testing.judging.model import SETUP, Outcome, Response, Role, ServiceTest
+from odradek.sim.testing.judging.model import SETUP, Observation, Response, Role, ServiceTest
 from odradek.sim.testing.judging.roles import Roles
 from odradek.sim.testing.observing import observed
 from odradek.sim.testing.observing.observed import Event, Partition
@@ -25,17 +25,19 @@ ONE_PROCESSOR: Final = f". It sees one processor: if its workers need more, give
 STOPS: Final = "the service stops consuming at the sample records"
 
 
-def check_effects(test: ServiceTest, world: World, outcome: Outcome, events: list[Event], changed: set[str]) -> None:
+def check_effects(
+    test: ServiceTest, world: World, observation: Observation, events: list[Event], changed: set[str]
+) -> None:
     """Raise `PromiseBroken` if the plain reference shows that nothing can be tested. `changed` has the names of the
     databases whose data has changed."""
     for name, instances in instances_of(world).items():
         crashes = [instance.crashes for instance in instances]
-        if min(crashes) >= (2 if outcome.effects else 1) or (not outcome.effects and max(crashes) >= 2):
+        if min(crashes) >= (2 if observation.effects else 1) or (not observation.effects and max(crashes) >= 2):
             text = f"{the_service(test, name)} crashes on the sample records, without any fault"
             raise PromiseBroken(f"{SETUP}: {text}. {MISSING_TOPIC}")
-    is_idle = test.traced and not outcome.effects and not own_error(events)
+    is_idle = test.traced and not observation.effects and not own_error(events)
     hint = ONE_PROCESSOR * (is_idle and all(PROCESSORS_VARIABLE not in own.environment for own in test.services))
-    _check_roles(test, outcome, hint)
+    _check_roles(test, observation, hint)
     for database in world.databases:
         own = [event for event in events if event.detail == database.name]
         if database.name in changed or any(event.kind == observed.DATABASE_COMMIT for event in own):
@@ -43,18 +45,18 @@ def check_effects(test: ServiceTest, world: World, outcome: Outcome, events: lis
         has_failed = any(event.tag == observed.FAILED or event.kind == observed.DATABASE_ROLLBACK for event in own)
         reads = [event for event in own if event.tag == observed.READS]
         if has_failed or not (
-            reads or (outcome.effects and any(service.name in database.clients for service in world.services))
+            reads or (observation.effects and any(service.name in database.clients for service in world.services))
         ):
             text = f"the service stored nothing in the database at {database.name} for {len(test.inputs)} records"
             raise PromiseBroken(f"{SETUP}: {text}, without any fault. Check the samples, the URL and the tables{hint}")
         world.warnings.append(f"the service stores nothing in the database at {database.name}, so that is not checked")
     errors = sum(event.kind == observed.OUTPUT and bool(LOGGED_ERROR.search(event.text)) for event in events)
     may_be_echoes = any(LOGGED_ERROR.search(str(record.fields)) for record in test.inputs)
-    if not outcome.effects and errors >= len(test.inputs) and not may_be_echoes:
+    if not observation.effects and errors >= len(test.inputs) and not may_be_echoes:
         raise PromiseBroken(
             f"{SETUP}: the service logs an error for each record, and writes nothing. Check the samples"
         )
-    if (not outcome.effects or any(service.crashes for service in world.services)) and (error := own_error(events)):
+    if (not observation.effects or any(service.crashes for service in world.services)) and (error := own_error(events)):
         world.warnings.append(f"without any fault, {error}")
 
 
@@ -74,7 +76,7 @@ def check_responses(test: ServiceTest, world: World, journeys: dict[int, tuple[R
 
 
 def check_consumption(
-    outcome: Outcome, events: list[Event], lag: dict[Partition, range], unfetched: dict[Partition, range]
+    observation: Observation, events: list[Event], lag: dict[Partition, range], unfetched: dict[Partition, range]
 ) -> None:
     """Raise `PromiseBroken` if the samples have stopped a consumer in the plain reference, while its process lives on.
     That is so if it leaves input behind, and has either committed nothing or logged an exception."""
@@ -89,21 +91,21 @@ def check_consumption(
     steps = [event.kind for event in events if event.kind in (observed.DELIVERY, observed.ASSIGNED, observed.LEFT)]
     # A lag of two commits is allowed, since some services commit only full batches.
     is_behind = has_committed and any(len(offsets) > 2 * largest_commit(events) for offsets in lag.values())
-    is_stuck = is_unfetched or is_behind or steps[-1] == observed.LEFT or not (has_committed or outcome.effects)
+    is_stuck = is_unfetched or is_behind or steps[-1] == observed.LEFT or not (has_committed or observation.effects)
     if is_stuck and first_exception(events[deliveries[0] :]):
         raise PromiseBroken(f"{SETUP}: {STOPS} after an exception, without any fault. Check the samples")
 
 
-def _check_roles(test: ServiceTest, outcome: Outcome, hint: str) -> None:
-    roles = Roles(test.demands.roles, test.inputs, outcome)
+def _check_roles(test: ServiceTest, observation: Observation, hint: str) -> None:
+    roles = Roles(test.demands.roles, test.inputs, observation)
     records = counted(len(test.inputs), "sample")
     for target in roles.targets(Role.DEAD_LETTERS):
-        if len(outcome.effects[target]) >= len(test.inputs) or not roles.targets(Role.OUTPUT):
+        if len(observation.effects[target]) >= len(test.inputs) or not roles.targets(Role.OUTPUT):
             reason = roles.assignments[target].reason
             text = f"the samples end as dead letters, without any fault: {target.name} holds those, {reason}"
             raise PromiseBroken(f"{SETUP}: {text}. Check the samples. If it is an output, name it with --output")
     for name in roles.unused_names(Role.OUTPUT):
-        written = ", ".join(target.name for target in outcome.effects) or "nothing"
+        written = ", ".join(target.name for target in observation.effects) or "nothing"
         text = f"the service wrote nothing to {name} for {records}, without any fault. It wrote to {written}"
         advice = f"Check the samples. Name what only errors reach with --dead-letters{hint}"
         raise PromiseBroken(f"{SETUP}: {text}. {advice}")

@@ -1,16 +1,26 @@
 """This module writes the table of the verdict that shows which outcome of which call the service has survived.
 
-Invariant: a cell claims survival only if its fault was seen to strike, in a run whose effects were then compared and
-passed. Every other cell says why it claims less.
+Invariant: a cell claims survival only if its fault was seen to strike, in a run that has passed and has compared
+something in each checked output. Every other cell says why it claims less.
 """
 
+from collections.abc import Iterable
 from typing import Final
 
 from odradek.sim.testing.command.aiming import BAD_INPUT, Aims, outcomes_at
+from odradek.sim.testing.command.coverage import INDENT
 from odradek.sim.testing.command.profile import DELAYED_SENDS, Site
 from odradek.sim.testing.judging.judge import Judge
-from odradek.sim.testing.judging.model import Role, TrialResult
-from odradek.sim.testing.observing.observed import CALL_ERROR, CALL_NO_REPLY, CALL_REFUSED, CALL_SLOW, DUPLICATE
+from odradek.sim.testing.judging.model import Difference, Kind, Role, TrialResult
+from odradek.sim.testing.observing.observed import (
+    CALL_ERROR,
+    CALL_NO_REPLY,
+    CALL_REFUSED,
+    CALL_SLOW,
+    DUPLICATE,
+    LOSS,
+    NEW_OUTCOME,
+)
 
 COLUMNS: Final = {
     "killed": ("kill",),
@@ -21,14 +31,14 @@ COLUMNS: Final = {
 }
 """The kinds of faults that must all have struck for each column."""
 SURVIVED: Final = "ok"
-DUPLICATED: Final = "duplicates"
+TOLERATED: Final = {LOSS: "accepted loss", NEW_OUTCOME: "new outcome", DUPLICATE: "duplicates"}
+"""What a cell says if its fault has caused a difference with this rule."""
 NOT_TRIED: Final = "not tried"
 MISSED: Final = "missed"
 """The fault was planned, but the service did not reach its moment."""
 UNCHECKED: Final = "unchecked"
 """The fault has struck and nothing has stalled, but the effects could not be compared."""
-WEAKEST_FIRST: Final = (NOT_TRIED, MISSED, UNCHECKED, DUPLICATED, SURVIVED)
-INDENT: Final = " " * 13
+WEAKEST_FIRST: Final = (NOT_TRIED, MISSED, UNCHECKED, *TOLERATED.values(), SURVIVED)
 
 
 class Survival:
@@ -46,13 +56,23 @@ class Survival:
         """Note a run that has passed."""
         self._stall = self._stall or result.stall
         faults = self._aims.faults_of(seed)
-        has_duplicates = len(faults) == 1 and any(difference.rule == DUPLICATE for difference in result.differences)
         for fault in faults:
             cell = fault.trigger, fault.kind
+            earlier = self._results.setdefault(cell, MISSED)
             if cell not in result.struck:
-                self._results.setdefault(cell, MISSED)
-            elif self._results.get(cell) != DUPLICATED:
-                self._results[cell] = DUPLICATED if result.struck[cell] or has_duplicates else SURVIVED
+                continue
+            if self._has_compared(result, fault.kind):
+                rules = tolerated_rules(result.differences) if len(faults) == 1 else result.struck[cell]
+                texts = [text for rule, text in TOLERATED.items() if rule in rules or text == earlier]
+                self._results[cell] = texts[0] if texts else SURVIVED
+            elif earlier == MISSED:
+                self._results[cell] = UNCHECKED
+
+    def _has_compared(self, result: TrialResult, kind: str) -> bool:
+        """Return whether a run with this kind of fault has compared something in each checked output. After an input
+        that the references lack, no final state can be compared, so one output is enough."""
+        counts = [result.compared.get(target, 0) for target in self._judge.checked_outputs]
+        return any(counts) and (kind == BAD_INPUT or all(counts))
 
     def lines(self) -> list[str]:
         """Return the lines of the verdict; none if no aimed run has passed."""
@@ -80,18 +100,26 @@ class Survival:
 
     def _result(self, moment: str, kind: str) -> str:
         result = self._results.get((moment, kind), NOT_TRIED)
-        return UNCHECKED if result in (SURVIVED, DUPLICATED) and not self._is_compared(moment) else result
+        return min(result, UNCHECKED, key=WEAKEST_FIRST.index) if self._writes_unchecked(moment) else result
 
-    def _is_compared(self, moment: str) -> bool:
-        """Return whether a loss at this moment would be noticed: an output is checked, and so is the one that the
-        moment writes. A statement is taken to write a table if one of its words is that table's name."""
-        judge = self._judge
-        outputs = judge.roles.targets(Role.OUTPUT)
-        written = self._sites[moment].target if moment in self._sites else ""
-        words = written.replace('"', "").replace("public.", "").split()
-        for target in (*outputs, *judge.roles.targets(Role.IGNORED)):
-            is_written = target.name == written or (not target.is_log and target.name.split()[-1] in words[1:-2])
-            if is_written and target not in judge.checked:
-                return False
-        # After an input that the references lack, whose moment is empty, no final state can be compared.
-        return any(target in (judge.checked if moment else judge.per_input) for target in outputs)
+    def _writes_unchecked(self, moment: str) -> bool:
+        """Return whether a moment writes outputs or ignored targets, and none of them is checked."""
+        if (site := self._sites.get(moment)) is None:
+            return False
+        roles = self._judge.roles
+        written = [
+            target
+            for target in (*roles.targets(Role.OUTPUT), *roles.targets(Role.IGNORED))
+            if target.name == site.target or any(target.name.endswith(f" {table}") for table in site.tables)
+        ]
+        return bool(written) and not any(target in self._judge.checked for target in written)
+
+
+def tolerated_rules(differences: Iterable[Difference]) -> set[str]:
+    """Return the rules of those differences that a cell names. An approved outcome is as good as a usual one."""
+    rules = set()
+    for difference in differences:
+        judged = difference.judged
+        if difference.rule == DUPLICATE or (judged and judged.kind is (Kind.LOSS if judged.is_approved else Kind.NEW)):
+            rules.add(difference.rule)
+    return rules

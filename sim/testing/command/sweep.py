@@ -17,11 +17,12 @@ from odradek.sim.testing.command.call_faults import CallFault
 from odradek.sim.testing.command.pacing import POLL_S, Pacer
 from odradek.sim.testing.command.profile import DELAYED_SENDS, Profile, kind_of
 from odradek.sim.testing.command.progress import Progress
+from odradek.sim.testing.command.survival import tolerated_rules
 from odradek.sim.testing.judging.judge import Judge, is_missing
-from odradek.sim.testing.judging.model import Difference, ServiceTest
+from odradek.sim.testing.judging.model import Assessment, ServiceTest
 from odradek.sim.testing.observing import observed
 from odradek.sim.testing.observing.following import Location
-from odradek.sim.testing.observing.observed import DUPLICATE, FAULT, SEND, Event, located
+from odradek.sim.testing.observing.observed import FAULT, SEND, Event, located
 from odradek.sim.testing.scenarios.world import Controls, World
 from odradek.sim.testing.services.faults import Fault
 from odradek.sim.testing.services.service import GRACE_S
@@ -48,14 +49,14 @@ class Sweep:
         controls: Controls,
         pacer: Pacer,
         judge: Judge,
-        compare: Callable[[Judge], Awaitable[list[Difference] | None]],
+        compare: Callable[[Judge], Awaitable[Assessment | None]],
     ) -> None:
-        self.struck: dict[tuple[str, str], bool] = {}
-        """The moment and the kind of each fault that has struck, each with whether it has caused new duplicates."""
+        self.struck: dict[tuple[str, str], set[str]] = {}
+        """The moment and the kind of each fault that has struck, with the rules of the differences that it added."""
         self.stall = ""
         """The warning for a service that is stuck at the input which cannot be parsed; empty if it is not."""
-        self.differences: list[Difference] = []
-        """The differences after the latest fault from which the service has recovered."""
+        self.assessment = Assessment([], {}, {})
+        """The assessment after the latest fault from which the service has recovered."""
         self._judge = judge
         self._test = test
         self._profile = profile
@@ -74,7 +75,7 @@ class Sweep:
         starts = [min(total - 1, int(fault.at_ms * total / (self._test.seconds * 1000))) for fault in self._faults]
         if starts[0]:
             await self._pacer.play(indexes[: starts[0]], ())
-            await self._catch_up(self._faults[0])
+            self.assessment = await self._catch_up(self._faults[0]) or self.assessment
             self._warm_lives = self._lives()
         for fault, start, end in zip(self._faults, starts, [*starts[1:], total], strict=True):
             share = indexes[start:end]
@@ -96,7 +97,7 @@ class Sweep:
     async def _strike(self, fault: Fault, share: range) -> bool:
         """Play one fault with its inputs, and return whether the next one may follow."""
         if fault.kind == BAD_INPUT:
-            self.struck[fault.trigger, fault.kind] = False
+            self.struck[fault.trigger, fault.kind] = set()
             await self._write_unparsable(share)
             return True
         if fault.kind in ENDINGS:
@@ -112,15 +113,18 @@ class Sweep:
                 await self._pacer.play(share[-1:], ())
             has_struck = call_fault.has_struck
         if has_struck:
-            self.struck[fault.trigger, fault.kind] = False
+            self.struck[fault.trigger, fault.kind] = set()
         if len(self._faults) == 1:
             return True  # The comparison at the end of the run follows at once.
-        differences = await self._catch_up(fault)
-        if differences is None:
+        assessment = await self._catch_up(fault)
+        if assessment is None:
             return False
-        if has_struck and any(each.rule == DUPLICATE and each not in self.differences for each in differences):
-            self.struck[fault.trigger, fault.kind] = True
-        self.differences = differences
+        differences = assessment.differences
+        if has_struck:
+            self.struck[fault.trigger, fault.kind] = tolerated_rules(
+                set(differences) - set(self.assessment.differences)
+            )
+        self.assessment = assessment
         # With several sources, an effect may rightly wait for an input that is still to come, as in a join.
         may_wait = len({record.topic for record in self._test.inputs}) > 1
         return all(may_wait and is_missing(failure) for failure in filter(self._judge.fails, differences))
@@ -137,18 +141,20 @@ class Sweep:
             ended &= _senders(self._events[:first]) & _senders(self._events[first:])
         return bool(ended)
 
-    async def _catch_up(self, fault: Fault) -> list[Difference] | None:
-        """Wait until no effect is missing, or until progress has stopped for longer than this fault can explain.
+    async def _catch_up(self, fault: Fault) -> Assessment | None:
+        """Wait until no further effect is missing, or until progress has stopped for longer than this fault explains.
         Returns None if the service is still behind in its input then."""
         wait_s = max(self._profile.quiet_s + RECOVERY_S, 0 if fault.kind in ENDINGS else self._test.quiet_s)
         wait_s += self._profile.transaction_ms / 1000  # An open transaction hides the records behind it.
+        wait_s += self._judge.late_s
+        known = set(self.assessment.differences)
         progress = Progress()
         while True:
-            differences = await self._compare(self._judge)
-            missing = None if differences is None else sum(map(is_missing, filter(self._judge.fails, differences)))
+            assessment = await self._compare(self._judge)
+            missing = None if assessment is None else len(set(self._judge.awaited(assessment.differences)) - known)
             idle_s = progress.idle_s(missing)
             if missing == 0 or idle_s >= (self._profile.patience_s if missing is None else wait_s):
-                return differences
+                return assessment
             await asyncio.sleep(min(5, POLL_S + idle_s / 4))
 
     async def _write_unparsable(self, share: range) -> None:

@@ -45,6 +45,8 @@ class System(NamedTuple):
     """The fields of each store in a system file. The options may add to them."""
     before: Sequence[Step] = ()
     """The steps that run once for all sources."""
+    name: str = ""
+    """The name of the system file without its suffix; empty if there is none."""
 
 
 def with_defaults(system: System, defaults: dict[str, int]) -> System:

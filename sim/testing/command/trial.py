@@ -7,11 +7,14 @@ as soon as it has the effects of the references, or fails when the service's tim
 import asyncio
 from collections import Counter
 from enum import IntEnum
+from functools import partial
 from typing import Final
 
 from odradek.sim.testing.command.aiming import ENDINGS
 from odradek.sim.testing.command.commits import check_commits
 from odradek.sim.testing.command.idle_services import check_each_service
+from odradek.sim.testing.command.late_effects import wait_for_late_effects
+from odradek.sim.testing.command.outcome_table import difference_of
 from odradek.sim.testing.command.pacing import POLL_S, Pacer
 from odradek.sim.testing.command.profile import EVERY_INSTANCE, QUIET_S_MAX, WRITES, Profile, largest_commit
 from odradek.sim.testing.command.progress import Progress
@@ -19,8 +22,17 @@ from odradek.sim.testing.command.setup_problems import check_consumption, check_
 from odradek.sim.testing.command.starting import Starter, check_versions
 from odradek.sim.testing.command.surroundings import Surroundings
 from odradek.sim.testing.command.sweep import Sweep
-from odradek.sim.testing.judging.judge import Judge, first_of_each_sort, is_missing
-from odradek.sim.testing.judging.model import SETUP, Difference, Input, Outcome, Recording, ServiceTest, TrialResult
+from odradek.sim.testing.judging.judge import Judge, first_of_each_sort, is_missing, is_provisional
+from odradek.sim.testing.judging.model import (
+    SETUP,
+    Assessment,
+    Difference,
+    Input,
+    Observation,
+    Recording,
+    ServiceTest,
+    TrialResult,
+)
 from odradek.sim.testing.observing import observed
 from odradek.sim.testing.observing.following import Location
 from odradek.sim.testing.observing.observed import NO_STALL, NOTHING_SKIPPED, Partition, located, spans
@@ -70,10 +82,12 @@ class Trial:
         self._starter = Starter(test, profile, world, self._controls)
         self._between_services: list[Location] = []
         """The committed records that one service has written for another, as `_lag` has last read them."""
+        self._assessed: tuple[tuple[Observation, bool], Assessment] | None = None
+        """The latest assessment with its arguments. They seldom change while a run waits."""
 
     async def record(self, reference: Reference) -> None:
         """Run the service without faults."""
-        self._world.result = Recording(Outcome({}, {}), self._observed.clients, [])
+        self._world.result = Recording(Observation({}, {}), self._observed.clients, [])
         await self._start("-retimed" * (reference is Reference.RETIMED))
         if reference is not Reference.START or len(self._test.services) > 1:
             await self._starter.wait_for_stable_groups()
@@ -90,13 +104,13 @@ class Trial:
             await self._pacer.play(thinned(inputs) if reference is Reference.THINNED else range(len(inputs)))
         lag = await self._wait_until_quiet()
         events = self._observed.events[first_event:]
-        outcome = await self._outcome(lag)
-        self._world.result = Recording(outcome, self._observed.clients, events)
+        observation = await self._observation(lag)
+        self._world.result = Recording(observation, self._observed.clients, events)
         if reference is Reference.PLAIN:
             check_versions(events)
             check_responses(self._test, self._world, self._pacer.requests.journeys)
-            check_effects(self._test, self._world, outcome, events, self._surroundings.databases.changed)
-            check_consumption(outcome, events, lag, self._pacer.unfetched())
+            check_effects(self._test, self._world, observation, events, self._surroundings.databases.changed)
+            check_consumption(observation, events, lag, self._pacer.unfetched())
             check_each_service(self._test, self._observed.events)
             if not self._pacer.unfetched():
                 await check_commits(self._test, self._profile, self._client, self._observed.events, lag)
@@ -119,16 +133,24 @@ class Trial:
         is_aimed = any(fault.target == EVERY_INSTANCE for fault in self._controls.faults)
         await (sweep.play(indexes) if is_aimed else self._pacer.play(indexes))
         if sweep.stall:  # That fault came last, and the effects of all inputs before it have been compared.
-            tolerated = first_of_each_sort(sweep.differences)
-            self._world.result = TrialResult(self._count(observed.FAULT), tolerated, sweep.struck, sweep.stall)
+            self._world.result = self._result(sweep, sweep.assessment)
             return
-        differences = await self._wait_for_effects(judge)
+        assessment, waited_s = await self._wait_for_effects(judge)
+        assessment, late_s = await wait_for_late_effects(judge, assessment, waited_s, partial(self._assess_now, judge))
         self._check_nothing_skipped()
-        self._world.result = TrialResult(self._count(observed.FAULT), first_of_each_sort(differences), sweep.struck)
-        if failures := list(filter(judge.fails, differences)):
-            raise self._failure(list(filter(is_missing, failures)) or failures)
+        self._world.result = self._result(sweep, assessment)._replace(late_s=late_s)
+        if failures := list(filter(judge.fails, assessment.differences)):
+            worst = list(filter(is_missing, failures)) or list(filter(is_provisional, failures)) or failures
+            raise self._failure(judge, worst)
         if unserved := await self._pacer.requests.unserved(self._test.spare_requests):
             raise PromiseBroken(f"{observed.NO_OUTAGE}: {unserved}")
+
+    def _result(self, sweep: Sweep, assessment: Assessment) -> TrialResult:
+        differences = first_of_each_sort(assessment.differences)
+        outcomes = Counter(assessment.outcomes.values())
+        return TrialResult(
+            self._count(observed.FAULT), differences, sweep.struck, sweep.stall, outcomes, assessment.compared
+        )
 
     async def _start(self, suffix: str = "") -> None:
         """Prepare the surroundings, and start the services."""
@@ -165,48 +187,59 @@ class Trial:
                 return lag
             await asyncio.sleep(_poll_s(quiet_s))
 
-    async def _wait_for_effects(self, judge: Judge) -> list[Difference]:
-        """Wait until the input is consumed and no effect is missing, or until no more can be expected."""
+    async def _wait_for_effects(self, judge: Judge) -> tuple[Assessment, float]:
+        """Wait until the input is consumed and no effect is missing, or until no more can be expected. Returns the last
+        assessment, and the time since the last progress."""
         profile = self._profile
-        # After a kill, what a process held is gone. After other faults, it may be waiting for a long timeout.
-        # After a fault that is aimed at a call, its pause before a retry is no longer than that fault.
-        lasting = [fault for fault in self._controls.faults if fault.kind not in ENDINGS]
-        has_short_wait = all(fault.target == EVERY_INSTANCE for fault in lasting)
         progress = Progress()
         while True:
             lag = await self._lag()
             if self._pacer.unfetched() or _exceeds(lag, 2 * profile.lag_max):
                 if (idle_s := progress.idle_s((lag, self._pacer.unfetched()))) >= profile.patience_s:
-                    await self._outcome(lag)  # The report shows what has reached the output topics.
+                    await self._observation(lag)  # The report shows what has reached the output topics.
                     raise self._stall(lag, idle_s)
             else:
-                differences = await self._differences(judge, lag)
-                missing = sum(is_missing(difference) and judge.fails(difference) for difference in differences)
-                idle_s = progress.idle_s((lag, missing))
-                if not missing:  # A duplicate may still come, above all from what is not committed.
-                    wait_s = profile.quiet_s + bool(lag or not profile.groups) * profile.session_ms / 1000
-                    is_hidden = self._surroundings.has_open_transaction
-                    wait_s = profile.patience_s if is_hidden else wait_s
-                    if not (judge.demands.exactly_once or judge.demands.strict):
-                        wait_s = profile.quiet_s if any(map(is_missing, differences)) else 0  # Bookkeeping may lag.
-                elif has_short_wait and not self._surroundings.has_open_transaction:
-                    wait_s = max(min(STALL_S, 2 * self._test.quiet_s), profile.session_ms / 1000 + profile.quiet_s)
-                    wait_s += max((fault.ms for fault in lasting), default=0) / 1000
-                else:
-                    wait_s = profile.patience_s
-                if idle_s >= wait_s:
-                    return differences
+                assessment = await self._assess(judge, lag)
+                idle_s = progress.idle_s((lag, len(judge.awaited(assessment.differences))))
+                if idle_s >= self._wait_s(judge, assessment.differences, bool(lag)):
+                    return assessment, idle_s
             await asyncio.sleep(_poll_s(idle_s))
 
-    async def _compare(self, judge: Judge) -> list[Difference] | None:
-        """Return the differences so far, or None while the service is behind in its input."""
+    def _wait_s(self, judge: Judge, differences: list[Difference], has_lag: bool) -> float:
+        """Return the time without progress after which these differences are final."""
+        profile = self._profile
+        demands = judge.demands
+        session_s = profile.session_ms / 1000
+        is_complete = not judge.awaited(differences)
+        if is_complete and not (demands.exactly_once or demands.strict or demands.lists_outcomes):
+            return profile.quiet_s if any(map(is_missing, differences)) else 0  # Bookkeeping may lag.
+        if self._surroundings.has_open_transaction:
+            return profile.patience_s
+        if is_complete:  # A further effect may still come, above all from what is not committed.
+            return profile.quiet_s + (has_lag or not profile.groups) * session_s
+        # After a kill, what a process held is gone. After other faults, it may be waiting for a long timeout.
+        # After a fault that is aimed at a call, its pause before a retry is no longer than that fault.
+        lasting = [fault for fault in self._controls.faults if fault.kind not in ENDINGS]
+        if any(fault.target != EVERY_INSTANCE for fault in lasting):
+            return profile.patience_s
+        quiet_s = self._test.quiet_s
+        wait_s = max(quiet_s, min(STALL_S, 2 * quiet_s), session_s + profile.quiet_s)
+        return wait_s + max((fault.ms for fault in lasting), default=0) / 1000
+
+    async def _compare(self, judge: Judge) -> Assessment | None:
+        """Return the assessment so far, or None while the service is behind in its input."""
         lag = await self._lag()
         is_behind = self._pacer.unfetched() or _exceeds(lag, 2 * self._profile.lag_max)
-        return None if is_behind else await self._differences(judge, lag)
+        return None if is_behind else await self._assess(judge, lag)
 
-    async def _differences(self, judge: Judge, lag: dict[Partition, range]) -> list[Difference]:
-        differences = judge.differences(await self._outcome(lag))
-        return [each for each in differences if each.input is not None or not self._pacer.has_unjudged_record]
+    async def _assess_now(self, judge: Judge) -> Assessment:
+        return await self._assess(judge, await self._lag())
+
+    async def _assess(self, judge: Judge, lag: dict[Partition, range]) -> Assessment:
+        state = await self._observation(lag), self._pacer.has_unjudged_record
+        if self._assessed is None or self._assessed[0] != state:
+            self._assessed = state, judge.assess(*state)
+        return self._assessed[1]
 
     async def _lag(self) -> dict[Partition, range]:
         """Return the offsets of the records that some group has not committed."""
@@ -226,13 +259,13 @@ class Trial:
                         lag[partition] = offsets
         return lag
 
-    async def _outcome(self, lag: dict[Partition, range]) -> Outcome:
+    async def _observation(self, lag: dict[Partition, range]) -> Observation:
         written = self._pacer.written
         for partition in dict(self._pacer.records.values()):
             self._observed.add_log(partition, (await self._client.read(partition))[0])
         effects = await self._surroundings.effects()
         deliveries = self._deliveries()
-        return Outcome(
+        return Observation(
             effects,
             written,
             uncommitted=frozenset(index for index, (at, offset) in written.items() if offset in lag.get(at, ())),
@@ -241,6 +274,7 @@ class Trial:
             queues=self._surroundings.queues(list(effects)),
             unconfirmed=self._pacer.unconfirmed,
             unseen=self._surroundings.databases.unseen(),
+            stored_words=self._surroundings.databases.stored_words(),
             responses=dict(self._pacer.requests.journeys),
         )
 
@@ -265,7 +299,7 @@ class Trial:
         text = f"the service has not {'committed' if lag else 'fetched'} {spans(offsets)}"
         return PromiseBroken(f"{NO_STALL}: {idle_s:.0f} s after its last progress, {text}", offsets)
 
-    def _failure(self, differences: list[Difference]) -> PromiseBroken:
+    def _failure(self, judge: Judge, differences: list[Difference]) -> PromiseBroken:
         """Describe the first input that went wrong, at the first topic on its way through the services."""
         topics = [topic for event in self._observed.events if event.kind == observed.SEND for topic, _ in event.batches]
         rank = {topic: position for position, topic in enumerate(dict.fromkeys(topics))}
@@ -274,6 +308,8 @@ class Trial:
             own = [difference for difference in differences if difference.input == first.input]
             first = min(own, key=lambda difference: rank.get(difference.target.name, len(rank)))
         alike = [each for each in differences if (each.rule, each.target) == (first.rule, first.target)]
+        if first.rule == observed.NEW_OUTCOME:
+            alike = [each for each in alike if each.judged == first.judged]
         if first.input is None:
             more = f". {len(alike)} keys differ in this way" if len(alike) > 1 else ""
             return PromiseBroken(f"{first.rule}: {first.text}, unlike in the run without faults{more}")
@@ -286,6 +322,8 @@ class Trial:
             text += f"got {self._pacer.requests.responses[first.input]._replace(body=b'')}, and "
         count = len({each.input for each in alike} - {None})
         text += f"{first.text}. This concerns {count} of {len(sent)} {noun}s"
+        if first.judged is not None:
+            text = "\n".join([text, *difference_of(judge, first.judged)])
         return PromiseBroken(f"{first.rule}: {text}", {partition: range(offset, offset + 1)}, first.target.name)
 
 

@@ -5,10 +5,11 @@ Scripts parse the line `N seeds passed, with M faults` and the labels of the oth
 
 from typing import Final
 
-from odradek.sim.testing.command.coverage import Coverage, counted
+from odradek.sim.testing.command.coverage import Coverage, counted, labelled_line
 from odradek.sim.testing.command.junit import Case
+from odradek.sim.testing.command.outcome_table import OutcomeTable, changes_without_faults
 from odradek.sim.testing.judging.judge import Judge
-from odradek.sim.testing.judging.model import Difference, Role, Target
+from odradek.sim.testing.judging.model import Difference, Kind, Role, Target
 from odradek.sim.testing.observing.observed import DUPLICATE, GROUP_PROMISES, WRONG_ORDER, WRONG_STATE
 from odradek.sim.testing.reporting.report import HEADLINES
 from odradek.sim.testing.running.search import Findings
@@ -24,11 +25,9 @@ FLAW_LABELS: Final = {WRONG_ORDER: "wrong order", WRONG_STATE: "race"}
 
 def verdict_of(findings: Findings, cases: list[Case]) -> tuple[int, str]:
     """Return the exit code and the verdict of a campaign without a failed run, and add to `cases` what no run shows."""
-    coverage: Coverage = findings.summary
+    coverage: Coverage = findings.summary.after([passed.result for passed in findings.passed])
     judge = coverage.judge
-    if judge.demands.strict and judge.flaws:
-        flaws = [f"{HEADLINES[rule]}: {text}" for (rule, _), text in judge.flaws.items()]
-        text = "\n".join([*flaws, "This happens without any fault, and --strict forbids it."])
+    if text := failure_without_faults(judge):
         cases.append(Case("a run without faults", result="failure", text=text))
         return FAILED, text
     runs = findings.passed
@@ -42,13 +41,22 @@ def verdict_of(findings: Findings, cases: list[Case]) -> tuple[int, str]:
         cases.append(Case("verdict", result="error", text="\n".join(lines)))
         return NO_VERDICT, cases[-1].text
     cases += [Case(name, result="skipped", text=f"not checked: {why}") for name, why in coverage.unchecked.items()]
-    lines += coverage.survival
+    lines += [*OutcomeTable(findings).lines(), *coverage.survival]
     if coverage.unrepeatable_seed is not None:
-        lines.append(_line("warning", f"seed {coverage.unrepeatable_seed} does not repeat: {READS_OUTSIDE}"))
+        lines.append(labelled_line("warning", f"seed {coverage.unrepeatable_seed} does not repeat: {READS_OUTSIDE}"))
     promises = ", ".join(GROUP_PROMISES)
     promises += ", no proven loss" if coverage.checked else "; only stalls and skips were checked"
+    promises += " but the accepted ones" * any(own.kind is Kind.LOSS for run in runs for own in run.result.outcomes)
     promises += ", nothing twice" * judge.demands.exactly_once
     return 0, "\n".join([f"{seeds} seeds passed, with {faults} faults: {promises}", *lines])
+
+
+def failure_without_faults(judge: Judge) -> str:
+    """Return the report of a test that its runs without faults already fail; empty if they do not."""
+    if judge.demands.strict and judge.flaws:
+        flaws = [f"{HEADLINES[rule]}: {text}" for (rule, _), text in judge.flaws.items()]
+        return "\n".join([*flaws, "This happens without any fault, and --strict forbids it."])
+    return "\n".join(changes_without_faults(judge))
 
 
 def other_targets(findings: Findings) -> list[str]:
@@ -56,19 +64,23 @@ def other_targets(findings: Findings) -> list[str]:
     coverage: Coverage | None = findings.summary
     if coverage is None or not coverage.judge.failed or len(coverage.judge.roles.assignments) < 2:
         return []
-    failed = [_line("failed", f"{target.name}, {text}") for target, text in coverage.judge.failed.items()]
+    failed = [labelled_line("failed", f"{target.name}, {text}") for target, text in coverage.judge.failed.items()]
     return ["", "Each target, in the runs that were made:", *failed, *_target_lines(coverage, findings.passed)]
 
 
 def _target_lines(coverage: Coverage, runs: list[Run]) -> list[str]:
     judge = coverage.judge
-    lines = [_line("checked", check) for check in coverage.checked]
-    lines += [_line("not checked", f"{name}: {why}") for name, why in coverage.unchecked.items()]
+    lines = [labelled_line("checked", check) for check in coverage.checked]
+    lines += [labelled_line("not checked", f"{name}: {why}") for name, why in coverage.unchecked.items()]
     if not (judge.roles.assignments or judge.unseen):
-        lines.append(_line("not checked", ONLY_READS))
+        lines.append(labelled_line("not checked", ONLY_READS))
     for (rule, _), text in judge.flaws.items():
-        lines.append(_line(FLAW_LABELS[rule], f"without any fault, {text}. --strict forbids that"))
-    return [*lines, *_tolerated(judge, runs), *(_line("role", sentence) for sentence in coverage.roles)]
+        lines.append(labelled_line(FLAW_LABELS[rule], f"without any fault, {text}. --strict forbids that"))
+    for target, (seconds, seed) in judge.late.items():
+        lines.append(
+            labelled_line("late", f"{target.name} got an effect only after about {seconds:.0f} s, in seed {seed}")
+        )
+    return [*lines, *_tolerated(judge, runs), *(labelled_line("role", sentence) for sentence in coverage.roles)]
 
 
 def _tolerated(judge: Judge, runs: list[Run]) -> list[str]:
@@ -89,17 +101,13 @@ def _tolerated(judge: Judge, runs: list[Run]) -> list[str]:
             "wrong order": f"{share}; --strict forbids that. {example}",
             "note": f"{share}, differs after a fault; as bookkeeping, it may. {example}",
         }
-        lines.append(_line(label, texts[label]))
+        lines.append(labelled_line(label, texts[label]))
     return lines
 
 
 def _labels(judge: Judge, difference: Difference) -> list[str]:
-    if judge.roles.assignments[difference.target].role is Role.BOOKKEEPING:
+    if judge.has_role(difference.target, Role.BOOKKEEPING):
         return ["note"]
     if difference.rule == DUPLICATE:
         return ["duplicates"] * (not difference.target.allows_duplicates) + ["wrong total"] * difference.inflates_total
     return ["wrong order"] * (difference.rule == WRONG_ORDER and (WRONG_ORDER, difference.target) not in judge.flaws)
-
-
-def _line(label: str, text: str) -> str:
-    return f"{label + ':':<13}{text}"

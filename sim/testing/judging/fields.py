@@ -3,6 +3,7 @@
 import json
 import re
 from collections.abc import Iterator
+from functools import lru_cache
 from typing import Final, NamedTuple
 
 from odradek.sim.testing.observing.following import WORD
@@ -13,6 +14,7 @@ Fields = dict[str, tuple[str, ...]]
 NUMBER: Final = re.compile(r"-?\d+(?:\.\d+)?(?:e[-+]\d+)?")
 DIGITS: Final = re.compile(r"[0-9a-f]{8,}|\d+")
 TEXT_FIELD: Final = re.compile(r"[\w.-]+")
+LETTERS: Final = re.compile(r"[A-Z]?[a-z]+|[A-Z]+(?![a-z])")
 TEXT_FIELDS_MAX: Final = 20
 DEPTH_MAX: Final = 20
 WHOLE: Final = -2
@@ -54,6 +56,12 @@ def paths_of(items: list[Fields]) -> list[str]:
 def name_of(path: str) -> str:
     """Return the last part of a path, such as `price` for `value.lines.price`."""
     return path.rpartition(".")[2]
+
+
+@lru_cache(maxsize=4096)
+def words_of(name: str) -> tuple[str, ...]:
+    """Return the words of a name in lower case, such as `order` and `id` for `orderId` or `ORDER_ID`."""
+    return tuple(word.lower() for word in LETTERS.findall(name))
 
 
 def number_of(values: tuple[str, ...]) -> float | None:

@@ -4,37 +4,62 @@ An *input* is a record that the test writes for the service. An *effect* is a re
 service produces, and its *target* is the topic, table or route that gets it. The *references* are three runs without
 faults: a plain one, a retimed one with the same inputs at other times, and a thinned one that lacks a third of them.
 
-For each target the judge compares the effects of each input where it can attribute them (`per_input.py`), if need be
-through ids that a service has made up (`origins.py`), and otherwise the final state for each key (`per_key.py`). What
-neither covers is reported as not checked. The role of the target (`roles.py`) decides what a difference means. Two
-rules need no faults at all: `order.py` and `races.py`.
+The judge attributes effects to inputs (`origins.py`), and judges all effects of an input together as its *outcome*
+(`outcomes.py`). In each target it also compares their number and their values (`per_input.py`). Of effects that belong
+to no single input it compares the final state for each key (`per_key.py`). What none of these covers is reported as not
+checked. The role of the target (`roles.py`) decides what a difference means. Two rules need no faults at all:
+`order.py` and `races.py`.
 
-Invariant: the judge reads only outcomes. It knows nothing of the service's language, or of how the service was run.
+Invariant: the judge reads only observations. It knows nothing of the service's language, or of how the service was run.
 """
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
-from itertools import product
 from typing import Final
 
-from odradek.sim.testing.judging.fields import NUMBER, WHOLE, WORDS, Fields, Selector, name_of
-from odradek.sim.testing.judging.model import Demands, Difference, Input, Outcome, References, Role, Target
+from odradek.sim.testing.judging.fields import Fields
+from odradek.sim.testing.judging.model import (
+    Assessment,
+    Demands,
+    Difference,
+    Input,
+    Judged,
+    Kind,
+    Observation,
+    Outcome,
+    References,
+    Role,
+    Target,
+)
 from odradek.sim.testing.judging.order import wrong_orders
 from odradek.sim.testing.judging.origins import ORIGIN, Origins
+from odradek.sim.testing.judging.outcomes import RunOutcomes
 from odradek.sim.testing.judging.per_input import PerInput, learn_per_input, unique_fields
 from odradek.sim.testing.judging.per_key import PerKey, Trend, learn_per_key
 from odradek.sim.testing.judging.races import derived_fields
-from odradek.sim.testing.judging.roles import NAMED, Roles
-from odradek.sim.testing.observing.observed import DUPLICATE, LOSS, WRONG_ORDER, WRONG_STATE
+from odradek.sim.testing.judging.roles import Roles
+from odradek.sim.testing.judging.summaries import label_of
+from odradek.sim.testing.judging.usual import Usual
+from odradek.sim.testing.observing.observed import DUPLICATE, LOSS, NEW_OUTCOME, WRONG_ORDER, WRONG_STATE
 
+ALL_INPUTS: Final = "all inputs together"
+"""The `Outcome.source` under which the file lists the outputs that are compared by key."""
 NO_DEMANDS: Final = Demands()
 ID_FIELDS_MAX: Final = 8
 """A target may hold several sorts of effects, each with the id in another field. This many are attributed."""
 
 
 class Judge:
-    """A judge holds the checks for one service and one list of inputs."""
+    """A judge holds the checks for one service and one list of inputs. `abandoned` is a further run without faults, in
+    which journeys end early."""
 
-    def __init__(self, inputs: Sequence[Input], references: References, demands: Demands = NO_DEMANDS) -> None:
+    def __init__(
+        self,
+        inputs: Sequence[Input],
+        references: References,
+        demands: Demands = NO_DEMANDS,
+        abandoned: Observation | None = None,
+    ) -> None:
         self.demands = demands
         self.roles = Roles(demands.roles, inputs, references.plain)
         self.per_input: dict[Target, list[PerInput]] = {}
@@ -51,6 +76,12 @@ class Judge:
         """What a further run without faults has shown to vary by itself, so that it is no longer compared."""
         self.failed: dict[Target, str] = {}
         """The first failure of each target that has one. It fails no further run, so that the others get a verdict."""
+        self.late: dict[Target, tuple[float, int]] = {}
+        """The targets that have got late effects, each with the longest wait in seconds and its seed."""
+        self.waits_an_hour = False
+        """Whether the next run checks an accusation, and so waits for late effects as long as any run does."""
+        self._also_usual: set[Outcome] = set()
+        """The outcomes that no reference has had, but a further run without faults."""
         self._derived: dict[Target, dict[str, str]] = {}
         """For each table, the result of `races.derived_fields`."""
         self._inputs = inputs
@@ -62,33 +93,97 @@ class Judge:
         same includes uncommitted inputs, so it can be compared even while the group has a lag."""
         self._unique = unique_fields(inputs)
         for target in references.plain.effects:
-            if not self._has_role(target, Role.IGNORED):
+            if not self.has_role(target, Role.IGNORED):
                 self._learn(target, references)
-        self._origins: Origins | None = None
-        """It labels each outcome, if a check depends on that."""
-        self._learn_through_fresh_ids(references)
-        self._find_flaws(references)
+        self._origins = Origins(inputs, self._unique, self.per_input, self.roles, references)
+        labelled = References(*map(self._origins.labelled, references))
+        self._learn_through_origins(labelled)
+        self._learn_outcomes(labelled, abandoned and self._origins.labelled(abandoned))
+        self._find_flaws(labelled)
+
+    def _learn_outcomes(self, labelled: References, abandoned: Observation | None) -> None:
+        self._usual = Usual(self._inputs, labelled, abandoned, self._origins, self.per_input, self.roles)
+        self._usual_words = frozenset(word for run in labelled for word in run.stored_words)
+        self.by_outcome = [target for target in self.unchecked if target in self._usual.followed]
+        """The targets that only the outcomes check, such as two topics between which chance decides."""
+        self.unchecked = [target for target in self.unchecked if target not in self.by_outcome]
+        self.usual_counts = Counter(self._usual.counts)
+        """How often each outcome has occurred without faults, also in an earlier round."""
+        outputs = {
+            target: Outcome(ALL_INPUTS, "", (label_of(target.name),)) for target in self.roles.targets(Role.OUTPUT)
+        }
+        self._outputs = set(outputs.values())
+        self.reliable = self._usual.reliable | {outputs[target] for target in self.per_key if target in outputs}
+        """The outcomes that `--approve` writes as usual."""
 
     @property
     def checked(self) -> list[Target]:
         """The targets in which a loss would be noticed."""
-        return list(dict.fromkeys([*self.per_input, *self.per_key]))
+        return list(dict.fromkeys([*self.per_input, *self.per_key, *self.by_outcome]))
 
-    def differences(self, outcome: Outcome) -> list[Difference]:
-        """Return all that is wrong in a run. An input that became a dead letter is not lost."""
-        outcome = self._labelled(outcome)
-        begun = self._begun_requests(outcome)
-        outcome = outcome._replace(written=outcome.written | {index: outcome.unconfirmed[index] for index in begun})
-        found = [_with_reached_target(difference, begun) for difference in self._compare(outcome)]
-        if any(difference.rule != DUPLICATE for difference in found) and (dead := self._dead_letters(outcome)):
-            # A final state rightly lacks the share of the dead letters, which is unknown.
-            found = [each for each in found if each.rule == DUPLICATE or not (each.input is None or each.input in dead)]
-        return [*filter(self._is_notable, found), *self._wrong_orders(outcome)]
+    @property
+    def checked_outputs(self) -> list[Target]:
+        return [target for target in self.roles.targets(Role.OUTPUT) if target in self.checked]
+
+    @property
+    def late_s(self) -> float:
+        """How much longer than the service's timeouts each run waits for a missing effect."""
+        return max((seconds for seconds, _ in self.late.values()), default=0)
+
+    @property
+    def vanished(self) -> list[Outcome]:
+        """The outcomes that the file calls usual, and that no run without faults has had."""
+        approvals = self.demands.approvals
+        return sorted(approvals.usual - self.usual_counts.keys() - self._outputs) if approvals else []
+
+    @property
+    def unapproved(self) -> list[Outcome]:
+        """The outcomes of the runs without faults that the file lacks. A refused request without effects needs none."""
+        approvals = self.demands.approvals
+        return sorted(self._usual.notable - approvals.usual - approvals.allowed) if approvals else []
+
+    def differences(self, observation: Observation) -> list[Difference]:
+        """Return all in which a run departs from the references."""
+        return self.assess(observation).differences
+
+    def assess(self, observation: Observation, has_unjudged_input: bool = False) -> Assessment:
+        """Judge a run. After an input that the references lack, only the effects of the other inputs are compared."""
+        run = self._origins.labelled(observation)
+        outcomes = RunOutcomes(self._inputs, self._usual, self.roles, run, self._usual_words, self.withdrawn)
+        surplus = outcomes.adopt(self._origins.orphans(run, self._usual.followed))
+        sent = run.written | run.unconfirmed
+        run = run._replace(written={index: sent[index] for index in sent if outcomes.is_finished(index)})
+        assessment = Assessment([], {}, Counter())
+        self._assess_inputs(run, outcomes, assessment)
+        if not has_unjudged_input:
+            for target in dict.fromkeys(target for orphans in surplus for target, _ in orphans):
+                text = f"{target.name} has a further effect, whose id belongs to no input"
+                assessment.differences.append(Difference(DUPLICATE, target, text))
+            self._assess_final_states(run, outcomes, assessment)
+            assessment.differences.extend(self._wrong_orders(run))
+        return assessment._replace(differences=list(filter(self._is_notable, assessment.differences)))
+
+    def awaited(self, differences: list[Difference]) -> list[Difference]:
+        """Return the differences that a run waits for, since later effects may remove them. They do not depend on the
+        approved outcomes, so that a seed takes the same steps before and after `--approve`."""
+        return [own for own in differences if is_provisional(own) and self._can_fail(own.target)]
+
+    def forbids(self, judged: Judged) -> bool:
+        """Return whether an outcome fails its run."""
+        if judged.kind not in (Kind.LOSS, Kind.NEW, Kind.DEAD_LETTER) or judged.is_approved:
+            return False
+        if judged.kind is Kind.LOSS:
+            return True
+        if self.demands.lists_outcomes:
+            return not self.demands.approves
+        return self.demands.strict and judged.kind is Kind.NEW
 
     def fails(self, difference: Difference) -> bool:
         """Return whether a difference fails its run. The verdict only names the others."""
-        if difference.target in self.failed or self._has_role(difference.target, Role.BOOKKEEPING):
+        if not self._can_fail(difference.target):
             return False
+        if difference.judged is not None:
+            return self.forbids(difference.judged)
         if difference.rule == DUPLICATE:
             is_forbidden = self.demands.exactly_once and not difference.target.allows_duplicates
             return is_forbidden or (self.demands.strict and difference.inflates_total)
@@ -104,7 +199,9 @@ class Judge:
     def withdraw(self, differences: list[Difference]) -> bool:
         """Stop comparing what has differed in a further run without faults, and return whether there was any such
         thing. If values have differed, that concerns their fields. If effects were missing, it concerns the target."""
-        varying = [difference for difference in differences if may_be_chance(difference)]
+        new = {own.judged.outcome for own in differences if own.judged and own.rule == NEW_OUTCOME} - self._also_usual
+        self._also_usual |= new
+        varying = [own for own in differences if may_be_chance(own) and own.rule != NEW_OUTCOME]
         for difference in varying:
             target = difference.target
             self.withdrawn.setdefault(target, []).append(difference)
@@ -112,33 +209,42 @@ class Judge:
                 self.flaws.setdefault((WRONG_STATE, target), f"{difference.text}: it depends on timing")
             if not difference.paths:
                 self.per_input.pop(target, None)
+                self.by_outcome = [other for other in self.by_outcome if other != target]
             elif target in self.per_input:
                 self.per_input[target] = [check.without_fields(difference.paths) for check in self.per_input[target]]
             for states in (self.per_key, self.running_totals):
                 state = states.pop(target, None)
                 if state is not None and difference.paths and (rest := state.without_fields(difference.paths)):
                     states[target] = rest
-        return bool(varying)
+        return bool(varying or new)
 
     def inherit(self, earlier: "Judge") -> None:
-        """Take over the flaws and the withdrawals that a judge of the same service has found with other inputs."""
+        """Take over what a judge of the same service has found with other inputs."""
         for target, differences in earlier.withdrawn.items():
             if target in self.roles.assignments:
                 self.withdraw([found._replace(text=earlier.sentence(found), input=None) for found in differences])
         self.flaws = earlier.flaws | self.flaws
+        self.late = earlier.late | self.late
+        self.usual_counts += earlier.usual_counts
+        self.reliable &= earlier.reliable
+        self._also_usual |= earlier._also_usual
 
-    def _has_role(self, target: Target, role: Role) -> bool:
-        return self.roles.assignments[target].role is role
+    def has_role(self, target: Target, role: Role) -> bool:
+        """Return whether a target has this role in the runs without faults."""
+        return target in self.roles.assignments and self.roles.assignments[target].role is role
+
+    def _can_fail(self, target: Target) -> bool:
+        return not (target in self.failed or self.has_role(target, Role.BOOKKEEPING))
 
     def _is_notable(self, difference: Difference) -> bool:
         if difference.rule != DUPLICATE:
             return True
         is_harmless = difference.target.allows_duplicates and not difference.inflates_total
-        return not (is_harmless or self._has_role(difference.target, Role.BOOKKEEPING))
+        return not (is_harmless or self.has_role(difference.target, Role.BOOKKEEPING))
 
     def _find_flaws(self, references: References) -> None:
-        for outcome in references:
-            for difference in self._wrong_orders(self._labelled(outcome)):
+        for observation in references:
+            for difference in self._wrong_orders(observation):
                 self.flaws.setdefault((WRONG_ORDER, difference.target), difference.text)
         for target in self.roles.targets(Role.OUTPUT):
             retimed = references.retimed.effects.get(target, [])
@@ -148,34 +254,21 @@ class Judge:
                 for race in filter(None, self._derived[target].values()):
                     self.flaws.setdefault((WRONG_STATE, target), race)
 
-    def _wrong_orders(self, outcome: Outcome) -> Iterator[Difference]:
+    def _wrong_orders(self, observation: Observation) -> Iterator[Difference]:
         for target in self.roles.targets(Role.OUTPUT):
-            effects = outcome.effects.get(target, [])
+            effects = observation.effects.get(target, [])
             for check in self.per_input.get(target, ()):
                 # A request without a response may still be in progress when the next one is sent.
-                confirmed = {value: index for value, index in check.ids.items() if index not in outcome.unconfirmed}
+                confirmed = {value: index for value, index in check.ids.items() if index not in observation.unconfirmed}
                 yield from wrong_orders(check._replace(ids=confirmed), effects, self._inputs)
                 effects = check.unattributed(effects)
 
-    def _begun_requests(self, outcome: Outcome) -> dict[int, Target]:
-        """Return the requests without a 2xx response that have an effect all the same, each with a target that it has
-        reached. They must have all of their effects, like the requests that were accepted."""
-        begun: dict[int, Target] = {}
-        for target, checks in self.per_input.items() if outcome.unconfirmed else ():
-            if self._has_role(target, Role.BOOKKEEPING):
-                continue
-            for check in checks:
-                for index in check.inputs_in(outcome.effects.get(target, [])):
-                    if index in outcome.unconfirmed and index in self._plain.written:
-                        begun.setdefault(index, target)
-        return begun
-
     def _learn(self, target: Target, references: References) -> None:
-        effects = rest = [outcome.effects.get(target, []) for outcome in references]
+        effects = rest = [observation.effects.get(target, []) for observation in references]
         for _ in range(ID_FIELDS_MAX):
             if (check := learn_per_input(target, rest, references, self._unique)) is None:
                 break
-            self.per_input.setdefault(target, []).append(check)
+            self._add_check(check)
             rest = list(map(check.unattributed, rest))
         if (state := learn_per_key(target, rest, self._inputs)) is not None:
             self.per_key[target] = state
@@ -184,28 +277,30 @@ class Judge:
         elif target.is_log and target in self.per_input:
             self._learn_running_totals(target, effects)
 
-    def _learn_through_fresh_ids(self, references: References) -> None:
-        """Check those targets for each input whose effects all have an id that a service has made up for one."""
-        targets = [target for target in (*self.per_key, *self.unchecked) if target not in self.per_input]
-        if not (targets and self.per_input):
-            return
-        origins = Origins(self._inputs, self.per_input, self.roles.targets(Role.OUTPUT))
-        labelled = References(*map(origins.labelled, references))
-        for target in targets:
-            effects = [outcome.effects.get(target, []) for outcome in labelled]
-            if not all(ORIGIN.path in effect for run in effects for effect in run):
+    def _add_check(self, check: PerInput) -> None:
+        """The content of a dead letter depends on the error, which a fault can change, so it is not compared."""
+        left_out = check.paths if self.has_role(check.target, Role.DEAD_LETTERS) else [ORIGIN.path]
+        self.per_input.setdefault(check.target, []).append(check.without_fields(left_out))
+
+    def _learn_through_origins(self, labelled: References) -> None:
+        """Check those targets for each input whose remaining effects all have an id that was made for one."""
+        for target in (*self.per_key, *self.unchecked):
+            rest = [self._rest(target, run) for run in labelled]
+            if not all(ORIGIN.path in effect for effects in rest for effect in effects):
                 continue
-            if (check := learn_per_input(target, effects, labelled, [(ORIGIN, origins.ids)])) is not None:
-                self.per_input[target] = [check.without_fields([ORIGIN.path])]
+            if (check := learn_per_input(target, rest, labelled, [(ORIGIN, self._origins.ids)])) is not None:
+                self._add_check(check)
                 self.per_key.pop(target, None)
                 self.unchecked = [other for other in self.unchecked if other != target]
-                self._origins = origins
-        if self._origins is not None:
-            self._plain = labelled.plain
-            self._unique.append((ORIGIN, origins.ids))
+                if target.is_log:
+                    self._learn_running_totals(target, [run.effects.get(target, []) for run in labelled])
 
-    def _labelled(self, outcome: Outcome) -> Outcome:
-        return outcome if self._origins is None else self._origins.labelled(outcome)
+    def _rest(self, target: Target, run: Observation) -> list[Fields]:
+        """Return the effects that `per_input` does not cover."""
+        effects = run.effects.get(target, [])
+        for check in self.per_input.get(target, ()):
+            effects = check.unattributed(effects)
+        return effects
 
     def _learn_running_totals(self, target: Target, effects: list[list[Fields]]) -> None:
         own = {path for check in self.per_input[target] for path in (check.selector.path, *check.paths)}
@@ -217,102 +312,72 @@ class Judge:
             if totals := {path: state.trends[path] for path in monotonic if path not in own}:
                 self.running_totals[target] = state._replace(trends=totals, is_counted=False)
 
-    def _compare(self, outcome: Outcome) -> Iterator[Difference]:
-        # A final state rightly lacks the inputs that wait, uncommitted, for their batch to fill.
-        is_final = self._ignores_commits or not outcome.uncommitted
-        is_final = is_final and self._plain.written.keys() <= outcome.written.keys() | outcome.unconfirmed.keys()
-        uncertain = [self._inputs[index] for index in outcome.unconfirmed if index not in outcome.written]
-        for target in self.checked:
-            effects = rest = outcome.effects.get(target, [])
-            for check in self.per_input.get(target, ()):
-                yield from check.differences(rest, outcome)
-                rest = check.unattributed(rest)
-            if is_final and target in self.per_key:
-                yield from self.per_key[target].without_keys_of(uncertain, self._inputs).differences(rest, outcome)
-            if is_final and target in self.running_totals:
-                totals = self.running_totals[target].without_keys_of(uncertain, self._inputs)
-                yield from totals.differences(effects, outcome)
-
-    def _dead_letters(self, outcome: Outcome) -> set[int]:
-        """Return the inputs that have ended in a target which they do not reach without faults."""
-        dead: set[int] = set()
-        for target, effects in outcome.effects.items():
-            role, reason = self.roles.of(target, outcome)
-            usual = self._plain.effects.get(target, [])
-            varies = target in self.unchecked or target in self.per_key
-            holds_back = any(check.holds_back for check in self.per_input.get(target, ()))
-            # In a target whose inputs differ between runs anyway, a further input is no sign of a dead letter. And an
-            # input in a queue, such as an outbox, is unfinished work.
-            may_excuse = (
-                role is Role.OUTPUT and reason != NAMED and not (varies or holds_back or target in outcome.queues)
+    def _assess_inputs(self, run: Observation, outcomes: RunOutcomes, assessment: Assessment) -> None:
+        """Add the outcome and the differences of each input to an assessment."""
+        found: dict[int | None, list[Difference]] = {}
+        for target, checks in self.per_input.items():
+            effects = run.effects.get(target, [])
+            for check in checks:
+                for difference in check.differences(effects, run):
+                    if self.has_role(target, Role.BOOKKEEPING):
+                        assessment.differences.append(difference)
+                    else:
+                        found.setdefault(difference.input, []).append(difference)
+                effects = check.unattributed(effects)
+        for index in outcomes.effects:
+            judged, differences = outcomes.judge(index, found.get(index, []))
+            if self.demands.approvals is not None:
+                judged = judged._replace(is_approved=self.demands.approvals.cover(judged))
+            elif judged.outcome in self._also_usual and judged.kind is Kind.NEW and not self.demands.approves:
+                judged = judged._replace(kind=Kind.USUAL)
+            if judged.kind is Kind.NEW or (judged.kind is Kind.DEAD_LETTER and self.demands.lists_outcomes):
+                differences.append(outcomes.novelty(index, judged))
+            assessment.outcomes[index] = judged
+            assessment.differences.extend(
+                own._replace(judged=judged) if is_provisional(own) else own for own in differences
             )
-            if may_excuse or role is Role.DEAD_LETTERS:
-                dead |= self._named(effects, outcome) - self._named(usual, self._plain)
-        return dead
+            if judged.kind is not Kind.DEAD_LETTER:
+                for target in outcomes.compared_targets(index):
+                    assessment.compared[target] += 1
 
-    def _named(self, effects: list[Fields], outcome: Outcome) -> set[int]:
-        """Return the inputs that these effects name: by an id, or by a partition and an offset. If there are
-        several input topics, the latter also needs the topic's name."""
-        at = {(topic, str(number), str(offset)): index for index, ((topic, number), offset) in outcome.written.items()}
-        topics = {record.topic for record in self._inputs}
-        named: set[int] = set()
-        for effect in effects:
-            by_text, by_number = self._ids_in(effect)
-            partitions = [values[0] for path, values in effect.items() if path.lower().endswith("partition")]
-            offsets = [values[0] for path, values in effect.items() if path.lower().endswith("offset")]
-            mentioned = [topic for topic in topics if len(topics) == 1 or (topic,) in effect.values()]
-            by_offset = {at[location] for location in product(mentioned, partitions, offsets) if location in at}
-            named |= by_text or by_offset or by_number
-        return named
-
-    def _ids_in(self, effect: Fields) -> tuple[set[int], set[int]]:
-        """Return the inputs whose ids are in an effect as text, and those whose ids are in it as numbers. A number
-        counts only as the key, or beside the name that it has in the input."""
-        by_text: set[int] = set()
-        by_number: set[int] = set()
-        for path in effect:
-            words = {word for part in (WHOLE, WORDS) for word in Selector(path, part).values(effect)}
-            for source, ids in self._unique:
-                name = name_of(source.path).lower()
-                for word in words & ids.keys():
-                    if not NUMBER.fullmatch(word):
-                        by_text.add(ids[word])
-                    elif source.part == WHOLE and (path == "key" or path.lower().endswith(name) or name in words):
-                        by_number.add(ids[word])
-        return by_text, by_number
+    def _assess_final_states(self, run: Observation, outcomes: RunOutcomes, assessment: Assessment) -> None:
+        """Add to an assessment the keys that only inputs with their usual effects have changed."""
+        # A final state rightly lacks the inputs that wait, uncommitted, for their batch to fill.
+        is_final = self._ignores_commits or not run.uncommitted
+        if not (is_final and self._plain.written.keys() <= assessment.outcomes.keys()):
+            return
+        uncertain = [
+            self._inputs[index]
+            for index, judged in assessment.outcomes.items()
+            if judged.kind in (Kind.DEAD_LETTER, Kind.LOSS) or index in outcomes.replaced or index not in run.written
+        ]
+        states = [(state, self._rest(target, run)) for target, state in self.per_key.items()]
+        states += [(state, run.effects.get(target, [])) for target, state in self.running_totals.items()]
+        for state, effects in states:
+            certain = state.without_keys_of(uncertain, self._inputs)
+            assessment.differences.extend(certain.differences(effects, run))
+            assessment.compared[state.target] += len(certain.expected)
 
 
 def is_missing(difference: Difference) -> bool:
-    """Return whether a difference is one that later effects of the service can still remove."""
+    """Return whether a difference shows that some work was not done."""
     return difference.rule in (LOSS, WRONG_STATE)
+
+
+def is_provisional(difference: Difference) -> bool:
+    """Return whether a difference is one that later effects of the service can still remove."""
+    return is_missing(difference) or difference.rule == NEW_OUTCOME
 
 
 def may_be_chance(difference: Difference) -> bool:
     """Return whether a difference would be a false accusation if the references had agreed only by chance. A wrong
     order and an effect too many are wrong with and without faults."""
-    return is_missing(difference) or bool(difference.paths)
+    return is_provisional(difference) or bool(difference.paths)
 
 
 def first_of_each_sort(differences: list[Difference]) -> list[Difference]:
-    """Return the first difference for each rule, target and set of fields."""
+    """Return the first difference for each rule, target, set of fields and outcome."""
     sorts: dict[Difference, Difference] = {}
     for difference in differences:
         sorts.setdefault(difference._replace(text="", input=None), difference)
     return list(sorts.values())
-
-
-def _with_reached_target(difference: Difference, begun: dict[int, Target]) -> Difference:
-    """Add to the loss of a request without a 2xx response which target it has reached."""
-    if difference.input is None or difference.rule == DUPLICATE:
-        return difference
-    reached = begun.get(difference.input, difference.target)
-    if reached == difference.target:
-        return difference
-    lacking = difference.target.name
-    text = difference.text.replace(f"reached {lacking}", f"reached {_with_its_kind(lacking)}", 1)
-    return difference._replace(text=f"reached {_with_its_kind(reached.name)}, but {text}")
-
-
-def _with_its_kind(name: str) -> str:
-    """A topic and a table often have the same name. Only the names of topics are single words."""
-    return name if " " in name else f"the topic {name}"

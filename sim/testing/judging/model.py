@@ -1,6 +1,6 @@
-"""This module defines the data of `sim service`: the test that the command line describes, and the outcome of a run."""
+"""This module defines the data of `sim service`: the test that the command line describes, and what its runs show."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from enum import Enum
 from typing import Final, NamedTuple
 
@@ -11,6 +11,9 @@ from odradek.sim.testing.stores.description import StoreDescription
 
 SETUP: Final = "set-up"
 """The rule of a run that failed because the service cannot work as it was set up."""
+HOUR_S: Final = 3600
+NOTHING: Final = "nothing"
+"""What an outcome without effects shows."""
 SERVER_ERROR: Final = 500
 
 Headers = tuple[tuple[bytes, bytes | None], ...]
@@ -152,6 +155,72 @@ class Role(Enum):
     IGNORED = "ignore"
 
 
+class Outcome(NamedTuple):
+    """An outcome is all effects of one input together, without ids, times and other varying values."""
+
+    source: str
+    """Where the input went, such as `topic orders` or `POST shop/orders`."""
+    response: str
+    """The status of a request, or `no response`; empty for a record."""
+    effects: tuple[str, ...]
+    """The summary of each sort of effect, such as `row orders {status: paid}`."""
+
+    @classmethod
+    def of(cls, source: str, response: str, effects: Iterable[str]) -> "Outcome":
+        """Return an outcome with its effects in their fixed order, in which rows come first."""
+        return cls(source, response, tuple(sorted(set(effects), key=lambda text: (not text.startswith("row "), text))))
+
+    @property
+    def parts(self) -> list[str]:
+        return [*filter(None, [self.response]), *(self.effects or [NOTHING])]
+
+    def __str__(self) -> str:
+        return "; ".join(self.parts)
+
+
+class Kind(Enum):
+    """A kind says what an outcome means for its input. `outcomes.py` has the rules."""
+
+    USUAL = "usual"
+    UNCONFIRMED = "unconfirmed"
+    """A request that was refused or got no response has all of its effects, or none."""
+    DEAD_LETTER = "dead letter"
+    NEW = "new"
+    LOSS = "lost"
+    UNCOMPARED = "not compared"
+    """The input waits for its batch to fill, or lacks an effect that inputs also lack without faults."""
+
+
+class Judged(NamedTuple):
+    """This is the outcome of an input, with its meaning."""
+
+    outcome: Outcome
+    kind: Kind
+    is_confirmed: bool
+    """False for a request that was refused, or got no response."""
+    is_approved: bool = False
+
+    def is_among(self, outcomes: Iterable[Outcome]) -> bool:
+        """Return whether one of these outcomes covers this one. For a request that failed, only the effects count."""
+        if not self.is_confirmed:
+            outcomes = (other._replace(response=self.outcome.response) for other in outcomes)
+        return self.outcome in outcomes
+
+
+class Approvals(NamedTuple):
+    """These are the outcomes in the file that the team has committed."""
+
+    path: str
+    usual: frozenset[Outcome]
+    """These must occur without faults."""
+    allowed: frozenset[Outcome]
+    lost: frozenset[Outcome]
+    """The losses that the team accepts."""
+
+    def cover(self, judged: Judged) -> bool:
+        return judged.is_among(self.lost if judged.kind is Kind.LOSS else self.usual | self.allowed)
+
+
 class Demands(NamedTuple):
     """This is what the user demands of the effects, besides that nothing is lost."""
 
@@ -159,7 +228,17 @@ class Demands(NamedTuple):
     """The roles that the user has assigned, by the name of a target or by a pattern."""
     exactly_once: bool = False
     strict: bool = False
-    """Whether a wrong order, a race, and a total that counts an input twice fail the test."""
+    """Whether a new outcome, a wrong order, a race, and a total that counts an input twice fail the test."""
+    approvals: Approvals | None = None
+    approves: bool = False
+    """Whether the test collects outcomes for the file, so that no new one fails it."""
+    late_s_max: int = HOUR_S
+    """How long a run goes on before a missing effect is reported."""
+
+    @property
+    def lists_outcomes(self) -> bool:
+        """Whether there is a file of approved outcomes, or will be one."""
+        return self.approves or self.approvals is not None
 
     def names(self, role: Role) -> list[str]:
         """Return the names and patterns that the user has given this role."""
@@ -227,8 +306,8 @@ class Target(NamedTuple):
     """Whether the store removes the entries by itself after some time."""
 
 
-class Outcome(NamedTuple):
-    """An outcome is what a service has done in one run."""
+class Observation(NamedTuple):
+    """An observation is what a service has done in one run."""
 
     effects: dict[Target, list[Fields]]
     """The committed records, the rows, and the calls that each target has got."""
@@ -246,25 +325,27 @@ class Outcome(NamedTuple):
     """The stores and the files that were written and cannot be read, each with the reason."""
     responses: dict[int, tuple[Response, ...]] = {}  # noqa: RUF012 - it is never changed
     """For each journey that has ended, the result of each step that it has taken."""
+    stored_words: frozenset[str] = frozenset()
+    """The words in all changes of the stores. They include the states that a row has only passed through."""
 
 
 class Recording(NamedTuple):
     """A recording is the result of a run without faults."""
 
-    outcome: Outcome
+    observation: Observation
     clients: Clients
     events: list[Event]
     """The events since the first input was written."""
 
 
 class References(NamedTuple):
-    """These are the outcomes of the three runs without faults."""
+    """These are the observations of the three runs without faults."""
 
-    plain: Outcome
-    retimed: Outcome
+    plain: Observation
+    retimed: Observation
     """This run had the same inputs, but later, in bursts, and one partition after the other. What differs from `plain`
     varies by itself."""
-    thinned: Outcome
+    thinned: Observation
     """This run lacked a third of the inputs. What differs from `plain` shows what a loss looks like."""
 
 
@@ -272,7 +353,7 @@ class Difference(NamedTuple):
     """A difference is one way in which a run with faults departs from the references."""
 
     rule: str
-    """`LOSS`, `DUPLICATE`, `WRONG_STATE` or `WRONG_ORDER` of `observed`."""
+    """`LOSS`, `DUPLICATE`, `WRONG_STATE`, `WRONG_ORDER` or `NEW_OUTCOME` of `observed`."""
     target: Target
     text: str
     """What differs. If `input` is set, this is the rest of a sentence whose subject is that record."""
@@ -281,6 +362,18 @@ class Difference(NamedTuple):
     """The fields whose values differ; empty if whole effects are missing, or are too many."""
     inflates_total: bool = False
     """Whether this is a duplicate that a number counts twice, so that no reader can filter it out."""
+    judged: Judged | None = None
+    """The outcome of the input, if this difference makes it a loss or a new outcome."""
+
+
+class Assessment(NamedTuple):
+    """An assessment is all that the judge has found in one observation."""
+
+    differences: list[Difference]
+    outcomes: dict[int, Judged]
+    """The outcome of each input that was sent."""
+    compared: dict[Target, int]
+    """How many inputs and keys were compared in each target."""
 
 
 class TrialResult(NamedTuple):
@@ -290,7 +383,13 @@ class TrialResult(NamedTuple):
     """How many faults have struck."""
     differences: list[Difference]
     """The first difference of each sort in each target. In a run that has passed, all of them are tolerated."""
-    struck: dict[tuple[str, str], bool] = {}  # noqa: RUF012 - it is never changed
-    """The aimed faults that were seen to strike, in their order, by moment and kind: whether each caused duplicates."""
+    struck: dict[tuple[str, str], set[str]] = {}  # noqa: RUF012 - it is never changed
+    """The aimed faults that were seen to strike, in their order, by moment and kind. Each has the rules of the
+    differences that it has caused."""
     stall: str = ""
     """If the service got stuck at an input that cannot be parsed: the warning about that."""
+    outcomes: dict[Judged, int] = {}  # noqa: RUF012 - it is never changed
+    """How many inputs have had each outcome."""
+    compared: dict[Target, int] = {}  # noqa: RUF012 - it is never changed
+    late_s: dict[Target, float] = {}  # noqa: RUF012 - it is never changed
+    """The targets that got an effect only after the service's timeouts, each with the time that the run had waited."""

@@ -13,7 +13,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
 from odradek.sim.testing.judging.fields import NUMBER, PARTS, Fields, Selector, name_of, number_of, paths_of
-from odradek.sim.testing.judging.model import Difference, Input, Outcome, References, Target
+from odradek.sim.testing.judging.model import Difference, Input, Observation, References, Target
 from odradek.sim.testing.observing.observed import DUPLICATE, LOSS
 
 Ids = dict[str, int]
@@ -21,7 +21,7 @@ Ids = dict[str, int]
 Content = tuple[tuple[str, ...], ...]
 """The values of some fields of one effect."""
 
-DIAGNOSTIC: Final = re.compile(r"error|exception|reason|attempt|retry|retries", re.IGNORECASE)
+DIAGNOSTIC: Final = re.compile(r"error|exception|reason|attempt|retry|retries|redeliver", re.IGNORECASE)
 """Fields with such names describe the processing, which faults rightly change."""
 CANDIDATES_MAX: Final = 200
 PATHS_MAX: Final = 300
@@ -51,16 +51,24 @@ class PerInput(NamedTuple):
         """Return the inputs that have one of these effects."""
         return list(_attributed(effects, self.selector, self.ids))
 
-    def differences(self, effects: list[Fields], outcome: Outcome) -> Iterator[Difference]:
+    def waiting(self, effects: list[Fields], observation: Observation) -> set[int]:
+        """Return the inputs whose effects the service may still hold back."""
+        if not self.holds_back:
+            return set()
         by_input = _attributed(effects, self.selector, self.ids)
-        waiting = set(outcome.uncommitted if self.holds_back else ())
+        waiting = set(observation.uncommitted)
         if not self.offsets_show_waiting:
-            waiting |= _after_last_effect(by_input, outcome)
+            waiting |= _after_last_effect(by_input, observation)
+        return waiting
+
+    def differences(self, effects: list[Fields], observation: Observation) -> Iterator[Difference]:
+        by_input = _attributed(effects, self.selector, self.ids)
+        waiting = self.waiting(effects, observation)
         for index, expected in self.expected.items():
-            if index in outcome.written and index not in waiting:
+            if index in observation.written and index not in waiting:
                 seen = _contents(by_input.get(index, []), self.paths)
                 if seen != expected:
-                    yield self._difference(index, seen, index in outcome.redelivered)
+                    yield self._difference(index, seen, index in observation.redelivered)
 
     def without_fields(self, paths: Sequence[str]) -> "PerInput":
         """Return this check, but without the comparison of these fields."""
@@ -136,18 +144,17 @@ def learn_per_input(
         known = thinned | retimed | plain
         holds_back = False
         offsets_show_waiting = True
-        for by_input, outcome in zip(runs, references, strict=True):
-            differing = {at for at in outcome.written if len(by_input.get(at, ())) != len(known.get(at, ()))}
-            if not differing <= _after_last_effect(by_input, outcome) or 2 * len(differing) > len(known):
+        for by_input, observation in zip(runs, references, strict=True):
+            differing = {at for at in observation.written if len(by_input.get(at, ())) != len(known.get(at, ()))}
+            if not differing <= _after_last_effect(by_input, observation) or 2 * len(differing) > len(known):
                 break
             holds_back = holds_back or bool(differing)
-            offsets_show_waiting = offsets_show_waiting and differing <= outcome.uncommitted
+            offsets_show_waiting = offsets_show_waiting and differing <= observation.uncommitted
         else:
             paths = [path for path in paths_of(effects[0])[:PATHS_MAX] if _is_compared(path, target, known, runs)]
             if 2 * len(known) <= len(ids):
-                # A target that at most half of the inputs reach may hold dead letters. Their text depends on the error,
-                # which a fault can change, so it is not compared.
-                paths = [path for path in paths if not (target.is_log or _has_sentences(path, effects[0]))]
+                # In a target that most inputs do not reach, a sentence may explain an error, which a fault can change.
+                paths = [path for path in paths if not _has_sentences(path, effects[0])]
             expected = {index: _contents(known[index], paths) for index in sorted(known)}
             return PerInput(target, selector, ids, paths, expected, holds_back, offsets_show_waiting)
     return None
@@ -177,10 +184,10 @@ def _attributed(effects: list[Fields], selector: Selector, ids: Ids) -> dict[int
     return by_input
 
 
-def _after_last_effect(by_input: dict[int, list[Fields]], outcome: Outcome) -> set[int]:
+def _after_last_effect(by_input: dict[int, list[Fields]], observation: Observation) -> set[int]:
     """Return the inputs that come after the last input of their partition that has an effect."""
-    last = dict(sorted(location for index, location in outcome.written.items() if index in by_input))
-    return {index for index, (partition, offset) in outcome.written.items() if offset > last.get(partition, -1)}
+    last = dict(sorted(location for index, location in observation.written.items() if index in by_input))
+    return {index for index, (partition, offset) in observation.written.items() if offset > last.get(partition, -1)}
 
 
 def _is_compared(
@@ -188,7 +195,7 @@ def _is_compared(
 ) -> bool:
     if DIAGNOSTIC.search(path):
         return False
-    # In a log, a constant such as `"attempt": 1` may change after a fault. In a table, a constant such as
+    # In a log, a constant that changes is a new outcome (`summaries.py`). In a table, a constant such as
     # `status = 'sent'` may be all that shows the last step of the work.
     if target.is_log and len({effect.get(path) for effects in known.values() for effect in effects}) == 1:
         return False

@@ -10,8 +10,8 @@ from collections.abc import Iterator, Sequence
 from enum import Enum, auto
 from typing import Final, NamedTuple
 
-from odradek.sim.testing.judging.fields import Fields, name_of, number_of, paths_of
-from odradek.sim.testing.judging.model import Difference, Input, Outcome, Target
+from odradek.sim.testing.judging.fields import NUMBER, TEXT_FIELD, Fields, name_of, number_of, paths_of
+from odradek.sim.testing.judging.model import Difference, Input, Observation, Target
 from odradek.sim.testing.judging.per_input import PATHS_MAX, Content, content_of, shown
 from odradek.sim.testing.observing.observed import DUPLICATE, LOSS, WRONG_STATE
 
@@ -46,19 +46,29 @@ class PerKey(NamedTuple):
 
     def without_keys_of(self, uncertain: Sequence[Input], inputs: Sequence[Input]) -> "PerKey":
         """Return this check for only the keys that no `uncertain` input can have changed. Such an input may or may not
-        have been processed. A key is safe if it has a value that other inputs have, and that none of these has."""
+        have been processed. A key is safe if it names something, such as a customer, that only other inputs name."""
         if not uncertain:
             return self
-        safe = _values_in(inputs) - _values_in(uncertain)
-        keys = [key for key in self.expected if any(safe.intersection(values) for values in key)]
-        return self._replace(expected={key: self.expected[key] for key in keys})
+        sources = paths_of([record.fields for record in inputs])[:PATHS_MAX]
+        safe: set[Content] = set()
+        for source in sources:
+            given = _values_in(inputs, source)
+            doubtful = _values_in(uncertain, source)
+            for position, path in enumerate(self.key_paths):
+                named = {key: given & _with_words(key[position]) for key in self.expected}
+                used = set().union(*named.values())
+                # Numbers agree by chance, as the index of a window does with the number of an order.
+                is_chance = all(map(NUMBER.fullmatch, used)) and used != given and name_of(path) != name_of(source)
+                if all(named.values()) and not is_chance and all(source in record.fields for record in uncertain):
+                    safe.update(key for key, values in named.items() if values.isdisjoint(doubtful))
+        return self._replace(expected={key: state for key, state in self.expected.items() if key in safe})
 
     def without_fields(self, paths: Sequence[str]) -> "PerKey | None":
         """Return this check, but without the comparison of these fields; None if it could then notice nothing."""
         trends = {path: trend for path, trend in self.trends.items() if path not in paths}
         return self._replace(trends=trends) if trends or self.is_counted or not self.trends else None
 
-    def differences(self, effects: list[Fields], outcome: Outcome) -> Iterator[Difference]:
+    def differences(self, effects: list[Fields], observation: Observation) -> Iterator[Difference]:
         by_key = _by_key(effects, self.key_paths)
         for key, expected in self.expected.items():
             seen = by_key.get(key, [])
@@ -66,10 +76,10 @@ class PerKey(NamedTuple):
             which = f" for {', '.join(names[:3])}" if names else ""
             if not seen:
                 yield Difference(LOSS, self.target, f"{self.target.name} has nothing{which}")
-            elif changed := self._compare(expected[-1], seen[-1], bool(outcome.redelivered)):
+            elif changed := self._compare(expected[-1], seen[-1], bool(observation.redelivered)):
                 rule, path = changed
                 inflates_total = rule == DUPLICATE and self.trends[path] is not Trend.COLLECTS
-                if outcome.redelivered and self._had_full_state(expected[-1], seen):
+                if observation.redelivered and self._had_full_state(expected[-1], seen):
                     rule = DUPLICATE
                 values = f"{shown(path, seen[-1].get(path, ()))}{which}, not {shown(path, expected[-1].get(path, ()))}"
                 text = f"{self.target.name} ends with {values}"
@@ -92,8 +102,12 @@ class PerKey(NamedTuple):
         return next(((rule, broken[rule]) for rule in (LOSS, DUPLICATE, WRONG_STATE) if rule in broken), None)
 
 
-def _values_in(inputs: Sequence[Input]) -> set[str]:
-    return {value for record in inputs for values in record.fields.values() for value in values}
+def _values_in(inputs: Sequence[Input], path: str) -> set[str]:
+    return {value for record in inputs for value in record.fields.get(path, ())}
+
+
+def _with_words(values: tuple[str, ...]) -> set[str]:
+    return {*values, *(word for value in values for word in TEXT_FIELD.findall(value))}
 
 
 def _rule(trend: Trend, expected: tuple[str, ...], seen: tuple[str, ...], has_redelivery: bool) -> str:

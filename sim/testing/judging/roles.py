@@ -11,7 +11,7 @@ from fnmatch import fnmatchcase
 from typing import Final, NamedTuple
 
 from odradek.sim.testing.judging.fields import Fields, name_of, paths_of
-from odradek.sim.testing.judging.model import Input, Outcome, Role, Target
+from odradek.sim.testing.judging.model import Input, Observation, Role, Target
 
 STREAMS_TOPICS: Final = (
     "-repartition",
@@ -37,6 +37,9 @@ DEAD_LETTER_HEADER: Final = re.compile(r"headers\.(kafka_dlt-|dead-letter-|__con
 ERROR_FIELD: Final = re.compile(r"(x-)?(error|exception|stack_?trace)([_-]?(message|class|type))?", re.I)
 ERROR_TEXT: Final = re.compile(r"\w \w|\w(Error|Exception)")
 """What the value of such a field looks like if it describes an error, unlike `false` or `none`."""
+LOG_NAME: Final = re.compile(r"(?<![a-z])(logs?|logging|loki|metrics|traces|sentry|slack|alerts?)(?![a-z])", re.I)
+LOG_FIELDS: Final = ("level", "levelname", "loglevel", "log_level", "severity", "severitytext")
+LOG_LEVELS: Final = ("debug", "info", "warn", "warning", "error", "fatal", "critical")
 NAMED: Final = "as you have named it"
 
 
@@ -55,9 +58,10 @@ class Roles:
     """This class knows the role of each target of one test. `named` has the names and patterns of the options,
     and `plain` is what the service did in its first run without faults."""
 
-    def __init__(self, named: Mapping[str, Role], inputs: Sequence[Input], plain: Outcome) -> None:
+    def __init__(self, named: Mapping[str, Role], inputs: Sequence[Input], plain: Observation) -> None:
         self._named = named
         self._inputs = inputs
+        self._inherited = {name_of(path) for path in paths_of([record.fields for record in inputs])}
         self._exact_names = {target.name for target in plain.effects}
         self.assignments = {target: self._assign(target, plain) for target in plain.effects}
         """The role of each target that is written without faults."""
@@ -70,9 +74,9 @@ class Roles:
         """Return the targets with this role that are written without faults."""
         return [target for target, assignment in self.assignments.items() if assignment.role is role]
 
-    def of(self, target: Target, outcome: Outcome) -> Assignment:
-        """Return the role of a target of `outcome`, which may be one that only faults reach."""
-        return self.assignments.get(target) or self._assign(target, outcome)
+    def of(self, target: Target, observation: Observation) -> Assignment:
+        """Return the role of a target of `observation`, which may be one that only faults reach."""
+        return self.assignments.get(target) or self._assign(target, observation)
 
     def unused_names(self, role: Role) -> list[str]:
         """Return the names that the user has given this role, and that match nothing written without faults."""
@@ -84,12 +88,14 @@ class Roles:
         a table are called alike, the bare name means only the topic."""
         return name == target.name if name in self._exact_names else matches(name, target.name)
 
-    def _assign(self, target: Target, outcome: Outcome) -> Assignment:
+    def _assign(self, target: Target, observation: Observation) -> Assignment:
         if names := [name for name in self._named if self._selects(name, target)]:
             most_specific = max(names, key=lambda name: ("*" not in name, len(name)))
             return Assignment(self._named[most_specific], NAMED)
         is_topic = " " not in target.name
-        is_read_again = target in outcome.queues  # What a service takes up again is unfinished work, no dead letter.
+        is_read_again = (
+            target in observation.queues
+        )  # What a service takes up again is unfinished work, no dead letter.
         if is_topic and (target.name.endswith(STREAMS_TOPICS) or target.name.startswith(QUIX_TOPICS)):
             return Assignment(Role.BOOKKEEPING, "as an internal topic of a stream processor")
         if is_topic and is_read_again and RETRY_NAME.search(target.name):
@@ -104,18 +110,17 @@ class Roles:
             return CACHE
         if DEAD_LETTER_NAME.search(target.name):
             return Assignment(Role.DEAD_LETTERS, "by its name")
-        if not is_read_again and (evidence := self._sign_of_dead_letters(target, outcome.effects[target])):
+        if not is_read_again and (evidence := self._sign_of_dead_letters(target, observation.effects[target])):
             return Assignment(Role.DEAD_LETTERS, evidence)
         return Assignment(Role.OUTPUT)
 
     def _sign_of_dead_letters(self, target: Target, effects: list[Fields]) -> str:
         """Return what shows that all these effects are dead letters; empty if nothing does. Fields that the inputs
         already have are ignored, because the service may itself consume a topic of dead letters."""
-        inherited = {name_of(path) for path in paths_of([record.fields for record in self._inputs])}
-        added = [{path: effect[path] for path in effect if name_of(path) not in inherited} for effect in effects]
+        added = [{path: effect[path] for path in effect if name_of(path) not in self._inherited} for effect in effects]
         if all(any(map(DEAD_LETTER_HEADER.match, fields)) for fields in added):
             return "by its headers"
-        if all(map(_describes_error, added)):
+        if all(map(_describes_error, added)) and not any(is_log_line(target, fields) for fields in added):
             return "since each entry describes an error"
         if FAILURE_NAME.search(target.name):
             values = {_value_of(record.fields) for record in self._inputs}
@@ -132,6 +137,12 @@ def matches(name: str, target_name: str) -> bool:
         return fnmatchcase(target_name, pattern.removeprefix("the ").removeprefix("topic "))
     spellings = (target_name, re.sub(r" \w+\.(\w+)$", r" \1", target_name))
     return any(fnmatchcase(f" {spelling}", f"* {pattern}") for spelling in spellings)
+
+
+def is_log_line(target: Target, effect: Fields) -> bool:
+    """Return whether an effect only reports on the work, by the name of its target or by its level."""
+    levels = (values[0].lower() for path, values in effect.items() if name_of(path).lower() in LOG_FIELDS)
+    return bool(LOG_NAME.search(target.name)) or any(level in LOG_LEVELS for level in levels)
 
 
 def _describes_error(fields: Fields) -> bool:

@@ -95,7 +95,8 @@ LOSS: Final = "loss"
 DUPLICATE: Final = "duplicate"
 WRONG_STATE: Final = "wrong state"
 WRONG_ORDER: Final = "wrong order"
-"""These four name the ways in which a run of `sim service` can differ from its runs without faults."""
+NEW_OUTCOME: Final = "new outcome"
+"""These five name the ways in which a run of `sim service` can differ from its runs without faults."""
 
 ANY_SERVICE: Final = "*"
 SCENARIO: Final = "scenario"
@@ -131,6 +132,8 @@ class Change(NamedTuple):
     """Whether `content` is the text of a request to a store, which may concern any number of records."""
     removes_from: str = ""
     """The table or the family of keys from which the change removes something, if it does."""
+    table: str = ""
+    """The table, the collection or the family of keys that it changes, if that is known."""
 
 
 class LogRead(NamedTuple):

@@ -52,10 +52,11 @@ HEADLINES: Final = PROMISE_HEADLINES | {
     observed.DUPLICATE: "Data was duplicated",
     observed.WRONG_STATE: "The final state is wrong",
     observed.WRONG_ORDER: "Records are out of order",
+    observed.NEW_OUTCOME: "An outcome is not approved",
     observed.NO_COMMIT: "A group never commits",
     observed.NO_OUTAGE: "A route stays out of service",
 }
-JUDGED: Final = (observed.LOSS, observed.DUPLICATE, observed.WRONG_STATE)
+JUDGED: Final = (observed.LOSS, observed.DUPLICATE, observed.WRONG_STATE, observed.NEW_OUTCOME)
 """The rules whose failures the judge of `sim service` has established."""
 
 
@@ -124,6 +125,8 @@ def _failed_steps(run: Run, history: History) -> list[Step]:
     """Return the step that went wrong for each input that the judge has named."""
     kind = DOUBLED if run.rule == observed.DUPLICATE else LOST
     inputs = [history.at[partition, offsets.start] for partition, offsets in run.offsets.items()]
+    if run.rule == observed.NEW_OUTCOME:
+        return [Step(Finding(run.rule, record, run.target, "came to that outcome"), "", []) for record in inputs]
     return [failed_step(history, kind, record, run.target) for record in inputs]
 
 
@@ -160,7 +163,9 @@ def _findings(run: Run) -> tuple[list[str], bool]:
         noun = "request" if observed.is_route(finding.record.topic) else "record"
         lines += [f"The {noun} {finding.record} {finding.symptom}.{others}", *_trail(history, finding)]
         unproven = f"The events do not prove a cause. {finding.possibility}".rstrip()
-        lines += [f"Cause: {finding.cause}" if finding.cause else unproven, ""]
+        if finding.kind != observed.NEW_OUTCOME:  # Only the user knows whether anything has gone wrong.
+            lines.append(f"Cause: {finding.cause}" if finding.cause else unproven)
+        lines.append("")
     return lines or list(_mentions(run)), any(finding.cause for finding in chosen)
 
 

@@ -24,7 +24,7 @@ from typing import Final
 from odradek.sim.testing.real.stage import LIMIT_S, RealCluster, in_real_time
 from odradek.sim.testing.real.warden import Warden
 from odradek.sim.testing.reporting.redaction import Redact, redaction
-from odradek.sim.testing.reporting.report import PROMISE_HEADLINES, explanation, headline, path_of
+from odradek.sim.testing.reporting.report import JUDGED, PROMISE_HEADLINES, explanation, headline, path_of
 from odradek.sim.testing.reporting.timeline import timeline
 from odradek.sim.testing.running.search import INTERIM_MARK, PROGRESS_FILE, Findings, Search
 from odradek.sim.testing.running.shrinking import fault_period_s
@@ -234,6 +234,8 @@ def failure_report(findings: Findings, command: str, *, real: bool = False, note
     lines = [headline(run), position, ""]
     if run.rule in PROMISE_HEADLINES:  # Tests match the message of the check.
         lines += [f"The check that failed is {run.failure}", ""]
+    elif run.rule in JUDGED and "\n" in run.failure:
+        lines += [run.failure.partition("\n")[2], ""]
     elif "\n" in run.failure:
         lines += [run.failure.rstrip(), ""]
     if findings.shrunk is not None:

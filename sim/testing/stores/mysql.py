@@ -68,11 +68,12 @@ DUMP: Final = """
 """This script builds one statement that reads all tables, so the dump is a snapshot. Sixteen bytes become a UUID."""
 ADVANCE: Final = """
     select concat('set session lock_wait_timeout = 1; alter table `', replace(table_schema, '`', '``'), '`.`',
-        replace(table_name, '`', '``'), '` auto_increment = ', coalesce(auto_increment, 1) + 10000, ';')
+        replace(table_name, '`', '``'), '` auto_increment = ',
+        coalesce(auto_increment, 1) + 10000 * (1 + crc32(concat(table_schema, table_name)) % 800), ';')
     from information_schema.tables join information_schema.columns using (table_schema, table_name)
     where table_schema not in ('mysql', 'sys', 'information_schema', 'performance_schema')
     and extra like '%auto_increment%' and data_type in ('mediumint', 'int', 'bigint')"""
-"""This query returns the statements that advance each AUTO_INCREMENT."""
+"""This query returns the statements that advance each AUTO_INCREMENT, nearly always to a range of its own."""
 NEEDS_ACCOUNTS: Final = re.compile(
     r"\b(grant|revoke|privileges|set\s+password|(create|replace|alter|drop|rename)\s+(user|role))\b", re.IGNORECASE
 )

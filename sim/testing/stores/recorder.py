@@ -104,6 +104,7 @@ class Recorder:
                 may_be_idempotent=not write.adds_row,
                 is_request=write.is_request,
                 removes_from=table if write.removes else "",
+                table=table,
             )
             changes.append(change)
         self._observed.add(self.life, kind, text, detail=self.server, changes=tuple(changes))

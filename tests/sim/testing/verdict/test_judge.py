@@ -12,7 +12,7 @@ import pytest
 from odradek.sim.testing.command.trial import thinned
 from odradek.sim.testing.judging.fields import flattened
 from odradek.sim.testing.judging.judge import Judge
-from odradek.sim.testing.judging.model import Input, Outcome, References, Target
+from odradek.sim.testing.judging.model import Input, Observation, References, Target
 from odradek.sim.testing.observing.observed import DUPLICATE, LOSS, WRONG_STATE
 
 ORDERS = [{"id": f"order-{n}", "n": n, "customer": f"c{n % 6}", "amount": 100 + n % 7} for n in range(60)]
@@ -26,15 +26,15 @@ TABLE = Target("the table out", is_log=False)
 FRESH = itertools.count(10_000)
 
 
-def outcome(target, service, processed, written=ALL):
+def observation(target, service, processed, written=ALL):
     effects = [flattened(value=effect) for effect in service([ORDERS[n] for n in processed])]
     twice = frozenset(n for n, count in Counter(processed).items() if count > 1)
-    return Outcome({target: effects}, {n: (("orders", n % 3), n // 3) for n in written}, redelivered=twice)
+    return Observation({target: effects}, {n: (("orders", n % 3), n // 3) for n in written}, redelivered=twice)
 
 
 def judge_of(target, service):
     runs = ALL, sorted(ALL, key=lambda n: -(n % 3)), thinned(INPUTS)
-    return Judge(INPUTS, References(*(outcome(target, service, run, run) for run in runs)))
+    return Judge(INPUTS, References(*(observation(target, service, run, run) for run in runs)))
 
 
 def each(effect):
@@ -90,7 +90,7 @@ def test_a_loss_and_a_duplicate_are_told_apart_from_another_order(name):
     judge = judge_of(*SERVICES[name])
 
     def rules(processed):
-        return {difference.rule for difference in judge.differences(outcome(*SERVICES[name], processed))}
+        return {difference.rule for difference in judge.differences(observation(*SERVICES[name], processed))}
 
     assert rules(sorted(ALL, key=lambda n: n % 3)) == set()
     assert rules(ALL[:31] + ALL[32:]) == {LOSS}
@@ -119,12 +119,12 @@ def test_a_dead_letter_may_have_another_explanation_after_a_fault(target):
 
     judge = judge_of(target, service("is invalid"))
 
-    assert [found.input for found in judge.differences(outcome(target, service("timed out"), ALL[1:]))] == [0]
+    assert [found.input for found in judge.differences(observation(target, service("timed out"), ALL[1:]))] == [0]
 
 
 def test_a_missing_effect_is_a_loss_even_if_another_has_grown():
     judge = judge_of(TABLE, lambda orders: [{"id": order["id"], "part": part} for order in orders for part in (10, 20)])
-    merged = outcome(TABLE, each(lambda order: {"id": order["id"], "part": 30}), ALL)
+    merged = observation(TABLE, each(lambda order: {"id": order["id"], "part": 30}), ALL)
 
     assert {found.rule for found in judge.differences(merged)} == {LOSS}
 
@@ -132,13 +132,13 @@ def test_a_missing_effect_is_a_loss_even_if_another_has_grown():
 def test_only_the_last_write_of_an_upsert_counts():
     judge = judge_of(TABLE, last_rows)
 
-    assert judge.differences(outcome(TABLE, last_rows, ALL[5:] + ALL[40:])) == []
-    assert [found.rule for found in judge.differences(outcome(TABLE, last_rows, [*ALL, 3]))] == [WRONG_STATE]
+    assert judge.differences(observation(TABLE, last_rows, ALL[5:] + ALL[40:])) == []
+    assert [found.rule for found in judge.differences(observation(TABLE, last_rows, [*ALL, 3]))] == [WRONG_STATE]
 
 
 def test_a_total_that_a_restart_resets_is_a_loss_although_each_input_has_its_record():
     judge = judge_of(TOPIC, lambda orders: running(orders, named=True))
-    restarted = outcome(TOPIC, lambda orders: [*running(orders[:30], 1, True), *running(orders[30:], 1, True)], ALL)
+    restarted = observation(TOPIC, lambda orders: [*running(orders[:30], 1, True), *running(orders[30:], 1, True)], ALL)
 
     assert {found.rule for found in judge.differences(restarted)} == {LOSS}
 
@@ -149,15 +149,15 @@ def test_the_inputs_of_an_unfilled_batch_are_not_lost():
 
     judge = judge_of(TABLE, service)
 
-    assert judge.differences(outcome(TABLE, service, ALL[:2] + ALL))[-1].rule == DUPLICATE
-    assert [found.input for found in judge.differences(outcome(TABLE, service, ALL[1:]))] == [0]
+    assert judge.differences(observation(TABLE, service, ALL[:2] + ALL))[-1].rule == DUPLICATE
+    assert [found.input for found in judge.differences(observation(TABLE, service, ALL[1:]))] == [0]
 
 
 @pytest.mark.parametrize("letter", [ORDERS[0], {"error": "order-0 failed"}, {"partition": 0, "offset": 0}, {"n": 0}])
-def test_a_dead_letter_excuses_its_own_input_unless_it_is_in_a_queue_of_the_service(letter):
+def test_an_unusual_record_prevents_the_loss_of_its_own_input_unless_it_is_in_a_queue_of_the_service(letter):
     judge = judge_of(TABLE, list)
-    run = outcome(TABLE, list, ALL[2:])
+    run = observation(TABLE, list, ALL[2:])
     run.effects[TOPIC] = [flattened(value=letter)]
 
-    assert [found.input for found in judge.differences(run)] == [1]
+    assert [found.input for found in judge.differences(run) if found.rule == LOSS] == [1]
     assert [found.input for found in judge.differences(run._replace(queues=frozenset([TOPIC])))] == [0, 1]

@@ -5,7 +5,7 @@ import pytest
 from odradek.sim.testing.command.trial import thinned
 from odradek.sim.testing.judging.fields import flattened
 from odradek.sim.testing.judging.judge import Judge
-from odradek.sim.testing.judging.model import Outcome, References, Target
+from odradek.sim.testing.judging.model import Observation, References, Target
 from odradek.sim.testing.observing.observed import DUPLICATE, LOSS
 from tests.sim.testing.verdict.test_judge import ALL, FRESH, INPUTS, ORDERS
 
@@ -19,7 +19,7 @@ def fresh_id():
     return f"id{next(FRESH):08}"
 
 
-def outcome(written, payments=None, dead=(), make_id=fresh_id):
+def observation(written, payments=None, dead=(), make_id=fresh_id):
     """Only the first topic has the id of the input. `payments` says how often an input is paid, if not once."""
     effects = {ACCEPTED: [], PAID: [], RECEIPTS: []}
     instance_id = make_id()
@@ -32,11 +32,11 @@ def outcome(written, payments=None, dead=(), make_id=fresh_id):
             payment_id = make_id()
             effects[PAID].append(flattened(value={"orderId": order_id, "id": payment_id, "instanceId": instance_id}))
             effects[RECEIPTS].append(flattened(row={"payment": payment_id, "status": "sent"}))
-    return Outcome(effects, {n: (("orders", n % 3), n // 3) for n in written})
+    return Observation(effects, {n: (("orders", n % 3), n // 3) for n in written})
 
 
 def judge_of(make_id=fresh_id):
-    return Judge(INPUTS, References(*(outcome(run, make_id=make_id) for run in (ALL, ALL, thinned(INPUTS)))))
+    return Judge(INPUTS, References(*(observation(run, make_id=make_id) for run in (ALL, ALL, thinned(INPUTS)))))
 
 
 @pytest.mark.parametrize(
@@ -48,12 +48,9 @@ def judge_of(make_id=fresh_id):
         ({"dead": [7]}, set()),
     ],
 )
-def test_effects_with_only_a_fresh_id_are_compared_for_each_input(changes, expected):
-    differences = judge_of().differences(outcome(ALL, **changes))
+@pytest.mark.parametrize("make_id", [fresh_id, FRESH.__next__], ids=["texts", "numbers"])
+def test_effects_with_only_a_fresh_id_are_compared_for_each_input(changes, expected, make_id):
+    differences = judge_of(make_id).differences(observation(ALL, **changes, make_id=make_id))
 
     for target in (PAID, RECEIPTS):
         assert {(found.rule, found.input) for found in differences if found.target == target} == expected
-
-
-def test_serial_numbers_are_not_followed():
-    assert list(judge_of(make_id=lambda: next(FRESH)).per_input) == [ACCEPTED]

@@ -13,7 +13,7 @@ from odradek.sim.testing.command.trial import thinned
 from odradek.sim.testing.command.verdict import other_targets, verdict_of
 from odradek.sim.testing.judging.fields import flattened
 from odradek.sim.testing.judging.judge import Judge, first_of_each_sort
-from odradek.sim.testing.judging.model import Demands, Outcome, References, Role, Target, TrialResult
+from odradek.sim.testing.judging.model import Demands, Observation, References, Role, Target, TrialResult
 from odradek.sim.testing.judging.roles import Roles, matches
 from odradek.sim.testing.observing.observed import DUPLICATE, LOSS, OUTPUT, WRONG_ORDER, WRONG_STATE, Event
 from odradek.sim.testing.reporting.exceptions import first_exception
@@ -29,7 +29,7 @@ BY_PARTITION = sorted(ALL, key=lambda n: -(n % 3))
 KILL = (Fault(0, "kill", 0, 0, 1000),)
 
 
-def outcome(services, processed, written=ALL):
+def observation(services, processed, written=ALL):
     """`services` has a function for each target. An effect's key is its field `key`, if it has one."""
     orders = [ORDERS[n] for n in processed]
     effects = {
@@ -37,20 +37,25 @@ def outcome(services, processed, written=ALL):
         for target, service in services.items()
     }
     twice = frozenset(n for n, count in Counter(processed).items() if count > 1)
-    return Outcome(effects, {n: (("orders", n % 3), n // 3) for n in written}, redelivered=twice)
+    return Observation(effects, {n: (("orders", n % 3), n // 3) for n in written}, redelivered=twice)
 
 
 def judge_of(services, retimed=BY_PARTITION, **demands):
     runs = ALL, retimed, thinned(INPUTS)
-    return Judge(INPUTS, References(*(outcome(services, run, run) for run in runs)), Demands(**demands))
+    return Judge(INPUTS, References(*(observation(services, run, run) for run in runs)), Demands(**demands))
 
 
 def failures(judge, run):
     return {(found.rule, found.target) for found in judge.differences(run) if judge.fails(found)}
 
 
-def verdict(judge, *outcomes):
-    results = [TrialResult(1, first_of_each_sort(judge.differences(run))) for run in outcomes]
+def result_of(judge, run):
+    differences, outcomes, compared = judge.assess(run)
+    return TrialResult(1, first_of_each_sort(differences), outcomes=Counter(outcomes.values()), compared=compared)
+
+
+def verdict(judge, *observations):
+    results = [result_of(judge, run) for run in observations]
     runs = [Run(seed, KILL, result=result) for seed, result in enumerate(results)]
     return verdict_of(Findings(runs, summary=Coverage(judge, {})), [])
 
@@ -86,7 +91,7 @@ def samples(orders):
 )
 def test_the_role_of_a_target_is_inferred_and_can_be_overruled(target, effect, role):
     effects = {Target("invoices", True): [flattened(value=1)], target: [flattened(**effect)]}
-    plain = Outcome(effects, {}, queues=frozenset([Target("orders-retry-0", True)]))
+    plain = Observation(effects, {}, queues=frozenset([Target("orders-retry-0", True)]))
 
     assert Roles({}, INPUTS, plain).assignments[target].role is role
     assert Roles({target.name: Role.IGNORED, "*": Role.OUTPUT}, INPUTS, plain).targets(Role.IGNORED) == [target]
@@ -125,13 +130,13 @@ def test_an_option_names_a_target_by_its_last_words(name, target_name, expected)
     ],
 )
 def test_a_service_that_writes_passes_only_with_a_checked_output_and_all_named_ones(services, roles, code):
-    assert verdict(judge_of(services, roles=roles), outcome(services, ALL))[0] == code
+    assert verdict(judge_of(services, roles=roles), observation(services, ALL))[0] == code
 
 
 def test_a_loss_in_bookkeeping_is_a_note_and_bookkeeping_excuses_no_loss():
     judge = judge_of({TOPIC: list, CACHE: list})
-    without_entry = outcome({TOPIC: list, CACHE: lambda orders: orders[1:]}, ALL)
-    only_in_changelog = outcome({TOPIC: lambda orders: orders[1:], CACHE: list, CHANGELOG: list}, ALL)
+    without_entry = observation({TOPIC: list, CACHE: lambda orders: orders[1:]}, ALL)
+    only_in_changelog = observation({TOPIC: lambda orders: orders[1:], CACHE: list, CHANGELOG: list}, ALL)
 
     assert failures(judge, without_entry) == set()
     assert "note:        the expiring Redis key recent:*, in 1 of 1 run," in verdict(judge, without_entry)[1]
@@ -139,7 +144,7 @@ def test_a_loss_in_bookkeeping_is_a_note_and_bookkeeping_excuses_no_loss():
 
 
 def test_a_dead_letter_counts_even_if_the_service_reads_it_again():
-    run = outcome({TOPIC: lambda orders: orders[1:], DEAD_LETTERS: lambda orders: orders[:1]}, ALL)
+    run = observation({TOPIC: lambda orders: orders[1:], DEAD_LETTERS: lambda orders: orders[:1]}, ALL)
 
     assert failures(judge_of({TOPIC: list}), run._replace(queues=frozenset([DEAD_LETTERS]))) == set()
 
@@ -150,7 +155,7 @@ def test_a_dead_letter_counts_even_if_the_service_reads_it_again():
     ids=["one key", "a failed write and its repetition", "two keys", "a redelivery"],
 )
 def test_a_wrong_order_within_a_key_is_named_and_fails_only_under_strict(processed, is_wrong):
-    run = outcome({TOPIC: keyed}, processed)
+    run = observation({TOPIC: keyed}, processed)
 
     assert failures(judge_of({TOPIC: keyed}), run) == set()
     assert ("wrong order:" in verdict(judge_of({TOPIC: keyed}), run)[1]) == is_wrong
@@ -198,7 +203,7 @@ def test_a_time_in_a_row_is_no_race(field):
 
 @pytest.mark.parametrize(("service", "is_inflated"), [(totals, True), (list, False)])
 def test_a_total_that_counts_an_input_twice_is_no_harmless_duplicate(service, is_inflated):
-    run = outcome({TABLE: service}, [*ALL, 59])
+    run = observation({TABLE: service}, [*ALL, 59])
 
     assert failures(judge_of({TABLE: service}), run) == set()
     assert ("wrong total:" in verdict(judge_of({TABLE: service}), run)[1]) == is_inflated
@@ -207,20 +212,19 @@ def test_a_total_that_counts_an_input_twice_is_no_harmless_duplicate(service, is
 
 
 class ScriptedRunner:
-    """This runner judges the outcome that `outcome_of` returns for each run."""
+    """This runner judges the observation that `observation_of` returns for each run."""
 
     can_repeat = True
     scenario = None
 
-    def __init__(self, judge, outcome_of):
+    def __init__(self, judge, observation_of):
         self.judge = judge
-        self.outcome_of = outcome_of
+        self.observation_of = observation_of
 
     def results(self, runs):
         for run in runs:
-            differences = self.judge.differences(self.outcome_of(run))
-            failure = "failed" * any(map(self.judge.fails, differences))
-            yield run._replace(failure=failure, result=TrialResult(len(run.faults), first_of_each_sort(differences)))
+            result = result_of(self.judge, self.observation_of(run))
+            yield run._replace(failure="failed" * any(map(self.judge.fails, result.differences)), result=result)
 
 
 @pytest.mark.parametrize("loses", [False, True])
@@ -229,7 +233,9 @@ def test_a_field_that_differs_without_faults_too_is_dropped_and_the_rest_is_judg
         return {TABLE: lambda orders: [row | {"duration": duration(orders)} for row in totals(orders)]}
 
     judge = judge_of(with_duration(len))  # In the references, the duration happens to grow with the input.
-    runner = ScriptedRunner(judge, lambda run: outcome(with_duration(lambda _: 7), ALL[loses and bool(run.faults) :]))
+    runner = ScriptedRunner(
+        judge, lambda run: observation(with_duration(lambda _: 7), ALL[loses and bool(run.faults) :])
+    )
 
     (run,) = CheckingRunner(runner, judge, print).results([Run(0, KILL)])
 
@@ -239,7 +245,7 @@ def test_a_field_that_differs_without_faults_too_is_dropped_and_the_rest_is_judg
 
 def test_effects_that_are_missing_without_faults_too_give_neither_an_accusation_nor_a_pass():
     judge = judge_of({TOPIC: list, TABLE: list})
-    runner = ScriptedRunner(judge, lambda run: outcome({TOPIC: lambda orders: orders[1:], TABLE: list}, ALL))
+    runner = ScriptedRunner(judge, lambda run: observation({TOPIC: lambda orders: orders[1:], TABLE: list}, ALL))
 
     runs = list(CheckingRunner(runner, judge, print).results([Run(0, KILL)]))
 
@@ -251,7 +257,7 @@ def test_effects_that_are_missing_without_faults_too_give_neither_an_accusation_
 def test_the_judge_of_the_second_round_keeps_what_the_first_has_found():
     services = {TOPIC: keyed, TABLE: list}
     first = judge_of(services, ALL[::-1])
-    first.withdraw(first.differences(outcome(services | {TABLE: lambda orders: orders[1:]}, ALL)))
+    first.withdraw(first.differences(observation(services | {TABLE: lambda orders: orders[1:]}, ALL)))
     second = judge_of(services)
 
     second.inherit(first)
@@ -265,11 +271,11 @@ def test_a_failing_target_does_not_hide_the_others():
     services = {TOPIC: each(dict), TABLE: list, third: list}
     judge = judge_of(services)
 
-    def outcome_of(run):
+    def observation_of(run):
         losing = {0: TOPIC, 2: TABLE}.get(run.seed) if run.faults else None
-        return outcome(services | ({losing: lambda orders: orders[1:]} if losing else {}), ALL)
+        return observation(services | ({losing: lambda orders: orders[1:]} if losing else {}), ALL)
 
-    runner = CheckingRunner(ScriptedRunner(judge, outcome_of), judge, print)
+    runner = CheckingRunner(ScriptedRunner(judge, observation_of), judge, print)
     (failure,) = runner.results([Run(0, KILL)])
     runner.judge_other_targets(failure, [Run(seed, KILL) for seed in (1, 2, 3)])
 
