@@ -44,8 +44,11 @@ def _problem(test: ServiceTest, own: list[Event], read: list[str], empty_topics:
             return ""
         return "gets no record and no call, and writes nothing" + f". It reads {', '.join(read)}" * bool(read)
     errors = sum(event.kind == observed.OUTPUT and bool(LOGGED_ERROR.search(event.text)) for event in own)
-    if errors >= inputs and not any(LOGGED_ERROR.search(str(record.fields)) for record in test.inputs):
-        return "logs an error for each record, and writes nothing"
+    if errors and not any(LOGGED_ERROR.search(str(record.fields)) for record in test.inputs):  # They are no echoes.
+        if errors >= inputs:
+            return "logs an error for each record, and writes nothing"
+        if not any(span.start for event in own if event.kind == observed.COMMIT for span in event.offsets.values()):
+            return "stops consuming after an error, and writes nothing"
     return f"writes nothing, and the topic {empty_topics[0]} stays empty" if empty_topics else ""
 
 

@@ -1,7 +1,7 @@
 """This module keeps a service that is not traced away from the real servers that the user's shell names.
 
-A service inherits the variables of the shell. Those that hold the address of a cluster, or of a kind of store that the
-test serves, get the test's address. Addresses in code or in files cannot be seen here, so a warning says what is open.
+A service inherits the variables of the shell. Those that hold the address of a cluster, or of a kind of server that
+the test has, get the test's address. Addresses in code or in files are not seen here, so a warning mentions them.
 
 Invariant: messages have the names of variables, and never their values, which may hold passwords.
 """
@@ -26,8 +26,9 @@ ADDRESS_NAME: Final = re.compile(
     r"(.*?)(HOST(?:NAME|S)?|PORT|ADDR(?:ESS(?:ES)?)?|UR[LI]S?|DSN|SERVERS?|BROKERS?(?:_LIST)?)"
 )
 """The name of a variable that holds an address or a part of one, split into its subject and that part."""
+MAIL_NAME: Final = re.compile(r"SMTP|MAIL_(HOST|PORT)")
 CLUSTER_NAME: Final = re.compile(
-    r"(?!.*(REGISTRY|CONNECT_|REST_|UI_|ZOOKEEPER))(.*(KAFKA|REDPANDA|BOOTSTRAP|ODRADEK_BROKERS)|BROKER)"
+    r"(?!.*(REGISTRY|CONNECT_|REST_|UI_|JMX|ZOOKEEPER))(.*(KAFKA|REDPANDA|BOOTSTRAP|ODRADEK_BROKERS)|BROKER)"
 )
 REGISTRY_NAME: Final = re.compile(r"SCHEMA.?REGISTRY.*UR[LI]$|^ODRADEK_REGISTRY$")
 STORE_NAMES: Final = {
@@ -65,6 +66,8 @@ def replacements_for(test: ServiceTest, inherited: Mapping[str, str]) -> Replace
             replacements[name] = _url_to(store, url["driver"])
         elif CLUSTER_NAME.match(name.upper()):
             replacements |= _pointed_at(parse_endpoint(_cluster_addresses(test)[0]), name, value)
+        elif test.mail_servers and MAIL_NAME.search(name.upper()):
+            replacements |= _pointed_at(parse_endpoint(test.mail_servers[0]), name, value)
         elif not url and (store := _store_of_name(name.upper(), stores)):
             is_dsn = re.search(r"\b(host|dbname)=|@tcp\(", value)
             replacements |= {name: store.text} if is_dsn else _pointed_at(store.address, name, value)
@@ -182,9 +185,9 @@ def _store_of_name(name: str, stores: list[StoreUrl]) -> StoreUrl | None:
 def _pointed_at(server: Endpoint, name: str, value: str) -> Replacements:
     """Return the changes with which a variable names this server; none if it holds no address."""
     if url := URL.fullmatch(value):
-        is_kafka = re.fullmatch(r"kafka|(sasl_)?(ssl|plaintext)", url["scheme"].lower())
-        return {name: f"{url['driver']}://{server}"} if is_kafka else {}
-    if ADDRESSES.fullmatch(value):
+        is_served = re.fullmatch(r"smtps?|kafka|(sasl_)?(ssl|plaintext)", url["scheme"].lower())
+        return {name: f"{url['driver']}://{server}"} if is_served else {}
+    if ADDRESSES.fullmatch(value) and not re.search("PASS|SECRET|IMAGE", name.upper()):
         return {name: str(server)}
     if not (parts := ADDRESS_NAME.fullmatch(name.upper())) or value.isdecimal() != (parts[2] == "PORT"):
         return {}

@@ -9,6 +9,7 @@ import time
 from collections import Counter, deque
 from collections.abc import Sequence
 from contextlib import suppress
+from http import HTTPStatus
 from typing import Final
 
 from odradek.sim.testing.command.profile import (
@@ -34,6 +35,10 @@ RUSH_S: Final = 0.08
 """The time before such a commit in which inputs arrive without a break."""
 DELAY_S_MAX: Final = 20.0
 """Sends are delayed for less than the clients' request timeout, after which they would open a new connection."""
+LOGGED_OUT: Final = (
+    'requests got the status 401, and so tested nothing. If the login in "before" expires or is lost in a restart, '
+    'move it to "steps"'
+)
 
 
 class Pacer:
@@ -175,6 +180,9 @@ class Pacer:
         self._armed.clear()
         while self._tasks:
             await self._tasks.pop()
+        is_logged_out = any(response.status == HTTPStatus.UNAUTHORIZED for response in self.requests.responses.values())
+        if self._test.before and is_logged_out and LOGGED_OUT not in self._world.warnings:
+            self._world.warnings.append(LOGGED_OUT)
 
     def _release(self, index: int) -> None:
         record = self._test.inputs[index]

@@ -102,18 +102,19 @@ def test_python_is_traced_so_that_no_library_keeps_state_across_a_kill(sim_servi
     assert (code, "--untraced" in output) == (0, False), output
 
 
-def test_python_that_works_only_untraced_falls_back(sim_service, tracing, monkeypatch):
+def test_python_that_works_only_untraced_gets_that_advice_and_stays_traced(sim_service, tracing, monkeypatch):
     monkeypatch.setenv("PINNED", issuer(False).authority_pem().decode())
 
     code, output = sim_service("--faults none --seeds 1 --http https://settings.example service.py", PINS_ITS_AUTHORITY)
 
-    assert (code, "so --untraced is tried" in output) == (0, True), output
+    assert (code, "with --untraced, Python code needs no certificate" in output) == (3, True), output
 
 
 def test_python_falls_back_where_tracing_is_impossible(sim_service, no_tracing):
     code, output = sim_service("--faults none --seeds 1 service.py")
 
     assert (code, "as with --untraced: ptrace is forbidden" in output) == (0, True), output
+    assert output.index("your real files") < output.index("starting the service")
 
 
 @pytest.mark.parametrize(

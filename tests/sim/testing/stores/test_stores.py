@@ -26,11 +26,16 @@ def tracing():
         unavailable(reason)
 
 
-def test_a_row_that_is_missing_from_mariadb_is_found(capsys):
+def test_a_row_that_is_missing_from_mariadb_is_found_after_a_script_with_users(tmp_path, capsys):
     need("mariadb", "mariadb-install-db")
     url = "mariadb://shop:secret@db/shop"
+    users = (
+        "create database shop;\ncreate user shop identified by 'x';\ngrant all on shop.* to shop;\nflush privileges;"
+    )
+    (tmp_path / "users.sql").write_text(users)
+    schemas = f"--schema mysql.sql --schema {tmp_path}"
 
-    code, text = verdict(capsys, url, f"--untraced --store {url} --schema mysql.sql {COMMITS_FIRST}")
+    code, text = verdict(capsys, url, f"--untraced --store {url} {schemas} {COMMITS_FIRST}")
 
     assert_loss_is_explained(code, text, "the table orders")
     assert "before it reached insert into orders in db" in text, text

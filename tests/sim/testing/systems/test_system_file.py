@@ -18,6 +18,15 @@ from odradek.sim.testing.command.system_file import read_system
 
 SERVICE = "services:\n  billing:\n    command: python billing.py\n"
 INPUT = "inputs:\n  - topic: orders\n    records: samples\n"
+STEPS = f"{SERVICE}inputs:\n  - steps:\n      - "
+JOURNEY = f"""{STEPS}{{post: billing/login, form: {{user: "a b{{n}}"}}, keep: {{token: /t=(.*)/}}, status: 302}}
+      - {{put: billing/cart, body: {{gift: True, price: "${{UNSET_HERE-5}}"}}, wait: 1}}
+      - {{put: billing/cart}}
+      - {{get: billing/cart}}
+    headers: {{A: "{{token}}"}}
+    before: [{{post: billing/products}}]
+    count: 2
+"""
 
 
 @pytest.fixture(autouse=True)
@@ -94,6 +103,55 @@ def test_variables_of_the_caller_are_filled_in(monkeypatch):
     assert test.services[0].environment == {"A": "fast slow ${MODE} $5"}
 
 
+@pytest.mark.parametrize(
+    ("form", "value"),
+    [
+        ("$ITEM/${ITEM}s $$ITEM", "tea/teas $ITEM"),
+        ("${UNSET_HERE-a} ${EMPTY-b} ${EMPTY:-c}", "a  c"),
+        ("${UNSET_HERE+a} ${EMPTY+b} ${EMPTY:+c} ${ITEM:+d}", " b  d"),
+        ("${ITEM:?name one}${EMPTY?name one}", "tea"),
+        ("${ITEM:-${UNSET_HERE}} ${EMPTY:-${UNSET_HERE:-{home}}}", "tea {home}"),
+        ("${IN_FILE:-a} $QUOTED", "milk $5 #1"),
+    ],
+)
+def test_a_variable_has_the_value_that_compose_gives_it(form, value, monkeypatch):
+    monkeypatch.setenv("ITEM", "tea")
+    monkeypatch.setenv("EMPTY", "")
+    Path(".env").write_text("ITEM=coffee\r\nIN_FILE=milk # fresh\r\nexport QUOTED='$5 #1'\r\n")
+
+    test = from_file(f'{SERVICE}    environment: {{A: "{form}", B: True, ITEM: null, UNSET_HERE: ~}}\n{INPUT}---\n')
+
+    assert test.services[0].environment == {"A": value, "B": "true", "ITEM": "tea"}
+
+
+def test_a_service_may_depend_on_all_that_the_test_serves():
+    needs = "{kafka: {condition: service_healthy}, pg: {}, mail: {}, pay: {}, tracing: {required: false}}"
+    served = "smtp: mail:25\nhttp: https://pay/charges\npostgres: postgresql://shop:secret@pg/shop\n"
+
+    assert len(from_file(f"{SERVICE}    depends_on: {needs}\n{INPUT}{served}").services) == 1
+
+
+def test_a_schema_may_have_several_files_and_folders():
+    Path("init").mkdir()
+    for name in ("init/2.sql", "init/1.sql", "init/README", "last one.sql"):
+        Path(name).write_text(name)
+    text = f"{SERVICE}{INPUT}stores:\n  db: {{url: 'postgresql://db/shop', schema: [init, last one.sql]}}\n"
+
+    assert from_file(text).stores[0].schema.split("\n;\n") == ["init/1.sql", "init/2.sql", "last one.sql"]
+    Path("init/3.sh").touch()
+    with pytest.raises(ValueError, match=r"3\.sh is no plain SQL"):
+        from_file(text)
+
+
+def test_a_journey_is_named_after_its_last_write_and_has_its_header_after_the_login():
+    test = from_file(JOURNEY)
+
+    journey = test.inputs[1]
+    assert [journey.topic] == list(test.before) == ["PUT billing:80/cart#2"]
+    assert [step.body for step in journey.steps] == [b"user=a+b1", b'{"gift":true,"price":"5"}', b"", b""]
+    assert [b"A" in dict(step.headers) for step in journey.steps] == [False, True, True, True]
+
+
 @pytest.mark.parametrize("mark", [codecs.BOM_UTF8, codecs.BOM_UTF16_LE])
 def test_a_file_from_windows_is_read(mark):
     text = (SERVICE + INPUT).replace("\n", "\r\n")
@@ -114,6 +172,15 @@ def test_a_file_from_windows_is_read(mark):
         (f"{SERVICE}    depends_on: [billing]\n", "depend on each other: billing"),
         (f"{SERVICE}    environment: [=A]\n{INPUT}", "takes NAME=VALUE"),
         (f"{SERVICE}    migrate: ${{UNSET_HERE}}\n", "line 4: the variable UNSET_HERE is not set"),
+        (SERVICE + "    migrate: ${UNSET_HERE:?name it}\n", "line 4: the variable UNSET_HERE is not set: name it"),
+        (SERVICE + "    migrate: ${HOME/a/b}\n", 'line 4: a compose file has no form "${HOME/a/b}"'),
+        (SERVICE + "    migrate: ${HOME\n", "has no closing brace"),
+        (SERVICE + "    depends_on: {billing: {condition: service_healthy}}\n", '"service_healthy" cannot hold'),
+        (STEPS + "{get: billing, put: billing}\n", "line 6: a step needs exactly one of"),
+        (STEPS + "get: billing/{id}\n", "line 6: no earlier step keeps {id}"),
+        (STEPS + "{get: billing, keep: {n: id}}\n", 'cannot be called "n"'),
+        (STEPS + "{get: billing, keep: {id: /(/}}\n", "no valid regular expression"),
+        (STEPS + "{get: billing}\n    samples: [a]\n", 'an input with steps has no field "samples"'),
         (f"{SERVICE}    working_dir: nowhere\n{INPUT}", "no working directory nowhere"),
         (f"{SERVICE}\tinputs: []\n", "line 4: invalid YAML: it is indented with a tab"),
         (f"{SERVICE}{INPUT}    samples: [a]\n", 'line 5: an input needs one "topic" or "post"'),
@@ -135,10 +202,15 @@ def test_a_mistake_is_refused_at_once(text, message, capsys):
     assert (ending.value.code, message in (error := capsys.readouterr().err)) == (BAD_COMMAND, True), error
 
 
-def test_any_damage_to_a_file_is_a_value_error():
-    text = (
-        f"{SERVICE}    environment: {{A: b}}\n    depends_on: []\ntopics:\n  out: {{partitions: 2}}\n{INPUT}count: 2\n"
-    )
+@pytest.mark.parametrize(
+    "text",
+    [
+        f"{SERVICE}    environment: {{A: b}}\n    depends_on: []\ntopics:\n  out: {{partitions: 2}}\n{INPUT}count: 2\n",
+        JOURNEY,
+    ],
+    ids=["records", "journey"],
+)
+def test_any_damage_to_a_file_is_a_value_error(text):
     pieces = [*":-[]{}\n \t\"'&*$#é\0", "{n}", "null", "- ", ": "]
     randomness = Random(1)
     read = 0
