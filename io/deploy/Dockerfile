@@ -20,7 +20,7 @@ RUN { command -v nc && command -v ps && command -v curl && command -v wget && co
     && apt-get install -y --no-install-recommends curl net-tools netcat-openbsd procps wget && rm -rf /var/lib/apt/lists/*; }
 COPY --from=build /opt/odradek /opt/odradek
 # The group root may write too: OpenShift, and files for Bitnami's image, run it as another user of that group.
-RUN useradd --uid 1000 --create-home --shell /bin/bash appuser \
+RUN useradd --uid 1000 --create-home --shell /bin/bash appuser && chmod 755 /home/appuser \
     && /opt/odradek/bin/python -P -m odradek.io.deploy.image install / \
     && ln -s /opt/odradek/bin/odradek /opt/kafka/bin/* /usr/bin/ \
     && chown -R appuser:root /var/lib/kafka /etc/kafka /etc/confluent /opt/kafka /mnt/shared/config /bitnami /opt/bitnami \
