@@ -32,8 +32,8 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
 
 class ConsumerTailFetch(TailFetch):
-    """This class serves the plain fetches of one consumer that reads uncommitted transactions too, as consumers do by
-    default."""
+    """This class serves the plain fetches of one consumer that reads uncommitted transactions too, as Java's
+    consumer does by default. The default of librdkafka is `read_committed`."""
 
     def __init__(self, broker: Broker, call: Call, session: FetchSession) -> None:
         super().__init__(broker, call, broker.fetch_sessions, session, BY_CLIENTS)
