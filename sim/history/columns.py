@@ -1,12 +1,15 @@
 """This module stores a history, the list of all that clients did and saw, in columns of numbers.
 
 The terms are those of Jepsen. A *process* is a client. An *operation* is a send, a poll or a transaction, and takes two
-*lines* of the history: its invocation and its completion. Lines are in the order of time. A *key* is a partition, and
-a *value* identifies one record in it.
+*lines* of the history: its invocation and its completion. Lines are numbered from 1, in the order of time. A *key* is a
+partition, and a *value* identifies one record in it. `reader.py` has the format of the lines.
 
 Keys, values and operations are numbered from 0 (`key_id`, `value_id`, `op`), and these numbers index the columns.
 Values of two keys never share an id. A read thus costs twelve bytes, for the id of the value and its offset, so that
 millions of reads fit in memory.
+
+In the named tuples, `key` is a key id, `type` is an outcome, and `invoked` and `completed` are lines, not times.
+The *final phase* follows the line `final`. In it, clients read the keys from the beginning, to show what was lost.
 
 Invariant: operations are numbered in the order of their completion.
 """
@@ -70,7 +73,7 @@ class EndSeen(NamedTuple):
 
     key: int
     end: int
-    epoch: int | None
+    epoch: int | None  # the leader epoch, if the history has it
     stable: bool  # the last stable offset, not the high watermark
     invoked: int
     completed: int
@@ -169,12 +172,14 @@ class History:
         self.kinds = bytearray()
         self.types = bytearray()
         self.transactional = bytearray()
+        """By operation: 1 if it ran in a Kafka transaction. Every TXN does, and a SEND or a POLL may."""
         self.uncommitted = bytearray()  # 1: its polls read at read_uncommitted
         self.processes = array("i")
         self.invoked = array("q")
         """By operation: the line of its invocation. `completed` has the line of its completion."""
         self.completed = array("q")
         self.began_ns = array("q")
+        """By operation: the time of its invocation, or UNKNOWN. `ended_ns` has the time of its completion."""
         self.ended_ns = array("q")
         self.rebalanced: dict[int, frozenset[int]] = {}
         """By operation: the keys that a rebalance assigned or revoked while it ran."""
@@ -205,6 +210,7 @@ class History:
         self.final_line = 0  # line where the final phase begins; 0: none was marked
         self.final_keys: set[int] = set()  # keys that a client read from the beginning in the final phase
         self.transactional_keys: set[int] = set()
+        """The ids of the keys to which a transaction has sent, and whose offsets may therefore have gaps."""
 
     # -- numbering ---------------------------------------------------------------------------------------------------
 

@@ -9,7 +9,7 @@ and operations (a send, a poll or a transaction) are numbered: `key_id`, `value_
 
 A history may contain polls at both levels. The read_committed view is built from committed sends and read_committed
 polls. The read_uncommitted view checks read_uncommitted polls against everything that any client saw, so its order
-includes aborted data.
+includes aborted data. A *finding* is here a violation of a rule, as the history checker reports it.
 
 Invariant: every offset in `offsets` has one value in `order`. If clients saw several, it is the one with the lowest id.
 """
@@ -41,11 +41,12 @@ class IsolationView:
         self.uses_reads = b"\x01" * history.ops if uncommitted else self.checks_reads
         """For each operation, 1 if its reads add to the order."""
         self.offset_of = array("q", [UNKNOWN]) * len(history.values)
-        """By value id: the first offset at which a client saw the value, or UNKNOWN."""
+        """By value id: the offset of the value, or UNKNOWN. Of several offsets, it is the one that was recorded
+        first (reads come before sends), which need not be the lowest."""
         self.duplicates: dict[int, list[int]] = {}
         """All offsets of each value that was seen at several, by value id."""
         self.was_read = bytearray(len(history.values))
-        """By value id: 1 if a successful operation has read the value."""
+        """By value id: 1 if a successful operation in `uses_reads` has read the value."""
         self.removable: dict[int, int] = {}
         """By value id: the line of the history from which on compaction may have removed the value. `judge.py` fills
         this."""

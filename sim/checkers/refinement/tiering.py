@@ -12,8 +12,11 @@ if the action is not allowed, or breaks an invariant. The variables of the speci
     hw              the leader's high watermark at the time when it proposes a manifest or a log start offset
     store           the objects that exist in the bucket
 
+A tier's `number` counts the versions of its manifest. `Fn` is a TLA+ record. Each of the `needs` has the `id` of an
+object, and `next`, the offset after its last record: the object is needed until the log start offset reaches `next`.
+
 A record is identified by its offset, and by the leader epoch and the CRC of its batch. The comparison of a partition
-ends when its topic is deleted, or its tiering is switched off.
+ends when its topic is deleted, its tiering is switched off, or a replica is repaired or loses records through damage.
 
 The rule RetainedAsConfigured is checked here too: a leader proposes a higher log start offset only if a client has
 requested it, or if at least `retention.bytes` remain. No run is long enough for `retention.ms`.
@@ -133,7 +136,9 @@ class TierWalk:
         self.walk.take([(action, witnesses)], {})
 
     def follow_metadata(self, tier: Tier, leader: int, epoch: int) -> None:
-        """Take the actions that lead to the tier, leader and leader epoch of the newest metadata image."""
+        """Take the actions that lead to the tier, leader and leader epoch of the newest metadata image: Decide
+        for an accepted manifest, Advance for a higher log start offset, and Elect for a new epoch. The specification
+        always has a leader, so node 1 stands in while the partition has none."""
         old = self.tier
         self.tier = tier
         if tier.manifest and tier.number != old.number:
@@ -295,7 +300,7 @@ class Tiers(Tie):
         """The partitions that have ever had a tier. Only the first tier of each is compared."""
 
     def compared(self) -> Compared:
-        """Return which tiered partitions are being compared."""
+        """Return True for each tiered partition that is being compared, and False for each one in `excluded`."""
         return {"Tiering": [partition in self.walks for partition in (*self.walks, *self.excluded)]}
 
     def repaired(self, host: Host, log: str) -> None:
@@ -308,10 +313,10 @@ class Tiers(Tie):
         self.excluded.add(partition)
 
     def began(self, host: Host) -> None:
-        """Do nothing: the logs of a process are examined when they have roles."""
+        """Do nothing: `stepped` examines a log once its replica is a leader or a follower."""
 
     def dies(self, host: Host, power: bool) -> None:
-        """Do nothing: what a process has lost shows in the next one."""
+        """Do nothing: lost records are noticed when the node has restarted."""
 
     def ends(self) -> None:
         """Do nothing at the end of the run: the checker of each partition has already counted the specification's
