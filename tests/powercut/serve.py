@@ -25,8 +25,8 @@ def main() -> int:
         os.rmdir(where)
         print(f"{why.filename}: {why.strerror}" if why.filename else why.strerror, flush=True)
         return 1
-    print("ready", flush=True)
     try:
+        print("ready", flush=True)
         while True:
             told, _, _ = select.select([0, answers.fd], [], [])
             if answers.fd in told:
