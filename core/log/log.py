@@ -961,6 +961,8 @@ class Log:
         self._start_at(start, now, out)
 
     def _start_at(self, offset: Offset, now: Now, out: Out) -> None:
+        if self.epochs.at(offset) != self.epochs.at(self.start):
+            self.directory.points.renew_before_epoch(self, offset, now, out)
         self.start = offset
         self.epochs.cut_start(offset)
         self.producers.cut_start(offset)

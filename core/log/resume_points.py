@@ -21,7 +21,7 @@ from odradek.core.log import producer_snapshots
 from odradek.core.log.index_cache import SMALL_INDEX_ENTRIES
 from odradek.core.log.inventory import base_of
 from odradek.core.log.tokens import Stored
-from odradek.core.types import MS, FileName, Instant, Now
+from odradek.core.types import MS, FileName, Instant, Now, Offset
 
 if TYPE_CHECKING:
     from odradek.core.log.commit import Committer
@@ -70,6 +70,18 @@ class ResumePoints:
             self._queue[log.name] = None
             if self.deadline is None:
                 self.deadline = now.mono
+
+    def renew_before_epoch(self, log: Log, start: Offset, now: Now, out: Out) -> None:
+        """Replace the points of a log whose start is about to move to `start`, in a later leader epoch. The log then
+        forgets the earlier epochs, so a point that names one of them could no longer be verified."""
+        epoch = log.epochs.at(start)
+        kept = tuple(offset for offset in log.snapshots if log.epochs.at(offset - 1) >= epoch)
+        if kept != log.snapshots:
+            producer_snapshots.keep_only(log, kept, out)
+            self.schedule(log, now)
+        if log.active is not None and log.active.base < start and log.active.indexed_bytes:
+            log.active.indexed_bytes = 0
+            self.schedule(log, now)
 
     def wake(self, now: Now, out: Out) -> None:
         """Visit the next logs, if that is due. On a full disk, all visits are left to the next checkpoint."""

@@ -110,6 +110,23 @@ def test_a_truncation_after_a_restart_replays_only_the_end(ending, segment_bytes
     assert_producers_are_those_of_the_batches(world)
 
 
+@pytest.mark.parametrize("ending", ENDINGS)
+def test_a_log_keeps_usable_points_when_the_records_of_their_leader_epoch_are_deleted(ending):
+    world = rested(long_log())
+    append(world, 3, epoch=1)
+    out = Out()
+    world.log("t").advance_start(BATCHES + 1, BATCHES + 3, world.now, out)
+    world.take(out)
+    world.run()
+    append(rested(world), 2, epoch=1)
+    reads = count_reads(world)
+    world = rested(ending(world))
+    search(world, BATCHES + 1)
+    world.cut("t", BATCHES + 4)
+    rested(world)
+    assert 0 < sum(reads) < LITTLE
+
+
 def test_a_kill_during_that_replay_does_not_make_the_next_start_read_the_whole_log():
     world = rested(long_log().kill())
     world.cut("t", BATCHES - 3)
