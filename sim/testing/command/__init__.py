@@ -1,1 +1,1 @@
-"""The command `sim service`: it turns options or a file into runs, and their outcomes into a verdict."""
+"""The command `sim service`: it turns options or a file into runs, and their results into a verdict."""

@@ -1,4 +1,4 @@
-"""This module plans the aimed runs, which cross each moment of a service with each outcome that it can have.
+"""This module plans the aimed runs, which cross each moment of a service with each way in which it can fail.
 
 A *cell* is one such pair, such as "a send to invoices is refused". It is planned as a `Fault` whose `trigger` names the
 moment. The start of a service is the largest cost of a run, so a *sweep* strikes several cells one after the other
@@ -30,7 +30,7 @@ from odradek.sim.testing.scenarios.http_stand_in import address_of
 from odradek.sim.testing.services.faults import KINDS, SETS, Fault, kinds_named
 
 BAD_INPUT: Final = "bad-input"
-OUTCOMES: Final = {
+AIMED_KINDS: Final = {
     "kill": "a kill at",
     "stop": "SIGTERM at",
     CALL_ERROR: "the status 503 for",
@@ -42,7 +42,7 @@ OUTCOMES: Final = {
 """The kinds of aimed faults, each with the words that describe it before the name of a moment."""
 ENDINGS: Final = ("kill", "stop")
 AIMED_SETS: Final = {
-    "all": tuple(OUTCOMES),
+    "all": tuple(AIMED_KINDS),
     "calls": (CALL_ERROR, CALL_REFUSED, CALL_NO_REPLY, CALL_SLOW),
     CALL_REFUSED: (CALL_ERROR, CALL_REFUSED),
     CALL_NO_REPLY: (CALL_NO_REPLY,),
@@ -105,15 +105,15 @@ def kinds_chosen(faults: str) -> tuple[tuple[str, ...], tuple[str, ...]]:
             raise ValueError(f"no fault is called {name!r}: use {', '.join(known)}")
     drawn = kinds_named([name for name in names if name in SETS or name in KINDS])
     aimed = {*drawn, *(kind for name in names for kind in AIMED_SETS.get(name, ()))}
-    return drawn, tuple(kind for kind in OUTCOMES if kind in aimed)
+    return drawn, tuple(kind for kind in AIMED_KINDS if kind in aimed)
 
 
 def describe(fault: Fault) -> str:
     """Return the name of a cell, such as `a kill at commit sent`."""
-    return f"{OUTCOMES[fault.kind]} {fault.trigger}".rstrip()
+    return f"{AIMED_KINDS[fault.kind]} {fault.trigger}".rstrip()
 
 
-def outcomes_at(site: Site) -> tuple[str, ...]:
+def kinds_at(site: Site) -> tuple[str, ...]:
     """Return the kinds of aimed faults that apply to a moment."""
     if site.kind == observed.DELIVERY:  # A fetch changes nothing, so a lost or a late reply is no more than a refusal.
         return (*ENDINGS, CALL_REFUSED) if site.is_kafka else ENDINGS
@@ -178,7 +178,7 @@ def _cells(profile: Profile, test: ServiceTest, is_real: bool) -> Iterator[Fault
             at_ms = max(0, min(int(test.seconds * 400), profile.moments[moment] - 1000))
             refusal_ms = REAL_REFUSAL_MS if is_real else _refusal_ms(site, profile)
             durations_ms = {CALL_ERROR: refusal_ms, CALL_REFUSED: refusal_ms, CALL_SLOW: SLOW_MS}
-            for kind in outcomes_at(site):
+            for kind in kinds_at(site):
                 yield Fault(at_ms, kind, EVERY_INSTANCE, 0, durations_ms.get(kind, DOWN_MS), moment)
 
 

@@ -25,7 +25,7 @@ HEADER: Final = """\
 # A "usual" outcome must occur without faults, and an "allowed" one may occur. "lost" accepts a known loss.
 """
 RESPONSE: Final = re.compile(r"(\d{3}|no response)( at step \d+)?")
-WITH_FIELDS: Final = re.compile(r"(.*?) ?\{([^{}]*:[^{}]*)\}")
+WITH_FIELDS: Final = re.compile(r"(.*?) \{([^{}]*:[^{}]*)\}")
 LINE_END: Final = re.compile(r"\r\n|\r|\n")
 LINE_CHARS_MAX: Final = 10_000
 
@@ -128,7 +128,7 @@ def _effect(text: str) -> str:
     """Return an effect as the command writes it, whatever the order of its fields and the blanks between them."""
     match = WITH_FIELDS.fullmatch(text)
     label = match[1] if match else text
-    if " " not in label or re.search(r"[{}]|, ", label):
+    if " " not in label or re.search(r" \{|\{\w+: |, (row|topic|[A-Z]+) ", label):
         raise ValueError("an effect looks like 'topic paid' or 'row orders {status: paid}', and ';' separates two")
     if match is None:
         return label

@@ -14,7 +14,7 @@ from odradek.sim.testing.command.mechanism import entry_point_of, service_name
 from odradek.sim.testing.command.profile import QUIET_S_MAX
 from odradek.sim.testing.command.samples import read_file
 from odradek.sim.testing.command.store_options import stores_of
-from odradek.sim.testing.command.system import FULL, System, assignments, with_defaults
+from odradek.sim.testing.command.system import FULL, System, assignments, redaction_of, with_defaults
 from odradek.sim.testing.judging.model import HOUR_S, Approvals, Demands, Reply, Role, ServiceTest, TestedService
 from odradek.sim.testing.network.addresses import parse_endpoint
 from odradek.sim.testing.scenarios.http_stand_in import address_of
@@ -63,7 +63,13 @@ def service_test(system: System, defaults: dict[str, int] = FULL) -> ServiceTest
         seconds=options.seconds,
         quiet_s=options.quiet_seconds or (REAL_QUIET_S if options.real else QUIET_S_MAX),
         demands=Demands(
-            _roles(options), options.exactly_once, options.strict, approvals, options.approve, _late_s_max()
+            _roles(options),
+            options.exactly_once,
+            options.strict,
+            approvals,
+            options.approve,
+            _late_s_max(),
+            redaction_of(system),
         ),
         passwords=dict(map(_user, options.user)),
         cluster_addresses=cluster_addresses,

@@ -1,4 +1,4 @@
-"""This module writes the table of the verdict that shows which outcome of which call the service has survived.
+"""This module writes the table of the verdict that shows which fault at which call the service has survived.
 
 Invariant: a cell claims survival only if its fault was seen to strike, in a run that has passed and has compared
 something in each checked output. Every other cell says why it claims less.
@@ -7,7 +7,7 @@ something in each checked output. Every other cell says why it claims less.
 from collections.abc import Iterable
 from typing import Final
 
-from odradek.sim.testing.command.aiming import BAD_INPUT, Aims, outcomes_at
+from odradek.sim.testing.command.aiming import BAD_INPUT, Aims, kinds_at
 from odradek.sim.testing.command.coverage import INDENT
 from odradek.sim.testing.command.profile import DELAYED_SENDS, Site
 from odradek.sim.testing.judging.judge import Judge
@@ -89,7 +89,7 @@ class Survival:
         for moment, site in self._sites.items():
             cells = []
             for kinds in COLUMNS.values():
-                results = [self._result(moment, kind) for kind in kinds if kind in outcomes_at(site)]
+                results = [self._result(moment, kind) for kind in kinds if kind in kinds_at(site)]
                 cells.append(min(results, key=WEAKEST_FIRST.index, default="-"))
             rows.append([moment, *cells])
         if (DELAYED_SENDS, "kill") in self._results:

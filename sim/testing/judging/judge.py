@@ -38,7 +38,7 @@ from odradek.sim.testing.judging.per_input import PerInput, learn_per_input, uni
 from odradek.sim.testing.judging.per_key import PerKey, Trend, learn_per_key
 from odradek.sim.testing.judging.races import derived_fields
 from odradek.sim.testing.judging.roles import Roles
-from odradek.sim.testing.judging.summaries import label_of
+from odradek.sim.testing.judging.summaries import label_of, masked_label
 from odradek.sim.testing.judging.usual import Usual
 from odradek.sim.testing.observing.observed import DUPLICATE, LOSS, NEW_OUTCOME, WRONG_ORDER, WRONG_STATE
 
@@ -102,7 +102,9 @@ class Judge:
         self._find_flaws(labelled)
 
     def _learn_outcomes(self, labelled: References, abandoned: Observation | None) -> None:
-        self._usual = Usual(self._inputs, labelled, abandoned, self._origins, self.per_input, self.roles)
+        self._usual = Usual(
+            self._inputs, labelled, abandoned, self._origins, self.per_input, self.roles, self.demands.redact
+        )
         self._usual_words = frozenset(word for run in labelled for word in run.stored_words)
         self.by_outcome = [target for target in self.unchecked if target in self._usual.followed]
         """The targets that only the outcomes check, such as two topics between which chance decides."""
@@ -110,7 +112,8 @@ class Judge:
         self.usual_counts = Counter(self._usual.counts)
         """How often each outcome has occurred without faults, also in an earlier round."""
         outputs = {
-            target: Outcome(ALL_INPUTS, "", (label_of(target.name),)) for target in self.roles.targets(Role.OUTPUT)
+            target: Outcome(ALL_INPUTS, "", (masked_label(label_of(target.name), self.demands.redact),))
+            for target in self.roles.targets(Role.OUTPUT)
         }
         self._outputs = set(outputs.values())
         self.reliable = self._usual.reliable | {outputs[target] for target in self.per_key if target in outputs}

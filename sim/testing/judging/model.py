@@ -1,6 +1,6 @@
 """This module defines the data of `sim service`: the test that the command line describes, and what its runs show."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from enum import Enum
 from typing import Final, NamedTuple
 
@@ -234,6 +234,8 @@ class Demands(NamedTuple):
     """Whether the test collects outcomes for the file, so that no new one fails it."""
     late_s_max: int = HOUR_S
     """How long a run goes on before a missing effect is reported."""
+    redact: Callable[[str], str] = str
+    """Masks the secrets of the system in a text."""
 
     @property
     def lists_outcomes(self) -> bool:

@@ -75,7 +75,8 @@ class Origins:
         return [self.ids[label] for label in effect.get(ORIGIN.path, ())]
 
     def orphans(self, labelled: Observation, targets: Sequence[Target]) -> list[Orphans]:
-        """Return the effects in these targets that have made ids and no input, grouped by those ids."""
+        """Return the effects in these targets that have made ids and no input, grouped by those ids. An effect in
+        a target that only faults reach joins the group whose id it mentions."""
         groups: list[tuple[set[MadeId], Orphans]] = []
         for target in targets:
             for effect in labelled.effects.get(target, ()):
@@ -87,6 +88,12 @@ class Origins:
                     ids |= group[0]
                     members += group[1]
                 groups.append((ids, members))
+        for target, effects in labelled.effects.items():
+            if target in self._roles.assignments or not self._roles.is_judged(target, labelled):
+                continue
+            for effect, (ids, members) in product(effects, groups):
+                if ORIGIN.path not in effect and ids.intersection(self._made.mentioned_by(target, effect)):
+                    members.append((target, effect))
         return [members for _, members in groups]
 
     def _by_ids_of_inputs(self, observation: Observation) -> OwnedEffects:

@@ -62,14 +62,18 @@ class RunOutcomes:
         return groups
 
     def _adopt(self, orphans: Orphans, must_complete: bool) -> bool:
-        for index in sorted(self._run.unconfirmed.keys() - self._adopters):
+        # A process can also end between the status and the body of its response.
+        without_body = [index for index, responses in self._run.responses.items() if not responses[-1].body]
+        for index in dict.fromkeys([*sorted(self._run.written.keys() & without_body), *sorted(self._run.unconfirmed)]):
+            if index in self._adopters:
+                continue
             added: Effects = {}
             for target, effect in orphans:
                 added.setdefault(self._usual.summaries.of(target, effect, self._inputs[index]), []).append(effect)
             merged = self.effects[index] | added
             expected = self._expected(index)
             lacking = {summary.target for own in expected for summary in own - self.effects[index].keys()}
-            is_lacking = all(target in lacking for target, _ in orphans)
+            is_lacking = all(target in lacking for target, _ in orphans if target in self._roles.assignments)
             if is_lacking and (not must_complete or frozenset(merged) in expected):
                 self.effects[index] = merged
                 self._adopters.add(index)
@@ -107,7 +111,7 @@ class RunOutcomes:
                 differences = [_with_reached_target(own, min(result.summaries).target) for own in differences]
         elif kind is Kind.NEW and result in self._usual.of_source(result.source):
             remarks = [OF_ANOTHER_INPUT]
-        return Judged(result.outcome(*remarks), kind, result.is_confirmed), differences
+        return Judged(self._usual.outcome(result, *remarks), kind, result.is_confirmed), differences
 
     def novelty(self, index: int, judged: Judged) -> Difference:
         """Return the difference that an unusual outcome is. Its target is the first one that differs."""

@@ -78,6 +78,10 @@ class Roles:
         """Return the role of a target of `observation`, which may be one that only faults reach."""
         return self.assignments.get(target) or self._assign(target, observation)
 
+    def is_judged(self, target: Target, observation: Observation) -> bool:
+        """Return whether the effects in a target may be part of an outcome."""
+        return self.of(target, observation).role in (Role.OUTPUT, Role.DEAD_LETTERS)
+
     def unused_names(self, role: Role) -> list[str]:
         """Return the names that the user has given this role, and that match nothing written without faults."""
         names = (name for name, own in self._named.items() if own is role)

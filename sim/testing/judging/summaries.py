@@ -9,12 +9,14 @@ its samples are. It shows two sorts of fields:
 
 import re
 from collections.abc import Iterable
+from functools import lru_cache
 from typing import Final, NamedTuple
 
 from odradek.sim.testing.judging.fields import Fields, name_of, words_of
 from odradek.sim.testing.judging.model import Input, Target
 from odradek.sim.testing.judging.per_input import DIAGNOSTIC
 from odradek.sim.testing.judging.roles import is_log_line
+from odradek.sim.testing.reporting.redaction import Redact, is_secret_field
 
 STATE_NAME: Final = re.compile(
     r"(^| )(status|state|stage|phase|result|outcome|decision|verdict|type|kind|event|event name|action|command|success"
@@ -22,7 +24,7 @@ STATE_NAME: Final = re.compile(
 )
 NUMBERED_STATES: Final = ("status", "state")
 """Fields with these names may hold the position of a value in an enumeration."""
-NO_STATE: Final = re.compile(r"content.?type|media.?type|passw|secret|token|api.?key", re.IGNORECASE)
+NO_STATE: Final = re.compile(r"content.?type|media.?type", re.IGNORECASE)
 WORD_VALUE: Final = re.compile(r"[^\W\d](?:[^\W\d]|[ .-](?=\w)){0,59}(?:(?<=[vV])\d)?")
 STATES_MAX: Final = 3
 VALUES_MAX: Final = 12
@@ -103,8 +105,15 @@ def label_of(name: str) -> str:
         return f"topic {name}"
     for beginning, noun in NOUNS.items():
         if name.startswith(beginning):
-            return _plain(noun + name.removeprefix(beginning))
-    return _plain(PORT.sub(r"\1", name))
+            name = noun + name.removeprefix(beginning)
+            break
+    return _plain(PORT.sub(r"\1", name)).replace(" {", " ?")
+
+
+def masked_label(text: str, redact: Redact) -> str:
+    """Mask the secrets in the path of a URL, as a webhook has them, because outcomes go into a committed file."""
+    host, slash, path = text.partition("/")
+    return host + slash + _plain(redact(path))
 
 
 def _plain(text: str) -> str:
@@ -113,15 +122,17 @@ def _plain(text: str) -> str:
 
 
 def _shown(path: str, value: str) -> tuple[str, str]:
-    return name_of(path), value.lower() if value in ("True", "False") else value
+    name = " ".join(re.findall(r"[\w@$-]+", name_of(path))) or "?"
+    return name, value.lower() if value in ("True", "False") else value
 
 
+@lru_cache(maxsize=4096)
 def _is_named_as_state(path: str) -> bool:
     return bool(STATE_NAME.search(" ".join(words_of(name_of(path))))) and _may_be_shown(path)
 
 
 def _may_be_shown(path: str) -> bool:
-    return not (DIAGNOSTIC.search(path) or NO_STATE.search(path))
+    return not (DIAGNOSTIC.search(path) or NO_STATE.search(path) or is_secret_field(name_of(path)))
 
 
 def _is_copied(path: str, value: str, source: Input) -> bool:

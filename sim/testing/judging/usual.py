@@ -9,7 +9,7 @@ another in its place, as with sampling, or with a row that a later input overwri
 """
 
 from collections import Counter
-from collections.abc import Hashable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple, TypeVar
 
 from odradek.sim.testing.judging.fields import Fields
@@ -17,7 +17,7 @@ from odradek.sim.testing.judging.model import Input, Observation, Outcome, Role,
 from odradek.sim.testing.judging.origins import Origins
 from odradek.sim.testing.judging.per_input import PerInput
 from odradek.sim.testing.judging.roles import Roles
-from odradek.sim.testing.judging.summaries import Summaries, Summary, label_of
+from odradek.sim.testing.judging.summaries import Summaries, Summary, label_of, masked_label
 
 RELIABLE_COUNT: Final = 24
 """An alternative that chance has chosen so often in the references will not vanish from them by chance."""
@@ -37,9 +37,6 @@ class Result(NamedTuple):
     """False for a request that was refused, or got no response."""
     summaries: frozenset[Summary]
 
-    def outcome(self, *remarks: str) -> Outcome:
-        return Outcome.of(label_of(self.source), self.response, [*map(str, self.summaries), *remarks])
-
 
 class Usual:
     """This class holds the usual outcomes of one test. All observations that it gets are labelled by `origins`.
@@ -53,10 +50,13 @@ class Usual:
         origins: Origins,
         checks: Mapping[Target, Sequence[PerInput]],
         roles: Roles,
+        redact: Callable[[str], str],
     ) -> None:
         self._inputs = inputs
         self._origins = origins
         self._roles = roles
+        self._redact = redact
+        self._outcomes: dict[tuple[Result, tuple[str, ...]], Outcome] = {}
         self._checks = {target: tuple(own) for target, own in checks.items()}
         self._loose: set[Target] = set()
         """The targets that are not followed, except for those of their effects that `checks` cover."""
@@ -78,7 +78,7 @@ class Usual:
                 if index not in waiting:
                     self._results.setdefault(index, []).append(self.result(run, index, effects))
         self._alternatives = _alternatives(list(self._results.values()))
-        self.counts = Counter(result.outcome() for own in self._results.values() for result in own)
+        self.counts = Counter(self.outcome(result) for own in self._results.values() for result in own)
         """How often each outcome has occurred."""
         self._after_steps: dict[tuple[str, int], set[frozenset[Summary]]] = {}
         if abandoned is not None:
@@ -89,13 +89,21 @@ class Usual:
     @property
     def reliable(self) -> set[Outcome]:
         """The outcomes that any runs without faults will have, as long as the system stays the same."""
-        choices = {result.outcome(): len(alternatives) for result, alternatives in self._alternatives.items()}
+        choices = {self.outcome(result): len(alternatives) for result, alternatives in self._alternatives.items()}
         return {outcome for outcome, count in self.counts.items() if choices[outcome] == 1 or count >= RELIABLE_COUNT}
 
     @property
     def notable(self) -> set[Outcome]:
         """The outcomes that need approval."""
-        return {result.outcome() for result in self._alternatives if result.is_confirmed or result.summaries}
+        return {self.outcome(result) for result in self._alternatives if result.is_confirmed or result.summaries}
+
+    def outcome(self, result: Result, *remarks: str) -> Outcome:
+        """Return a result as text. `remarks` stand among its effects."""
+        if (result, remarks) not in self._outcomes:
+            texts = label_of(result.source), *map(str, result.summaries), *remarks
+            source, *effects = (masked_label(text, self._redact) for text in texts)
+            self._outcomes[result, remarks] = Outcome.of(source, result.response, effects)
+        return self._outcomes[result, remarks]
 
     def of_input(self, index: int) -> list[Result]:
         """Return the usual results of an input; none if it has waited for its batch to fill in each reference."""
@@ -141,7 +149,7 @@ class Usual:
 
     def _judged_targets(self, run: Observation) -> list[Target]:
         targets = dict.fromkeys([*run.effects, *self._checks])
-        return [target for target in targets if self._roles.of(target, run).role in (Role.OUTPUT, Role.DEAD_LETTERS)]
+        return [target for target in targets if self._roles.is_judged(target, run)]
 
     def _is_covered(self, target: Target, effect: Fields) -> bool:
         return any(check.inputs_in([effect]) for check in self._checks.get(target, ()))

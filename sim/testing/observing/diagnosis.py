@@ -43,6 +43,8 @@ CRASHES_FOR_POISON: Final = 3
 """The fewest crashes after deliveries of one record for which that record is reported as their cause."""
 WORKING_MS: Final = 10_000
 """A process that ends within this time after a delivery may still have been working on it."""
+HELD_MS: Final = 500
+"""A record that is sent so long after its delivery has waited in the service, and not only in its producer."""
 ASCENDING_SHARE: Final = 0.7
 """The numbers in records count as their intended order if they ascend in at least this fraction of adjacent pairs."""
 IDEMPOTENT: Final = "Make the effect idempotent, for example with a unique key from the record."
@@ -289,12 +291,25 @@ class Diagnosis:
             text += ", and then that attempt failed." if end is None else f", and then {self._ending(end)}."
             if history.actions[target][0].written is None:
                 advice = "It is lost: commit after processing."
+            elif not own and self._shortest_delay_ms(target) >= HELD_MS:
+                advice = "The service holds each record for a while, as in a timer. Commit only after it was written."
             else:
                 advice = (
                     "Flush the producer and check the result of every send before you commit, or use a transaction."
                 )
             return f"{text} {advice}", (commit,) if end is None else (commit, end)
         return "", (commit,) if end is None else (commit, end)
+
+    def _shortest_delay_ms(self, target: str) -> int:
+        """Return the shortest time between the delivery of a record and its write to `target`."""
+        history = self._history
+        delays_ms = [
+            self._events[action.position].ms - self._events[delivery].ms
+            for record in history.topics[history.links[target].topic].values()
+            for action in record.actions.get(target, ())[:1]
+            if (delivery := history.last_delivery(record, action.who, action.position)) is not None
+        ]
+        return min(delays_ms, default=0)
 
     def _left_out_by_library(self, target: str, delivery: int, commit: int) -> Cause:
         """Return the cause of a loss if kafkajs has skipped a partition of `target` just before the commit."""

@@ -199,6 +199,20 @@ class History:
                     return position
         return None
 
+    def unlinked_actions(self, record: Followed) -> list[Action]:
+        """Return the actions that have an id of the record, in targets without a link. Such a target may have got too
+        few writes for one, or only the id of a row that was made for the record."""
+        ids = {word for word in record.identities if not (word.isdigit() or word.isalpha())}
+        made = {_first_id(action) for actions in record.actions.values() for action in actions[:1]} - {""}
+        received = min(record.deliveries, default=len(self.events))
+        return [
+            action
+            for target, actions in self.actions.items()
+            if target not in self.links
+            for action in actions
+            if action.position > received and (ids.intersection(action.fields.values()) or _first_id(action) in made)
+        ]
+
     def was_read_after(self, topic: str, position: int) -> bool:
         """Whether the scenario (the user's test function) has read the topic after the event with the index
         `position`."""
@@ -226,7 +240,7 @@ class History:
             action.may_be_idempotent = change.may_be_idempotent
             self.actions.setdefault(change.target, []).append(action)
         for partition, data in event.batches.items():
-            for index, (header, raw) in enumerate(_decoded(data)):
+            for index, (header, raw) in enumerate(records_in(data)):
                 record = self._record(partition[0], raw.key, raw.value)
                 if event.kind == observed.DELIVERY and raw.offset in event.offsets[partition]:
                     self._delivered(position, record, header, (partition, raw.offset))
@@ -312,6 +326,12 @@ class History:
         return len(named) if len(named) >= max(LINKED_RECORDS_MIN, len(actions) // 4) else 0
 
 
+def _first_id(action: Action) -> str:
+    """Return the first value with a digit that follows a name such as `id` or `orderId`; empty if there is none."""
+    named = (word for field, word in action.fields.items() if str(field).endswith(("id", "Id", "ID")))
+    return next((word for word in named if any(map(str.isdigit, word))), "")
+
+
 def _between(positions: list[int], after: int, before: int) -> Iterator[int]:
     return map(positions.__getitem__, range(bisect_right(positions, after), bisect_left(positions, before)))
 
@@ -328,7 +348,7 @@ def _identifying_fields(known: list[Followed]) -> dict[Field, dict[str, Followed
     return {field: words for field, words in by_field.items() if len(words) == counts[field] >= AGREEMENT * len(known)}
 
 
-def _decoded(data: bytes) -> Iterator[tuple[Header, Record]]:
+def records_in(data: bytes) -> Iterator[tuple[Header, Record]]:
     """Yield the records of some batches. A batch that cannot be read, as for lack of its codec, ends them."""
     with suppress(Refused):
         for batch in batches_in(data):

@@ -13,7 +13,7 @@ from typing import Final
 from odradek.sim.testing.observing import libraries, observed
 from odradek.sim.testing.observing.chains import Step, failed_step
 from odradek.sim.testing.observing.diagnosis import DOUBLED, LOST, REORDERED, Diagnosis, Finding
-from odradek.sim.testing.observing.following import WORD, Followed, History
+from odradek.sim.testing.observing.following import WORD, Followed, History, records_in
 from odradek.sim.testing.observing.observed import (
     COMMIT,
     COMMIT_SENT,
@@ -26,6 +26,7 @@ from odradek.sim.testing.observing.observed import (
     named,
 )
 from odradek.sim.testing.reporting.exceptions import first_exception
+from odradek.sim.testing.reporting.redaction import without_secret_fields
 from odradek.sim.testing.scenarios.runs import Run
 
 FINDINGS_SHOWN: Final = 2
@@ -36,6 +37,8 @@ LINES_OF_A_KIND: Final = 3
 FAULT_LINES: Final = 12
 OUTPUT_LINES: Final = 8
 LINE_CHARS_MAX: Final = 240
+VALUE_CHARS_MAX: Final = 120
+VALUES_SHOWN: Final = 3
 LINGER_MS: Final = 10_000
 """The last fault of a node before a record's first step is shown if it began within this time."""
 PROMISE_HEADLINES: Final = {
@@ -73,18 +76,29 @@ def explanation(run: Run) -> list[str]:
     else:
         lines, is_explained = ["The run has too much data to follow single records.", ""], False
     lines += ["Faults and errors:", *(_incidents(run.events, is_explained) or ["  No fault had come."]), ""]
-    return lines + _logged_exception(run) + last_output(run)
+    steps = list(path_of(run)) if run.rule in JUDGED else []
+    output = _output_during(run.events, steps) if steps else last_output(run)
+    return lines + _logged_exception(run, output) + output
 
 
-def _logged_exception(run: Run) -> list[str]:
-    """Return the section with the first exception since the records of the failure were delivered, unless the last
-    output shows it anyway."""
+def _output_during(events: Sequence[Event], steps: list[int]) -> list[str]:
+    """Return the section with what the processes printed while they took these steps. A run goes on long after them, so
+    its last output concerns other records."""
+    lives = {events[position].who for position in steps}
+    between = (events[position] for position in range(steps[0], steps[-1]) if position not in steps)
+    lines = [_line(event) for event in between if event.kind == OUTPUT and event.who in lives]
+    return ["The output of the services meanwhile:", *lines[-OUTPUT_LINES:], ""] if lines else []
+
+
+def _logged_exception(run: Run, output: list[str]) -> list[str]:
+    """Return the section with the first exception since the records of the failure were delivered, unless the
+    `output` shows it anyway."""
     for position, event in enumerate(run.events):
         if event.kind == observed.DELIVERY and any(
             offsets.start in event.offsets.get(partition, ()) for partition, offsets in run.offsets.items()
         ):
             lines = list(map(_line, first_exception(run.events[position:])))
-            if lines and lines[0] not in last_output(run):
+            if lines and lines[0] not in output:
                 return ["The first exception after the delivery:", *lines, ""]
             break
     return []
@@ -251,11 +265,13 @@ def _steps(history: History, record: Followed) -> dict[int, str]:
         commit_response = history.commit_past(record, delivery, (COMMIT, REFUSED))
         for position in filter(None, (sent if commit_response is None else None, commit_response)):
             steps[position] = events[position].text
-    for action in (*record.sends, *(action for actions in record.actions.values() for action in actions)):
+    linked = [action for actions in record.actions.values() for action in actions]
+    for action in dict.fromkeys([*record.sends, *linked, *history.unlinked_actions(record)]):
         is_another = action.position in steps and action.written is None
         steps[action.position] = f"{steps[action.position]}; {action.description}" if is_another else action.description
         if action.written is None:
             continue
+        steps[action.position] += f" as {_value(action.written.value)}"
         if action.response is None:
             steps[action.position] += ", and got no response"
         elif action.location is None:
@@ -267,6 +283,23 @@ def _steps(history: History, record: Followed) -> dict[int, str]:
             if (end := next(ends, None)) is not None:
                 steps[end] = events[end].text
     return steps
+
+
+def _value(value: bytes | None) -> str:
+    if value is None:
+        return "a tombstone"
+    text = without_secret_fields(value[: 4 * VALUE_CHARS_MAX]).decode(errors="backslashreplace")
+    text = text[:VALUE_CHARS_MAX] + "…" * (len(text) > VALUE_CHARS_MAX)
+    return text if text.isprintable() else repr(text)
+
+
+def with_values(event: Event) -> str:
+    """Return the text of an event. For a send, it has the values of the first records."""
+    if event.kind != observed.SEND:
+        return event.text
+    values = [record.value for data in event.batches.values() for _, record in records_in(data)]
+    more = f" and {len(values) - VALUES_SHOWN} more" * (len(values) > VALUES_SHOWN)
+    return f"{event.text}: {', '.join(map(_value, values[:VALUES_SHOWN]))}{more}" if values else event.text
 
 
 def _only(event: Event, record: Followed, delivery: int) -> dict[Partition, range]:

@@ -24,7 +24,7 @@ from typing import Final
 from odradek.sim.testing.real.stage import LIMIT_S, RealCluster, in_real_time
 from odradek.sim.testing.real.warden import Warden
 from odradek.sim.testing.reporting.redaction import Redact, redaction
-from odradek.sim.testing.reporting.report import JUDGED, PROMISE_HEADLINES, explanation, headline, path_of
+from odradek.sim.testing.reporting.report import JUDGED, PROMISE_HEADLINES, explanation, headline, path_of, with_values
 from odradek.sim.testing.reporting.timeline import timeline
 from odradek.sim.testing.running.search import INTERIM_MARK, PROGRESS_FILE, Findings, Search
 from odradek.sim.testing.running.shrinking import fault_period_s
@@ -219,7 +219,7 @@ def _in_turn(runs: list[Run], perform: Callable[[Run], Run]) -> Findings:
 def write_timeline(name: str, report: str, run: Run, redact: Redact) -> Path:
     """Write the timeline of a failed run to a new temporary directory, and return the file."""
     page = Path(tempfile.mkdtemp(prefix="odradek-timeline-"), f"{stem_of(name)}-{run.seed}.html")
-    events = [event._replace(text=redact(event.text)) for event in run.events]
+    events = [event._replace(text=redact(with_values(event))) for event in run.events]
     path = {position: redact(text) for position, text in path_of(run).items()}
     page.write_text(timeline(f"{name}, seed {run.seed}", redact(report), events, path), "utf-8", "backslashreplace")
     return page

@@ -1,4 +1,4 @@
-"""Each service that the manual presents as correct passes random seeds on three nodes, and each twin of an outcome
+"""Each service that the manual presents as correct passes random seeds on three nodes, and each twin of an aimed fault
 gets the right verdict."""
 
 import pytest
@@ -6,7 +6,7 @@ import pytest
 from odradek.sim.testing.traced.probe import why_impossible
 from tests.sim.testing.languages.examples import EXAMPLES
 from tests.sim.testing.languages.samples import PYTHON_SAMPLES, THREE_NODES, run_python_sample
-from tests.sim.testing.verdict.test_outcomes import OUTCOMES, check_twin
+from tests.sim.testing.verdict.test_aimed_faults import TWINS, check_twin
 from tests.support.peers import unavailable
 
 pytestmark = pytest.mark.timeout(1500)
@@ -35,6 +35,6 @@ def test_a_sample_in_another_language_passes_its_seeds(name):
 
 
 @pytest.mark.parametrize("has_bug", [True, False])
-@pytest.mark.parametrize("kind", OUTCOMES)
-def test_each_twin_of_an_outcome_gets_the_right_verdict(kind, has_bug):
+@pytest.mark.parametrize("kind", TWINS)
+def test_each_twin_of_an_aimed_fault_gets_the_right_verdict(kind, has_bug):
     check_twin(kind, has_bug)

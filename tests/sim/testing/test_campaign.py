@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from odradek.sim.service_options import add_service_options
-from odradek.sim.testing.command.aiming import OUTCOMES, aims_of, kinds_chosen
+from odradek.sim.testing.command.aiming import AIMED_KINDS, aims_of, kinds_chosen
 from odradek.sim.testing.command.profile import Profile, Site
 from odradek.sim.testing.command.sizes import sizes_of
 from odradek.sim.testing.command.system import system_of
@@ -43,7 +43,7 @@ def test_the_first_round_is_small_unless_the_options_say_otherwise(options, expe
 
 
 def test_two_sweeps_strike_all_cells_and_the_kills_keep_their_seeds():
-    aims = aims_of(PROFILE, sizes()[0].test, tuple(OUTCOMES), overwrites=False, is_real=False)
+    aims = aims_of(PROFILE, sizes()[0].test, tuple(AIMED_KINDS), overwrites=False, is_real=False)
 
     assert aims.first_seeds() == [2_000_000, 2_000_001]
     assert {seed for cells in aims.sweeps.values() for seed in cells} == aims.singles.keys()
@@ -55,7 +55,7 @@ def test_two_sweeps_strike_all_cells_and_the_kills_keep_their_seeds():
 def test_the_seed_of_a_cell_does_not_depend_on_the_chosen_faults(faults):
     test = sizes()[0].test
     kinds = kinds_chosen(faults)[1]
-    every = aims_of(PROFILE, test, tuple(OUTCOMES), overwrites=False, is_real=False).singles
+    every = aims_of(PROFILE, test, tuple(AIMED_KINDS), overwrites=False, is_real=False).singles
 
     chosen = aims_of(PROFILE, test, kinds, overwrites=False, is_real=False).singles
 
