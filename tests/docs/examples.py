@@ -34,7 +34,7 @@ AS_PRINTED = "needs a package index; tests/shipping/test_readme.py runs it as pr
 BUCKET = "a session runs no URL but those of local servers; tests/io/tools/test_from_bucket.py has these commands"
 CLUSTER = "needs a Kubernetes cluster; tests/shipping installs the chart, and renders the values of this page"
 OWN_SERVICE = "starts the reader's service; tests/sim/testing/languages runs the examples of this page"
-OWN_SYSTEM = "needs Java and MariaDB; tests/long/systems runs the file of this page"
+OWN_SYSTEM = "takes minutes; tests/long/systems and tests/long/samples run the files of this page"
 NOT_RUN = {
     ("README.md", "python3 -m venv .venv && . .venv/bin/activate && pip install '.[test]'"): AS_PRINTED,
     ("docs/using/getting-started.md", "python3 -m venv"): INSTALLS,

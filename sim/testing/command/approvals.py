@@ -15,6 +15,7 @@ from typing import Final, NamedTuple
 
 from odradek.sim.testing.command.samples import read_text
 from odradek.sim.testing.judging.model import NOTHING, Approvals, Outcome
+from odradek.sim.testing.judging.summaries import LIKE_FIELDS
 
 SUFFIX: Final = ".outcomes"
 USUAL: Final = "usual"
@@ -128,7 +129,7 @@ def _effect(text: str) -> str:
     """Return an effect as the command writes it, whatever the order of its fields and the blanks between them."""
     match = WITH_FIELDS.fullmatch(text)
     label = match[1] if match else text
-    if " " not in label or re.search(r" \{|\{\w+: |, (row|topic|[A-Z]+) ", label):
+    if " " not in label or LIKE_FIELDS.search(label):
         raise ValueError("an effect looks like 'topic paid' or 'row orders {status: paid}', and ';' separates two")
     if match is None:
         return label

@@ -106,9 +106,12 @@ class Judge:
             self._inputs, labelled, abandoned, self._origins, self.per_input, self.roles, self.demands.redact
         )
         self._usual_words = frozenset(word for run in labelled for word in run.stored_words)
-        self.by_outcome = [target for target in self.unchecked if target in self._usual.followed]
+        # Without a total, keys show no more than outcomes do, and they may have agreed in the references by chance.
+        without_totals = [*self.unchecked, *(target for target, state in self.per_key.items() if not state.trends)]
+        self.by_outcome = [target for target in without_totals if target in self._usual.followed]
         """The targets that only the outcomes check, such as two topics between which chance decides."""
         self.unchecked = [target for target in self.unchecked if target not in self.by_outcome]
+        self.per_key = {target: state for target, state in self.per_key.items() if target not in self.by_outcome}
         self.usual_counts = Counter(self._usual.counts)
         """How often each outcome has occurred without faults, also in an earlier round."""
         outputs = {

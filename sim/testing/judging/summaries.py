@@ -36,6 +36,8 @@ NOUNS: Final = {"the table ": "row ", "the collection ": "document ", "the delet
 PORT: Final = re.compile(r"^((?:[A-Z]+|mail via) [^/]+):\d+(?=/|$)")
 RESERVED: Final = re.compile(r"[;#\[\]]")
 """These characters have a meaning in the file of approved outcomes."""
+LIKE_FIELDS: Final = re.compile(r"(?<= )\{|[:,](?= |$)")
+"""In the name of a target, these characters would look like its fields."""
 
 Shown = tuple[tuple[str, str], ...]
 """The names and the values of some fields, sorted."""
@@ -107,7 +109,7 @@ def label_of(name: str) -> str:
         if name.startswith(beginning):
             name = noun + name.removeprefix(beginning)
             break
-    return _plain(PORT.sub(r"\1", name)).replace(" {", " ?")
+    return LIKE_FIELDS.sub("?", _plain(PORT.sub(r"\1", name)))
 
 
 def masked_label(text: str, redact: Redact) -> str:

@@ -61,12 +61,12 @@ class Usual:
         self._loose: set[Target] = set()
         """The targets that are not followed, except for those of their effects that `checks` cover."""
         self._loose = self._unattributable(references)
-        self._loose |= self._optional(references)
-        written = dict.fromkeys(target for run in references for target in self._judged_targets(run))
-        self.followed = [target for target in written if target not in self._loose]
         self.summaries = Summaries(
             (target, effect, inputs[index]) for run in references for index, target, effect in self._attributed(run)
         )
+        self._loose |= self._optional(references)
+        written = dict.fromkeys(target for run in references for target in self._judged_targets(run))
+        self.followed = [target for target in written if target not in self._loose]
         self.repetitions: dict[Summary, set[int]] = {}
         """How many effects with each summary an input has had."""
         self._results: dict[int, list[Result]] = {}
@@ -174,18 +174,26 @@ class Usual:
 
     def _optional(self, references: Sequence[Observation]) -> set[Target]:
         """Return the targets that a confirmed input reaches in one alternative, and merely lacks in another."""
-        by_input: dict[int, list[tuple[str, frozenset[Target]]]] = {}
+        by_input: dict[int, list[tuple[str, frozenset[tuple[Summary, bool]]]]] = {}
         for run in references:
-            reached: dict[int, set[Target]] = {}
+            reached: dict[int, set[tuple[Summary, bool]]] = {}
             for index, target, effect in self._attributed(run):
-                if not self._is_covered(target, effect):
-                    reached.setdefault(index, set()).add(target)
+                summary = self.summaries.of(target, effect, self._inputs[index])
+                is_covered = self._is_covered(target, effect)
+                if summary.states or not is_covered:  # A state, such as a failed payment, may explain what is missing.
+                    reached.setdefault(index, set()).add((summary, is_covered))
             for index in run.written:
                 by_input.setdefault(index, []).append((self._inputs[index].topic, frozenset(reached.get(index, ()))))
         optional: set[Target] = set()
-        for (_, targets), others in _alternatives(list(by_input.values())).items():
-            optional.update(target for _, fewer in others if fewer < targets for target in targets - fewer)
+        for (_, more), others in _alternatives(list(by_input.values())).items():
+            for _, fewer in others:
+                if fewer < more:
+                    optional |= _uncovered_targets(more) - _uncovered_targets(fewer)
         return optional
+
+
+def _uncovered_targets(effects: frozenset[tuple[Summary, bool]]) -> set[Target]:
+    return {summary.target for summary, is_covered in effects if not is_covered}
 
 
 def _alternatives(of_each_input: list[list[Sort]]) -> dict[Sort, list[Sort]]:

@@ -186,6 +186,19 @@ def test_branches_by_chance_are_checked_and_what_else_varies_stays_out_of_the_ta
     assert judge.assess(observe(system, all_of(writes(PAID), writes(CANCELLED)))).outcomes[7].kind is Kind.NEW
 
 
+def test_a_state_that_chance_chooses_decides_which_effects_must_follow():
+    randomness = random.Random(0)
+
+    def system(order, serial):
+        return SHOP(order, serial) if randomness.random() < 0.5 else row("declined", order, serial)
+
+    judge = judge_of(system, strict=True)
+
+    assert failing_rules(judge, observe(SHOP, partial(row, "declined"))) == set()
+    assert failing_rules(judge, observe(SHOP, partial(row, "paid"))) == {LOSS}
+    assert failing_rules(judge, observe(SHOP, PENDING)) == {LOSS}
+
+
 def test_the_usual_outcome_of_another_input_is_new():
     def system(order, serial):
         return (SHOP if order["n"] % 2 else CANCELS)(order, serial)
