@@ -72,8 +72,13 @@ def approve(path: str, usual: Set[Outcome], allowed: Set[Outcome], vanished: Set
 
 
 def updated(text: str, usual: Set[Outcome], allowed: Set[Outcome], vanished: Set[Outcome], path: str) -> str:
-    """Return the text of a file with the outcomes that it lacks, each at the end of its section."""
+    """Return the text of a file with the outcomes that it lacks, each at the end of its section. An allowed outcome
+    that has displaced a usual one becomes usual."""
     lines = [line for line in _lines(text, path) if not (line.keyword == USUAL and line.outcome in vanished)]
+    changed_sources = {outcome.source for outcome in vanished}
+    for position, line in enumerate(lines):
+        if line.keyword == ALLOWED and line.outcome in usual and line.source in changed_sources:
+            lines[position] = line._replace(text=re.sub(rf"{ALLOWED}\s*:", f"{USUAL}:  ", line.text, count=1))
     known = {line.outcome for line in lines if line.keyword != LOST}
     for keyword, outcomes in ((USUAL, usual), (ALLOWED, allowed - usual)):
         for outcome in sorted(outcomes - known):

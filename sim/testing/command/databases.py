@@ -3,6 +3,7 @@
 Invariant: an effect comes from the state or the log of its store, and never from the traffic that has caused it.
 """
 
+import re
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
@@ -33,6 +34,7 @@ ADVANCE_SEQUENCES: Final = """
     from (select *, row_number() over (order by seqrelid) as rank from pg_sequence) as ranked
     where seqmax - 30000 > seqstart and seqstart >= 0"""
 """This gives each sequence a range of its own, so that its numbers cannot be taken for those of another."""
+NUMBERED_STATE: Final = re.compile(r"(?:status|state)\W{1,5}(\d{1,3})\b", re.IGNORECASE)
 NO_DUMP: Final = "no command prints its state. Give it a `dump`"
 
 Tables = dict[str, Counter[str]]
@@ -172,13 +174,12 @@ class Databases:
         return used | self._files.unread(is_home_read=has_file_store)
 
     def stored_words(self) -> frozenset[str]:
-        """Return the words in all changes that the stores have committed so far."""
+        """Return the words and the numbered states in all changes that the stores have committed so far."""
         events = self._stage.observed.events
         for event in events[self._events_read :]:
             if event.kind == DATABASE_COMMIT:
-                self._stored_words.update(
-                    word.lower() for own in event.changes for word in LETTERS.findall(own.content)
-                )
+                text = " ".join(change.content for change in event.changes)
+                self._stored_words.update(map(str.lower, LETTERS.findall(text)), NUMBERED_STATE.findall(text))
         self._events_read = len(events)
         return frozenset(self._stored_words)
 

@@ -31,6 +31,7 @@ class OutcomeTable:
     def __init__(self, findings: Findings) -> None:
         coverage: Coverage = findings.summary
         self._judge = coverage.judge
+        self._has_failed = findings.failure is not None
         self._with_faults: Counter[Judged] = Counter()
         self._seeds: dict[Judged, int] = {}
         """The first seed with each outcome."""
@@ -76,10 +77,12 @@ class OutcomeTable:
         for own in sorted(unusual, key=lambda own: own.outcome):
             if not own.is_among(allowed):
                 allowed.add(own.outcome)
-        changes = approve(path, judge.reliable, allowed, set(judge.vanished))
+        changes = approve(path, judge.reliable, allowed, set() if self._has_failed else set(judge.vanished))
         text = (
             f"{path} has {counted(len(changes), 'change')}. Review and commit it" if changes else f"{path} is unchanged"
         )
+        if self._has_failed:
+            text += ". It may be incomplete, since the test has ended at its first failure"
         return [labelled_line("approved", text), *(INDENT + change for change in changes)]
 
     def _rows(self) -> dict[tuple[Outcome, str], list[int]]:

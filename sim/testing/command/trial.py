@@ -148,6 +148,9 @@ class Trial:
     def _result(self, sweep: Sweep, assessment: Assessment) -> TrialResult:
         differences = first_of_each_sort(assessment.differences)
         outcomes = Counter(assessment.outcomes.values())
+        # Effects that name no input can be judged only before an input that the references lack.
+        judged_fully = sweep.assessment if self._pacer.has_unjudged_record else assessment
+        outcomes.update(own.judged for own in judged_fully.differences if own.judged and own.input is None)
         return TrialResult(
             self._count(observed.FAULT), differences, sweep.struck, sweep.stall, outcomes, assessment.compared
         )
@@ -310,9 +313,10 @@ class Trial:
         alike = [each for each in differences if (each.rule, each.target) == (first.rule, first.target)]
         if first.rule == observed.NEW_OUTCOME:
             alike = [each for each in alike if each.judged == first.judged]
+        comparison = "".join(f"\n{line}" for line in difference_of(judge, first.judged)) if first.judged else ""
         if first.input is None:
             more = f". {len(alike)} keys differ in this way" if len(alike) > 1 else ""
-            return PromiseBroken(f"{first.rule}: {first.text}, unlike in the run without faults{more}")
+            return PromiseBroken(f"{first.rule}: {first.text}, unlike in the run without faults{more}{comparison}")
         sent = self._pacer.written | self._pacer.unconfirmed
         partition, offset = sent[first.input]
         subject = self._test.inputs[first.input]
@@ -321,9 +325,7 @@ class Trial:
         if subject.url:
             text += f"got {self._pacer.requests.responses[first.input]._replace(body=b'')}, and "
         count = len({each.input for each in alike} - {None})
-        text += f"{first.text}. This concerns {count} of {len(sent)} {noun}s"
-        if first.judged is not None:
-            text = "\n".join([text, *difference_of(judge, first.judged)])
+        text += f"{first.text}. This concerns {count} of {len(sent)} {noun}s{comparison}"
         return PromiseBroken(f"{first.rule}: {text}", {partition: range(offset, offset + 1)}, first.target.name)
 
 

@@ -43,7 +43,7 @@ from odradek.sim.testing.judging.usual import Usual
 from odradek.sim.testing.observing.observed import DUPLICATE, LOSS, NEW_OUTCOME, WRONG_ORDER, WRONG_STATE
 
 ALL_INPUTS: Final = "all inputs together"
-"""The `Outcome.source` under which the file lists the outputs that are compared by key."""
+"""The `Outcome.source` of effects that belong to no single input, such as totals."""
 NO_DEMANDS: Final = Demands()
 ID_FIELDS_MAX: Final = 8
 """A target may hold several sorts of effects, each with the id in another field. This many are attributed."""
@@ -114,10 +114,7 @@ class Judge:
         self.per_key = {target: state for target, state in self.per_key.items() if target not in self.by_outcome}
         self.usual_counts = Counter(self._usual.counts)
         """How often each outcome has occurred without faults, also in an earlier round."""
-        outputs = {
-            target: Outcome(ALL_INPUTS, "", (masked_label(label_of(target.name), self.demands.redact),))
-            for target in self.roles.targets(Role.OUTPUT)
-        }
+        outputs = {target: self._of_all_inputs(target) for target in self.roles.targets(Role.OUTPUT)}
         self._outputs = set(outputs.values())
         self.reliable = self._usual.reliable | {outputs[target] for target in self.per_key if target in outputs}
         """The outcomes that `--approve` writes as usual."""
@@ -165,6 +162,11 @@ class Judge:
             for target in dict.fromkeys(target for orphans in surplus for target, _ in orphans):
                 text = f"{target.name} has a further effect, whose id belongs to no input"
                 assessment.differences.append(Difference(DUPLICATE, target, text))
+            for target in outcomes.unexplained_targets():
+                judged = self._with_approval(Judged(self._of_all_inputs(target), Kind.NEW, True))
+                if judged.kind is Kind.NEW:
+                    text = f"{target.name} gets effects that name no input"
+                    assessment.differences.append(Difference(NEW_OUTCOME, target, text, judged=judged))
             self._assess_final_states(run, outcomes, assessment)
             assessment.differences.extend(self._wrong_orders(run))
         return assessment._replace(differences=list(filter(self._is_notable, assessment.differences)))
@@ -318,6 +320,16 @@ class Judge:
             if totals := {path: state.trends[path] for path in monotonic if path not in own}:
                 self.running_totals[target] = state._replace(trends=totals, is_counted=False)
 
+    def _of_all_inputs(self, target: Target) -> Outcome:
+        return Outcome(ALL_INPUTS, "", (masked_label(label_of(target.name), self.demands.redact),))
+
+    def _with_approval(self, judged: Judged) -> Judged:
+        """Look an outcome up in the file or, without one, among those of further runs without faults."""
+        if self.demands.approvals is not None:
+            return judged._replace(is_approved=self.demands.approvals.cover(judged))
+        is_usual = judged.kind is Kind.NEW and judged.outcome in self._also_usual and not self.demands.approves
+        return judged._replace(kind=Kind.USUAL) if is_usual else judged
+
     def _assess_inputs(self, run: Observation, outcomes: RunOutcomes, assessment: Assessment) -> None:
         """Add the outcome and the differences of each input to an assessment."""
         found: dict[int | None, list[Difference]] = {}
@@ -332,10 +344,7 @@ class Judge:
                 effects = check.unattributed(effects)
         for index in outcomes.effects:
             judged, differences = outcomes.judge(index, found.get(index, []))
-            if self.demands.approvals is not None:
-                judged = judged._replace(is_approved=self.demands.approvals.cover(judged))
-            elif judged.outcome in self._also_usual and judged.kind is Kind.NEW and not self.demands.approves:
-                judged = judged._replace(kind=Kind.USUAL)
+            judged = self._with_approval(judged)
             if judged.kind is Kind.NEW or (judged.kind is Kind.DEAD_LETTER and self.demands.lists_outcomes):
                 differences.append(outcomes.novelty(index, judged))
             assessment.outcomes[index] = judged

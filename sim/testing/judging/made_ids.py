@@ -123,16 +123,18 @@ class MadeIds:
         for column in sorted(self._candidates(runs), key=lambda column: not column.is_primary_key):
             owners = [self._owners(column, run) for run in runs]
             counts = {len(inputs) for of_run in owners for inputs in of_run.values()}
+            has_one_owner_each = counts == {1}
+            lacks_owners = 0 in counts
             if sum(map(len, owners)) < IDS_MIN:
                 continue
             if column.selector.part == WHOLE:
                 if max(counts) == 1:
                     self._add(column, None)
-            elif counts == {1} and column.is_named_as_id:
+            elif has_one_owner_each and column.is_named_as_id:
                 evidence, series = self._best_series(column, owners, runs)
                 is_vague = evidence <= Evidence.NAME_OF_TARGET and not column.target.name.startswith(RESPONSES)
                 self._add(column, column if is_vague else series)
-            elif 0 in counts:
+            elif lacks_owners:
                 unowned[column] = owners
         if sum(map(len, self._columns.values())) > known:
             return True

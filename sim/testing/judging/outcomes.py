@@ -2,34 +2,38 @@
 
 1. A request that was refused or got no response may have none of its effects.
 2. An input that has newly reached a target for dead letters is a dead letter.
-3. An input that lacks some of its usual effects is lost, unless it has a *replacement*: an unusual effect in an output,
-   such as the record that cancels an order.
-4. Any other outcome that the input does not have without faults is new. Only the user knows whether it is right.
+3. An input with a *replacement* has a new outcome. That is an unusual result in an output, such as the record that
+   cancels an order. Only the user knows whether it is right.
+4. An input that waits for its batch to fill is not compared.
+5. An input that lacks some of its usual effects is lost.
+6. Any other outcome that the input does not have without faults is new.
 
 An outcome shows neither amounts nor how often an effect has occurred. `per_input.py` compares those, and its
-differences stand unless rule 1, rule 2 or a replacement explains them.
+differences stand unless one of the first three rules explains them.
 """
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
 from odradek.sim.testing.judging.fields import words_of
 from odradek.sim.testing.judging.model import Difference, Input, Judged, Kind, Observation, Role, Target
 from odradek.sim.testing.judging.origins import Orphans
-from odradek.sim.testing.judging.roles import Roles
-from odradek.sim.testing.judging.summaries import NO_VALUE, Summary, label_of
+from odradek.sim.testing.judging.roles import DESCRIBES_ERRORS, Roles, is_log_line
+from odradek.sim.testing.judging.summaries import Summary, label_of
 from odradek.sim.testing.judging.usual import Effects, Result, Usual
 from odradek.sim.testing.observing.observed import DUPLICATE, LOSS, NEW_OUTCOME
 
 GIVING_UP: Final = re.compile(r"cancel|fail|reject|declin|denied|refus|refund|abort|compensat|expired", re.IGNORECASE)
 """A state or a topic with such a word is the end of some work, and no step on its way."""
+UNDER_WAY: Final = re.compile(r"retry|pending|processing|progress|waiting|queued", re.IGNORECASE)
 OF_ANOTHER_INPUT: Final = "unusual for this input"
 
 
 class RunOutcomes:
-    """This class judges the inputs of one labelled `run`. `usual_words` are the `Observation.stored_words` of the runs
-    without faults, and `withdrawn` has what has turned out to vary by itself."""
+    """This class judges the inputs of one `run`, in which `Origins.labelled` has marked each effect with its inputs.
+    `usual_words` are the `Observation.stored_words` of the runs without faults. `withdrawn` has the differences that
+    a further run without faults has shown too, so that they prove nothing."""
 
     def __init__(
         self,
@@ -46,7 +50,7 @@ class RunOutcomes:
         self._inputs = inputs
         self._usual = usual
         self._roles = roles
-        self._dead_letters = {target for target in run.effects if roles.of(target, run).role is Role.DEAD_LETTERS}
+        self._assignments = {target: roles.of(target, run) for target in run.effects}
         self._run = run
         self._new_words = run.stored_words - usual_words
         self._withdrawn = withdrawn
@@ -80,6 +84,14 @@ class RunOutcomes:
                 return True
         return False
 
+    def unexplained_targets(self) -> Iterator[Target]:
+        """Yield the outputs that only faults reach, and that are in the outcome of no input."""
+        explained = {summary.target for effects in self.effects.values() for summary in effects} | self._usual.targets
+        for target, effects in self._run.effects.items():
+            is_unexplained = target not in explained and self._assignments[target].role is Role.OUTPUT
+            if is_unexplained and not all(is_log_line(target, effect) for effect in effects):
+                yield target
+
     def is_undone(self, index: int) -> bool:
         """Return whether a request has failed, and has none of the effects of the step that failed."""
         if index not in self._run.unconfirmed:
@@ -99,7 +111,7 @@ class RunOutcomes:
         return {summary.target for summary in summaries} - self._waiting.get(index, set())
 
     def judge(self, index: int, found: list[Difference]) -> tuple[Judged, list[Difference]]:
-        """Return the outcome of an input, and its differences. `found` are those of its single targets."""
+        """Return the outcome of an input, and its differences. `found` are those that `per_input.py` has found."""
         result = self._usual.result(self._run, index, self.effects[index])
         kind, differences = self._kind(index, result, [] if index in self._adopters else found)
         remarks = []
@@ -127,9 +139,9 @@ class RunOutcomes:
             return Kind.USUAL if is_usual else Kind.UNCONFIRMED, []
         expected = self._expected(index)
         unusual = result.summaries.difference(*expected)
-        if any(summary.target in self._dead_letters for summary in unusual):
+        if any(self._is_dead_letter(summary, result, expected) for summary in unusual):
             return Kind.DEAD_LETTER, [difference for difference in found if difference.rule == DUPLICATE]
-        if expected and any(map(self._is_replacement, unusual)):
+        if expected and any(self._is_replacement(summary, expected) for summary in unusual):
             self.replaced.add(index)
             if not any(own <= result.summaries for own in expected):
                 return Kind.NEW, list(self._duplicates(index, set()))
@@ -164,19 +176,30 @@ class RunOutcomes:
             usual = self._usual.of_source(self._inputs[index].topic)
         return [result.summaries for result in usual if result.is_confirmed]
 
-    def _is_replacement(self, summary: Summary) -> bool:
-        """Return whether an unusual effect is a result. A line of a log is none, and neither is unfinished work: an
-        entry in a queue, or a row that has stayed in a state which all rows pass through."""
+    def _is_dead_letter(self, summary: Summary, result: Result, expected: list[frozenset[Summary]]) -> bool:
+        """An effect that merely describes an error is no dead letter if its input has all usual effects besides."""
+        role, reason = self._assignments[summary.target]
+        is_complete = any(usual and usual <= result.summaries for usual in expected)
+        return role is Role.DEAD_LETTERS and not (reason == DESCRIBES_ERRORS and is_complete)
+
+    def _is_replacement(self, summary: Summary, expected: list[frozenset[Summary]]) -> bool:
+        """Return whether an unusual effect is a result. A log line or a notification is none, and neither is unfinished
+        work: an entry in a queue, or a row that has stayed in a state which all rows pass through."""
         target = summary.target
-        if summary.is_log_line:
+        usual = [other for summaries in expected for other in summaries if other.target == target]
+        states = _meanings(set(summary.states).difference(*(other.states for other in usual)))
+        departures = _meanings(summary.departures)
+        if summary.is_log_line or any(map(UNDER_WAY.search, states)):
             return False
-        if target not in self._roles.assignments:
-            return target not in self._run.queues or bool(GIVING_UP.search(target.name))
-        shown = summary.departures or summary.states
-        values = [name if value == "true" else value for name, value in shown if value not in (NO_VALUE, "0")]
-        if target.is_log or not shown:
-            return bool(values) or not shown
-        return any(GIVING_UP.search(value) or self._new_words.intersection(words_of(value)) for value in values)
+        if not usual:
+            is_call = target.is_log and " " in target.name and not target.name.startswith("DELETE ")
+            is_doubtful = target in self._run.queues or (is_call and self._roles.has_named_outputs)
+            return target in self._roles.assignments or not is_doubtful or bool(GIVING_UP.search(target.name))
+        if any(map(GIVING_UP.search, [*states, *departures])):
+            return True
+        if target.is_log:
+            return bool(states) or "false" in departures
+        return any(self._new_words.intersection([state, *words_of(state)]) for state in states)
 
     def _losses(self, index: int, missing: list[Summary], reported: set[Target]) -> Iterator[Difference]:
         reached = {summary.target for summary in self.effects[index]}
@@ -195,6 +218,11 @@ class RunOutcomes:
             if len(effects) > usual and not (others or summary.is_log_line or summary.target in reported):
                 text = f"reached {summary.target.name} {len(effects)} times instead of {usual}"
                 yield Difference(DUPLICATE, summary.target, text, index)
+
+
+def _meanings(fields: Iterable[tuple[str, str]]) -> list[str]:
+    """Return the values of some fields. For a flag that is set, such as `cancelled: true`, its name says more."""
+    return [name if value == "true" else value for name, value in fields]
 
 
 def _has_loss(differences: list[Difference]) -> bool:

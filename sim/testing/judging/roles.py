@@ -40,6 +40,9 @@ ERROR_TEXT: Final = re.compile(r"\w \w|\w(Error|Exception)")
 LOG_NAME: Final = re.compile(r"(?<![a-z])(logs?|logging|loki|metrics|traces|sentry|slack|alerts?)(?![a-z])", re.I)
 LOG_FIELDS: Final = ("level", "levelname", "loglevel", "log_level", "severity", "severitytext")
 LOG_LEVELS: Final = ("debug", "info", "warn", "warning", "error", "fatal", "critical")
+COMPENSATION_NAME: Final = re.compile(r"cancel|declin|refund|compensat", re.I)
+"""Such a target holds business events, even if each of them describes an error."""
+DESCRIBES_ERRORS: Final = "since each entry describes an error"
 NAMED: Final = "as you have named it"
 
 
@@ -59,6 +62,7 @@ class Roles:
     and `plain` is what the service did in its first run without faults."""
 
     def __init__(self, named: Mapping[str, Role], inputs: Sequence[Input], plain: Observation) -> None:
+        self.has_named_outputs = Role.OUTPUT in named.values()
         self._named = named
         self._inputs = inputs
         self._inherited = {name_of(path) for path in paths_of([record.fields for record in inputs])}
@@ -124,8 +128,9 @@ class Roles:
         added = [{path: effect[path] for path in effect if name_of(path) not in self._inherited} for effect in effects]
         if all(any(map(DEAD_LETTER_HEADER.match, fields)) for fields in added):
             return "by its headers"
-        if all(map(_describes_error, added)) and not any(is_log_line(target, fields) for fields in added):
-            return "since each entry describes an error"
+        has_other_purpose = COMPENSATION_NAME.search(target.name) or any(is_log_line(target, own) for own in added)
+        if all(map(_describes_error, added)) and not has_other_purpose:
+            return DESCRIBES_ERRORS
         if FAILURE_NAME.search(target.name):
             values = {_value_of(record.fields) for record in self._inputs}
             if all(_value_of(effect) in values for effect in effects):

@@ -66,6 +66,7 @@ class Usual:
         )
         self._loose |= self._optional(references)
         written = dict.fromkeys(target for run in references for target in self._judged_targets(run))
+        self.targets = set(written)
         self.followed = [target for target in written if target not in self._loose]
         self.repetitions: dict[Summary, set[int]] = {}
         """How many effects with each summary an input has had."""

@@ -59,8 +59,10 @@ def test_an_approval_keeps_the_lines_that_the_team_has_edited(encoding, line_end
     assert file.read_bytes().decode() == f"{EDITED}allowed: 201; topic cancelled\n".replace("\n", line_end)
 
 
-def test_an_approval_removes_a_usual_outcome_that_has_vanished():
-    assert updated(EDITED, {CANCELLED}, set(), {PAID}, "").splitlines()[2:] == ["usual:   201; topic cancelled"]
+def test_an_approval_replaces_a_usual_outcome_that_has_vanished():
+    before = f"{EDITED}allowed: 201; topic cancelled\n"
+
+    assert updated(before, {CANCELLED}, set(), {PAID}, "").splitlines()[2:] == ["usual:   201; topic cancelled"]
 
 
 @pytest.mark.parametrize(

@@ -17,8 +17,8 @@ from odradek.sim.testing.command.survival import Survival
 from odradek.sim.testing.command.trial import thinned
 from odradek.sim.testing.judging.fields import flattened
 from odradek.sim.testing.judging.judge import Judge
-from odradek.sim.testing.judging.model import Demands, Kind, Observation, References, Response, Step, Target
-from odradek.sim.testing.observing.observed import DUPLICATE, LOSS
+from odradek.sim.testing.judging.model import Demands, Kind, Observation, References, Response, Role, Step, Target
+from odradek.sim.testing.observing.observed import DUPLICATE, LOSS, NEW_OUTCOME
 from odradek.sim.testing.reporting.redaction import redaction
 from odradek.sim.testing.running.search import Findings
 from odradek.sim.testing.scenarios.runs import Run
@@ -97,6 +97,11 @@ CASES = {
     "stuck on its way": (PENDING, 201, Kind.LOSS),
     "only logged": (writes(Target("POST sink:80/in", True), level="warn", error="no luck"), 201, Kind.LOSS),
     "an empty field for a charge": (all_of(partial(row, "paid"), writes(PAID)), 201, Kind.LOSS),
+    "stuck without a state": (partial(row, None), 201, Kind.LOSS),
+    "only a notice of a retry": (all_of(PENDING, writes(Target("events", True), status="retrying")), 201, Kind.LOSS),
+    "a constant changes and the rest is missing": (writes(PAID, currency="unknown"), 201, Kind.LOSS),
+    "charged and cancelled with an error": (all_of(CHARGED, writes(CANCELLED, error="no luck")), 201, Kind.NEW),
+    "paid and failed": (all_of(SHOP, writes(Target("failed", True), error="no luck")), 201, Kind.NEW),
     "cancelled": (CANCELS, 201, Kind.NEW),
     "cancelled only in its row": (partial(row, "cancelled"), 201, Kind.NEW),
     "paid and cancelled": (all_of(SHOP, writes(CANCELLED)), 201, Kind.NEW),
@@ -133,10 +138,33 @@ def test_the_verdict_counts_each_outcome_and_each_excused_input(judges):
     ]
 
 
-def test_a_state_that_no_row_passes_through_without_faults_is_a_replacement(judges):
-    run = observe(SHOP, partial(row, "storniert"))._replace(stored_words=frozenset(["storniert"]))
+@pytest.mark.parametrize("state", ["storniert", "3"])
+def test_a_state_that_no_row_passes_through_without_faults_is_a_replacement(state, judges):
+    run = observe(SHOP, partial(row, state))
 
-    assert judges[0].assess(run).outcomes[7].kind is Kind.NEW
+    assert judges[0].assess(run).outcomes[7].kind is Kind.LOSS
+    assert judges[0].assess(run._replace(stored_words=frozenset([state]))).outcomes[7].kind is Kind.NEW
+
+
+def test_a_cancellation_that_stays_in_its_outbox_is_lost():
+    outbox = partial(writes, Target("the table outbox", False), type="OrderCancelled")
+    system = all_of(outbox(sent=True), writes(CANCELLED))
+
+    assert failing_rules(judge_of(system), observe(system, outbox(sent=False))) == {LOSS}
+
+
+@pytest.mark.parametrize(("route", "rules"), [("POST chat:80/hook", {LOSS}), ("POST pay:80/refunds", set())])
+def test_a_mere_notification_does_not_replace_a_named_output(route, rules):
+    judge = judge_of(SHOP, roles={"paid": Role.OUTPUT})
+
+    assert failing_rules(judge, observe(SHOP, writes(Target(route, True)))) == rules
+
+
+def test_an_unusual_effect_that_names_no_input_is_a_new_outcome(judges):
+    run = observe(SHOP)
+    run.effects[Target("POST pay:80/refunds", True)] = [flattened(body={"charge": "the last one"})]
+
+    assert [failing_rules(judge, run) for judge in judges] == [set(), {NEW_OUTCOME}]
 
 
 def test_a_status_without_its_body_is_no_loss(judges):
