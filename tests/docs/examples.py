@@ -42,6 +42,7 @@ NOT_RUN = {
     ("docs/using/simulation.md", "sim service --topic orders --records samples.jsonl --exactly-once"): OWN_SERVICE,
     ("docs/using/simulation.md", "sim service system.yaml"): OWN_SYSTEM,
     ("docs/using/simulation.md", "services:"): OWN_SYSTEM,
+    ("docs/reference/simulation.md", "inputs:"): "is part of a file; tests/sim/testing/systems reads it",
     ("docs/using/iceberg.md", "export PYICEBERG"): "has URLs of files; the scenario configures such a catalog",
     ("docs/operating/compiled.md", "pip install"): "compiles for minutes; .ci/release does it, and tests the build",
     ("docs/operating/containers.md", "docker build"): "needs Docker",

@@ -21,7 +21,7 @@ from odradek.sim.testing.command.profile import (
     moment_of,
 )
 from odradek.sim.testing.command.requests import Requests
-from odradek.sim.testing.judging.model import Input, ServiceTest
+from odradek.sim.testing.judging.model import ServiceTest
 from odradek.sim.testing.observing.following import Location
 from odradek.sim.testing.observing.observed import ACK, COMMIT_SENT, FAULT, SOURCE, Event, Partition, spans
 from odradek.sim.testing.scenarios.world import Controls, World, batches_of
@@ -148,14 +148,15 @@ class Pacer:
                 await asyncio.sleep(2 * BURST_S / len(steps))
             await self._wait_for_service()
 
-    async def write_unjudged(self, following: Input, value: bytes) -> Location:
-        """Write a record that is no input to the partition of `following`, while no input is being written."""
+    async def write_unjudged(self, partition: Partition, key: bytes | None, value: bytes) -> Location:
+        """Write a record that is no input, while no input is being written."""
         await self.play((), ())
-        partition = following.topic, following.partition
-        key = None if following.key is None else b"unjudged"
         offsets = await self._client.append(partition, [(key, value)], self._producer_id, self._sequences[partition])
         self._sequences[partition] += 1
-        self._released[partition] += 1
+        if partition[0] in self._test.topics:
+            self._released[partition] += 1
+        else:  # This event shows that the record is no effect of a service.
+            self._observed.add(SOURCE, ACK, f"wrote {spans({partition: offsets})}", {partition: offsets})
         self.has_unjudged_record = True
         return partition, offsets.start
 

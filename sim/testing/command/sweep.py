@@ -22,7 +22,7 @@ from odradek.sim.testing.judging.judge import Judge, is_missing
 from odradek.sim.testing.judging.model import Assessment, ServiceTest
 from odradek.sim.testing.observing import observed
 from odradek.sim.testing.observing.following import Location
-from odradek.sim.testing.observing.observed import FAULT, SEND, Event, located
+from odradek.sim.testing.observing.observed import FAULT, SEND, Event, Partition, located
 from odradek.sim.testing.scenarios.world import Controls, World
 from odradek.sim.testing.services.faults import Fault
 from odradek.sim.testing.services.service import GRACE_S
@@ -98,7 +98,7 @@ class Sweep:
         """Play one fault with its inputs, and return whether the next one may follow."""
         if fault.kind == BAD_INPUT:
             self.struck[fault.trigger, fault.kind] = set()
-            await self._write_unparsable(share)
+            await self._strike_with_bad_input(fault, share)
             return True
         if fault.kind in ENDINGS:
             has_struck = await self._end_processes(fault, share)
@@ -157,6 +157,25 @@ class Sweep:
                 return assessment
             await asyncio.sleep(min(5, POLL_S + idle_s / 4))
 
+    async def _strike_with_bad_input(self, fault: Fault, share: range) -> None:
+        """Give the first service an input that cannot be parsed. If that does no harm, the topics between the services
+        get such a record too, in front of the second half of these inputs."""
+        read = {partition for partitions in self._profile.groups.values() for partition in partitions}
+        written = [partition for event in self._events if event.kind == SEND for partition in event.batches]
+        between = {
+            topic: index for topic, index in written if (topic, index) in read and topic not in self._test.topics
+        }
+        half = (len(share) + 1) // 2 if between else len(share)
+        await self._write_unparsable(share[:half])
+        if self.stall or not share[half:]:
+            return
+        assessment = await self._catch_up(fault)
+        if assessment is None or any(map(self._judge.fails, assessment.differences)):
+            await self._pacer.play(share[half:], ())
+            return
+        self.assessment = assessment
+        await self._play_behind_unparsable(list(between.items()), b"unjudged", share[half:])
+
     async def _write_unparsable(self, share: range) -> None:
         """Write an input that cannot be parsed in front of these inputs, and note if the service gets stuck at it."""
         following = self._test.inputs[share[0]]
@@ -167,17 +186,22 @@ class Sweep:
             await self._pacer.requests.send_unjudged(spare, UNPARSABLE)
             await self._pacer.play(share, ())
             return
+        key = None if following.key is None else b"unjudged"
+        await self._play_behind_unparsable([(following.topic, following.partition)], key, share)
+
+    async def _play_behind_unparsable(self, partitions: list[Partition], key: bytes | None, share: range) -> None:
         first = len(self._events)
-        location = await self._pacer.write_unjudged(following, UNPARSABLE)
-        text = f"wrote a record that cannot be parsed, as {located(*location)}"
-        self._stage.observed.add(observed.SOURCE, FAULT, text, detail=BAD_INPUT)
+        locations = [await self._pacer.write_unjudged(partition, key, UNPARSABLE) for partition in partitions]
+        for location in locations:
+            text = f"wrote a record that cannot be parsed, as {located(*location)}"
+            self._stage.observed.add(observed.SOURCE, FAULT, text, detail=BAD_INPUT)
         playing = asyncio.create_task(self._pacer.play(share, ()))
         deadline = time.monotonic() + self._test.seconds + max(self._test.quiet_s, 2 * self._profile.quiet_s)
         deadline += self._profile.session_ms / 1000
         while not (playing.done() and await self._compare(self._judge) is not None):
-            if time.monotonic() >= deadline or _is_stuck(self._events[first:], location):
+            if time.monotonic() >= deadline or any(_is_stuck(self._events[first:], at) for at in locations):
                 playing.cancel()
-                self.stall = _stall_warning(self._events[first:], location)
+                self.stall = _stall_warning(self._events[first:], locations)
                 return
             await asyncio.sleep(POLL_S)
         await playing
@@ -194,8 +218,9 @@ def _is_stuck(events: list[Event], location: Location) -> bool:
     return crashes >= CRASHES_MAX or deliveries >= DELIVERIES_MAX or len(events) >= EVENTS_MAX
 
 
-def _stall_warning(events: list[Event], location: Location) -> str:
+def _stall_warning(events: list[Event], locations: list[Location]) -> str:
+    where = " or ".join(located(*location) for location in locations)
     crash = next((event for event in events if event.kind == observed.CRASH), None)
     cause = f": {crash.who} {crash.text.splitlines()[0]}" if crash else ""
     advice = "Catch that error, and skip the record or make it a dead letter"
-    return f"the service does not get past a record that cannot be parsed ({located(*location)}){cause}. {advice}"
+    return f"the service does not get past a record that cannot be parsed ({where}){cause}. {advice}"

@@ -21,7 +21,7 @@ from odradek.sim.testing.command.progress import Progress
 from odradek.sim.testing.command.setup_problems import check_consumption, check_effects, check_responses
 from odradek.sim.testing.command.starting import Starter, check_versions
 from odradek.sim.testing.command.surroundings import Surroundings
-from odradek.sim.testing.command.sweep import Sweep
+from odradek.sim.testing.command.sweep import UNPARSABLE, Sweep
 from odradek.sim.testing.judging.judge import Judge, first_of_each_sort, is_missing, is_provisional
 from odradek.sim.testing.judging.model import (
     SETUP,
@@ -250,7 +250,9 @@ class Trial:
         for partition in dict.fromkeys(partition for read in self._profile.groups.values() for partition in read):
             if partition[0] not in self._test.topics:
                 messages, _ = await self._client.read(partition)
-                self._between_services += [(partition, message.offset) for message in messages]
+                self._between_services += [
+                    (partition, message.offset) for message in messages if message.value != UNPARSABLE
+                ]
         last = dict(sorted([*self._pacer.records.values(), *self._between_services]))
         lag: dict[Partition, range] = {}
         for group, partitions in self._profile.groups.items():

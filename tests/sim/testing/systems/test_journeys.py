@@ -16,11 +16,8 @@ from odradek.sim.testing.reporting.redaction import with_secrets
 pytestmark = pytest.mark.usefixtures("one_core")
 
 SYSTEM = str(Path(__file__).with_name("carts") / "system.yaml")
-COMMAND = [
-    "service",
-    SYSTEM,
-    *["--untraced", "--minutes", "0", "--faults", "kill", "--exactly-once", "--quiet-seconds", "3"],
-]
+OPTIONS = "--untraced --minutes 0 --faults kill --exactly-once --quiet-seconds 3"
+COMMAND = ["service", SYSTEM, *OPTIONS.split()]
 STEP = Step("POST shop:80/", "http://shop/", b"", ())
 
 

@@ -15,6 +15,7 @@ from odradek.sim.testing.command.mechanism import service_name
 from odradek.sim.testing.command.options import service_test
 from odradek.sim.testing.command.system import system_of
 from odradek.sim.testing.command.system_file import read_system
+from tests.docs.markdown import ROOT, blocks
 
 SERVICE = "services:\n  billing:\n    command: python billing.py\n"
 INPUT = "inputs:\n  - topic: orders\n    records: samples\n"
@@ -150,6 +151,15 @@ def test_a_journey_is_named_after_its_last_write_and_has_its_header_after_the_lo
     assert [journey.topic] == list(test.before) == ["PUT billing:80/cart#2"]
     assert [step.body for step in journey.steps] == [b"user=a+b1", b'{"gift":true,"price":"5"}', b"", b""]
     assert [b"A" in dict(step.headers) for step in journey.steps] == [False, True, True, True]
+
+
+def test_the_journey_of_the_manual_is_read(monkeypatch):
+    monkeypatch.setenv("PASSWORD", "made-up")
+    page = blocks((ROOT / "docs" / "reference" / "simulation.md").read_text("utf-8"))
+
+    test = from_file(SERVICE + next(block.text for block in page if block.text.startswith("inputs:")))
+
+    assert test.inputs[0].topic == "POST shop:8080/carts/{cart}/checkout"
 
 
 @pytest.mark.parametrize("mark", [codecs.BOM_UTF8, codecs.BOM_UTF16_LE])

@@ -71,6 +71,16 @@ def test_the_system_with_an_outbox_passes_with_the_effects_of_both_services_chec
     assert set(re.findall(r"(?m)^checked: +([^,]+),", verdict)) == {"orders", "invoices", "the table orders"}
 
 
+def test_the_second_service_gets_a_record_that_cannot_be_parsed_too(monkeypatch, capsys):
+    require(find_postgres)
+    monkeypatch.delenv("BUG", raising=False)
+
+    code = main(["service", SHOP, "--untraced", "--quiet-seconds", "3", "--faults", "bad-input", "--minutes", "0"])
+
+    verdict = capsys.readouterr().out
+    assert (code, bool(re.search(r"cannot be parsed \(orders-\d at \d+\): billing", verdict))) == (0, True), verdict
+
+
 @pytest.mark.parametrize(
     ("options", "code", "report"),
     [
