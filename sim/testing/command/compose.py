@@ -6,6 +6,7 @@ Invariant: whatever is accepted means what the Compose Specification says. All e
 import os
 import re
 from collections.abc import Collection
+from contextlib import suppress
 from typing import Final
 
 from odradek.io.tools.apply.fields import Fields, Unquoted, json_text, quoted
@@ -20,7 +21,7 @@ ENV_FILE: Final = ".env"
 PLAIN_ENV_VALUE: Final = re.compile(r"""(?:'([^'\\]*)'|"([^"\\$]*)"|(?!["'])([^$]*?))(?:\s+#.*)?\s*""")
 """A value in `ENV_FILE` that has one line, and neither an escape nor a variable."""
 BOOLEANS: Final = ("True", "TRUE", "False", "FALSE")
-CLUSTER_NAME: Final = re.compile(r"kafka|broker|zookeeper|redpanda|odradek|schema.?registry", re.IGNORECASE)
+CLUSTER_CONTAINER: Final = re.compile(r"kafka|broker|zookeeper|redpanda|odradek|schema.?registry", re.IGNORECASE)
 """How compose files name the containers that the simulated cluster replaces."""
 
 
@@ -77,6 +78,16 @@ def _variable(name: str) -> str | None:
     if not (plain := PLAIN_ENV_VALUE.fullmatch(values[-1])):
         raise ValueError(f"{name} in {ENV_FILE} has a variable, an escape or several lines: set it in your shell")
     return plain[1] or plain[2] or plain[3] or ""
+
+
+def variables_from_env_file(text: str) -> dict[str, str]:
+    """Return the variables of `.env` that a system file with this text may use."""
+    variables = {}
+    for name in dict.fromkeys(re.findall(r"\b[A-Za-z_]\w*", text)):
+        with suppress(ValueError):  # That error is raised where the variable is used.
+            if name not in os.environ and (value := _variable(name)):
+                variables[name] = value
+    return variables
 
 
 def resolved(value: object, *, has_variables: bool = True) -> object:
@@ -142,7 +153,7 @@ def dependencies_of(service: Fields, services: Collection[str], provided: Collec
     for name, entry in entries.items():
         entry.check_names("a dependency", "condition", "required", "restart")
         is_required = "required" not in entry or entry.boolean("required")
-        if is_required and not (name in services or name in provided or CLUSTER_NAME.search(name)):
+        if is_required and not (name in services or name in provided or CLUSTER_CONTAINER.search(name)):
             raise service.error("depends_on", f"there is no service or store {quoted(name)}")
         conditions = ["service_started"] if name in services else ["service_started", "service_healthy"]
         if "condition" in entry and (condition := entry.text("condition")) not in conditions:

@@ -8,7 +8,8 @@ from collections.abc import Sequence
 from odradek.sim.testing.command.profile import WRITES
 from odradek.sim.testing.command.setup_problems import LOGGED_ERROR
 from odradek.sim.testing.judging.model import SETUP, Role, ServiceTest
-from odradek.sim.testing.judging.roles import DEAD_LETTER_NAME, FAILURE_NAME, RETRY_NAME, matches
+from odradek.sim.testing.judging.outcomes import GIVING_UP
+from odradek.sim.testing.judging.roles import DEAD_LETTER_NAME, FAILURE_NAME, LOG_NAME, RETRY_NAME, matches
 from odradek.sim.testing.observing import observed
 from odradek.sim.testing.observing.observed import FAILED, Event, program_of_life
 from odradek.sim.testing.scenarios.world import PromiseBroken
@@ -35,7 +36,7 @@ def check_each_service(test: ServiceTest, events: Sequence[Event]) -> None:
 
 def _problem(test: ServiceTest, own: list[Event], read: list[str], empty_topics: list[str]) -> str:
     """Describe why a service with these events, which reads these topics, is of no use; empty if it is of use."""
-    if any(map(_is_useful, own)):
+    if any(_is_useful(test, event) for event in own):
         return ""
     if refusal := next((event for event in own if event.kind == observed.SERVICE_REPLY), None):
         return f"accepts no call: at {refusal.detail}, it {refusal.text}"
@@ -52,13 +53,23 @@ def _problem(test: ServiceTest, own: list[Event], read: list[str], empty_topics:
     return f"writes nothing, and the topic {empty_topics[0]} stays empty" if empty_topics else ""
 
 
-def _is_useful(event: Event) -> bool:
-    """Return whether an event is a write or a response that has not failed. A call that only reads is neither."""
+def _is_useful(test: ServiceTest, event: Event) -> bool:
+    """Return whether an event is a response, or a write of something other than logs and dead letters."""
+    if event.tag == FAILED:
+        return False
     if event.kind == observed.SERVICE_CALL:
         return not event.detail.startswith("GET ")
-    if event.kind == observed.HTTP_CALL and not event.changes:
-        return False
-    return event.kind in (*WRITES, observed.SERVICE_REPLY, observed.RESPONSE) and event.tag != FAILED
+    if event.kind in (observed.SEND, observed.HTTP_CALL):
+        targets = [*(topic for topic, _ in event.batches), *(change.target for change in event.changes)]
+        return not all(_is_for_errors(test, target) for target in targets)
+    return event.kind in (*WRITES, observed.SERVICE_REPLY, observed.RESPONSE)
+
+
+def _is_for_errors(test: ServiceTest, target: str) -> bool:
+    roles = {role for name, role in test.demands.roles.items() if matches(name, target)}
+    if roles:
+        return bool(roles & {Role.DEAD_LETTERS, Role.IGNORED})
+    return bool(DEAD_LETTER_NAME.search(target) or LOG_NAME.search(target))
 
 
 def _inputs_in(event: Event) -> int:
@@ -77,5 +88,5 @@ def _empty_topics(test: ServiceTest, events: Sequence[Event]) -> list[str]:
 def _may_stay_empty(test: ServiceTest, topic: str) -> bool:
     """Return whether the role or the name of a topic says that only failures may reach it."""
     names = [name for name, role in test.demands.roles.items() if role is not Role.OUTPUT]
-    is_for_failures = any(pattern.search(topic) for pattern in (DEAD_LETTER_NAME, FAILURE_NAME, RETRY_NAME))
+    is_for_failures = any(pattern.search(topic) for pattern in (DEAD_LETTER_NAME, FAILURE_NAME, RETRY_NAME, GIVING_UP))
     return is_for_failures or any(matches(name, topic) for name in names)

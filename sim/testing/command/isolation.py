@@ -1,4 +1,4 @@
-"""This module keeps a service that is not traced away from the real servers that the user's shell names.
+"""This module keeps services under `--real` or `--untraced` away from the real servers that the user's shell names.
 
 A service inherits the variables of the shell. Those that hold the address of a cluster, or of a kind of server that
 the test has, get the test's address. Addresses in code or in files are not seen here, so a warning mentions them.
@@ -11,9 +11,10 @@ import re
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import Final
+from urllib.parse import urlencode
 
 from odradek.sim.plans.plan import PORT
-from odradek.sim.testing.judging.model import ServiceTest
+from odradek.sim.testing.judging.model import ServiceTest, TestedService
 from odradek.sim.testing.network.addresses import LOCAL_NAMES, LOCALHOST, Endpoint, parse_endpoint
 from odradek.sim.testing.scenarios.http_stand_in import address_of
 from odradek.sim.testing.stores.description import DEFAULT_PORTS, PRODUCTS, Product, StoreUrl
@@ -28,7 +29,7 @@ ADDRESS_NAME: Final = re.compile(
 """The name of a variable that holds an address or a part of one, split into its subject and that part."""
 MAIL_NAME: Final = re.compile(r"SMTP|MAIL_(HOST|PORT)")
 CLUSTER_NAME: Final = re.compile(
-    r"(?!.*(REGISTRY|CONNECT_|REST_|UI_|JMX|ZOOKEEPER))(.*(KAFKA|REDPANDA|BOOTSTRAP|ODRADEK_BROKERS)|BROKER)"
+    r"(?!.*(REGISTRY|CONNECT_|REST_|UI_|JMX|METRICS|EXPORTER|ZOOKEEPER))(.*(KAFKA|REDPANDA|BOOTSTRAP|ODRADEK_BROKERS)|BROKER)"
 )
 REGISTRY_NAME: Final = re.compile(r"SCHEMA.?REGISTRY.*UR[LI]$|^ODRADEK_REGISTRY$")
 STORE_NAMES: Final = {
@@ -39,10 +40,17 @@ STORE_NAMES: Final = {
 }
 DATABASE_NAME: Final = re.compile(r"(^|_)(DB|DATABASE)_")
 """Such a variable belongs to the first store that is not Redis."""
-OTHER_CLUSTER: Final = re.compile(r"ODRADEK_(PROFILE|COMMAND_CONFIG|REGISTRY|(SECURITY|SASL|SSL)_.*)")
-OTHER_POSTGRES: Final = ("PGSERVICE", "PGHOSTADDR")
+CLIENT_SETTING: Final = re.compile(r"ODRADEK_(PROFILE|COMMAND_CONFIG|REGISTRY|(SECURITY|SASL|SSL)_.*)")
+"""With such a variable, the command `odradek` would use another cluster, so it is removed."""
+POSTGRES_OVERRIDES: Final = ("PGSERVICE", "PGHOSTADDR")
 """These variables would overrule an address, so they are removed."""
 REAL_FILES: Final = "can change and delete your real files"
+"""The words with which all warnings describe a service that has no private files."""
+DSN_HOST: Final = re.compile(r"(?i)(?:^|(?<=[; ]))(host|server)=([^; ]+)")
+DSN_PORT: Final = re.compile(r"(?i)(?:^|[; ])port=(\d+)")
+DSN_DATABASE: Final = re.compile(r"(?i)\b(dbname|database|user|username|uid)=")
+GO_DSN: Final = re.compile(r"(?<=@tcp\()[^)]*")
+"""These four find the parts of a connection string, such as `host=db dbname=shop` or `ann@tcp(db:3306)/shop`."""
 
 Replacements = dict[str, str | None]
 """The new value of each variable; None removes it."""
@@ -60,35 +68,32 @@ def replacements_for(test: ServiceTest, inherited: Mapping[str, str]) -> Replace
             continue
         if test.registry_url and REGISTRY_NAME.search(name.upper()):
             replacements[name] = test.registry_url
-        elif OTHER_CLUSTER.fullmatch(name) or (has_postgres and name in OTHER_POSTGRES):
+        elif CLIENT_SETTING.fullmatch(name) or (has_postgres and name in POSTGRES_OVERRIDES):
             replacements[name] = None
         elif url and (store := _store_of_url(url, stores)):
-            replacements[name] = _url_to(store, url["driver"])
+            replacements[name] = _url_to(store, url)
+        elif _address_in_dsn(value) and (store := _store_of_name(f"DB_{name.upper()}", stores)):
+            replacements[name] = _dsn_to(store, value)
         elif CLUSTER_NAME.match(name.upper()):
             replacements |= _pointed_at(parse_endpoint(_cluster_addresses(test)[0]), name, value)
         elif test.mail_servers and MAIL_NAME.search(name.upper()):
             replacements |= _pointed_at(parse_endpoint(test.mail_servers[0]), name, value)
         elif not url and (store := _store_of_name(name.upper(), stores)):
-            is_dsn = re.search(r"\b(host|dbname)=|@tcp\(", value)
-            replacements |= {name: store.text} if is_dsn else _pointed_at(store.address, name, value)
+            replacements |= _pointed_at(store.address, name, value)
     return {name: value for name, value in replacements.items() if value != inherited.get(name)}
 
 
-def with_replacements(test: ServiceTest, replacements: Replacements) -> ServiceTest:
-    """Apply the replacements to the variables that only pass on an inherited URL or address, as `${DATABASE_URL}`
-    does in a system file."""
-    new_values = {old: new for name, new in replacements.items() if new and ":" in (old := os.environ.get(name, ""))}
-    services = []
-    for service in test.services:
-        own = {
-            name: value
-            for name, value in service.environment.items()
-            if name not in replacements or value != os.environ.get(name)
-        }
-        services.append(
-            service._replace(environment={name: new_values.get(value, value) for name, value in own.items()})
-        )
-    return test._replace(services=services)
+def with_replacements(
+    service: TestedService, inherited: Mapping[str, str], replacements: Replacements
+) -> TestedService:
+    """Apply the replacements to variables that only pass on an inherited value, as `--env DB=$DATABASE_URL` does."""
+    new_values = {old: new for name, new in replacements.items() if new and ":" in (old := inherited.get(name, ""))}
+    environment = {
+        name: new_values.get(value, value)
+        for name, value in service.environment.items()
+        if name not in replacements or value != inherited.get(name)
+    }
+    return service._replace(environment=environment)
 
 
 @contextmanager
@@ -112,12 +117,10 @@ def reach_in_real_time(test: ServiceTest) -> str:
         for name in variables:
             if (endpoint := _endpoint_in(name, variables)) and endpoint not in served and endpoint.host not in hosts:
                 names.add(name)
-    text = f"with --real, a service {REAL_FILES}, and can reach each real server that its code or its files name"
-    return (
-        text
-        + f". The addresses in these variables are real too, and get no faults: {', '.join(sorted(names))}"
-        * bool(names)
-    )
+    text = f"with --real, a service {REAL_FILES}, and can reach each real server in its command, code or files"
+    if names:
+        text += f". The addresses in these variables are real too, and get no faults: {', '.join(sorted(names))}"
+    return text
 
 
 def _set_variables(variables: Replacements) -> None:
@@ -152,6 +155,8 @@ def _endpoint_in(name: str, variables: Mapping[str, str]) -> Endpoint | None:
     if url := URL.fullmatch(address):
         address = url["hosts"]
         default_port = DEFAULT_PORTS.get(url["scheme"], 0)
+    elif in_dsn := _address_in_dsn(address):
+        address = in_dsn
     elif not ADDRESSES.fullmatch(address):
         host = variables.get(f"{name[:-4]}HOST") if name.endswith(("HOST", "PORT")) else None
         address = f"{host}:{variables.get(f'{name[:-4]}PORT', '')}" if host else ""
@@ -168,11 +173,30 @@ def _store_of_url(url: re.Match[str], stores: list[StoreUrl]) -> StoreUrl | None
     return max(alike, key=lambda store: url["rest"].partition("?")[0] == f"/{store.database}", default=None)
 
 
-def _url_to(store: StoreUrl, driver: str) -> str:
-    """Return the URL of a store for the driver that the service uses, such as `postgresql+asyncpg`."""
+def _url_to(store: StoreUrl, url: re.Match[str]) -> str:
+    """Return the URL of a store for the driver that `url` names, such as `postgresql+asyncpg`."""
+    driver = url["driver"]
     if driver.startswith("jdbc:"):
-        return f"{driver}://{store.host}:{store.port}/{store.database}"
+        login = urlencode({"user": store.user, "password": store.password}) if "user=" in url["rest"] else ""
+        return f"{driver}://{store.host}:{store.port}/{store.database}?{login}".removesuffix("?")
     return store.text if driver in ("rediss", "mongodb+srv") else f"{driver}://{store.text.partition('://')[2]}"
+
+
+def _address_in_dsn(value: str) -> str:
+    """Return the host and the port of a connection string; empty if the value is none."""
+    if address := GO_DSN.search(value):
+        return address[0]
+    host = DSN_HOST.search(value)
+    port = DSN_PORT.search(value)
+    return f"{host[2]}:{port[1] if port else ''}" if host and DSN_DATABASE.search(value) else ""
+
+
+def _dsn_to(store: StoreUrl, dsn: str) -> str:
+    """Return a connection string with the address of a store."""
+    if GO_DSN.search(dsn):
+        return GO_DSN.sub(str(store.address), dsn)
+    separator = ";" if ";" in dsn else " "
+    return DSN_HOST.sub(rf"\g<1>={store.host}{separator}port={store.port}", DSN_PORT.sub("", dsn))
 
 
 def _store_of_name(name: str, stores: list[StoreUrl]) -> StoreUrl | None:
@@ -189,8 +213,16 @@ def _pointed_at(server: Endpoint, name: str, value: str) -> Replacements:
         return {name: f"{url['driver']}://{server}"} if is_served else {}
     if ADDRESSES.fullmatch(value) and not re.search("PASS|SECRET|IMAGE", name.upper()):
         return {name: str(server)}
-    if not (parts := ADDRESS_NAME.fullmatch(name.upper())) or value.isdecimal() != (parts[2] == "PORT"):
+    if not (parts := ADDRESS_NAME.fullmatch(name.upper())):
         return {}
-    if parts[2] in ("HOST", "HOSTNAME", "PORT"):  # The default of the other part may be that of a real server.
-        return {name: server.host} | {f"{parts[1]}HOST": server.host, f"{parts[1]}PORT": str(server.port)}
-    return {name: str(server)}
+    subject, part = parts.groups()
+    has_fitting_value = value.isdecimal() if part == "PORT" else not value.isdecimal()
+    if not has_fitting_value:  # It is something like KAFKA_TRANSPORT or MIN_BROKERS.
+        return {}
+    if part not in ("HOST", "HOSTNAME", "PORT"):
+        return {name: str(server)}
+    # Both parts are set, since the default of the other one may be that of a real server.
+    spelt = str.lower if name.islower() else str.upper
+    if part == "PORT":
+        return {spelt(f"{subject}HOST"): server.host, name: str(server.port)}
+    return {name: server.host, spelt(f"{subject}PORT"): str(server.port)}

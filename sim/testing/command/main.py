@@ -62,20 +62,25 @@ class _Invocation(NamedTuple):
     """The file of `--junit`."""
     redact: Redact
     """Masks the secrets of the service in a text that goes into a file."""
+    read: Callable[[], System]
+    """Reads the system, with the variables that this process has now."""
 
 
 def run(options: argparse.Namespace) -> int:
     """Run the command, and return its exit code. Raises ValueError for options that cannot work."""
     if not (path := system_file_of(options)):
         system = system_of(options)
-        return _test_system(system, _Invocation(options.words, "", options.junit, redaction_of(system)))
+        return _test_system(system, _Invocation(options.words, "", options.junit, redaction_of(system), lambda: system))
     from odradek.sim.testing.command.system_file import read_system  # noqa: PLC0415 - start-up time
 
     read_file(path)  # It raises the error for a file that is missing.
     junit = options.junit and os.path.abspath(options.junit)
     with chdir(os.path.dirname(path) or os.curdir):
-        system = read_system(path, options.words[options.words.index("service") + 1 :])
-        invocation = _Invocation(options.words, Path(path).stem, junit or system.options.junit, redaction_of(system))
+        read = partial(read_system, path, options.words[options.words.index("service") + 1 :])
+        system = read()
+        invocation = _Invocation(
+            options.words, Path(path).stem, junit or system.options.junit, redaction_of(system), read
+        )
         if system.options.approve and not options.approve:
             raise ValueError(f"{path}: with `approve` in the file, no new outcome would ever fail: give --approve once")
         return _test_system(system._replace(name=invocation.name), invocation)
@@ -109,7 +114,9 @@ def _test_system(system: System, invocation: _Invocation) -> int:
     _write_junit(invocation, [Case("verdict", result="error", text=INTERRUPTION)])
     printer = _Printer(invocation, options.real, options.shrink)
     try:
-        findings = _search(options, plan, Search(packed(programs), setup, [], options.shrink), printer.interim)
+        findings = _search(
+            system, invocation, plan, Search(packed(programs), setup, [], options.shrink), printer.interim
+        )
     except KeyboardInterrupt:
         return printer.interrupted()
     code = printer.final(findings)
@@ -177,9 +184,12 @@ class _Printer:
         return INTERRUPTED
 
 
-def _search(options: argparse.Namespace, plan: Plan, search: Search, interim: Callable[[Findings], object]) -> Findings:
+def _search(
+    system: System, invocation: _Invocation, plan: Plan, search: Search, interim: Callable[[Findings], object]
+) -> Findings:
     """Perform the campaign with the mechanism that the options and this computer allow."""
     show = partial(print, file=sys.stderr)
+    options = system.options
     test = plan.full.test
     foreign = first_foreign_program(test)
     if not options.real and is_traced(foreign, options.untraced, show):
@@ -189,11 +199,16 @@ def _search(options: argparse.Namespace, plan: Plan, search: Search, interim: Ca
         if not foreign and any(event.kind == LOGIN_REFUSED for event in events):
             show(f"warning: with --untraced, Python code needs no certificate. The service then {REAL_FILES}")
         return findings
-    if replacements := replacements_for(test, os.environ):
-        show(f"variables of your shell that now lead to the test: {', '.join(sorted(replacements))}")
-    small, full = (size._replace(test=with_replacements(size.test, replacements)) for size in (plan.small, plan.full))
-    plan = plan._replace(small=small, full=full)
+    inherited = {**system.env_file, **os.environ}
+    replacements = replacements_for(test, inherited)
     with environment_with(replacements):
+        if replacements:
+            show(f"inherited variables that now lead to the test: {', '.join(sorted(replacements))}")
+            # A system file may have put the old values into any field of a service.
+            sizes = sizes_of(system._replace(services=invocation.read().services))
+            isolate = partial(with_replacements, inherited=inherited, replacements=replacements)
+            small, full = (list(map(isolate, size.test.services)) for size in sizes)
+            plan = plan._replace(small=plan.small.with_services(small), full=plan.full.with_services(full))
         if options.real:
             from odradek.sim.testing.command.real_runs import search_in_real_time  # noqa: PLC0415 - start-up time
 

@@ -9,7 +9,7 @@ from odradek.sim.service_options import Url
 from odradek.sim.testing.command.mechanism import with_commands
 from odradek.sim.testing.command.options import service_test
 from odradek.sim.testing.command.system import FULL, System
-from odradek.sim.testing.judging.model import ServiceTest
+from odradek.sim.testing.judging.model import ServiceTest, TestedService
 
 SMALL: Final = {"nodes": 1, "instances": 1, "default_count": 60, "seconds": 5}
 """What replaces `system.FULL` in the small size."""
@@ -20,6 +20,10 @@ class Size(NamedTuple):
 
     test: ServiceTest
     nodes: int
+
+    def with_services(self, services: list[TestedService]) -> "Size":
+        """Return this size with other services."""
+        return self._replace(test=self.test._replace(services=services))
 
     def traced(self) -> "Size":
         """Return this size with Python commands as traced processes."""

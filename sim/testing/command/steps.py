@@ -89,7 +89,7 @@ class StepReader:
         steps: list[Step] = []
         for fields in entries:
             known = names_kept_by([*earlier, *steps])
-            is_last = len(steps) == len(entries) - 1  # There, an unknown name in a header is a mistake.
+            is_last = field == "steps" and len(steps) == len(entries) - 1  # There, an unknown name is a mistake.
             usable = [header for header in headers if is_last or names_in(os.fsencode(header)) <= known]
             step = _step(fields, usable)
             if unknown := names_in(*texts_in(step)) - known:
@@ -99,6 +99,12 @@ class StepReader:
             repetition = self._routes[step.route]
             steps.append(step._replace(route=step.route + f"#{repetition}" * (repetition > 1)))
         return steps
+
+
+def steps_before(owner: Fields, earlier: Sequence[Step], headers: Sequence[str]) -> list[Step]:
+    """Read the list `before`. Its steps get no header that belongs to one journey, such as an idempotency key."""
+    constant = [header for header in headers if not PLACEHOLDER.search(os.fsencode(header))]
+    return StepReader().steps(owner, "before", earlier, constant)
 
 
 def _step(fields: Fields, shared_headers: list[str]) -> Step:

@@ -45,6 +45,8 @@ class System(NamedTuple):
     """The fields of each store in a system file. The options may add to them."""
     before: Sequence[Step] = ()
     """The steps that run once for all sources."""
+    env_file: dict[str, str] = {}  # noqa: RUF012 - it is never changed
+    """The variables that the system file takes from `.env`. They are treated like those of the shell."""
     name: str = ""
     """The name of the system file without its suffix; empty if there is none."""
 
@@ -69,6 +71,7 @@ def redaction_of(system: System) -> Redact:
     # `words` is the whole command line, in which `--header` would look like the name of a secret.
     values = [value for options in namespaces for name, value in vars(options).items() if name != "words"]
     values += [list(fields.values()) for fields in system.stores.values()]
+    values.append([f"{name}={value}" for name, value in system.env_file.items()])
     texts = [list(map(str, value)) if isinstance(value, list) else [str(value)] for value in values]
     return redaction(texts, [user.partition(":")[2] for options in namespaces for user in options.user])
 

@@ -25,9 +25,16 @@ from odradek.io.tools.apply.fields import Fields, quoted
 from odradek.io.tools.apply.yaml_file import read_documents
 from odradek.io.tools.formats.jsonlines import BadLine
 from odradek.sim.service_options import INPUT, SERVICE, STORE_FIELDS, Url, add_service_options
-from odradek.sim.testing.command.compose import as_text, dependencies_of, environment_of, resolved, texts_of
+from odradek.sim.testing.command.compose import (
+    as_text,
+    dependencies_of,
+    environment_of,
+    resolved,
+    texts_of,
+    variables_from_env_file,
+)
 from odradek.sim.testing.command.samples import read_text
-from odradek.sim.testing.command.steps import StepReader, names_in, names_kept_by, step_to
+from odradek.sim.testing.command.steps import StepReader, names_in, names_kept_by, step_to, steps_before
 from odradek.sim.testing.command.system import Source, System, sources_of
 from odradek.sim.testing.judging.model import Role, Step, Topic, main_step
 from odradek.sim.testing.stores.description import parse_url
@@ -47,10 +54,11 @@ def read_system(path: str, words: list[str]) -> System:
     """Read a system file. The caller must have changed to its directory, because all paths in it are relative to that.
     `words` are the arguments of `sim service`. Raises ValueError."""
     try:
-        documents = [top for _, top in read_documents(read_text(os.path.basename(path))) if top is not None]
+        text = read_text(os.path.basename(path))
+        documents = [top for _, top in read_documents(text) if top is not None]
         if len(documents) != 1 or not isinstance(documents[0], Fields):
             raise BadLine("a system file is one YAML mapping, with the fields services and inputs", 1)
-        return _Reader(words).system(documents[0])
+        return _Reader(words).system(documents[0])._replace(env_file=variables_from_env_file(text))
     except BadLine as error:
         raise ValueError(f"{path}, line {error.line}: {error}") from None
 
@@ -88,7 +96,7 @@ class _Reader:
         options = self._with_command_line(shared)
         order = _start_order(top, described, _provided_hosts(options, stores))
         services = {name: self._service(name, described[name], shared) for name in order}
-        before = StepReader().steps(top, "before", [])
+        before = steps_before(top, [], options.header)
         return System(options, services, self._sources(top, shared, before), topics, stores, before)
 
     def _with_command_line(self, options: argparse.Namespace) -> argparse.Namespace:
@@ -147,14 +155,15 @@ class _Reader:
 
     def _source(self, fields: Fields, shared: argparse.Namespace, shared_before: list[Step]) -> Source:
         own = argparse.Namespace(**vars(shared) | {"topic": [], "records": []})
-        before = StepReader().steps(fields, "before", shared_before)
         if "steps" in fields:
             self._apply(fields, "an input with steps", ["count", "header", "retries"], ("steps", "before"), own)
             options = self._with_command_line(own)
+            before = steps_before(fields, shared_before, options.header)
             steps = self._steps.steps(fields, "steps", [*shared_before, *before], options.header)
             return Source(Url(main_step(steps).route), f"the steps in line {fields.line}", [], options, steps, before)
         self._apply(fields, "an input", self._groups[INPUT], ("samples", "steps", "before"), own)
         source = self._source_of_samples(fields, own)
+        before = steps_before(fields, shared_before, source.options.header)
         if isinstance(source.destination, Url):
             self._steps.reserve(step_to(source.options.method, source.destination, b"", ()).route)
         elif before:

@@ -20,8 +20,11 @@ INHERITED_LENGTH_MIN: Final = 8
 """A shorter value of an inherited variable is taken for a switch, as in `TOKENIZERS_PARALLELISM=1`."""
 FIELD: Final = re.compile(rb'"([\w.-]{1,60})"\s*:\s*"((?:\\.|[^"\\])+)|(?:^|[?& ])([\w.%-]{1,60})=([^&\s"]+)')
 """The name and the value of a string in JSON, or of a field of a form or a query."""
-ORDINARY_NAME: Final = re.compile(r"(?i)^key$|idempoten|type$|^access-control-")
+ORDINARY_NAME: Final = re.compile(
+    r"(?i)^(?!.*(api|access|account|secret|private|licen|auth|subscription)).*key$|idempoten|type$|^access-control-"
+)
 """Such fields and headers only look like secrets, and reports need them."""
+JWT_START: Final = b"eyJ"
 CUT_SECRET_CHARS_MIN: Final = 12
 """Reports cut long texts. The beginning of a secret is masked if it has this length, or if an ellipsis follows."""
 
@@ -74,7 +77,9 @@ def secrets_in_message(headers: Iterable[tuple[bytes, bytes]], body: bytes) -> I
 
 
 def _secret_of(field: re.Match[bytes]) -> bytes:
-    return field[2] or field[4] if is_secret_field(unquote_plus((field[1] or field[3]).decode())) else b""
+    name = unquote_plus((field[1] or field[3]).decode())
+    value = field[2] or field[4]
+    return value if is_secret_field(name) or value.startswith(JWT_START) else b""
 
 
 def with_secrets(redact: Redact, secrets: Iterable[str]) -> Redact:

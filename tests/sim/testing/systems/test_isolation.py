@@ -66,7 +66,9 @@ def test_a_mistake_in_the_set_up_leaves_the_real_files_alone(entry_point, capsys
         ("DATABASE_URL=postgresql:///live", f"DATABASE_URL={POSTGRES}"),
         ("ANY=postgresql+asyncpg://a.invalid/live", "ANY=postgresql+asyncpg://shop@localhost:15432/shop"),
         ("ANY=jdbc:postgresql://a.invalid/live", "ANY=jdbc:postgresql://localhost:15432/shop"),
-        ("DB_DSN=host=a.invalid", f"DB_DSN={POSTGRES}"),
+        ("ANY=Host=a.invalid;Port=1;Database=shop", "ANY=Host=localhost;port=15432;Database=shop"),
+        ("DSN=ann@tcp(a.invalid)/shop", "DSN=ann@tcp(localhost:15432)/shop"),
+        ("db_port=5433", "db_host=localhost db_port=15432"),
         ("PGHOST=/run/postgresql", "PGHOST=localhost PGPORT=15432"),
         ("DB_HOST=localhost DB_PORT=5432", "DB_PORT=15432"),
         ("BROKER_URL=rediss://a.invalid", "BROKER_URL=redis://localhost:16379"),
@@ -90,7 +92,7 @@ def test_an_address_that_is_only_passed_on_is_replaced_and_the_others_are_named(
     test = real_test("--env", f"DATABASE_URL={live}", "--env", f"COPY={live}")
     replacements = replacements_for(test, os.environ)
 
-    test = with_replacements(test, replacements)
+    test = test._replace(services=[with_replacements(test.services[0], os.environ, replacements)])
     with environment_with(replacements):
         variables = os.environ | test.services[0].environment
         warning = reach_in_real_time(test)
@@ -101,3 +103,16 @@ def test_an_address_that_is_only_passed_on_is_replaced_and_the_others_are_named(
 
 def test_in_real_time_a_service_that_listens_has_one_instance():
     assert real_test().services[0].instances == 1
+
+
+def test_a_system_file_gets_the_new_addresses_in_any_field_also_those_of_its_env_file(monkeypatch, capsys):
+    monkeypatch.setenv("KAFKA_HOST", "a.invalid")
+    Path(".env").write_text("BROKERS=b.invalid:9092\nSHOP_PASSWORD=made-up-42\n")
+    Path("shop.py").write_text("import sys\nraise ValueError(' '.join(sys.argv[1:]))")
+    service = "shop: {command: python shop.py $KAFKA_HOST/x $BROKERS $SHOP_PASSWORD}"
+    Path("system.yaml").write_text(f"services:\n  {service}\ntopic: orders\nrecords: samples\n")
+
+    code = main(["service", "system.yaml", "--untraced", "--junit", "results.xml"])
+
+    assert (code, "localhost/x localhost:9092 made-up-42" in capsys.readouterr().out) == (3, True)
+    assert "made-up" not in Path("results.xml").read_text()

@@ -93,10 +93,12 @@ def test_a_journey_gets_the_cookies_from_before_and_keeps_its_own_to_itself():
 def test_secrets_are_masked_even_if_they_are_cut_and_ids_are_not():
     secrets = set()
     session = Session(secrets)
-    body = b'{"id": "order-1", "password": "hunter\\"2", "pin": "4711"}'
+    body = b'{"orderKey": "order-1", "password": "hunter\\"2", "pin": "4711"}'
     session.completed(STEP._replace(body=body, headers=((b"Idempotency-Key", b"order-1"),)))
 
-    response = session.accept(STEP, Received(200, [], b'{"accessToken": "abcdefghijklmnopqrstuvwxyz"}'))
+    response = session.accept(
+        STEP, Received(200, [], b'{"accessToken": "abcdefghijklmnopqrstuvwxyz", "r": "eyJabcdef"}')
+    )
 
     assert "abcdef" not in repr(response)
     text = 'order-1 hunter"2 4711 abcdefghijklmn abcdefg… hunters'

@@ -64,6 +64,10 @@ def of_shipping(kind, text="", topic="", detail="", tag=""):
     return Event(0, "shipping-1#1", kind, text, {(topic, 0): range(1, 3)} if topic else {}, detail, tag)
 
 
+def sent_to(topic):
+    return of_shipping(observed.SEND)._replace(batches={(topic, 0): b""})
+
+
 RECEIVED = of_shipping(observed.DELIVERY, topic="invoices")
 COMMITTED = of_shipping(observed.COMMIT, topic="invoices")
 ERROR = of_shipping(observed.OUTPUT, "KeyError: 'order_id'")
@@ -74,11 +78,12 @@ ERROR = of_shipping(observed.OUTPUT, "KeyError: 'order_id'")
     [
         ([RECEIVED, ERROR, ERROR, COMMITTED], [], {}, "logs an error for each record"),
         ([RECEIVED, of_shipping(observed.HTTP_CALL), ERROR, ERROR], [], {}, "logs an error for each record"),
-        ([RECEIVED, ERROR, ERROR, of_shipping(observed.SEND)], [], {}, ""),
+        ([RECEIVED, ERROR, ERROR, sent_to("shipments")], [], {}, ""),
+        ([RECEIVED, ERROR, ERROR, sent_to("logs"), sent_to("invoices.DLT")], [], {}, "logs an error"),
         ([RECEIVED, ERROR], [], {}, "stops consuming after an error"),
         ([RECEIVED, ERROR, COMMITTED], [], {}, ""),
         ([RECEIVED], ["shipments"], {}, "writes nothing, and the topic shipments stays empty"),
-        ([RECEIVED], ["invoices", "invoices.DLT", "late"], {"late": Role.DEAD_LETTERS}, ""),
+        ([RECEIVED], ["order-cancelled", "invoices.DLT", "late"], {"late": Role.DEAD_LETTERS}, ""),
         ([of_shipping(observed.ASSIGNED, topic="invoice")], [], {}, "gets no record and no call.*It reads invoice"),
         ([of_shipping(observed.ASSIGNED, topic="payment-failed")], [], {}, ""),
         ([], [], {"shipping": Role.IGNORED}, "gets no record"),
@@ -92,7 +97,7 @@ def test_only_a_service_that_is_of_no_use_is_a_problem_of_the_set_up(events, top
     test = SimpleNamespace(
         services=services, declared_topics=topics, demands=Demands(roles), inputs=[], sees_all_calls=True
     )
-    events = [*events, of_shipping(observed.SEND)._replace(who="billing-1#1")]
+    events = [*events, sent_to("invoices")._replace(who="billing-1#1")]
 
     if problem:
         with pytest.raises(PromiseBroken, match=f"set-up: .*the service shipping {problem}"):

@@ -24,7 +24,7 @@ JOURNEY = f"""{STEPS}{{post: billing/login, form: {{user: "a b{{n}}"}}, keep: {{
       - {{put: billing/cart, body: {{gift: True, price: "${{UNSET_HERE-5}}"}}, wait: 1}}
       - {{put: billing/cart}}
       - {{get: billing/cart}}
-    headers: {{A: "{{token}}"}}
+    headers: {{A: "{{token}}", B: b, C: "{{uuid}}"}}
     before: [{{post: billing/products}}]
     count: 2
 """
@@ -151,6 +151,7 @@ def test_a_journey_is_named_after_its_last_write_and_has_its_header_after_the_lo
     assert [journey.topic] == list(test.before) == ["PUT billing:80/cart#2"]
     assert [step.body for step in journey.steps] == [b"user=a+b1", b'{"gift":true,"price":"5"}', b"", b""]
     assert [b"A" in dict(step.headers) for step in journey.steps] == [False, True, True, True]
+    assert test.before[journey.topic][0].headers == ((b"B", b"b"),)
 
 
 def test_the_journey_of_the_manual_is_read(monkeypatch):
