@@ -205,10 +205,16 @@ class _Campaign:
 
     def _missed_cells(self, sweep: int) -> list[int]:
         """Return the seeds of the cells of a sweep that have struck neither there nor alone. A fault can leave a
-        total uncertain for the rest of its sweep, so each cell of a sweep that could not compare an output counts."""
+        total uncertain for the rest of its sweep, so a cell whose outputs were not compared counts too."""
         tried = {passed.seed for passed in self._passed}
+        assert self._survival is not None
         results = [passed.result for passed in self._passed if passed.seed == sweep]
-        struck = [cell for result in results if not self._coverage.after([result]).uncompared for cell in result.struck]
+        struck = [
+            cell
+            for result in results
+            for cell in result.struck
+            if self._survival.has_compared(result, *cell) or not self._coverage.judge.checked_outputs
+        ]
         cells = self._aims.sweeps.get(sweep, {})
         return [seed for seed, cell in cells.items() if (cell.trigger, cell.kind) not in struck and seed not in tried]
 

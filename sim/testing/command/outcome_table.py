@@ -97,7 +97,7 @@ class OutcomeTable:
 
     def _remark(self, judged: Judged) -> str:
         if judged.kind not in UNUSUAL:
-            return judged.kind.value * (judged.kind is Kind.UNCOMPARED)
+            return Kind.UNCOMPARED.value if judged.kind is Kind.UNCOMPARED else ""
         if judged.is_approved:
             return "accepted loss" if judged.kind is Kind.LOSS else "approved"
         return f"{judged.kind.value}, seed {self._seeds[judged]}"

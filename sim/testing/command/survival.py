@@ -1,7 +1,7 @@
 """This module writes the table of the verdict that shows which fault at which call the service has survived.
 
 Invariant: a cell claims survival only if its fault was seen to strike, in a run that has passed and has compared
-something in each checked output. Every other cell says why it claims less.
+something in each checked output of that service. Every other cell says why it claims less.
 """
 
 from collections.abc import Iterable
@@ -11,7 +11,7 @@ from odradek.sim.testing.command.aiming import BAD_INPUT, Aims, kinds_at
 from odradek.sim.testing.command.coverage import INDENT
 from odradek.sim.testing.command.profile import DELAYED_SENDS, Site
 from odradek.sim.testing.judging.judge import Judge
-from odradek.sim.testing.judging.model import Difference, Kind, Role, TrialResult
+from odradek.sim.testing.judging.model import Difference, Kind, Role, Target, TrialResult
 from odradek.sim.testing.observing.observed import (
     CALL_ERROR,
     CALL_NO_REPLY,
@@ -61,18 +61,25 @@ class Survival:
             earlier = self._results.setdefault(cell, MISSED)
             if cell not in result.struck:
                 continue
-            if self._has_compared(result, fault.kind):
+            if self.has_compared(result, *cell):
                 rules = tolerated_rules(result.differences) if len(faults) == 1 else result.struck[cell]
                 texts = [text for rule, text in TOLERATED.items() if rule in rules or text == earlier]
                 self._results[cell] = texts[0] if texts else SURVIVED
             elif earlier == MISSED:
                 self._results[cell] = UNCHECKED
 
-    def _has_compared(self, result: TrialResult, kind: str) -> bool:
-        """Return whether a run with this kind of fault has compared something in each checked output. After an input
-        that the references lack, no final state can be compared, so one output is enough."""
-        counts = [result.compared.get(target, 0) for target in self._judge.checked_outputs]
-        return any(counts) and (kind == BAD_INPUT or all(counts))
+    def has_compared(self, result: TrialResult, moment: str, kind: str) -> bool:
+        """Return whether a run has compared something in each checked output, except those that only other services
+        write. After an input that the references lack, no final state can be compared, so one output is enough."""
+        outputs = self._judge.checked_outputs
+        uncompared = [target for target in outputs if not result.compared.get(target)]
+        if uncompared == outputs or kind == BAD_INPUT:
+            return uncompared != outputs
+        for target in uncompared:
+            writers = {site.service for site in self._sites.values() if _writes(site, target)}
+            if not writers or moment not in self._sites or self._sites[moment].service in writers:
+                return False
+        return True
 
     def lines(self) -> list[str]:
         """Return the lines of the verdict; none if no aimed run has passed."""
@@ -108,11 +115,13 @@ class Survival:
             return False
         roles = self._judge.roles
         written = [
-            target
-            for target in (*roles.targets(Role.OUTPUT), *roles.targets(Role.IGNORED))
-            if target.name == site.target or any(target.name.endswith(f" {table}") for table in site.tables)
+            target for target in (*roles.targets(Role.OUTPUT), *roles.targets(Role.IGNORED)) if _writes(site, target)
         ]
         return bool(written) and not any(target in self._judge.checked for target in written)
+
+
+def _writes(site: Site, target: Target) -> bool:
+    return target.name == site.target or any(target.name.endswith(f" {table}") for table in site.tables)
 
 
 def tolerated_rules(differences: Iterable[Difference]) -> set[str]:
