@@ -83,6 +83,7 @@ def simulated(scenario: Scenario, setup: Setup, run: Run, home: str) -> Run:
         records_produced=world.records_produced,
         result=world.result,
         digest=stage.digest,
+        traced_on=stage.traced_on,
         warnings=(*escapes.warnings, *world.warnings),
         processor_s=time.process_time() - began + os.times().children_user + os.times().children_system,
     )

@@ -35,6 +35,7 @@ from odradek.sim.testing.services.faults import OUTAGE
 from odradek.sim.testing.services.stage import Launch, Process, Program, WrittenFile, cluster_variables
 from odradek.sim.testing.traced.commands import command_for
 from odradek.sim.testing.traced.life import TracedLife
+from odradek.sim.testing.traced.processors import processor
 from odradek.sim.testing.traced.run_files import RunFiles
 from odradek.sim.world import World
 from odradek.sim.world.faults import KINDS, Faults
@@ -206,6 +207,11 @@ class VirtualStage:
     def start_scenario(self, scenario: Callable[[], object]) -> VirtualProcess:
         self.network.add_host(SCENARIO, SCENARIO)
         return self._lives.start(SCENARIO, SCENARIO, scenario, Launch({}))
+
+    @property
+    def traced_on(self) -> str:
+        """The name of the processor if a life has been traced, and otherwise an empty text."""
+        return processor.NAME if self._traced else ""
 
     def kill_traced_lives(self) -> None:
         """End the real processes that a run has left because it ended early, and remove their private files."""

@@ -230,7 +230,9 @@ def failure_report(findings: Findings, command: str, *, real: bool = False, note
     `note` says what is special about the run."""
     assert findings.failure is not None
     run = findings.shrunk or findings.failure
-    position = f"seed {run.seed} failed, after {len(findings.passed)} that passed" + (f". {note}" if note else "")
+    position = f"seed {run.seed} failed, after {len(findings.passed)} that passed"
+    position += f" (traced on {run.traced_on})" if run.traced_on else ""
+    position += f". {note}" if note else ""
     lines = [headline(run), position, ""]
     if run.rule in PROMISE_HEADLINES:  # Tests match the message of the check.
         lines += [f"The check that failed is {run.failure}", ""]

@@ -14,6 +14,7 @@ from typing import Final
 from odradek.core.types import VERSION
 from odradek.sim.testing.scenarios.runs import Run
 from odradek.sim.testing.services.faults import KINDS, Fault
+from odradek.sim.testing.traced.processors import processor
 
 FOLDER: Final = "kafka-runs"
 LIBRARIES: Final = ("aiokafka", "kafka-python", "faststream", "confluent-kafka")
@@ -39,7 +40,8 @@ def keep(folder: Path, stem: str, run: Run) -> Path:
     the path."""
     folder.mkdir(exist_ok=True)
     path = folder / f"{stem}-{run.seed}.json"
-    content = {"seed": run.seed, "faults": [fault._asdict() for fault in run.faults], "versions": versions()}
+    kept_with = versions() | ({"processor": run.traced_on} if run.traced_on else {})
+    content = {"seed": run.seed, "faults": [fault._asdict() for fault in run.faults], "versions": kept_with}
     if run.records_max is not None:
         content["records_max"] = run.records_max
     path.write_text(json.dumps(content, indent=1) + "\n", "utf-8")
@@ -47,9 +49,10 @@ def keep(folder: Path, stem: str, run: Run) -> Path:
 
 
 def kept_runs(folder: Path, stem: str) -> tuple[list[Run], list[str]]:
-    """Return the kept runs of a test, and a warning for each that was recorded with other versions. Raises
-    ValueError."""
-    runs, warnings, present = [], [], versions()
+    """Return the kept runs of a test, and a warning for each that was recorded with other versions, or traced on
+    another processor. Raises ValueError."""
+    runs, warnings = [], []
+    present = versions() | {"processor": processor.NAME}
     for path in sorted(folder.glob(f"{stem}-*.json")):
         try:
             content = json.loads(path.read_bytes())

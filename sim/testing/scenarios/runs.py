@@ -82,6 +82,8 @@ class Run(NamedTuple):
     """How much later than usual the simulated clocks begin."""
     result: Any = None
     """The value of `World.result` at the end."""
+    traced_on: str = ""
+    """The name of the processor if the run has traced a program, whose steps may differ on another one; else empty."""
     secrets: frozenset[str] = frozenset()
     """See `Observed.secrets`."""
 

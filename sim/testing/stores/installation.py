@@ -139,9 +139,14 @@ class ServerDirectory:
         return library
 
     def hand_over(self, path: str | Path) -> None:
-        """Let the server's user own a file or directory."""
-        if self._user is not None:
+        """Let the server's user own a file or directory. Raises ServerError."""
+        if self._user is None:
+            return
+        try:
             os.chown(path, *self._user)
+        except PermissionError:
+            reason = f"under root a server runs as the user {UNPRIVILEGED_USER}, and this root may not give files away"
+            raise ServerError(f"{reason}: run the test as another user, as with `docker run --user 1000`") from None
 
     def start(
         self, command: list[str], environment: dict[str, str], *descriptors: int, new_session: bool = False
