@@ -28,7 +28,10 @@ jobs:
       fail-fast: false
       matrix:
         part: ${{ fromJSON(needs.parts.outputs.names) }}
-    runs-on: ubuntu-latest
+        runner: [ubuntu-latest]
+        include:
+          - {part: arm64, runner: ubuntu-24.04-arm} # This part runs twice: under emulation, and natively.
+    runs-on: ${{ matrix.runner }}
     container:
       image: debian:12
       options: --init --privileged --volume /tmp # The tests create namespaces, loop devices, and overlays in /tmp.

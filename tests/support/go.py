@@ -22,15 +22,15 @@ def why_no_go() -> str | None:
     return f"needs go {wanted} or newer on PATH" if probe.returncode else None
 
 
-def built(package: str = "") -> Path:
+def built(package: str = "", architecture: str = "") -> Path:
     """Return the path of the program in the folder `package`, and build it if necessary. Skips the test without a Go
-    that is new enough."""
+    that is new enough. `architecture` is a value of GOARCH; the default is that of this machine."""
     if reason := why_no_go():
         unavailable(reason)
 
     def build(into: Path) -> None:
         command = ["go", "build", "-C", MODULE / package, "-buildvcs=false", "-o", into / "worker"]
-        run(command, BUILD_TIMEOUT_S)
+        run(["env", f"GOARCH={architecture}", *command], BUILD_TIMEOUT_S)
 
     sources = sorted((MODULE / package).glob("*.go"))
-    return cached("go", [*sources, MODULE / "go.mod", MODULE / "go.sum"], build) / "worker"
+    return cached(f"go{architecture}", [*sources, MODULE / "go.mod", MODULE / "go.sum"], build) / "worker"

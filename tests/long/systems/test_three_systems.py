@@ -2,7 +2,6 @@
 
 import os
 import re
-import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -11,8 +10,8 @@ import pytest
 
 from odradek.sim.testing.stores.installation import find_postgres
 from tests.sim.testing.databases.cases import require
-from tests.support import jvm
-from tests.support.peers import cached, need, run
+from tests.support import jvm, npm
+from tests.support.peers import need
 from tests.support.stores import mongodb_directory
 
 HERE = Path(__file__).parent
@@ -46,15 +45,7 @@ def spring():
 
 
 def node():
-    need("node", "npm")
-    files = [HERE / "node" / name for name in ("package.json", "package-lock.json")]
-
-    def install(into):
-        for file in files:
-            shutil.copy(file, into)
-        run(["npm", "ci", "--prefix", into, "--ignore-scripts", "--no-audit", "--no-fund"], 600)
-
-    modules = cached("node-systems", files, install) / "node_modules"
+    modules = npm.installed("systems", HERE / "node")
     return {"NODE_PATH": str(modules), "PATH": os.pathsep.join([os.environ["PATH"], mongodb_directory()])}
 
 

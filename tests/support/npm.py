@@ -1,0 +1,21 @@
+"""This module installs the libraries of a Node program into the cache of `peers.py`."""
+
+import shutil
+from pathlib import Path
+
+from tests.support.peers import cached, need, run
+
+INSTALL_TIMEOUT_S = 600
+
+
+def installed(name: str, project: Path) -> Path:
+    """Return the `node_modules` for the package-lock.json in the folder `project`. Skips the test without npm."""
+    need("node", "npm")
+    files = [project / "package.json", project / "package-lock.json"]
+
+    def install(into: Path) -> None:
+        for file in files:
+            shutil.copy(file, into)
+        run(["npm", "ci", "--prefix", into, "--ignore-scripts", "--no-audit", "--no-fund"], INSTALL_TIMEOUT_S)
+
+    return cached(f"node-{name}", files, install) / "node_modules"
