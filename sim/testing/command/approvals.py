@@ -4,7 +4,11 @@
     usual:   201; row orders {status: paid}; topic paid
     allowed: 201; row orders {status: cancelled}; topic cancelled    # The provider was down.
 
-Invariant: `updated` never adds a `lost` line, and keeps every line except the `usual` ones that have vanished.
+A heading names a *source*: the topic or route to which inputs go. Each *entry* below it has a keyword, the HTTP status
+if the input is a request, and the effects. A `usual` outcome must occur without faults, and has *vanished* if no such
+run has had it. An `allowed` outcome may occur. A `lost` outcome is a loss that the team accepts.
+
+Invariant: `updated` never adds a `lost` entry, and removes only the `usual` entries that have vanished.
 """
 
 import os
@@ -72,8 +76,11 @@ def approve(path: str, usual: Set[Outcome], allowed: Set[Outcome], vanished: Set
 
 
 def updated(text: str, usual: Set[Outcome], allowed: Set[Outcome], vanished: Set[Outcome], path: str) -> str:
-    """Return the text of a file with the outcomes that it lacks, each at the end of its section. An allowed outcome
-    that has displaced a usual one becomes usual."""
+    """Return `text` without the vanished entries, and with each new outcome added at the end of its section.
+
+    An `allowed` entry whose outcome is in `usual` becomes usual only if an outcome of its section has vanished.
+    `path` is used only in error messages.
+    """
     lines = [line for line in _lines(text, path) if not (line.keyword == USUAL and line.outcome in vanished)]
     changed_sources = {outcome.source for outcome in vanished}
     for position, line in enumerate(lines):

@@ -1,7 +1,9 @@
 """This module keeps services under `--real` or `--untraced` away from the real servers that the user's shell names.
 
-A service inherits the variables of the shell. Those that hold the address of a cluster, or of a kind of server that
-the test has, get the test's address. Addresses in code or in files are not seen here, so a warning mentions them.
+With these options no system calls are intercepted, so an inherited `DATABASE_URL` could lead to a real database. An
+environment variable that names a Kafka cluster therefore gets the address of the test's cluster. The same holds for a
+store, schema registry or mail server, if the test has one of that kind. Addresses in a service's code or files are not
+detected: the warning for `--real` only states that they can be reached.
 
 Invariant: messages have the names of variables, and never their values, which may hold passwords.
 """
@@ -39,7 +41,7 @@ STORE_NAMES: Final = {
     Product.POSTGRES: re.compile(r"^PG|_PG_|POSTGRES"),
 }
 DATABASE_NAME: Final = re.compile(r"(^|_)(DB|DATABASE)_")
-"""Such a variable belongs to the first store that is not Redis."""
+"""A variable such as `DB_HOST`, which names no product, gets the address of the first store that is not Redis."""
 CLIENT_SETTING: Final = re.compile(r"ODRADEK_(PROFILE|COMMAND_CONFIG|REGISTRY|(SECURITY|SASL|SSL)_.*)")
 """With such a variable, the command `odradek` would use another cluster, so it is removed."""
 POSTGRES_OVERRIDES: Final = ("PGSERVICE", "PGHOSTADDR")
@@ -86,7 +88,11 @@ def replacements_for(test: ServiceTest, inherited: Mapping[str, str]) -> Replace
 def with_replacements(
     service: TestedService, inherited: Mapping[str, str], replacements: Replacements
 ) -> TestedService:
-    """Apply the replacements to variables that only pass on an inherited value, as `--env DB=$DATABASE_URL` does."""
+    """Return the service with the replacements applied to its own variables that copy an inherited value.
+
+    With `--env DB=$DATABASE_URL`, `DB` gets the new value of `DATABASE_URL`. A copy under the same name is dropped, so
+    that the service inherits the replacement from `environment_with`.
+    """
     new_values = {old: new for name, new in replacements.items() if new and ":" in (old := inherited.get(name, ""))}
     environment = {
         name: new_values.get(value, value)
@@ -183,7 +189,7 @@ def _url_to(store: StoreUrl, url: re.Match[str]) -> str:
 
 
 def _address_in_dsn(value: str) -> str:
-    """Return the host and the port of a connection string; empty if the value is none."""
+    """Return the `host:port` of a connection string, or an empty string if the value is not a connection string."""
     if address := GO_DSN.search(value):
         return address[0]
     host = DSN_HOST.search(value)

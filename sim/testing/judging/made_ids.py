@@ -1,11 +1,15 @@
 """This module learns which fields hold the ids that a system makes, such as the UUID or the serial number of an order.
 
-A *column* is one field of all effects in one target. It holds ids if, in each run without faults, each of its values
-occurs in the effects of only one input.
+The inputs that have caused an effect are its *owners*. An effect that repeats no id of an input can still get an owner
+through a made id: if the response to a request names order 7, that request owns the row of order 7.
+
+A *column* is one field of all effects in one target. It may hold ids if, in each reference (a run without faults), none
+of its values has more than one owner.
 
 A textual id is recognised wherever it occurs. A number is not, because order 7 is not payment 7. So each column of
-numbers belongs to a *series*, and two numbers are the same id only within one series. A column joins a series if it has
-only numbers of that series, and `Evidence` decides between several that fit.
+numbers belongs to a *series*: the columns whose numbers come from one counter, such as `orders.id` and
+`payments.order_id`. Equal numbers are the same id only within one series. A column can join a series if it has only
+numbers of that series, with no other owners. `Evidence` decides between several series that fit.
 """
 
 import re
@@ -60,7 +64,7 @@ class MadeId(NamedTuple):
     """This is one id in one run."""
 
     series: Column | None
-    """For a number, the first column of its series. None for a text."""
+    """For a number, the column that stands for its series: the one that was learned first. None for a text."""
     value: str
 
 
@@ -85,11 +89,16 @@ class Evidence(IntEnum):
     """An example is the key of the topic `order-created` and the table `orders`."""
     NAME_OF_FIELD = 3
     DISTANT_RANGE = 4
-    """In the retimed reference, each sequence of a database server counts in a range of its own."""
+    """The numbers also match in the retimed reference. There, each sequence of a database server counts in a range of
+    its own, so the match is no coincidence."""
 
 
 class MadeIds:
-    """This class knows the columns with ids. `given` has the values of the inputs, which no service has made."""
+    """The columns that are known to hold made ids.
+
+    `given` has the values of the inputs in lower case, which no service has made. `usual_targets` are the targets that
+    occur in a reference.
+    """
 
     def __init__(self, given: set[str], usual_targets: set[Target]) -> None:
         self._given = given
@@ -116,8 +125,11 @@ class MadeIds:
         return held + [MadeId(None, word) for selector in selectors for word in selector.values(effect)]
 
     def learn(self, runs: Sequence[OwnedEffects]) -> bool:
-        """Add the columns that the plain, the retimed and the thinned reference show with the owners that are known so
-        far. Returns whether there was one, so that further effects may have an owner now."""
+        """Find further columns with ids, and return whether any was added.
+
+        `runs` are the plain, the retimed and the thinned reference, in that order. A new column may reveal the owners
+        of more effects, so the caller then updates the owners and calls again.
+        """
         known = sum(map(len, self._columns.values()))
         unowned: dict[Column, list[Owners]] = {}
         for column in sorted(self._candidates(runs), key=lambda column: not column.is_primary_key):
