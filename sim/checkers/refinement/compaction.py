@@ -165,7 +165,8 @@ class ReplicaWalk:
             self._take("Write", _values(new), log.end, _delete_horizons(new))
             self.by_offset |= new
             self.end = log.end
-        high_watermark = max(high_watermark, self.start)
+        # A replica may restart with an older high watermark, and still know of a later marker that it was committed.
+        high_watermark = max(high_watermark, self.start, self.high_watermark)
         if high_watermark != self.high_watermark:
             self._take("Commit", high_watermark)
             self.high_watermark = high_watermark
