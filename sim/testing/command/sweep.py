@@ -180,14 +180,33 @@ class Sweep:
         """Write an input that cannot be parsed in front of these inputs, and note if the service gets stuck at it."""
         following = self._test.inputs[share[0]]
         if following.url:
-            spare = next(spare for spare in reversed(self._test.spare_requests) if spare.topic == following.topic)
-            self._stage.observed.add(observed.SOURCE, FAULT, "sent a request that cannot be parsed", detail=BAD_INPUT)
-            self._pacer.has_unjudged_record = True
-            await self._pacer.requests.send_unjudged(spare, UNPARSABLE)
-            await self._pacer.play(share, ())
+            await self._play_behind_unparsable_request(following.topic, share)
             return
         key = None if following.key is None else b"unjudged"
         await self._play_behind_unparsable([(following.topic, following.partition)], key, share)
+
+    def _stall_deadline(self) -> float:
+        """Return the time by which the service should be past an input that cannot be parsed."""
+        wait_s = self._test.seconds + max(self._test.quiet_s, 2 * self._profile.quiet_s)
+        return time.monotonic() + wait_s + self._profile.session_ms / 1000
+
+    async def _play_behind_unparsable_request(self, route: str, share: range) -> None:
+        """A service may pass such a request on as a record, at which its consumer then gets stuck."""
+        spare = next(spare for spare in reversed(self._test.spare_requests) if spare.topic == route)
+        first = len(self._events)
+        self._stage.observed.add(observed.SOURCE, FAULT, "sent a request that cannot be parsed", detail=BAD_INPUT)
+        self._pacer.has_unjudged_record = True
+        await self._pacer.requests.send_unjudged(spare, UNPARSABLE)
+        await asyncio.sleep(self._profile.quiet_s)  # Whatever is written until then stems from that request.
+        acks = [event for event in self._events[first:] if event.kind == observed.ACK]
+        locations = [(partition, offsets.start) for ack in acks for partition, offsets in ack.offsets.items()]
+        await self._pacer.play(share, ())
+        deadline = self._stall_deadline()
+        while locations and await self._compare(self._judge) is None:
+            if time.monotonic() >= deadline or any(_is_stuck(self._events[first:], at) for at in locations):
+                self.stall = _stall_warning(self._events[first:], locations)
+                return
+            await asyncio.sleep(POLL_S)
 
     async def _play_behind_unparsable(self, partitions: list[Partition], key: bytes | None, share: range) -> None:
         first = len(self._events)
@@ -196,8 +215,7 @@ class Sweep:
             text = f"wrote a record that cannot be parsed, as {located(*location)}"
             self._stage.observed.add(observed.SOURCE, FAULT, text, detail=BAD_INPUT)
         playing = asyncio.create_task(self._pacer.play(share, ()))
-        deadline = time.monotonic() + self._test.seconds + max(self._test.quiet_s, 2 * self._profile.quiet_s)
-        deadline += self._profile.session_ms / 1000
+        deadline = self._stall_deadline()
         while not (playing.done() and await self._compare(self._judge) is not None):
             if time.monotonic() >= deadline or any(_is_stuck(self._events[first:], at) for at in locations):
                 playing.cancel()
