@@ -163,9 +163,9 @@ class Evidence:
         before = [intact(host.disk, partition.log) for partition in struck]
         if kind in (DAMAGE, MISREAD):
             self.risks.damage_in(log_of(file))
-        if kind == WIPE:
-            self._note_last_copies_lost(host)
         yield
+        if kind == WIPE:
+            self._note_last_copies_lost()
         for partition, held in zip(struck, before, strict=True):
             lost = held - intact(host.disk, partition.log)
             if kind == WIPE:
@@ -186,12 +186,10 @@ class Evidence:
         elif kind == DAMAGE and not host.ready:
             self._recovers(host)
 
-    def _note_last_copies_lost(self, wiped: Host) -> None:
-        """Name the logs with committed records that only this disk has, which is about to be wiped."""
+    def _note_last_copies_lost(self) -> None:
+        """Name the logs whose committed records no disk has any more."""
         for log, high_watermark in self._high_watermarks.items():
-            committed_end = min(high_watermark, stored.end_offset(wiped.disk, log))
-            others = [host for host in self.hosts.values() if host is not wiped]
-            if all(stored.end_offset(host.disk, log) < committed_end for host in others):
+            if all(stored.end_offset(host.disk, log) < high_watermark for host in self.hosts.values()):
                 self.risks.last_copy_lost(log)
 
     def _follow_damaged_twins(self, host: Host) -> None:
