@@ -14,6 +14,8 @@ from contextlib import suppress
 from typing import Final
 from urllib.parse import unquote_plus
 
+import attrs
+
 from odradek.io.base.masking import DISTINCTIVE_LENGTH, MASK, Secrets, looks_secret, secrets_in_command
 
 INHERITED_LENGTH_MIN: Final = 8
@@ -32,13 +34,26 @@ Redact = Callable[[str], str]
 """A function that returns a text with its secrets masked."""
 
 
+@attrs.frozen(repr=False)
+class _KnownSecrets:
+    """A `Redact` that equals any other one with the same secrets, because it is part of the value that describes a
+    test."""
+
+    values: frozenset[str]
+    secrets: Secrets = attrs.field(eq=False)
+
+    def __call__(self, text: str) -> str:
+        return self.secrets.known_hidden_in(text)
+
+
 def redaction(options: Iterable[Sequence[str]] = (), passwords: Iterable[str] = ()) -> Redact:
     """Make the function that masks these passwords, the secrets in the values of each option, and those in the
     variables that a service inherits from this process."""
     variables = [f"{name}={value}" for name, value in os.environ.items() if not os.path.exists(value)]
     inherited = [secret for secret in secrets_in_command(variables) if len(secret) >= INHERITED_LENGTH_MIN]
     given = [secret for values in options for secret in _secrets_in(values)]
-    return Secrets({}, known=[*passwords, *given, *inherited]).known_hidden_in
+    known = [*passwords, *given, *inherited]
+    return _KnownSecrets(frozenset(known), Secrets({}, known=known))
 
 
 def _secrets_in(values: Sequence[str]) -> Iterator[str]:
