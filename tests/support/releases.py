@@ -15,7 +15,7 @@ from pathlib import Path
 
 from odradek.core.quorum import level
 from odradek.core.quorum.features import FEATURES
-from odradek.core.wire.registry import APIS
+from odradek.core.wire.registry import APIS, shapes
 from odradek.io.testing import SERVE
 
 HERE = Path(__file__)
@@ -60,6 +60,8 @@ def become_earlier() -> None:
     """Turn this process into the made-up earlier release, by changing the tables of features and APIs before they are
     read."""
     del FEATURES[level.FEATURE]
+    for key in APIS:
+        shapes(key)  # A class takes its versions from the table when it is imported, and needs all of them.
     for key, api in APIS.items():
         if api.settled > api.lowest and "broker" in api.listeners:
             APIS[key] = api._replace(highest=api.settled - 1, unstable=False)
