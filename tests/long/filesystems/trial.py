@@ -28,6 +28,7 @@ TOPIC = "orders"
 PARTITIONS = 30
 IN_FLIGHT_MAX = 100
 PATIENCE_S = 120
+OUTLIVING_S = 0.01
 
 
 class Trial(NamedTuple):
@@ -93,17 +94,31 @@ def read_all(servers: str) -> set[tuple[int, int, bytes]]:
     return records
 
 
+def await_stopped_threads(node: Broker) -> None:
+    """Wait until a paused node has no sync in progress. ext4 can report success for a sync that its shutdown has
+    interrupted, although the bytes are lost. After a real power cut, no program sees such a result."""
+    deadline = time.monotonic() + PATIENCE_S
+    while not all("(stopped)" in status.read_text() for status in Path(f"/proc/{node.pid}/task").glob("*/status")):
+        assert time.monotonic() < deadline, "the node does not stop"
+        time.sleep(0.001)
+
+
 def cut_power(trial: Trial, nodes: tuple[Broker, ...], volumes: list[Volume], flag: int) -> bool:
     """Cut the power of all volumes, end the nodes, and mount the volumes again. Return whether that has destroyed
     unsynced bytes."""
     witness = volumes[0].path / uuid.uuid4().hex
     witness.write_bytes(b"not synced")
-    if trial.restart == REBOOT or len(nodes) > 1:
-        # A single node outlives its volume. A leader would rightly report the failed reads for its followers as damage.
-        for node in nodes:
-            node.pause()
+    # A single node outlives its volume. A leader would rightly report the failed reads for its followers as damage.
+    outlives_volume = trial.restart != REBOOT and len(nodes) == 1
+    for node in nodes:
+        node.pause()
+    if outlives_volume:
+        await_stopped_threads(nodes[0])
     for volume in volumes:
         volume.cut_power(flag)
+    if outlives_volume:
+        nodes[0].resume()
+        time.sleep(OUTLIVING_S)
     for node in nodes:
         node.kill()
     for volume in volumes:
