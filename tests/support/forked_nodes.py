@@ -27,6 +27,7 @@ import pytest
 from odradek.io import testing
 
 STARTING_AFRESH = (
+    "tests/io/cli/test_destructive.py",  # Its nodes must inherit the umask of the test.
     *("tests/io/test_testing.py", "tests/io/broker/test_serve.py", "tests/bench/", "tests/soak/", "tests/shipping/"),
     *("tests/security/test_sockets.py", "tests/security/test_sasl.py", "tests/security/test_tls.py"),
 )
