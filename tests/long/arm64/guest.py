@@ -1,6 +1,6 @@
 """Runs a shell script on Linux on Arm64, in a guest that QEMU emulates. Each script gets a guest of its own.
 
-The guest has one processor and no network device. Its second disk, /work, has the installed Odradek, the folder
+The guest has one processor and no network device. Its second disk, /mnt, has the installed Odradek, the folder
 `programs/`, and the files that the test adds. The guest is some thirty times slower than the host, so the host compiles
 all that it can. The guest's clock counts instructions while it computes, so neither that nor the load of the host makes
 a timeout expire in the guest.
@@ -39,12 +39,12 @@ class Guest:
         need("qemu-system-aarch64", COMPILER, "mke2fs", "cpio")
         self._home = home
         self.work = home / "work"
-        """The directory that becomes /work, in which the script starts. The guest changes only a copy."""
+        """The directory that becomes /mnt, in which the script starts. The guest changes only a copy."""
         shutil.copytree(HERE / "programs", self.work)
         _install_odradek(self.work / "installed")
 
     def compile(self, name: str, source: str) -> None:
-        """Add a program in C to /work."""
+        """Add a program in C to /mnt."""
         command = [COMPILER, "-O1", "-pthread", "-xc", "-o", self.work / name, "-"]
         subprocess.run(command, input=source, text=True, timeout=system.BUILD_S, check=True)
 

@@ -32,7 +32,7 @@ FILES = {
     "etc/passwd": "root:x:0:0::/root:/bin/sh\nnobody:x:65534:65534::/:/bin/false\n",
     "etc/group": "root:x:0:\nnogroup:x:65534:\n",
     "etc/hosts": "127.0.0.1 localhost guest\n",
-    f"{SITE_PACKAGES}/work.pth": "/work/installed\n",
+    f"{SITE_PACKAGES}/odradek.pth": "/mnt/installed\n",
 }
 LINKS = {
     "usr/bin/cc": "gcc",
