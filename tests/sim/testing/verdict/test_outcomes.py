@@ -1,4 +1,4 @@
-"""The judge takes all effects of an input together, and tells a loss from an outcome that only the team can judge.
+"""The judge takes all effects of an input together, and separates a loss from an outcome that only the team can judge.
 
 A system is a function from an order and its serial number to its effects. No simulation runs here.
 """
