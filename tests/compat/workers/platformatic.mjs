@@ -1,5 +1,6 @@
 // @platformatic/kafka as a worker.
 import { randomUUID } from 'node:crypto'
+import { setTimeout as sleep } from 'node:timers/promises'
 import {
   Admin, ConfigResourceTypes, Consumer, IncrementalAlterConfigOperationTypes, ListOffsetTimestamps, MessagesStreamFallbackModes,
   MessagesStreamModes, ProduceAcks, Producer
@@ -7,6 +8,7 @@ import {
 import { Reading, Sending, hexed, offsetsOf, serve, servers, unhexed } from './worker.mjs'
 
 const BATCH = 2000
+const STALE_FETCH_TIMEOUT_MS = 10000
 const base = { clientId: 'compat', bootstrapBrokers: servers.split(','), strict: true }
 
 let madeAdmin
@@ -125,7 +127,7 @@ const client = {
   },
 
   async join ({ group, topic, session_ms }) {
-    const member = { seen: [], positions: new Map(), failed: null }
+    const member = { seen: [], positions: new Map(), failed: null, assignedAtLastFetch: '' }
     const timing = process.argv.includes('group.protocol=consumer')
       ? { groupProtocol: 'consumer' }
       : { sessionTimeout: session_ms, rebalanceTimeout: 10000, heartbeatInterval: 500 }
@@ -143,12 +145,18 @@ const client = {
       member.positions.set(m.partition, { offset: m.offset + 1n, leaderEpoch: m.leaderEpoch })
     })
     Object.assign(client, { member, consumer, topic })
+    stream.on('fetch', () => { member.assignedAtLastFetch = client.assigned().join() }) // A fetch has returned.
   },
   assigned () {
     const found = client.consumer.assignments?.find(a => a.topic === client.topic)
     return [...(found?.partitions ?? [])].sort()
   },
-  poll () {
+  async poll () {
+    // This client delivers the response to a fetch that it sent before a rebalance, also for partitions that it has
+    // lost since.  So a new assignment is in force, and is reported, only when that fetch has returned.
+    const inForce = () => ['', client.member.assignedAtLastFetch].includes(client.assigned().join())
+    const deadline = Date.now() + STALE_FETCH_TIMEOUT_MS
+    while (!inForce() && !client.member.failed && Date.now() < deadline) await sleep(10)
     if (client.member.failed) throw new Error(client.member.failed)
     return { assigned: client.assigned(), seen: client.member.seen.splice(0) }
   },
