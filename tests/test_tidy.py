@@ -347,7 +347,7 @@ def test_what_the_packages_import_is_installed_with_them():
         for name in imported_by(node)
     }
     foreign = imported - sys.stdlib_module_names - {"odradek", "pytest", "_pytest"}  # These only under pytest.
-    extras = [packages for extra, packages in described["optional-dependencies"].items() if extra != "test"]
+    extras = [packages for extra, packages in described["optional-dependencies"].items() if "test" not in extra]
     optional = {re.split(r"[^\w-]", one)[0] for packages in extras for one in packages}
 
     assert {homes[name][0] for name in foreign} - optional == declared

@@ -27,10 +27,11 @@ jobs:
         with:
           python-version: ${{ matrix.python }}
           cache: pip
+      - run: pip install '.[quicktest]'
+      - run: pytest
       - run: pip install '.[test]'
       - run: .ci/check
         if: matrix.os == 'ubuntu-latest' && matrix.python == '3.11'
-      - run: pytest
       - name: Real brokers on this system
         run: pytest tests/io/test_testing.py tests/io/cli/test_produce_consume.py tests/io/broker/test_disk.py
 

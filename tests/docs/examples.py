@@ -36,7 +36,7 @@ CLUSTER = "needs a Kubernetes cluster; tests/shipping installs the chart, and re
 OWN_SERVICE = "starts the reader's service; tests/sim/testing/languages runs the examples of this page"
 OWN_SYSTEM = "takes minutes; tests/long/systems and tests/long/samples run the files of this page"
 NOT_RUN = {
-    ("README.md", "python3 -m venv .venv && . .venv/bin/activate && pip install '.[test]'"): AS_PRINTED,
+    ("README.md", "python3 -m venv .venv && . .venv/bin/activate && pip install '.[quicktest]'"): AS_PRINTED,
     ("docs/using/getting-started.md", "python3 -m venv"): INSTALLS,
     ("docs/using/simulation.md", "sim service --topic orders --records samples.jsonl -- "): OWN_SERVICE,
     ("docs/using/simulation.md", "sim service --topic orders --records samples.jsonl --exactly-once"): OWN_SERVICE,

@@ -46,4 +46,4 @@ def test_the_sdist_builds_from_a_git_url_and_its_compiled_wheel_installs_without
 def test_the_extra_all_has_every_extra_for_users():
     extras = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]["optional-dependencies"]
 
-    assert extras["all"] == [f"odradek[{','.join(sorted(extras.keys() - {'all', 'test'}))}]"]
+    assert extras["all"] == [f"odradek[{','.join(sorted(extras.keys() - {'all', 'quicktest', 'test'}))}]"]
