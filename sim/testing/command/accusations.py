@@ -16,6 +16,7 @@ only a bounded number of times.
 from collections.abc import Callable, Generator, Sequence
 from contextlib import closing
 
+from odradek.sim.testing.command.options import LATE_VARIABLE
 from odradek.sim.testing.judging.judge import Judge, is_provisional, may_be_chance
 from odradek.sim.testing.judging.model import Difference, TrialResult
 from odradek.sim.testing.reporting.report import headline
@@ -116,7 +117,10 @@ class CheckingRunner:
         if not (self.can_repeat and waited_s < longest_s and any(map(is_provisional, self._failures(run)))):
             return False
         suspicion = judge.sentence(next(filter(is_provisional, self._failures(run))))
-        self._show(f"so far, {suspicion}; seed {run.seed} goes on for {longest_s} simulated seconds")
+        self._show(f"so far, {suspicion}")
+        self._show(
+            f"seed {run.seed} waits {longest_s} simulated seconds for late effects; {LATE_VARIABLE}=0 skips that"
+        )
         judge.waits_an_hour = True
         (longer,) = self._runner.results([run.planned()])
         judge.waits_an_hour = False

@@ -90,6 +90,16 @@ class Session:
         )
         return Response(received.status, body[:BODY_BYTES_SHOWN], has_its_status and not lacks, fields, lacks=lacks)
 
+    def for_report(self, text: str) -> str:
+        """Return a text with the kept values in place of their names. A secret or a long value keeps its name."""
+
+        def shown(name: re.Match[bytes]) -> bytes:
+            value = self._in_text(name).decode()
+            is_secret = is_secret_field(name[1].decode()) or any(secret in value for secret in self._secrets)
+            return name[0] if is_secret or len(value) > BODY_BYTES_SHOWN or not value.isprintable() else value.encode()
+
+        return KEPT_NAME.sub(shown, text.encode()).decode()
+
     def _in_text(self, name: re.Match[bytes]) -> bytes:
         if (value := self._values.get(name[1].decode())) is None:
             return name[0]

@@ -5,7 +5,6 @@ Invariant: only what was missing at the beginning of this wait can be missing at
 old rows within an hour.
 """
 
-import asyncio
 import time
 from collections.abc import Awaitable, Callable
 from typing import Final
@@ -18,7 +17,11 @@ POLL_S_MIN: Final = 10.0
 
 
 async def wait_for_late_effects(
-    judge: Judge, first: Assessment, waited_s: float, assess: Callable[[], Awaitable[Assessment]]
+    judge: Judge,
+    first: Assessment,
+    waited_s: float,
+    assess: Callable[[], Awaitable[Assessment]],
+    sleep: Callable[[float], Awaitable[None]],
 ) -> tuple[Assessment, dict[Target, float]]:
     """Return the last assessment of a run that has waited for `waited_s` so far, and its `TrialResult.late_s`."""
     longest_s = judge.demands.late_s_max
@@ -27,7 +30,7 @@ async def wait_for_late_effects(
     latest = first
     late_s: dict[Target, float] = {}
     while (awaited := _awaited(judge, latest)) and (elapsed_s := time.monotonic() - began) < limit_s:
-        await asyncio.sleep(min(POLL_S_MIN + elapsed_s / 8, longest_s + 1 - elapsed_s))
+        await sleep(min(POLL_S_MIN + elapsed_s / 8, longest_s + 1 - elapsed_s))
         latest = _updated(latest, await assess(), awaited)
         for target in sorted(target for _, target, _ in awaited - _awaited(judge, latest)):
             late_s[target] = waited_s + time.monotonic() - began

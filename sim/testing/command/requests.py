@@ -55,6 +55,8 @@ class Requests:
         """Whether the clients leave their journeys early, in turn after each step but the last."""
         self._sessions = {"": Session(stage.observed.secrets)}
         """What the steps of `ServiceTest.before` have kept, by the same keys."""
+        self._texts: dict[tuple[str, int], str] = {}
+        """The `Input.text` of each journey with the values that it has kept, by its route and its running number."""
         self._stage = stage
         self._inputs = inputs
         self._patience_s = patience_s
@@ -81,6 +83,10 @@ class Requests:
         journey = self._inputs[index]
         sent = sum(response.attempts > 0 for response in self.journeys[index])
         return (main_step(journey.steps[:sent]).route, 0), journey.number
+
+    def text_of(self, subject: Input) -> str:
+        """Return the text by which the report of this run names an input."""
+        return self._texts.get((subject.topic, subject.number), subject.text)
 
     def repeated(self) -> set[int]:
         """Return the journeys in which a request was sent more than once."""
@@ -151,7 +157,9 @@ class Requests:
         steps = journey.steps
         if self.abandons and len(steps) > 1:
             steps = steps[: 1 + journey.number % (len(steps) - 1)]
-        responses = await self._take_steps(steps, self._new_session(journey.topic), journey.number, journey.retries)
+        session = self._new_session(journey.topic)
+        responses = await self._take_steps(steps, session, journey.number, journey.retries)
+        self._texts.setdefault((journey.topic, journey.number), session.for_report(journey.text))
         self._failing[journey.topic] = responses[-1]
         if responses[-1].shows_service:
             del self._failing[journey.topic]

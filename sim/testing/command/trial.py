@@ -6,6 +6,7 @@ as soon as it has the effects of the references, or fails when the service's tim
 
 import asyncio
 from collections import Counter
+from collections.abc import Awaitable, Callable
 from enum import IntEnum
 from functools import partial
 from typing import Final
@@ -13,6 +14,7 @@ from typing import Final
 from odradek.sim.testing.command.aiming import ENDINGS
 from odradek.sim.testing.command.commits import check_commits
 from odradek.sim.testing.command.idle_services import check_each_service
+from odradek.sim.testing.command.idle_time import IdleTime
 from odradek.sim.testing.command.late_effects import wait_for_late_effects
 from odradek.sim.testing.command.outcome_table import difference_of
 from odradek.sim.testing.command.pacing import POLL_S, Pacer
@@ -31,6 +33,7 @@ from odradek.sim.testing.judging.model import (
     Observation,
     Recording,
     ServiceTest,
+    Target,
     TrialResult,
 )
 from odradek.sim.testing.observing import observed
@@ -44,6 +47,8 @@ ENDLESS_WRITES_S: Final = 240.0
 RESTARTS_MAX: Final = 3
 """A reference ends when an instance has been restarted this often without any progress in the input."""
 POLL_S_MAX: Final = 15.0
+LATE_CHECK_INTERVAL_S: Final = 5.0
+"""While a run waits for late effects, the end of a process is noticed within this time."""
 
 
 class Reference(IntEnum):
@@ -136,7 +141,7 @@ class Trial:
             self._world.result = self._result(sweep, sweep.assessment)
             return
         assessment, waited_s = await self._wait_for_effects(judge)
-        assessment, late_s = await wait_for_late_effects(judge, assessment, waited_s, partial(self._assess_now, judge))
+        assessment, late_s = await self._wait_for_late_effects(judge, assessment, waited_s)
         self._check_nothing_skipped()
         self._world.result = self._result(sweep, assessment)._replace(late_s=late_s)
         if failures := list(filter(judge.fails, assessment.differences)):
@@ -207,6 +212,23 @@ class Trial:
                 if idle_s >= self._wait_s(judge, assessment.differences, bool(lag)):
                     return assessment, idle_s
             await asyncio.sleep(_poll_s(idle_s))
+
+    async def _wait_for_late_effects(
+        self, judge: Judge, assessment: Assessment, waited_s: float
+    ) -> tuple[Assessment, dict[Target, float]]:
+        """Call `wait_for_late_effects`, and spend as little processor time on it as this run allows."""
+        awaited = judge.awaited(assessment.differences)
+        if not (awaited and (judge.waits_an_hour or judge.late_s)):
+            return assessment, {}
+        for instance in self._world.services:
+            instance.check_interval_s = LATE_CHECK_INTERVAL_S
+        records = [self._pacer.records[own.input] for own in awaited if own.input in self._pacer.records]
+        # The files of an untraced service are not seen, so it may have some.
+        has_storage = self._test.stores or self._controls.stage.written_files() or not self._test.traced
+        sleep: Callable[[float], Awaitable[None]] = asyncio.sleep
+        if len(records) == len(awaited) and not has_storage and not await self._lag():
+            sleep = IdleTime(self._observed, self._world.services, records).sleep
+        return await wait_for_late_effects(judge, assessment, waited_s, partial(self._assess_now, judge), sleep)
 
     def _wait_s(self, judge: Judge, differences: list[Difference], has_lag: bool) -> float:
         """Return the time without progress after which these differences are final."""
@@ -323,7 +345,7 @@ class Trial:
         partition, offset = sent[first.input]
         subject = self._test.inputs[first.input]
         noun = "request" if subject.url else "record"
-        text = f"the {noun} {subject.text} ({located(partition, offset)}) "
+        text = f"the {noun} {self._pacer.requests.text_of(subject)} ({located(partition, offset)}) "
         if subject.url:
             text += f"got {self._pacer.requests.responses[first.input]._replace(body=b'')}, and "
         count = len({each.input for each in alike} - {None})

@@ -185,6 +185,8 @@ class Clients:
         """The names that the client libraries have given in ApiVersions."""
         self.servers: set[str] = set()
         """The nodes, stores and web services to which a service has sent something. A store in a file is none."""
+        self.connections = 0
+        """How many connections the services have opened to the nodes."""
         self.replicas_max = 0
         """The largest replication factor that a service has requested for a topic."""
 

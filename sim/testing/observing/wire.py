@@ -340,6 +340,8 @@ class ConnectionTap:
         self._out = bytearray()
         self._in = bytearray()
         self._waiting: deque[Request] = deque()
+        if conversation is not None:
+            conversation.clients.connections += 1
 
     def sent(self, data: bytes) -> list[tuple[int, str]]:
         """Note bytes that the service sends. Returns the API key of each request that they complete, with an empty

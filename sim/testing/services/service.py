@@ -104,6 +104,8 @@ class Service:
         self.last_error = ""
         self.always_restarts = False
         """Whether it is also restarted after it has ended without an error, as in a Deployment of Kubernetes."""
+        self.check_interval_s = LOOK_S
+        """How often the supervisor checks whether the process has ended."""
         self.life = ""
         """The name of its latest process, such as `billing-2#1`."""
         self._stage = stage
@@ -137,6 +139,10 @@ class Service:
     def pause(self, seconds: float) -> None:
         """Suspend the process, as a long garbage collection or a frozen machine would."""
         self._record_fault("pause", seconds)
+        self.suspend(seconds)
+
+    def suspend(self, seconds: float) -> None:
+        """Like `pause`, but it does not count as a fault."""
         self._process.pause(seconds)
 
     async def kill_after_sending(self, down_s: float) -> None:
@@ -166,7 +172,7 @@ class Service:
         try:
             while True:
                 while (ending := self._process.ending()) is None:
-                    await asyncio.sleep(LOOK_S)
+                    await asyncio.sleep(self.check_interval_s)
                 if self._deadline is not None:
                     self._deadline.cancel()
                 if self._down_s is None and not ending and not self.always_restarts:

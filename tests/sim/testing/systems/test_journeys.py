@@ -80,6 +80,14 @@ def test_a_step_needs_its_status_and_its_values(step, status, is_success):
     assert Session(set()).accept(step, Received(status, [], b"17")).is_success == is_success
 
 
+def test_a_report_shows_the_kept_values_that_are_no_secrets():
+    session = Session(set())
+    step = STEP._replace(keep={"user": "id", "login": "accessToken"})
+    session.accept(step, Received(200, [], b'{"id": "user-7", "accessToken": "abcdefghijklmnop"}'))
+
+    assert session.for_report("{user} {login} {other}") == "user-7 {login} {other}"
+
+
 def test_a_journey_gets_the_cookies_from_before_and_keeps_its_own_to_itself():
     before = Session(set())
     before.accept(STEP, Received(200, [(b"set-cookie", b"a=1; Secure"), (b"set-cookie", b"b=2")], b""))
