@@ -1,10 +1,13 @@
 """This module reads what a system file borrows from Docker Compose: variables, `environment` and `depends_on`.
 
 Invariant: whatever is accepted means what the Compose Specification says. All else raises `BadLine`, with its name.
+The exception is a `$NAME` without braces and without a value, which stays as it is outside of `environment`. It may be
+meant for the shell of a command, or be text such as `$ref`.
 """
 
 import os
 import re
+import sys
 from collections.abc import Collection
 from contextlib import suppress
 from typing import Final
@@ -21,12 +24,15 @@ ENV_FILE: Final = ".env"
 PLAIN_ENV_VALUE: Final = re.compile(r"""(?:'([^'\\]*)'|"([^"\\$]*)"|(?!["'])([^$]*?))(?:\s+#.*)?\s*""")
 """A value in `ENV_FILE` that has one line, and neither an escape nor a variable."""
 BOOLEANS: Final = ("True", "TRUE", "False", "FALSE")
+HEALTHY: Final = "service_healthy"
+CONDITIONS: Final = ("service_started", HEALTHY)
 CLUSTER_CONTAINER: Final = re.compile(r"kafka|broker|zookeeper|redpanda|odradek|schema.?registry", re.IGNORECASE)
 """How compose files name the containers that the simulated cluster replaces."""
 
 
-def interpolated(text: str, depth: int = 0) -> str:
-    """Replace the variables in a text. Where Compose would warn of an unset variable, this raises ValueError."""
+def interpolated(text: str, depth: int = 0, *, keeps_unset: bool = False) -> str:
+    """Replace the variables in a text. Where Compose would warn of an unset variable, this raises ValueError. With
+    `keeps_unset`, one without braces stays in the text, and a warning is printed."""
     if depth > NESTING_MAX:
         raise ValueError(f"the variables are nested more than {NESTING_MAX} deep")
     pieces = []
@@ -37,6 +43,9 @@ def interpolated(text: str, depth: int = 0) -> str:
         if dollar[0] == "${":
             position = _end_of_braces(text, dollar.start())
             pieces.append(_value_of(text[dollar.end() : position - 1], depth))
+        elif keeps_unset and dollar["name"] and _variable(dollar["name"]) is None:
+            print(f"warning: {dollar[0]} is not set, and stays as it is: set it, or {ESCAPE_ADVICE}", file=sys.stderr)
+            pieces.append(dollar[0])
         else:
             pieces.append(_value_of(dollar["name"], depth) if dollar["name"] else "$")
     return "".join(pieces) + text[position:]
@@ -90,22 +99,27 @@ def variables_from_env_file(text: str) -> dict[str, str]:
     return variables
 
 
-def resolved(value: object, *, has_variables: bool = True) -> object:
+def resolved(value: object, *, has_variables: bool = True, keeps_unset: bool = False) -> object:
     """Return a value of the file with its variables replaced, and YAML's booleans spelt as in JSON. The keys of a
     mapping stay as they are. Raises ValueError."""
     if isinstance(value, dict):
-        return {name: resolved(member, has_variables=has_variables) for name, member in value.items()}
+        return {
+            name: resolved(member, has_variables=has_variables, keeps_unset=keeps_unset)
+            for name, member in value.items()
+        }
     if isinstance(value, list):
-        return [resolved(item, has_variables=has_variables) for item in value]
+        return [resolved(item, has_variables=has_variables, keeps_unset=keeps_unset) for item in value]
     if isinstance(value, Unquoted) and value in BOOLEANS:
         return Unquoted(value.lower())
-    return interpolated(value) if has_variables and isinstance(value, str) and "$" in value else value
+    if has_variables and isinstance(value, str) and "$" in value:
+        return interpolated(value, keeps_unset=keeps_unset)
+    return value
 
 
 def resolved_field(fields: Fields, field: str) -> object:
     """Return the `resolved` value of a field."""
     try:
-        return resolved(fields.get(field))
+        return resolved(fields.get(field), keeps_unset=field != "environment")
     except ValueError as error:
         raise fields.error(field, str(error)) from None
 
@@ -145,18 +159,25 @@ def environment_of(fields: Fields, field: str) -> list[str]:
 
 def dependencies_of(service: Fields, services: Collection[str], provided: Collection[str]) -> list[str]:
     """Return the services in `depends_on`. The cluster and the hosts in `provided` are ready before any service."""
-    if isinstance(service.get("depends_on"), Fields):
-        mapping = service.mapping("depends_on")
-        entries = {name: mapping.mapping(name) for name in mapping}
-    else:
-        entries = {name: Fields(service.line) for name in service.optional_texts("depends_on")}
+    entries = _dependencies(service)
     for name, entry in entries.items():
         entry.check_names("a dependency", "condition", "required", "restart")
         is_required = "required" not in entry or entry.boolean("required")
         if is_required and not (name in services or name in provided or CLUSTER_CONTAINER.search(name)):
             raise service.error("depends_on", f"there is no service or store {quoted(name)}")
-        conditions = ["service_started"] if name in services else ["service_started", "service_healthy"]
-        if "condition" in entry and (condition := entry.text("condition")) not in conditions:
-            advice = f'use {" or ".join(conditions)}. A service has no health check, and a job is a "migrate"'
+        if "condition" in entry and (condition := entry.text("condition")) not in CONDITIONS:
+            advice = f'use {" or ".join(CONDITIONS)}. A job is a "migrate"'
             raise entry.error("condition", f"the condition {quoted(condition)} cannot hold for {name}: {advice}")
     return [name for name in entries if name in services]
+
+
+def healthy_dependencies_of(service: Fields) -> list[str]:
+    """Return the names in `depends_on` that have the condition `service_healthy`."""
+    return [name for name, entry in _dependencies(service).items() if entry.get("condition") == HEALTHY]
+
+
+def _dependencies(service: Fields) -> dict[str, Fields]:
+    if isinstance(service.get("depends_on"), Fields):
+        mapping = service.mapping("depends_on")
+        return {name: mapping.mapping(name) for name in mapping}
+    return {name: Fields(service.line) for name in service.optional_texts("depends_on")}

@@ -98,6 +98,7 @@ def _service(name: str, options: Namespace) -> TestedService:
         environment=environment,
         directory=directory,
         migration=options.migrate,
+        healthy_dependencies=tuple(getattr(options, "healthy_dependencies", ())),  # Only a system file has them.
     )
 
 

@@ -23,6 +23,8 @@ from odradek.sim.testing.services.stage import Launch
 
 START_S: Final = 120.0
 """The time that a migration may take, and that a service may take until it fetches or listens."""
+HEALTHY_S: Final = 30.0
+"""A service that neither listens nor joins a group counts as healthy after this time."""
 JOIN_S: Final = 60.0
 STABLE_S: Final = 5.5
 """A group without a change for this long is stable: its members send a heartbeat at least every five seconds."""
@@ -82,6 +84,7 @@ class Starter:
         for group, partitions in self._profile.groups.items():
             await self._client.commit(group, dict.fromkeys(partitions, 0))
         for service in self._test.services:
+            await self._wait_until_healthy([name + suffix for name in service.healthy_dependencies])
             for _ in range(service.instances):
                 instance = self._world.spawn(
                     service.entry_point,
@@ -110,6 +113,18 @@ class Starter:
             if changes.idle_s((len(steps), self._listening())) >= STABLE_S and not is_joining:
                 return
             await asyncio.sleep(1)
+
+    async def _wait_until_healthy(self, names: list[str]) -> None:
+        """Wait until each instance of these services listens at a port, or has got its assignment in a group."""
+        instances = [instance for name in names for instance in instances_of(self._world).get(name, [])]
+        deadline = time.monotonic() + HEALTHY_S
+        while not all(map(self._is_healthy, instances)) and time.monotonic() < deadline:
+            self._check_starts()
+            await asyncio.sleep(POLL_S)
+
+    def _is_healthy(self, instance: Service) -> bool:
+        members = {event.who for event in self._observed.events if event.kind == observed.ASSIGNED}
+        return instance.life in members or self._stage.is_listening(instance.name)
 
     def _listening(self) -> dict[str, list[str]]:
         """Return the instances that listen for each route of the input."""

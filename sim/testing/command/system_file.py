@@ -29,6 +29,7 @@ from odradek.sim.testing.command.compose import (
     as_text,
     dependencies_of,
     environment_of,
+    healthy_dependencies_of,
     resolved,
     texts_of,
     variables_from_env_file,
@@ -124,6 +125,7 @@ class _Reader:
         if not words:
             raise fields.error("command", "the command is empty")
         options.entry_point = words
+        options.healthy_dependencies = healthy_dependencies_of(fields)
         return options
 
     def _topic(self, name: str, fields: Fields, partitions: int, shared: argparse.Namespace) -> Topic:

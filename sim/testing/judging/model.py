@@ -134,6 +134,8 @@ class TestedService(NamedTuple):
     """Its working directory; empty for the current one."""
     migration: str | None
     """A command that runs once before any service starts, with the variables and in the directory of this one."""
+    healthy_dependencies: tuple[str, ...] = ()
+    """The names of the services and stores that must be healthy before its first start."""
 
 
 class Topic(NamedTuple):

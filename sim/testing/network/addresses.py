@@ -168,6 +168,10 @@ class Network:
         machines = self._bound.get(port, []) if host == LOCALHOST else self._hosts.get(host, [])
         return [machine for machine in machines if self._is_listening(Endpoint(machine, port))]
 
+    def has_listener(self, machine: str) -> bool:
+        """Return whether the machine of a service would accept a connection at any port now."""
+        return any(self._is_listening(Endpoint(machine, port)) for port in self._bound)
+
     def check_all_served(self) -> None:
         """Make the run fail if the application has connected to an address that nothing has served."""
         for machine, address in self._unserved:

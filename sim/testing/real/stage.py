@@ -167,6 +167,10 @@ class RealStage:
     def servers_at(self, host: str, port: int) -> dict[str, str]:
         raise ValueError("this stage cannot see which service listens at a port")
 
+    def is_listening(self, service: str) -> bool:
+        """Return False: the ports of a real service are not known."""
+        return False
+
     def add_host(self, host: str, service: str) -> None:
         """Do nothing: real services have no host names, because they all listen on this computer."""
 

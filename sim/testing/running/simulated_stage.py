@@ -240,6 +240,9 @@ class VirtualStage:
     def servers_at(self, host: str, port: int) -> dict[str, str]:
         return {machine: machine for machine in self.network.listening_at(Endpoint(host, port)) if machine != SCENARIO}
 
+    def is_listening(self, service: str) -> bool:
+        return self.network.has_listener(service)
+
     def add_host(self, host: str, service: str) -> None:
         self.network.add_host(host, service)
 

@@ -100,6 +100,9 @@ class Stage(Protocol):
     def servers_at(self, host: str, port: int) -> dict[str, str]:
         """Return the instances that listen at an address now, each with the host at which only it is reached."""
 
+    def is_listening(self, service: str) -> bool:
+        """Return whether an instance is known to listen at any port."""
+
     def add_host(self, host: str, service: str) -> None:
         """Lead connections to a host name to a service."""
 

@@ -46,6 +46,25 @@ def test_a_caller_that_repeats_its_calls_survives_lost_replies(monkeypatch, caps
     assert (code, re.findall(r"(?m)^ +(mail|call) \(.* duplicates", verdict)) == (0, ["mail", "call"]), verdict
 
 
+@pytest.mark.parametrize(("condition", "result"), [("service_healthy", "reached"), ("service_started", "refused")])
+def test_a_service_waits_only_for_a_dependency_that_must_be_healthy(condition, result, tmp_path, capsys):
+    (tmp_path / "slow.py").write_text(
+        "import socket, time\ntime.sleep(15)\nserver = socket.create_server(('', 8000))\ntime.sleep(600)"
+    )
+    (tmp_path / "caller.py").write_text(
+        "import socket\nraise RuntimeError('refused' if socket.socket().connect_ex(('slow', 8000)) else 'reached')"
+    )
+    (tmp_path / "system.yaml").write_text(
+        "services:\n  slow: {command: python slow.py}\n"
+        f"  caller: {{command: python caller.py, depends_on: {{slow: {{condition: {condition}}}}}}}\n"
+        "inputs: [{topic: orders, samples: [tea]}]\n"
+    )
+
+    main(["service", str(tmp_path / "system.yaml"), *SMALL])
+
+    assert f"RuntimeError: {result}" in capsys.readouterr().out
+
+
 def test_a_call_is_one_event_in_any_protocol():
     events = Observed(lambda: 0)
     http, binary = (ServiceCallTap(events, "orders-1#1", "stock-1#1", "stock:80") for _ in range(2))

@@ -125,6 +125,13 @@ def test_a_variable_has_the_value_that_compose_gives_it(form, value, monkeypatch
     assert test.services[0].environment == {"A": value, "B": "true", "ITEM": "tea"}
 
 
+def test_an_unset_variable_without_braces_is_left_to_the_shell_of_a_command(capsys):
+    test = from_file(f"{SERVICE}    migrate: sh -c 'echo $UNSET_HERE'\n{INPUT}")
+
+    assert test.services[0].migration == "sh -c 'echo $UNSET_HERE'"
+    assert "warning: $UNSET_HERE is not set" in capsys.readouterr().err
+
+
 def test_a_service_may_depend_on_all_that_the_test_serves():
     needs = "{kafka: {condition: service_healthy}, pg: {}, mail: {}, pay: {}, tracing: {required: false}}"
     served = "smtp: mail:25\nhttp: https://pay/charges\npostgres: postgresql://shop:secret@pg/shop\n"
@@ -186,7 +193,8 @@ def test_a_file_from_windows_is_read(mark):
         (SERVICE + "    migrate: ${UNSET_HERE:?name it}\n", "line 4: the variable UNSET_HERE is not set: name it"),
         (SERVICE + "    migrate: ${HOME/a/b}\n", 'line 4: a compose file has no form "${HOME/a/b}"'),
         (SERVICE + "    migrate: ${HOME\n", "has no closing brace"),
-        (SERVICE + "    depends_on: {billing: {condition: service_healthy}}\n", '"service_healthy" cannot hold'),
+        (SERVICE + "    depends_on: {billing: {condition: service_completed_successfully}}\n", "cannot hold"),
+        (SERVICE + "    environment: [A=$UNSET_HERE]\n", "line 4: the variable UNSET_HERE is not set"),
         (STEPS + "{get: billing, put: billing}\n", "line 6: a step needs exactly one of"),
         (STEPS + "get: billing/{id}\n", "line 6: no earlier step keeps {id}"),
         (STEPS + "{get: billing, keep: {n: id}}\n", 'cannot be called "n"'),
