@@ -1,11 +1,10 @@
 // @platformatic/kafka as a worker.
 import { randomUUID } from 'node:crypto'
-import { setTimeout as sleep } from 'node:timers/promises'
 import {
   Admin, ConfigResourceTypes, Consumer, IncrementalAlterConfigOperationTypes, ListOffsetTimestamps, MessagesStreamFallbackModes,
   MessagesStreamModes, ProduceAcks, Producer
 } from '@platformatic/kafka'
-import { Reading, Sending, hexed, offsetsOf, serve, servers, unhexed } from './worker.mjs'
+import { Reading, Sending, hexed, offsetsOf, pause, serve, servers, unhexed } from './worker.mjs'
 
 const BATCH = 2000
 const STALE_FETCH_TIMEOUT_MS = 10000
@@ -36,6 +35,20 @@ async function listed (topic, timestamp) {
 }
 
 const producer = () => new Producer({ ...base, idempotent: true, acks: ProduceAcks.ALL, retries: 100, retryDelay: 200 })
+
+// Returns a map that always has the partitions of the consumer's fetches in flight, by node.
+function trackFetches (consumer) {
+  const inFlight = new Map()
+  const fetch = consumer.fetch.bind(consumer)
+  consumer.fetch = (options, callback) => {
+    inFlight.set(options.node, options.topics.flatMap(t => t.partitions.map(p => p.partition)))
+    fetch(options, (error, response) => {
+      inFlight.delete(options.node)
+      callback(error, response)
+    })
+  }
+  return inFlight
+}
 
 const client = {
   async create_topic ({ topic, partitions, configs }) {
@@ -127,11 +140,12 @@ const client = {
   },
 
   async join ({ group, topic, session_ms }) {
-    const member = { seen: [], positions: new Map(), failed: null, assignedAtLastFetch: '' }
     const timing = process.argv.includes('group.protocol=consumer')
       ? { groupProtocol: 'consumer' }
       : { sessionTimeout: session_ms, rebalanceTimeout: 10000, heartbeatInterval: 500 }
-    const consumer = new Consumer({ ...base, groupId: group, ...timing })
+    // With the default of three retries, the stream ends if a broker takes more than three seconds to restart.
+    const consumer = new Consumer({ ...base, groupId: group, retries: 60, ...timing })
+    const member = { seen: [], positions: new Map(), failed: null, fetches: trackFetches(consumer) }
     const stream = await consumer.consume({
       topics: [topic],
       mode: MessagesStreamModes.COMMITTED,
@@ -145,7 +159,6 @@ const client = {
       member.positions.set(m.partition, { offset: m.offset + 1n, leaderEpoch: m.leaderEpoch })
     })
     Object.assign(client, { member, consumer, topic })
-    stream.on('fetch', () => { member.assignedAtLastFetch = client.assigned().join() }) // A fetch has returned.
   },
   assigned () {
     const found = client.consumer.assignments?.find(a => a.topic === client.topic)
@@ -153,10 +166,11 @@ const client = {
   },
   async poll () {
     // This client delivers the response to a fetch that it sent before a rebalance, also for partitions that it has
-    // lost since.  So a new assignment is in force, and is reported, only when that fetch has returned.
-    const inForce = () => ['', client.member.assignedAtLastFetch].includes(client.assigned().join())
+    // lost since.  And before it fetches a new partition, it goes back to the committed offsets of all partitions.  So
+    // an assignment is in force, and is reported, only when the fetches in flight are for exactly its partitions.
+    const inForce = () => [...client.member.fetches.values()].flat().sort().join() === client.assigned().join()
     const deadline = Date.now() + STALE_FETCH_TIMEOUT_MS
-    while (!inForce() && !client.member.failed && Date.now() < deadline) await sleep(10)
+    while (!inForce() && !client.member.failed && Date.now() < deadline) await pause(10)
     if (client.member.failed) throw new Error(client.member.failed)
     return { assigned: client.assigned(), seen: client.member.seen.splice(0) }
   },
