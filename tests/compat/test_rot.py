@@ -86,7 +86,11 @@ def test_where_there_is_no_other_replica_nothing_is_served_and_the_log_tells_why
         written(broker.bootstrap_servers, 1)
         rot(broker)
 
+        end = time.monotonic() + READ_S
         assert read(broker.bootstrap_servers, 3) is None
+        while "a partition is damaged" not in broker.log():  # A slow consumer may not have fetched yet.
+            assert time.monotonic() < end, "the damage is not found"
+            assert read(broker.bootstrap_servers, 3) is None
         (line,) = broker.log().splitlines()
         assert "no other broker has it" in line
         assert "the checksum of the batch at offset 0 is wrong" in line

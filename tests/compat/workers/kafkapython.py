@@ -135,9 +135,12 @@ class KafkaPython:
             enable_auto_commit=False,
             fetch_max_wait_ms=100,
         )
+        # Without metadata, the group's leader would join again at once.  If that join ends between two polls,
+        # kafka-python 3.0.12 never gets its assignment.
+        consumer.topics()
 
         def poll_once():
-            # Long: a join that ends between two polls leaves kafka-python 3.0.12 without its assignment.
+            # Long: kafka-python repeats any other join that ends between two polls.
             return [[m.partition, m.offset] for ms in consumer.poll(1000).values() for m in ms]
 
         def assigned():

@@ -5,6 +5,7 @@ What kcat cannot write: a timestamp, headers of one record's own, empty as disti
 
 import itertools
 import json
+import queue
 import re
 import signal
 import subprocess
@@ -127,7 +128,8 @@ class Kcat:
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
         )
-        self.seen, self.partitions = [], []
+        self.seen = queue.SimpleQueue()
+        self.partitions = []
         self.readers = [
             threading.Thread(target=self.read_records, daemon=True),
             threading.Thread(target=self.read_rebalances, daemon=True),
@@ -137,7 +139,7 @@ class Kcat:
 
     def read_records(self):
         for line in self.member.stdout:
-            self.seen.append([int(number) for number in line.split()])
+            self.seen.put([int(number) for number in line.split()])
 
     def read_rebalances(self):
         for line in self.member.stderr:
@@ -148,7 +150,7 @@ class Kcat:
 
     def poll(self):
         assert self.member.poll() is None, f"kcat ended with {self.member.returncode}"
-        seen, self.seen = self.seen, []
+        seen = [self.seen.get() for _ in range(self.seen.qsize())]
         return {"assigned": self.partitions, "seen": seen}
 
     def commit(self):
