@@ -1,8 +1,8 @@
 """What every test shares: how Hypothesis draws, and what the report says of a leg that was left out.
 
-Three plugins in `support/` do the rest.  `scheduling.py` spreads the tests over the cores, `forked_nodes.py` shortens
-the start of real nodes, and `node_errors.py` fails a test in which a real node logs an ERROR line that it did not
-declare.
+Four plugins in `support/` do the rest.  `scheduling.py` spreads the tests over the cores, `forked_nodes.py` shortens
+the start of real nodes, `kept_ports.py` reserves the ports of stopped ones, and `node_errors.py` fails a test in which
+a real node logs an ERROR line that it did not declare.
 
 In CI (CI=true) Hypothesis draws the same examples in every run, so that a commit is judged for itself; elsewhere it
 draws new ones.
@@ -76,6 +76,7 @@ def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "interpreted: replaces or traces a part of a module that can be compiled")
     config.pluginmanager.import_plugin("tests.support.node_errors")
     config.pluginmanager.import_plugin("tests.support.forked_nodes")
+    config.pluginmanager.import_plugin("tests.support.kept_ports")
 
 
 def pytest_report_header() -> str:
