@@ -2,13 +2,22 @@
 
 import pytest
 
+from odradek.io.testing import Broker
 from odradek.io.tools.check import envelope
+
+
+@pytest.fixture(autouse=True)
+def own_broker(monkeypatch):
+    """On the shared broker, the members and records of earlier tests could expire between two reports."""
+    with Broker(config={"offsets.topic.num.partitions": "1"}) as broker:
+        monkeypatch.setenv("ODRADEK_BROKERS", broker.bootstrap_servers)
+        yield
 
 
 @pytest.mark.parametrize(
     ("bound", "unit"), [("REPLICAS_MAX", "replicas"), ("BYTES_MAX", "bytes"), ("OFFSETS_MAX", "committed offsets")]
 )
-def test_only_a_cluster_beyond_a_size_gets_a_warning(at_broker, odradek, name, monkeypatch, bound, unit):
+def test_only_a_cluster_beyond_a_size_gets_a_warning(odradek, name, monkeypatch, bound, unit):
     odradek.ok("topic", "create", name)
     odradek.ok("produce", name, stdin=b"a record\n")
     odradek.ok("group", "reset-offsets", name, "--topic", name, "--to-latest", "--execute")
