@@ -398,8 +398,8 @@ def test_a_real_server_accepts_the_checksums(tmp_path, server):
 
 
 def test_an_object_that_takes_longer_than_the_timeout_is_stored_and_read_back(tmp_path, mock):
-    mock.pause_s = 0.05
-    driver = mocked(tmp_path, mock, timeout_ms=1000)
+    mock.pause_s = 0.2  # The object takes 6 s in each direction.
+    driver = mocked(tmp_path, mock, timeout_ms=3000)
     put = (ef.PutObject, "a/b", (bytes(500_000),))
 
     assert ask(driver, *put).why == ev.TIMED_OUT

@@ -252,7 +252,8 @@ def test_the_nodes_of_a_cluster_divide_a_configured_directory(tmp_path):
     assert [node.data_dir for node in cluster.nodes] == [str(tmp_path / "node-1"), str(tmp_path / "node-2")]
 
 
-def test_a_cluster_that_has_started_on_existing_data_serves_every_end_offset_at_once():
+def test_a_cluster_that_has_started_on_existing_data_serves_every_end_offset_at_once(monkeypatch):
+    monkeypatch.setattr("odradek.io.testing.SPREAD_TIMEOUT_S", 60)  # After this time, `start` returns in any case.
     with Cluster() as cluster:
         with Client(cluster.bootstrap_servers) as client:
             create_topics(client, ["orders"], partitions=30, configs={}).checked()

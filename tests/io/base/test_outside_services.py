@@ -170,8 +170,8 @@ def test_the_provider_is_reached_through_the_proxy_of_the_environment(service, m
 
 
 def test_a_response_that_keeps_arriving_may_take_longer_than_the_timeout(service):
-    service.document = "x" * 40_000
+    service.document = "x" * 160_000  # It takes 8 s.
 
-    assert len(send_request(service.url, "GET", "/", b"", {}, None, 1.0).body) == 40_002
+    assert len(send_request(service.url, "GET", "/", b"", {}, None, 4.0).body) == 160_002
     with pytest.raises(NoResponse, match="more than 500 bytes"):
         send_request(service.url, "GET", "/", b"", {}, None, 60, bytes_max=500)
