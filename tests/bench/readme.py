@@ -1,6 +1,7 @@
 """Measures the section "Figures" of README.md, and writes it there, with the commit and the machine.
 
-It takes about 15 minutes, and needs Java, Maven and a machine on which nothing else runs.
+It takes about 25 minutes, and needs Java, Maven, Go and a machine on which nothing else runs. After each load it prints
+the tables for docs/reference/figures.md, and the comparison with the last release.
 
 Invariant: the section names the commit that was measured. So the checkout must have no changes, and the files of the
 installed package must equal those of the checkout.
@@ -9,12 +10,12 @@ installed package must equal those of the checkout.
 import argparse
 import filecmp
 import os
+import pickle
 import platform
 import re
 import signal
 import subprocess
 import tempfile
-from contextlib import closing
 from pathlib import Path
 from statistics import median
 from typing import NamedTuple
@@ -22,48 +23,52 @@ from typing import NamedTuple
 from odradek.core.records.fields import COMPILED
 from odradek.io.broker.compiled import ROOT, chosen_build
 from tests.bench import terms
-from tests.bench.plan import progress
-from tests.bench.sides import CHECKOUT
+from tests.bench.plan import listed
+from tests.bench.sides import CHECKOUT, scratch
 from tests.bench.table import markdown, ratio_with_range
-from tests.bench.versus import builds, idle, production, rates
-from tests.bench.versus.__main__ import chosen_options
-from tests.bench.versus.brokers import JavaClient
+from tests.bench.versus import builds, idle, published, windows
 from tests.docs.markdown import wrapped
 from tests.support.jvm import jars
 from tests.support.releases import GIT_TIMEOUT_S
-
-SIDES = ("--sides", "replicated,kafka,sync,kafka-flush")
-PRODUCTION = ("production", *SIDES, "--rows", "full", "--trials", "5")
-ONE_NODE = ("rates", *SIDES, "--trials", "3", "--seconds", "2", "--warm-s", "20")
-"""These three constants are arguments of `python -m tests.bench.versus`. There, a *side* is one broker in one
-configuration, a *row* is one load, and the row `full` is the full load."""
 
 COLUMNS = {
     "`replicated` / Kafka": ("replicated", "kafka"),
     "`sync` / Kafka that syncs": ("sync", "kafka-flush"),
     "`sync` / Kafka": ("sync", "kafka"),
 }
-PRODUCTION_ROWS = {
-    "production: records that reach the consumers each second": "records_per_s",
-    "production: median delay from producer to consumer (lower is better)": "p50_ms",
-    "production: the nodes' processor time for a record (lower is better)": "cpu_us",
-}
-ONE_NODE_ROWS = {
-    "producing records of 100 bytes": "produce 100b",
-    "producing records of 1 kB": "produce 1k",
-    "consuming records of 1 kB": "consume 1k",
-    "producing records of 1 kB over TLS": "produce tls",
-    "producing records of many sizes into a compacted topic": "produce compacted-varied",
-    "producing, and waiting for each acknowledgement": "produce one-by-one",
+
+
+class Row(NamedTuple):
+    """The source of a row of the table: a key of `published.Result.trials`, and the field of these trials."""
+
+    key: str
+    field: str
+
+    @property
+    def load(self) -> str:
+        return self.key.split()[-1]
+
+
+ROWS = {
+    "production: records that reach the consumers": Row("full", "records_per_s"),
+    "producing records of 100 bytes": Row("produce 100b", "per_s"),
+    "producing records of 1 kB": Row("produce 1k", "per_s"),
+    "the same with `batch.size=500000` and `linger.ms=10`": Row("produce large-batches", "per_s"),
+    "consuming records of 1 kB": Row("consume 1k", "per_s"),
+    "producing, and waiting for each acknowledgement": Row("produce one-by-one", "per_s"),
+    "50 producers, twelve small batches in a request: processor time (lower is better)": Row("batches", "cpu_us"),
+    "50 readers, 100 records a second: median delay (lower is better)": Row("readers", "p50_ms"),
+    "1,000 partitions, 3,000 records a second: median delay (lower is better)": Row("partitions", "p50_ms"),
 }
 
 SECTION = re.compile(r"^## Figures\n.*?(?=^## |\Z)", re.MULTILINE | re.DOTALL)
 TEXT = """## Figures
 
 A node starts in {start_s:.1f} s, and takes {memory_mb:.0f} MB of memory. The table divides Odradek's figures by \
-those of Apache Kafka {kafka}, with the Java client. *Production* means three nodes with three replicas, TLS, SASL, \
-ACLs, record keys and lz4, and a group that commits while the producers write as fast as they can. The other rows are \
-the throughput of one node. A cell has the median and the range of the ratios within pairs of measurements.
+those of Apache Kafka {kafka}. *Production* means three nodes with three replicas, TLS, SASL, ACLs, record keys and \
+lz4, and a group that commits while the producers write as fast as they can. The other rows are of one node. The first \
+six rows compare the throughput of Java clients. In the last three, one program imitates many clients, which fetch as \
+librdkafka does. A cell has the median and the range of the ratios within pairs of measurements.
 
 With the [`durability`](docs/operating/durability.md) `replicated`, a node acknowledges a write without waiting for \
 the disk, as Kafka does by default. With Odradek's default, `sync`, every acknowledged record survives a power cut. \
@@ -73,18 +78,20 @@ The Kafka that syncs has `flush.messages=1`, and the last column compares the tw
 
 `python -m tests.bench.readme` measured this section at commit {commit}. **All nodes and clients shared {cores} \
 cores** of the type {processor}, with {file_system} and CPython {python}. The \
-[record kernel](docs/operating/compiled.md) was {kernel}, and the request path {request_path}. In the rows of \
-production, Kafka's JIT compilers still took {jit_percent:.0f} % of its processor time, which is not counted. \
-[Figures](docs/reference/figures.md) has more loads.
+[record kernel](docs/operating/compiled.md) was {kernel}, and the request path {request_path}. In production and \
+with many clients, Kafka's JIT compilers still took up to {jit_percent:.0f} % of its processor time, which is not \
+counted. [Figures](docs/reference/figures.md) has more loads, and the ceiling of one node.
 
 """
 
 
 class Measured(NamedTuple):
     starts: list[idle.Start]
-    production: dict[str, list[production.Trial]]
-    """The trials of each side under full load."""
-    one_node: rates.Results
+    results: dict[str, published.Result]
+    """The result of each load."""
+
+    def column(self, row: Row, side: str) -> list[float]:
+        return windows.column(self.results[row.load].trials[row.key][side], row.field)
 
 
 def measured_commit(checkout: Path, package: Path) -> str:
@@ -103,36 +110,26 @@ def measured_commit(checkout: Path, package: Path) -> str:
     return git("rev-parse", "--short=8", "HEAD").strip()
 
 
-def measure(quick: bool) -> Measured:
-    size = ["--quick"] if quick else []
-    three_nodes = chosen_options([*PRODUCTION, *size])
-    one_node = chosen_options([*ONE_NODE, *size])
-    loads = ONE_NODE_ROWS.values()
-    # One row of `rates` measures both "produce 1k" and "consume 1k". It consumes only if the table needs that.
-    names = dict.fromkeys(load.split()[1] for load in loads)
-    rows = {name: rates.ROWS[name]._replace(reads=f"consume {name}" in loads) for name in names}
-    starts = idle.starts({"present": builds.present()}, one_node.trials)["present"]
-    with closing(JavaClient(quick)) as java:
-        under_full_load = production.results(java, three_nodes)["full"]
-        throughput, _ = rates.one_run(java, one_node, run=0, rows=rows, nodes=1)
-    progress(production.medians_table({"full": under_full_load}))
-    progress(rates.table(throughput, one_node.sides, {}))
-    return Measured(starts, under_full_load, throughput)
+def results(loads: list[str], quick: bool, folder: Path) -> dict[str, published.Result]:
+    """Measure those of the loads that have no result in the folder yet, and return all results in it."""
+    folder.mkdir(parents=True, exist_ok=True)
+    files = {load: folder / f"{load}.pickle" for load in published.LOADS}
+    for load, result in published.measure([load for load in loads if not files[load].exists()], quick):
+        print(result.tables, end="\n\n", flush=True)
+        files[load].write_bytes(pickle.dumps(result))
+    return {load: pickle.loads(file.read_bytes()) for load, file in files.items() if file.exists()}
 
 
 def table(measured: Measured) -> str:
-    figures = {}
-    for title, field in PRODUCTION_ROWS.items():
-        figures[title] = {side: production.column(trials, field) for side, trials in measured.production.items()}
-    for title, load in ONE_NODE_ROWS.items():
-        figures[title] = {side: [trial.per_s for trial in trials] for side, trials in measured.one_node[load].items()}
     rows = [["load: median (range)", *COLUMNS]]
-    for title, by_side in figures.items():
-        rows.append([title, *(ratio_with_range(by_side[own], by_side[other]) for own, other in COLUMNS.values())])
+    for title, row in ROWS.items():
+        pairs = ((measured.column(row, own), measured.column(row, other)) for own, other in COLUMNS.values())
+        rows.append([title, *(ratio_with_range(own, other) for own, other in pairs)])
     return markdown(rows)
 
 
 def section(measured: Measured, commit: str, kafka_version: str) -> str:
+    jit_shares = [Row(row.key, "jit_percent") for row in ROWS.values() if row.field in windows.COMPARED]
     text = TEXT.format(
         start_s=median(start.took_ms for start in measured.starts) / 1000,
         memory_mb=median(start.memory_mb for start in measured.starts),
@@ -145,7 +142,7 @@ def section(measured: Measured, commit: str, kafka_version: str) -> str:
         python=platform.python_version(),
         kernel="compiled" if COMPILED else "interpreted",
         request_path="compiled" if chosen_build() else "interpreted",
-        jit_percent=median(production.column(measured.production["kafka"], "jit_percent")),
+        jit_percent=max(median(measured.column(row, "kafka")) for row in jit_shares),
     )
     return wrapped(text)
 
@@ -168,15 +165,27 @@ def main() -> None:
         prog="python -m tests.bench.readme", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     parser.add_argument("--quick", action="store_true", help="tiny sizes: shows that it works, and writes nothing")
-    quick = parser.parse_args().quick
+    loads = tuple(published.LOADS)
+    parser.add_argument("--loads", type=listed(loads), default=loads, help=f"measure only these: {', '.join(loads)}")
+    parser.add_argument(
+        "--keep", metavar="DIR", type=Path, help="keep each result there, so that a later run of this commit uses it"
+    )
+    options = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     commit = measured_commit(CHECKOUT, ROOT)
     version = kafka_version()
-    text = section(measure(quick), commit, version)
+    with scratch() as temporary:
+        folder = (options.keep or temporary) / (f"{commit}-quick" if options.quick else commit)
+        found = results(options.loads, options.quick, folder)
+    if absent := sorted({row.load for row in ROWS.values()} - found.keys()):
+        print(f"README.md is not changed: its table also needs the loads {','.join(absent)}")
+        return
+    starts = idle.starts({"present": builds.present()}, trials=1 if options.quick else 3)["present"]
+    text = section(Measured(starts, found), commit, version)
     print(text, end="", flush=True)
     if measured_commit(CHECKOUT, ROOT) != commit:
         raise SystemExit(f"the checkout has left commit {commit} during the measurement: README.md is not changed")
-    if not quick:
+    if not options.quick:
         write(CHECKOUT / "README.md", text)
 
 

@@ -7,19 +7,20 @@ import pytest
 
 from tests.bench import readme
 from tests.bench.sides import CHECKOUT
-from tests.bench.versus import idle, production, rates
+from tests.bench.versus import idle, published, rates, windows
 from tests.docs.markdown import long_lines
 
 RATES = {"replicated": (300, 900, 800), "sync": (50, 150, 400), "kafka": (100, 200, 400), "kafka-flush": (10, 50, 100)}
 
 
 def written_section():
-    blank = production.Trial(*[3.0] * (len(production.Trial._fields) - 1))
-    full = {side: [blank._replace(records_per_s=rate) for rate in found] for side, found in RATES.items()}
-    one_node = {side: [rates.Trial(rate, 1.0) for rate in found] for side, found in RATES.items()}
-    measured = readme.Measured(
-        [idle.Start(270, 250, 39.2)], full, dict.fromkeys(readme.ONE_NODE_ROWS.values(), one_node)
-    )
+    blank = windows.Trial(*[3.0] * (len(windows.Trial._fields) - 1))
+    results = {row.load: published.Result({}, "") for row in readme.ROWS.values()}
+    for row in readme.ROWS.values():
+        trial = rates.Trial(1.0, 1.0) if published.LOADS[row.load].startswith("rates") else blank
+        by_side = {side: [trial._replace(**{row.field: rate}) for rate in found] for side, found in RATES.items()}
+        results[row.load].trials[row.key] = by_side
+    measured = readme.Measured([idle.Start(270, 250, 39.2)], results)
     return readme.section(measured, "0123abcd", "4.4.0")
 
 
@@ -44,8 +45,23 @@ def test_each_cell_has_the_median_and_the_range_of_the_ratios_within_turns():
 
     assert head[1:] == ["`replicated` / Kafka", "`sync` / Kafka that syncs", "`sync` / Kafka"]
     of_rates = ["3.00 (2.00 to 4.50)", "4.00 (3.00 to 5.00)", "0.75 (0.50 to 1.00)"]
-    of_equal_figures = ["1.00 (1.00 to 1.00)"] * 3
-    assert [row[1:] for row in rows] == [of_rates, of_equal_figures, of_equal_figures, *[of_rates] * 6]
+    assert [row[1:] for row in rows] == [of_rates] * 9
+
+
+def test_a_late_failure_loses_no_result_and_the_next_run_measures_only_the_rest(tmp_path, monkeypatch, capsys):
+    def measure_only_the_first(loads, quick):
+        yield loads[0], published.Result({}, f"the tables of {loads[0]}")
+        if loads[1:]:
+            raise SystemExit("a client has failed")
+
+    monkeypatch.setattr(published, "measure", measure_only_the_first)
+    with pytest.raises(SystemExit):
+        readme.results(["readers", "full"], False, tmp_path)
+    assert capsys.readouterr().out == "the tables of readers\n\n"
+
+    found = readme.results(["readers", "full"], False, tmp_path)
+
+    assert [result.tables for result in found.values()] == ["the tables of readers", "the tables of full"]
 
 
 def test_the_section_names_the_start_the_commit_and_the_machine():

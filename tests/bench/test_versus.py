@@ -9,9 +9,11 @@ import pytest
 
 from odradek.io.client import Client
 from odradek.io.client.errors import ClientError
+from tests.bench.versus import crowd
 from tests.bench.versus.__main__ import chosen_options
 from tests.bench.versus.brokers import Setup, comparisons, give_turn, start
 from tests.bench.versus.production import balanced_roles
+from tests.support import go
 from tests.support.jvm import jars
 
 
@@ -46,14 +48,36 @@ def test_each_chosen_row_has_a_rate():
 def test_production_measures_and_counts_the_records_that_reach_the_group():
     output = quick_output("production", "--rows", "fixed", "--sides", "sync,replicated", "--counts")
 
-    (times, _), (counts, _) = tables(output)
-    assert (times["load"], times["side"]) == ("fixed", "sync")
-    assert all(number(times[name]) > 0 for name in ("records/s", "µs/record", "p50 ms", "commits/s"))
-    assert all(number(counts[name]) > 0 for name in ("requests", "Produce", "FetchFollower", "steps"))
+    (times, _), (ratios,), (counts, _) = tables(output)
+    assert times["fixed: medians"] == "sync"
+    assert ratios["fixed: median ratio (range)"] == "sync / replicated"
+    assert all(number(times[name]) > 0 for name in ("records/s", "µs/record", "p50 ms"))
+    assert all(number(counts[name]) > 0 for name in ("requests", "Produce", "FetchFollower", "OffsetCommit", "steps"))
+    assert number(counts["Produce"]) <= number(counts["batches"]) <= 1000
     if "System calls and syncs were not counted" in output:
         assert counts["system calls"] == counts["syncs"] == "not counted"
     else:
         assert number(counts["system calls"]) > number(counts["syncs"]) > 0
+
+
+def test_each_load_of_many_clients_has_a_rate_a_processor_time_and_a_delay():
+    go.built("crowd")
+
+    medians = list(tables(quick_output("crowd", "--sides", "sync,replicated")))[::2]
+
+    for load, rows in zip(crowd.ROWS, medians, strict=True):
+        assert [row[f"{load}: medians"] for row in rows] == ["sync", "replicated"]
+        assert all(number(row[name]) > 0 for row in rows for name in ("records/s", "µs/record", "p50 ms"))
+
+
+def test_the_imitated_clients_fail_when_the_broker_refuses_their_records(capfd):
+    with ExitStack() as stack:
+        brokers = {"odradek": start(stack, "odradek", Setup(1, {"message.max.bytes": "100"}))}
+
+        with pytest.raises(SystemExit, match="failed in the command connect"):
+            stack.enter_context(crowd.connected(brokers, "odradek", crowd.READERS))
+
+    assert "MESSAGE_TOO_LARGE" in capfd.readouterr().err
 
 
 def test_a_cluster_serves_only_during_its_turn_and_resumes_with_its_roles():
@@ -86,6 +110,10 @@ def test_a_side_is_compared_with_kafka_and_with_those_that_sync_as_it_does():
         ("0.6.0-sync", "kafka"),
         ("0.6.0-sync", "kafka-flush"),
     ]
+
+
+def test_a_compiled_side_is_compared_with_the_interpreted_one():
+    assert comparisons(["sync", "compiled-sync"]) == [("compiled-sync", "sync")]
 
 
 @pytest.mark.parametrize("arguments", [["--sides", "compiled-sync"], ["--sides", "sync", "--compiled", "build"]])

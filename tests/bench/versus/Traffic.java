@@ -107,15 +107,15 @@ class Traffic {
     }
 
     /**
-     * Ends the window as soon as it has a record and a commit. Returns its seconds, the records sent and received, the
-     * commits, and p50 and p99 in milliseconds.
+     * Ends the window as soon as it has a record and a commit. Returns its seconds, the records sent and received,
+     * and p50 and p99 in milliseconds.
      */
     String mark() throws Exception {
         Window ended = window;
         await(() -> ended.received.get() > 0 && ended.commits.get() > 0, "a record and a commit");
         window = new Window();
         long records = ended.received.get();
-        return (window.began - ended.began) / 1e9 + " " + ended.sent + " " + records + " " + ended.commits
+        return (window.began - ended.began) / 1e9 + " " + ended.sent + " " + records
             + " " + delayMs(ended.delays, records * 0.5) + " " + delayMs(ended.delays, records * 0.99);
     }
 

@@ -3,6 +3,7 @@
     python -m tests.bench.versus              the highest rates on one node (more than half an hour)
     python -m tests.bench.versus replicas     the same with three replicas on three nodes
     python -m tests.bench.versus production   three nodes with TLS, a login and ACLs, and a group that commits
+    python -m tests.bench.versus crowd        many clients with small batches on one node; it also needs Go
     python -m tests.bench.versus tails        p99 and p99.9 from produce to consume, at half of the highest rate
     python -m tests.bench.versus idle         start-up and idle memory, beside an earlier commit of Odradek
     python -m tests.bench.versus --rows 1k,compacted --sides replicated,kafka --trials 5 --seconds 4
@@ -19,26 +20,26 @@ from pathlib import Path
 
 from tests.bench import terms
 from tests.bench.plan import listed
-from tests.bench.versus import builds, idle, production, rates, tails
+from tests.bench.versus import builds, crowd, idle, production, rates, tails
 from tests.bench.versus.brokers import SIDES, JavaClient
 
-WITH_JAVA = {
-    "rates": rates.measure,
-    "replicas": rates.replicated,
-    "tails": tails.measure,
-    "production": production.measure,
-}
+WITH_JAVA = {"rates": rates.measure, "replicas": rates.replicated, "tails": tails.measure}
+ROW_BY_ROW = {"production": production.measure, "crowd": crowd.measure}
 DEFAULT_SIDES = "replicated,sync,kafka,kafka-flush"
-DEFAULTS = {"seconds": 1.5, "warm_s": 8}
-PRODUCTION_DEFAULTS = {"seconds": 5, "warm_s": 480}
+DEFAULTS = {
+    "rates": {"rows": ",".join(rates.ROWS), "seconds": 1.5, "warm_s": 8},
+    "production": {"rows": ",".join(production.ROWS), "seconds": 5, "warm_s": 480},
+    "crowd": {"rows": ",".join(crowd.ROWS), "seconds": 2, "warm_s": 120},
+}
+"""The other measures have the defaults of `rates`."""
 
 
 def chosen_options(arguments: list[str] | None = None) -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="python -m tests.bench.versus", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("measure", nargs="?", choices=(*WITH_JAVA, "idle"), default="rates")
-    parser.add_argument("--rows", help=f"{', '.join(rates.ROWS)}; of production: {', '.join(production.ROWS)}")
+    parser.add_argument("measure", nargs="?", choices=(*WITH_JAVA, *ROW_BY_ROW, "idle"), default="rates")
+    parser.add_argument("--rows", help="; ".join(f"of {name}: {usual['rows']}" for name, usual in DEFAULTS.items()))
     parser.add_argument(
         "--sides", type=listed(tuple(SIDES)), default=DEFAULT_SIDES, help=f"{', '.join(SIDES)} ({DEFAULT_SIDES})"
     )
@@ -52,24 +53,25 @@ def chosen_options(arguments: list[str] | None = None) -> argparse.Namespace:
     parser.add_argument("--during", type=listed(disturbances), default=disturbances, help=", ".join(disturbances))
     parser.add_argument("--runs", type=int, default=3, help="of rates and replicas, each with new brokers (3)")
     parser.add_argument("--trials", type=int, default=3, help="of each load on each side in a run (3)")
-    parser.add_argument("--seconds", type=float, help="of one trial (1.5, production 5); tails take five times as long")
+    parser.add_argument(
+        "--seconds", type=float, help="of one trial (1.5, production 5, crowd 2); tails take five times as long"
+    )
     parser.add_argument(
         "--warm-s",
         type=float,
-        help="for which Kafka gets each load before its trials (8); production: at most so long (480)",
+        help="for which Kafka gets each load before its trials (8); the limit in production (480) and crowd (120)",
     )
-    parser.add_argument("--counts", action="store_true", help="production counts requests, steps and system calls")
+    parser.add_argument("--counts", action="store_true", help="production also counts steps and system calls")
     parser.add_argument("--earlier", default=builds.RELEASE, help=f"the commit for idle ({builds.RELEASE})")
     parser.add_argument("--quick", action="store_true", help="tiny sizes: shows that it works, measures nothing")
-    is_production = parser.parse_args(arguments).measure == "production"
-    rows = tuple(production.ROWS if is_production else rates.ROWS)
-    parser.set_defaults(rows=",".join(rows), **(PRODUCTION_DEFAULTS if is_production else DEFAULTS))
+    defaults = DEFAULTS.get(parser.parse_args(arguments).measure, DEFAULTS["rates"])
+    parser.set_defaults(**defaults)
     options = parser.parse_args(arguments)
     try:
-        options.rows = listed(rows)(options.rows)
+        options.rows = listed(tuple(defaults["rows"].split(",")))(options.rows)
     except argparse.ArgumentTypeError as error:
         parser.error(f"argument --rows: {error}")
-    if options.counts and not is_production:
+    if options.counts and options.measure != "production":
         parser.error("--counts is an option of the measure production")
     has_compiled_side = any(SIDES[side].broker == "compiled" for side in options.sides)
     if options.measure != "idle" and has_compiled_side != bool(options.compiled):
@@ -91,9 +93,13 @@ def main() -> None:
     print(*terms.platform_lines(), sep="\n", end="\n\n", flush=True)
     if options.measure == "idle":
         print(idle.measure(options))
-        return
-    with closing(JavaClient(options.quick)) as java:
-        print(WITH_JAVA[options.measure](java, options))
+    elif options.measure in ROW_BY_ROW:
+        print(f"{options.trials} trials of {options.seconds:g} s on each side", end="\n\n")
+        for paragraph in ROW_BY_ROW[options.measure](options):
+            print(paragraph, end="\n\n", flush=True)
+    else:
+        with closing(JavaClient(options.quick)) as java:
+            print(WITH_JAVA[options.measure](java, options))
 
 
 if __name__ == "__main__":

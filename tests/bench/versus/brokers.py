@@ -25,7 +25,7 @@ from unittest.mock import patch
 from odradek.core.wire.metadata import MetadataRequest
 from odradek.io.client import Client
 from odradek.io.client.admin.cluster import describe_cluster
-from odradek.io.client.admin.topics import create_topics, delete_topics
+from odradek.io.client.admin.topics import alter_configs, create_topics, delete_topics
 from odradek.io.testing import Broker, Cluster, held_port
 from tests.bench import gauge, sides
 from tests.bench.versus import builds
@@ -61,6 +61,9 @@ SETTINGS = {
     "log.trash.ms": "0",
     "log.cleaner.backoff.ms": "500",
 }
+USUAL_CLEANER = {"log.cleaner.backoff.ms": "15000"}
+"""The default, for loads without compaction."""
+
 KAFKA_SETTINGS = {
     "log.initial.task.delay.ms": "0",  # Otherwise the files of deleted topics stay for 30 s after the start.
     "request.timeout.ms": FROZEN_MS_MAX,
@@ -93,13 +96,15 @@ _numbers = count()
 def comparisons(names: list[str]) -> list[tuple[str, str]]:
     """Return each side of Odradek among `names` with each side that it is compared with.
 
-    Those are Kafka, for `sync` also the Kafka that syncs, and the last release with the same durability.
+    Those are Kafka, and the last release with the same durability. The durability `sync` is also compared with the
+    Kafka that syncs, the side `sync` with `replicated`, and a compiled side with the interpreted one.
     """
     pairs = []
     for name in names:
         if durability := SIDES[name].topic_settings.get("durability"):
-            kafkas = ("kafka", "kafka-flush") if durability == "sync" else ("kafka",)
-            baselines = (*kafkas, f"{builds.RELEASE}-{durability}")
+            baselines = ["kafka", "kafka-flush"] if durability == "sync" else ["kafka"]
+            baselines.append(f"{builds.RELEASE}-{durability}")
+            baselines.append("replicated" if name == "sync" else name.removeprefix("compiled-"))
             pairs += [(name, baseline) for baseline in baselines if baseline in names and baseline != name]
     return pairs
 
@@ -178,6 +183,12 @@ class Running(NamedTuple):
             if self.cpu_s() - before < GLANCE_S * RESTING_SHARE:
                 return
 
+    def configure(self, topic: str, side: str) -> None:
+        """Give a topic the settings of this side, in place of those of the broker's other side."""
+        removals = list(SIDES["kafka-flush"].topic_settings) if side == "kafka" else []
+        with Client(self.servers) as client:
+            alter_configs(client, topic, SIDES[side].topic_settings, removals)
+
     @contextmanager
     def topic(self, partitions: int, settings: Mapping[str, str], replicas: int = 1) -> Iterator[str]:
         """A new topic, which is deleted afterwards."""
@@ -220,10 +231,15 @@ def compilers_first(pids: Iterable[int]) -> Iterator[None]:
 
 @contextmanager
 def started(
-    names: list[str], nodes: int = 1, tiered: bool = False, quick: bool = False, compiled: Path | None = None
+    names: list[str],
+    nodes: int = 1,
+    tiered: bool = False,
+    quick: bool = False,
+    compiled: Path | None = None,
+    settings: Mapping[str, str] = {},
 ) -> Iterator[dict[str, Running]]:
     """The brokers of these sides, by their names.  `Setup` explains the other arguments."""
-    setup = Setup(nodes, metrics=nodes == 1 and not quick, tiered=tiered, quick=quick, compiled=compiled)
+    setup = Setup(nodes, settings, metrics=nodes == 1 and not quick, tiered=tiered, quick=quick, compiled=compiled)
     with ExitStack() as stack:
         yield {broker: start(stack, broker, setup) for broker in dict.fromkeys(SIDES[name].broker for name in names)}
 

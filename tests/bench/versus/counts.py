@@ -1,7 +1,7 @@
-"""This module counts the work of all nodes of a broker: requests, steps, system calls and syncs.
+"""This module counts the work of all nodes of a broker: requests, batches, steps, system calls and syncs.
 
-Requests come from the broker's metrics, steps from `counted_node.py`, and system calls from the kernel's tracepoints
-through `perf stat`. None of these stops a process, as a tracer would.
+Requests and batches come from the broker's metrics, steps from `counted_node.py`, and system calls from the kernel's
+tracepoints through `perf stat`. None of these stops a process, as a tracer would, but the last two slow it.
 
 Invariant: what cannot be counted is absent from the result, and is never reported as zero.
 """
@@ -11,12 +11,12 @@ import subprocess
 import sys
 from collections import Counter
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from functools import cache
 from pathlib import Path
 from urllib.request import ProxyHandler, build_opener
 
-from tests.bench.versus.brokers import Running
+from tests.bench.versus.brokers import TOPIC_PREFIX, Running
 from tests.support.peers import missing
 
 LAUNCHER = Path(__file__).with_name("counted_node.py")
@@ -29,12 +29,14 @@ TRACEPOINTS = {
     "syscalls:sys_enter_fsync": "syncs",
     "syscalls:sys_enter_fdatasync": "syncs",
 }
-COLUMNS = ("requests", *REQUESTS, "steps", *dict.fromkeys(TRACEPOINTS.values()))
+FROM_METRICS = ("requests", *REQUESTS, "batches")
+COLUMNS = (*FROM_METRICS, "steps", *dict.fromkeys(TRACEPOINTS.values()))
 PERF = ("env", "LC_ALL=C", "perf", "stat", "--field-separator=,", f"--event={','.join(TRACEPOINTS)}")
 
 KAFKA_QUERY = "?kafka.network:name=RequestsPerSec,"
 KAFKA_SAMPLE = re.compile(r"request=(\w+)\S* Count = (\d+)")
 ODRADEK_SAMPLE = re.compile(r'requestmetrics_requests_total\{request="(\w+)"\S* (\d+)')
+ODRADEK_BATCHES = re.compile(rf'totalproducerequests_total\{{topic="{TOPIC_PREFIX}\S* (\d+)')
 
 
 @cache
@@ -47,28 +49,43 @@ def perf_failure() -> str | None:
 
 
 @contextmanager
-def counting(broker: Running, steps_directory: Path, is_kafka: bool) -> Iterator[Counter[str]]:
-    """Count during the block. Afterwards the yielded counter has the results, under the names in `COLUMNS`."""
+def counting(broker: Running, steps_directory: Path | None, is_kafka: bool) -> Iterator[Counter[str]]:
+    """Count during the block. Afterwards the yielded counter has the results, under the names in `COLUMNS`.
+
+    Without the directory of `counted_node.py`, only the metrics are read, which costs nothing during the block.
+    """
     counts: Counter[str] = Counter()
 
     def totals() -> dict[str, int]:
         if is_kafka:
-            return _requests(broker, KAFKA_QUERY, KAFKA_SAMPLE)
-        steps = sum(int.from_bytes((steps_directory / str(pid)).read_bytes(), sys.byteorder) for pid in broker.pids)
-        return {"steps": steps, **_requests(broker, "", ODRADEK_SAMPLE)}
+            return _requests(_metrics(broker, KAFKA_QUERY), KAFKA_SAMPLE)
+        metrics = _metrics(broker, "")
+        found = _requests(metrics, ODRADEK_SAMPLE)
+        if batches := ODRADEK_BATCHES.findall(metrics):
+            found["batches"] = sum(map(int, batches))
+        if steps_directory:
+            files = (steps_directory / str(pid) for pid in broker.pids)
+            found["steps"] = sum(int.from_bytes(file.read_bytes(), sys.byteorder) for file in files)
+        return found
 
     counts.subtract(totals())
-    with _system_calls(broker.pids, counts):
+    with _system_calls(broker.pids, counts) if steps_directory else nullcontext():
         yield counts
     counts.update(totals())
 
 
-def _requests(broker: Running, query: str, sample: re.Pattern[str]) -> dict[str, int]:
-    by_api: Counter[str] = Counter()
+def _metrics(broker: Running, query: str) -> str:
+    pages = []
     for url in broker.metrics:
         with build_opener(ProxyHandler({})).open(url + query, timeout=TIMEOUT_S) as page:
-            for api, count in sample.findall(page.read().decode()):
-                by_api[api] += int(count)
+            pages.append(page.read().decode())
+    return "".join(pages)
+
+
+def _requests(metrics: str, sample: re.Pattern[str]) -> dict[str, int]:
+    by_api: Counter[str] = Counter()
+    for api, count in sample.findall(metrics):
+        by_api[api] += int(count)
     if not by_api:
         return {}
     counted_twice = by_api["FetchConsumer"] + by_api["FetchFollower"]  # They are also counted as Fetch.

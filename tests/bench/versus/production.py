@@ -8,18 +8,16 @@ sides of Kafka share one, because it takes minutes to get warm; a turn sets or r
 a cluster gets one topic and one set of clients, which stay connected for all trials, because new ones make the JVMs
 compile again.
 
-A trial has a lead-in, in which the cluster resumes and the queues fill, then the measured window, and then the time
-until the consumers have every record.
-
-Invariant: the sides take turns while the other clusters are frozen, a trial counts only if its cluster was balanced and
-had no election, and a ratio is the median of the ratios within each turn.
+Invariant: the sides take turns while the other clusters are frozen, and a trial (`windows.py`) counts only if its
+cluster was balanced and had no election.
 """
 
 import os
 import time
 from argparse import Namespace
 from collections.abc import Iterator, Mapping
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, closing, contextmanager
+from functools import partial
 from pathlib import Path
 from statistics import median
 from typing import NamedTuple
@@ -27,21 +25,19 @@ from typing import NamedTuple
 from odradek.core.security.acl import Acl, Operation, PatternType, Permission, ResourceType
 from odradek.io.client import Client
 from odradek.io.client.admin.acls import create_acls
-from odradek.io.client.admin.topics import alter_configs
-from tests.bench import gauge, sides
+from tests.bench import sides
 from tests.bench.plan import progress
-from tests.bench.table import figure, markdown, ratio_with_range
-from tests.bench.versus import builds, counts, rates
+from tests.bench.table import figure, markdown
+from tests.bench.versus import builds, counts, rates, windows
 from tests.bench.versus.brokers import (
     FROZEN_MS_MAX,
     SIDES,
     TOPIC_PREFIX,
+    USUAL_CLEANER,
     JavaClient,
     Roles,
     Running,
     Setup,
-    comparisons,
-    compilers_first,
     give_turn,
     start,
 )
@@ -51,11 +47,7 @@ VALUE_BYTES = 500
 LEAD_IN_S = 2.0
 """The beginning of a trial, which is not measured. It is never longer than the measured window."""
 
-SHORT_TRIAL_S = 0.5
 WARM_TRIAL_S = 8
-WARM_PERCENT = 2
-"""A JVM is warm when its compilers take less than this share of its processor time."""
-
 BALANCED_S_MAX = 60
 ATTEMPTS = 3
 """A trial with an election or a change of an ISR is repeated, until it has been tried this many times."""
@@ -73,7 +65,7 @@ NODE_SETTINGS = {
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "super.users": "User:ANONYMOUS",  # The nodes and the bench itself use the listener without a login.
     # These are the defaults, which the other measures and `Cluster` shorten.
-    "log.cleaner.backoff.ms": "15000",
+    **USUAL_CLEANER,
     "controller.quorum.election.timeout.ms": "1000",
 }
 QUICK_SETTINGS = {"offsets.topic.num.partitions": "1", "controller.quorum.election.timeout.ms": "300"}
@@ -109,55 +101,6 @@ ROWS = {
 }
 
 
-class Trial(NamedTuple):
-    """The figures of a trial's measured window."""
-
-    records_per_s: float
-    """The records that reached the consumers."""
-    cpu_us: float
-    """The processor time of all nodes for one record, without that of a JVM's compilers."""
-    p50_ms: float
-    p99_ms: float
-    sent_per_received: float
-    """It is 1 in a steady state. Above 1, unread records were still piling up."""
-    commits_per_s: float
-    idle_percent: float
-    """The share of the machine's cores that nothing used."""
-    others_percent: float
-    """The share of the machine's cores that neither the nodes nor the client used, and that was not idle."""
-    jit_percent: float
-    """The share of the nodes' processor time that a JVM's compilers took."""
-    client_jit_percent: float
-    counts: Mapping[str, float] = {}
-    """The counts of `counts.py` for one record, over the whole trial."""
-
-
-COMPARED = {"records_per_s": "records/s", "cpu_us": "µs/record", "p50_ms": "p50 ms", "p99_ms": "p99 ms"}
-CONDITIONS = {
-    "sent_per_received": "sent / received",
-    "commits_per_s": "commits/s",
-    "idle_percent": "idle %",
-    "others_percent": "other programs %",
-    "jit_percent": "JIT %",
-    "client_jit_percent": "client's JIT %",
-}
-"""These two tables give the heading for each field of `Trial` that is printed."""
-
-Results = dict[str, dict[str, list[Trial]]]
-"""The trials of each load on each side."""
-
-
-class Clocks(NamedTuple):
-    """Readings of the clocks that a trial needs, in seconds."""
-
-    all_cores: float
-    idle: float
-    nodes: float
-    nodes_jit: float
-    client: float
-    client_jit: float
-
-
 class Traffic(NamedTuple):
     """The connected clients of one load on one cluster (`Traffic.java`)."""
 
@@ -166,39 +109,14 @@ class Traffic(NamedTuple):
     topic: str
     load: Load
 
-    def trial(self, seconds: float) -> tuple[Trial, float]:
+    def trial(self, seconds: float) -> tuple[windows.Trial, float]:
         """Run a trial whose window lasts so long. Returns its figures, and the records of the whole trial."""
         self.java.run("start", self.topic, {}, size=VALUE_BYTES, rate=self.load.records_per_s)
         time.sleep(min(LEAD_IN_S, seconds))
-        self.java.run("mark", self.topic, {})
-        before = self.clocks()
-        time.sleep(seconds)
-        took_s, sent, received, commits, p50_ms, p99_ms = self.java.run("mark", self.topic, {})
-        spent = Clocks(*(end - begin for begin, end in zip(before, self.clocks(), strict=True)))
+        mark = partial(self.java.run, "mark", self.topic, {})
+        trial = windows.measure(self.cluster, self.java.process.pid, mark, seconds)
         (all_records,) = self.java.run("stop", self.topic, {})
-        trial = Trial(
-            records_per_s=received / took_s,
-            cpu_us=(spent.nodes - spent.nodes_jit) / received * 1e6,
-            p50_ms=p50_ms,
-            p99_ms=p99_ms,
-            sent_per_received=sent / received,
-            commits_per_s=commits / took_s,
-            idle_percent=100 * spent.idle / spent.all_cores,
-            others_percent=100 * max(0, 1 - (spent.idle + spent.nodes + spent.client) / spent.all_cores),
-            jit_percent=100 * spent.nodes_jit / spent.nodes,
-            client_jit_percent=100 * spent.client_jit / spent.client,
-        )
         return trial, all_records
-
-    def clocks(self) -> Clocks:
-        return Clocks(
-            all_cores=time.monotonic() * os.cpu_count(),
-            idle=gauge.idle_s(),
-            nodes=self.cluster.cpu_s(),
-            nodes_jit=sum(map(gauge.jit_s, self.cluster.pids)),
-            client=gauge.cpu_s(self.java.process.pid),
-            client_jit=gauge.jit_s(self.java.process.pid),
-        )
 
 
 def cluster_name(side: str) -> str:
@@ -217,16 +135,16 @@ def connected(java: JavaClient, clusters: Mapping[str, Running], name: str, load
         java.run("disconnect", topic, {})
 
 
-def start_cluster(stack: ExitStack, side: str, options: Namespace, steps_directory: Path) -> Running:
+def start_cluster(stack: ExitStack, side: str, options: Namespace, steps_directory: Path | None) -> Running:
     settings = NODE_SETTINGS | (QUICK_SETTINGS if options.quick else {})
     if durability := SIDES[side].topic_settings.get("durability"):
         settings["durability"] = durability
-    main = (str(counts.LAUNCHER), str(steps_directory)) if options.counts else builds.MAIN
+    main = (str(counts.LAUNCHER), str(steps_directory)) if steps_directory else builds.MAIN
     setup = Setup(
         NODES,
         settings,
         protocol="SASL_SSL",
-        metrics=options.counts,
+        metrics=True,
         main=main,
         quick=options.quick,
         compiled=options.compiled,
@@ -254,7 +172,7 @@ class Contest(NamedTuple):
     clusters: Mapping[str, Running]
     traffic: Mapping[str, Traffic]
     options: Namespace
-    steps_directory: Path
+    steps_directory: Path | None
 
     def turn(self, side: str) -> Traffic:
         """Freeze the other clusters, and return the clients of this side."""
@@ -262,37 +180,16 @@ class Contest(NamedTuple):
         traffic = self.traffic[name]
         give_turn(self.clusters, name)
         if name == "kafka":
-            settings = SIDES[side].topic_settings
-            removals = [setting for setting in SIDES["kafka-flush"].topic_settings if setting not in settings]
-            with Client(traffic.cluster.servers) as client:
-                for topic in (traffic.topic, "__consumer_offsets"):
-                    alter_configs(client, topic, settings, removals)
+            for topic in (traffic.topic, "__consumer_offsets"):
+                traffic.cluster.configure(topic, side)
         return traffic
 
-    def warm(self) -> None:
-        """Run the load on Kafka, or else on the first side, until the JVMs are warm or `--warm-s` has passed.
-
-        A JVM compiles again when its code takes a new branch. So the warming has two halves, and before each of them
-        every side has a short trial.
-        """
-        names = self.options.sides
-        for _ in range(2 if self.options.warm_s else 1):
-            for side in names:
-                self.trial(side, min(SHORT_TRIAL_S, self.options.seconds))
-            self._warm_on(next((side for side in ("kafka", "kafka-flush") if side in names), names[0]))
-
-    def _warm_on(self, side: str) -> None:
+    def warm_on(self, side: str, seconds: float) -> None:
         traffic = self.turn(side)
-        end = time.monotonic() + self.options.warm_s / 2
-        with compilers_first([*traffic.cluster.pids, traffic.java.process.pid]):
-            while (left_s := end - time.monotonic()) > 0:
-                trial, _ = traffic.trial(min(WARM_TRIAL_S, max(SHORT_TRIAL_S, left_s - LEAD_IN_S)))
-                shares = f"JIT {trial.jit_percent:.1f} %, client's JIT {trial.client_jit_percent:.1f} %"
-                progress(f"warming on {side}: {figure(trial.records_per_s)} records/s, {shares}")
-                if max(trial.jit_percent, trial.client_jit_percent) < WARM_PERCENT:
-                    return
+        pids = [*traffic.cluster.pids, traffic.java.process.pid]
+        windows.warm(pids, lambda: traffic.trial(min(WARM_TRIAL_S, seconds))[0], seconds)
 
-    def trial(self, side: str, seconds: float) -> Trial:
+    def trial(self, side: str, seconds: float) -> windows.Trial:
         """Run a trial in which the cluster is balanced, and keeps its roles."""
         traffic = self.turn(side)
         for _ in range(ATTEMPTS):
@@ -301,87 +198,56 @@ class Contest(NamedTuple):
             roles = balanced_roles(traffic.cluster)
             if not traffic.load.records_per_s:
                 rates.warm_memory(seconds * PAGE_CACHE_SHARE)
-            trial = self._counted_trial(side, traffic, seconds) if self.options.counts else traffic.trial(seconds)[0]
+            with counts.counting(traffic.cluster, self.steps_directory, SIDES[side].broker == "kafka") as counted:
+                trial, all_records = traffic.trial(seconds)
             if traffic.cluster.roles() == roles:
-                return trial
+                return trial._replace(counts={name: 1000 * count / all_records for name, count in counted.items()})
             progress(f"{side} had an election, or an ISR has changed: the trial does not count")
         raise SystemExit(f"{side} has changed its roles in {ATTEMPTS} trials in a row")
 
-    def _counted_trial(self, side: str, traffic: Traffic, seconds: float) -> Trial:
-        with counts.counting(traffic.cluster, self.steps_directory, SIDES[side].broker == "kafka") as counted:
-            trial, all_records = traffic.trial(seconds)
-        return trial._replace(counts={name: count / all_records for name, count in counted.items()})
+
+@contextmanager
+def started(options: Namespace, steps_directory: Path | None = None) -> Iterator[dict[str, Running]]:
+    """Start the clusters of all sides. With a directory, the nodes of Odradek count their steps in it."""
+    names = dict.fromkeys(map(cluster_name, options.sides))
+    with ExitStack() as stack:
+        yield {name: start_cluster(stack, name, options, steps_directory) for name in names}
 
 
 def measure_row(
-    java: JavaClient, clusters: Mapping[str, Running], row: str, options: Namespace, steps_directory: Path
-) -> dict[str, list[Trial]]:
+    java: JavaClient, clusters: Mapping[str, Running], row: str, options: Namespace, steps_directory: Path | None = None
+) -> windows.Trials:
     load = ROWS[row]._replace(partitions=NODES, producers=1, consumers=1) if options.quick else ROWS[row]
-    trials: dict[str, list[Trial]] = {side: [] for side in options.sides}
     with ExitStack() as stack:
-        traffic = {name: stack.enter_context(connected(java, clusters, name, load)) for name in clusters}
+        names = dict.fromkeys(map(cluster_name, options.sides))
+        traffic = {name: stack.enter_context(connected(java, clusters, name, load)) for name in names}
         contest = Contest(clusters, traffic, options, steps_directory)
-        contest.warm()
-        for number in range(options.trials):
-            for side in rates.turns(options.sides, number):
-                trial = contest.trial(side, options.seconds)
-                trials[side].append(trial)
-                figures = (f"{figure(getattr(trial, field))} {heading}" for field, heading in COMPARED.items())
-                progress(f"{row}, {side}: {', '.join(figures)}")
-    return trials
+        return windows.alternate(row, contest.trial, contest.warm_on, options)
 
 
-def results(java: JavaClient, options: Namespace) -> Results:
-    names = dict.fromkeys(map(cluster_name, options.sides))
-    with sides.scratch() as steps_directory, ExitStack() as stack:
-        clusters = {name: start_cluster(stack, name, options, steps_directory) for name in names}
-        return {row: measure_row(java, clusters, row, options, steps_directory) for row in options.rows}
-
-
-def measure(java: JavaClient, options: Namespace) -> str:
-    found = results(java, options)
-    parts = [f"medians of {options.trials} trials of {options.seconds:g} s", medians_table(found)]
-    if comparisons(options.sides):
-        parts.append(ratios_table(found, options.sides))
+def measure(options: Namespace) -> Iterator[str]:
+    """Yield the tables of each load as soon as it is measured."""
+    with ExitStack() as stack:
+        java = stack.enter_context(closing(JavaClient(options.quick)))
+        steps_directory = stack.enter_context(sides.scratch()) if options.counts else None
+        clusters = stack.enter_context(started(options, steps_directory))
+        for row in options.rows:
+            trials = measure_row(java, clusters, row, options, steps_directory)
+            yield windows.tables(row, trials)
+            yield counts_table(row, trials, counts.COLUMNS if options.counts else counts.FROM_METRICS)
     if options.counts:
-        parts.append(counts_table(found))
-        parts.append("All figures are from nodes that counted, with an interpreted request path. Kafka has no steps.")
+        yield "All figures are from nodes that counted, with an interpreted request path. Kafka has no steps."
         if failure := counts.perf_failure():
-            parts.append(f"System calls and syncs were not counted: {failure}")
-    return "\n\n".join(parts)
+            yield f"System calls and syncs were not counted: {failure}"
 
 
-def column(trials: list[Trial], field: str) -> list[float]:
-    return [getattr(trial, field) for trial in trials]
-
-
-def medians_table(found: Results) -> str:
-    headings = COMPARED | CONDITIONS
-    rows = [["load", "side", *headings.values()]]
-    for row, by_side in found.items():
-        for side, trials in by_side.items():
-            rows.append([row, side, *(figure(median(column(trials, field))) for field in headings)])
+def counts_table(row: str, trials: windows.Trials, names: tuple[str, ...] = counts.FROM_METRICS) -> str:
+    rows = [[f"{row}: counts for 1,000 records, median (range)", *names]]
+    for side, of_side in trials.items():
+        rows.append([side, *(_count_cell(of_side, name) for name in names)])
     return markdown(rows)
 
 
-def ratios_table(found: Results, names: list[str]) -> str:
-    rows = [["load", "ratio: median (range)", *COMPARED.values()]]
-    for row, by_side in found.items():
-        for side, baseline in comparisons(names):
-            cells = [
-                ratio_with_range(column(by_side[side], field), column(by_side[baseline], field)) for field in COMPARED
-            ]
-            rows.append([row, f"{side} / {baseline}", *cells])
-    return markdown(rows)
-
-
-def counts_table(found: Results) -> str:
-    rows = [["load: counts for one record", "side", *counts.COLUMNS]]
-    for row, by_side in found.items():
-        for side, trials in by_side.items():
-            cells = []
-            for name in counts.COLUMNS:
-                per_record = [trial.counts[name] for trial in trials if name in trial.counts]
-                cells.append(figure(median(per_record)) if per_record else "not counted")
-            rows.append([row, side, *cells])
-    return markdown(rows)
+def _count_cell(trials: list[windows.Trial], name: str) -> str:
+    values = [trial.counts[name] for trial in trials if name in trial.counts]
+    return f"{figure(median(values))} ({figure(min(values))} to {figure(max(values))})" if values else "not counted"

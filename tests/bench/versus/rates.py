@@ -141,22 +141,29 @@ def turns(names: list[str], number: int) -> list[str]:
     return names[:: -1 if number % 2 else 1]
 
 
+def measure_row(
+    java: JavaClient, brokers: dict[str, Running], name: str, row: Row, options: Namespace, run: int = 0
+) -> Results:
+    """Warm the brokers on one load, and return its trials. Its topics have a replica on each node."""
+    found: Results = {}
+    nodes = len(next(iter(brokers.values())).pids)
+    warm(java, brokers, row, options.warm_s, nodes)
+    for number in range(options.trials):
+        for side in turns(options.sides, run + number):  # The side that comes first has the coldest client.
+            results = trial(java, give_turn(brokers, SIDES[side].broker), side, row, options.seconds, nodes)
+            for verb, result in zip(("produce", "consume"), results, strict=False):
+                found.setdefault(f"{verb} {name}", {}).setdefault(side, []).append(result)
+                progress(f"{verb} {name}, {side}: {result.per_s:,.0f} records/s, {figure(result.cpu_us)} µs each")
+    return found
+
+
 def one_run(java: JavaClient, options: Namespace, run: int, rows: dict[str, Row], nodes: int) -> tuple[Results, str]:
     """Start the brokers, and measure these loads.  Returns all trials, and the brokers' memory at the end."""
     found: Results = {}
-    order = turns(options.sides, run)  # The side that comes first has the coldest client.
     with started(options.sides, nodes, quick=options.quick, compiled=options.compiled) as brokers:
         warm(java, brokers, next(iter(rows.values())), options.warm_s, nodes)  # A new JVM needs twice as long.
         for name, row in rows.items():
-            warm(java, brokers, row, options.warm_s, nodes)
-            for number in range(options.trials):
-                for side in turns(order, number):
-                    results = trial(java, give_turn(brokers, SIDES[side].broker), side, row, options.seconds, nodes)
-                    for verb, result in zip(("produce", "consume"), results, strict=False):
-                        found.setdefault(f"{verb} {name}", {}).setdefault(side, []).append(result)
-                        progress(
-                            f"{verb} {name}, {side}: {result.per_s:,.0f} records/s, {figure(result.cpu_us)} µs each"
-                        )
+            found |= measure_row(java, brokers, name, row, options, run)
         return found, ", ".join(f"{name} {gauge.memory_mb(broker.pids[0]):,.0f} MB" for name, broker in brokers.items())
 
 

@@ -1,0 +1,77 @@
+"""The loads whose figures the README and the manual publish, with their sides and durations.
+
+Kafka takes minutes to get warm. So all loads of one node share their brokers, all loads of production share their
+clusters, and the loads that warm a JVM fastest come first.
+"""
+
+from argparse import Namespace
+from collections.abc import Collection, Iterator
+from contextlib import closing
+from typing import NamedTuple
+
+from tests.bench.versus import builds, crowd, production, rates, windows
+from tests.bench.versus.__main__ import chosen_options
+from tests.bench.versus.brokers import USUAL_CLEANER, JavaClient, started
+
+LAST_RELEASE = f"{builds.RELEASE}-sync"
+ALL_SIDES = f"{LAST_RELEASE},sync,replicated,kafka,kafka-flush"
+RATES = f"rates --sides {ALL_SIDES} --trials 3 --seconds 1.5 --warm-s 15"
+CROWD = f"crowd --sides {ALL_SIDES} --trials 3 --warm-s 40"
+LOADS = {
+    "1k": RATES,
+    "large-batches": f"{RATES} --warm-s 6",  # The load `1k` has run the same code.
+    "100b": RATES,
+    "one-by-one": RATES,
+    "requests": f"{CROWD} --sides sync,replicated,kafka",
+    "batches": f"{CROWD} --trials 5",
+    "readers": CROWD,
+    "real-readers": f"{CROWD} --sides {LAST_RELEASE},sync,kafka",
+    "partitions": CROWD,
+    "full": f"production --sides {ALL_SIDES} --trials 5 --seconds 4 --warm-s 240",
+    "fixed": "production --sides sync,kafka --trials 3 --seconds 3 --warm-s 60",
+}
+"""For each load, the arguments of `python -m tests.bench.versus --rows LOAD`. Of two equal options, the last counts."""
+
+
+class Result(NamedTuple):
+    trials: rates.Results | dict[str, windows.Trials]
+    """The trials of each side, under the name of the load. `rates.py` puts "produce" or "consume" before that name."""
+    tables: str
+
+
+def measure(loads: Collection[str], quick: bool) -> Iterator[tuple[str, Result]]:
+    """Yield each of these loads with its result, as soon as it is measured."""
+    size = ["--quick"] if quick else []
+    chosen = {load: chosen_options([*arguments.split(), *size]) for load, arguments in LOADS.items() if load in loads}
+    with closing(JavaClient(quick)) as java:
+        if one_node := {load: options for load, options in chosen.items() if options.measure != "production"}:
+            yield from _on_one_node(java, one_node)
+        if three_nodes := {load: options for load, options in chosen.items() if options.measure == "production"}:
+            yield from _in_production(java, three_nodes)
+
+
+def _with_all_sides(loads: dict[str, Namespace]) -> Namespace:
+    """Return the options of the first load, with the sides of all loads."""
+    sides = dict.fromkeys(side for options in loads.values() for side in options.sides)
+    return Namespace(**vars(next(iter(loads.values()))) | {"sides": list(sides)})
+
+
+def _on_one_node(java: JavaClient, loads: dict[str, Namespace]) -> Iterator[tuple[str, Result]]:
+    shared = _with_all_sides(loads)
+    with started(shared.sides, quick=shared.quick, settings=USUAL_CLEANER) as brokers:
+        rates.warm(java, brokers, rates.ROWS["1k"], shared.warm_s)  # A new JVM needs twice as long.
+        for load, options in loads.items():
+            if options.measure == "crowd":
+                trials = crowd.measure_row(brokers, load, options)
+                yield load, Result({load: trials}, windows.tables(load, trials))
+            else:
+                found = rates.measure_row(java, brokers, load, rates.ROWS[load]._replace(reads=load == "1k"), options)
+                yield load, Result(found, rates.table(found, options.sides, {}))
+
+
+def _in_production(java: JavaClient, loads: dict[str, Namespace]) -> Iterator[tuple[str, Result]]:
+    with production.started(_with_all_sides(loads)) as clusters:
+        for load, options in loads.items():
+            trials = production.measure_row(java, clusters, load, options)
+            tables = windows.tables(load, trials), production.counts_table(load, trials)
+            yield load, Result({load: trials}, "\n\n".join(tables))
