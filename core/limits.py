@@ -259,7 +259,8 @@ class Limits:
 
     fetch_session_partitions: int = 200_000
     """Partitions in all fetch sessions of clients together; a fetch beyond it is served without a session. The sessions
-    of brokers have the same bound, in addition to what replication needs."""
+    of brokers have the same bound, in addition to what replication needs. So have the positions that are remembered
+    for consumers without sessions; a fetch beyond that takes the general path."""
 
     parked_requests: int = 100_000
     """Requests that wait for data, replication or a rebalance, over all connections."""

@@ -36,6 +36,13 @@ Key = tuple[str, TopicId, int]
 """Topic name ("" if the client uses ids), topic id (zeroes if it uses names), partition."""
 
 
+def is_sessionless(request: FetchRequest) -> bool:
+    """Whether this is the fetch of a client that neither has a session nor requests one."""
+    state = request.replica_state
+    is_client = request.replica_id < 0 and (state is None or state.replica_id < 0)
+    return is_client and request.session_id == NO_SESSION and request.session_epoch == FINAL_EPOCH
+
+
 class WaitingFetch(Protocol):
     """A fetch that waits for something to read."""
 
@@ -103,13 +110,27 @@ class CachedPartition:
 class FetchSession:
     """The partitions that one consumer fetches, kept between its requests."""
 
-    __slots__ = ("by_id", "cached", "dirty", "epoch", "id", "owner", "tail_fetch", "used", "waiting", "watched")
+    __slots__ = (
+        "by_id",
+        "cached",
+        "dirty",
+        "epoch",
+        "id",
+        "isolation_level",
+        "owner",
+        "tail_fetch",
+        "used",
+        "waiting",
+        "watched",
+    )
 
     def __init__(self, session_id: int, by_id: bool) -> None:
         self.id = session_id
         self.by_id = by_id
         """Whether the client names topics by id."""
         self.epoch = 1
+        self.isolation_level = 0
+        """The isolation level of the last request, on which it depends whether the client is up to date."""
         self.owner: NodeId | None = None
         """The follower that has opened the session; None for a consumer."""
         self.used: Instant = 0
@@ -128,6 +149,9 @@ class FetchSession:
 
     def update(self, request: FetchRequest) -> None:
         """Add, change and remove the partitions that the request names."""
+        if request.isolation_level != self.isolation_level:
+            self.isolation_level = request.isolation_level
+            self.dirty.update(self.cached)
         for forgotten in request.forgotten_topics_data:
             for index in forgotten.partitions:
                 key = (forgotten.topic, forgotten.topic_id, index)
@@ -347,3 +371,44 @@ class FetchSessions:
             session.close()
         if self._timers is not None and not self._by_use:
             self._timers.cancel(self)
+
+
+class PositionHolder(Protocol):
+    """The object that remembers the positions of a consumer without a session (`requests/sessionless_fetch.py`)."""
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether a fetch is in progress, which needs the positions."""
+
+    def detach(self) -> None:
+        """Forget the positions, and release them in the budget."""
+
+
+class PositionBudget:
+    """The bound on the positions that a node remembers for all consumers without sessions together."""
+
+    __slots__ = ("_by_use", "_positions_max", "positions")
+
+    def __init__(self, positions_max: int) -> None:
+        self._positions_max = positions_max
+        self.positions = 0
+        self._by_use: dict[PositionHolder, tuple[int, Instant]] = {}
+        """The number of positions of each holder and the time of its last fetch, the least recent first."""
+
+    def reserve(self, holder: PositionHolder, count: int, now: Instant) -> bool:
+        """Replace the reservation of a holder with one for `count` positions, and return whether they fit. To make them
+        fit, holders that have not fetched for `EVICT_AFTER_NS` lose theirs."""
+        self.release(holder)
+        while self.positions + count > self._positions_max:
+            oldest = next(iter(self._by_use), None)
+            if oldest is None or oldest.is_busy or now - self._by_use[oldest][1] < EVICT_AFTER_NS:
+                return False
+            oldest.detach()
+        self._by_use[holder] = (count, now)
+        self.positions += count
+        return True
+
+    def release(self, holder: PositionHolder) -> None:
+        """End the reservation of a holder, if it has one."""
+        count, _ = self._by_use.pop(holder, (0, 0))
+        self.positions -= count

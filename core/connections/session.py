@@ -127,6 +127,7 @@ class Session:
         "paused",
         "peer",
         "principal",
+        "sessionless_fetch",
         "software",
         "tail_fetch",
         "timed",
@@ -174,6 +175,9 @@ class Session:
         self.tail_fetch: Any = None
         """The object that serves the client's next fetches without decoding them in full, if there is one. It belongs
         to `requests/tail_fetch.py`."""
+        self.sessionless_fetch: Any = None
+        """The object that serves the client's next fetches without a fetch session, if there is one. It belongs to
+        `requests/sessionless_fetch.py`."""
         self.decoded_produces = 0
         """The number of produce requests that took the general path, and were decoded in full."""
         self.has_moved_offsets = False
@@ -296,6 +300,8 @@ class Session:
         self.held.clear()
         if self.tail_fetch is not None:
             self.tail_fetch.detach()
+        if self.sessionless_fetch is not None:
+            self.sessionless_fetch.detach()
         self.backlog.starved.pop(self.conn, None)
         self.backlog.resume_starved(out)
 

@@ -116,13 +116,15 @@ class Allowance:
 class Account:
     """The quota allowances of a connection. They are valid for one client id and one version of the quota rules."""
 
-    __slots__ = ("allowances", "changes", "client_id")
+    __slots__ = ("allowances", "changes", "client_id", "fetch_max_bytes")
 
     def __init__(self, client_id: str | None, changes: int, *allowances: Allowance | None) -> None:
         self.client_id = client_id
         self.changes = changes
         self.allowances = allowances
         """The allowances for produced bytes, fetched bytes and request time, in this order."""
+        self.fetch_max_bytes = 0
+        """The `max_bytes` of the last fetch, before the quota on fetched bytes lowered it."""
 
 
 class Muted(NamedTuple):
@@ -193,12 +195,20 @@ class Throttler:
                 self.delay(call, produce.paid_until, out)
         elif meter is Meter.FETCHED_BYTES and fetch is not None:
             saved = min(now - fetch.paid_until, fetch.burst)
+            account.fetch_max_bytes = call.body.max_bytes
             call.body.max_bytes = min(call.body.max_bytes, int(max(saved, SECOND // 10) / fetch.price) + 1)
             call.response_hooks += (self._charge_fetched,)
         elif meter is Meter.CHANGED_PARTITIONS:
             call.response_hooks += (self._mute_for_mutations,)
         if time is not None and time.paid_until > now and (call.api_key != ApiKey.PRODUCE or call.body.acks):
             self.delay(call, min(time.paid_until, now + self._config.quota_window_size_seconds * SECOND), out)
+
+    def requested_max_bytes(self, call: Call) -> int:
+        """Return the `max_bytes` with which the last fetch of a connection has arrived."""
+        account = call.session.account
+        if account is not None and self._charge_fetched in call.response_hooks:
+            return account.fetch_max_bytes
+        return int(call.body.max_bytes)
 
     def covers(self, call: Call, size: int, now: Instant) -> bool:
         """Charge a Produce request of `size` bytes if it stays within its client's quotas, and return whether it was

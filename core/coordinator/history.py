@@ -149,6 +149,7 @@ class ShardHistory:
             start = segment.next
         if start > log.start and not log.closed:
             log.advance_start(start, high_watermark, now, out)
+            self._leader.poke(out)
 
 
 def _batches(pairs: list[Record], bytes_max: int) -> list[list[Record]]:

@@ -25,7 +25,7 @@ from odradek.core.cluster.links import Links
 from odradek.core.cluster.producer_ids import ProducerIds
 from odradek.core.configs import BrokerConfig
 from odradek.core.connections.commit_priority import CommitPriority
-from odradek.core.connections.fetch_sessions import FetchSessions, Key
+from odradek.core.connections.fetch_sessions import FetchSessions, Key, PositionBudget
 from odradek.core.connections.session import Backlog, Call, Handlers, Parked, Session
 from odradek.core.connections.throttling import Throttler
 from odradek.core.coordinator.host import ShardHost
@@ -125,6 +125,7 @@ class Broker:
         "outdated",
         "pacer",
         "parked",
+        "position_budget",
         "producer_ids",
         "read_ahead",
         "ready",
@@ -220,6 +221,7 @@ class Broker:
         self.topics: dict[str, Topic] = {}
         self.topics_by_id: dict[TopicId, Topic] = {}
         self.fetch_sessions, self.replica_sessions = _fetch_sessions(limits, Random(rng.getrandbits(64)), self.timers)
+        self.position_budget = PositionBudget(limits.fetch_session_partitions)
         self.commit_priority = CommitPriority(self)
         self.read_ahead = ReadAhead(self)
         self.deleted_traffic = Traffic()

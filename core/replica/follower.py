@@ -272,6 +272,8 @@ class Follower:
         start = self._start_to_follow if tier is None else min(self._start_to_follow, tier.start)
         if start > self.log.start:
             self.log.raise_start(start, now, out)
+            self.moved(out)
+            self.poke(out)
 
     def moved(self, out: Out) -> None:
         """Advance the local high watermark if possible, and notify waiting readers.
@@ -418,6 +420,7 @@ class Follower:
         self.high_watermark = self.leader_high_watermark = start
         if self.log.remote is not None:
             self.log.remote.want_producers(self.log)
+        self.poke(out)
 
     # Damage ------------------------------------------------------------------------------------------------------
 
@@ -551,6 +554,7 @@ class Follower:
         label(log, out, "Diverge", to)
         log.truncate(to, now, out)
         self.high_watermark = self.leader_high_watermark = max(log.start, min(self.high_watermark, log.end))
+        self.poke(out)
 
     def read_done(self, ticket: int, data: bytes, now: Now, out: Out) -> None:
         """Continue a pending truncation with the bytes that were read from the log to find its batch boundaries."""

@@ -37,6 +37,9 @@ def receive(broker: Broker, session: Session, frame: memoryview, now: Now, out: 
     tail_fetch: TailFetch | None = session.tail_fetch
     if tail_fetch is not None and not may_wait and tail_fetch.serve(session, frame, now, out):
         return
+    sessionless_fetch = session.sessionless_fetch
+    if sessionless_fetch is not None and not may_wait and sessionless_fetch.serve(session, frame, now, out):
+        return
     decoded_bytes_max = _decoded_bytes_max(broker, session) if len(frame) > MIB else None
     try:
         key, version, correlation_id, client_id, body, size = decode_request(frame, broker.limits, decoded_bytes_max)

@@ -36,7 +36,7 @@ from odradek.core.log.tier import is_out_of_reach
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.view import divergence
 from odradek.core.requests.committing import when_reached
-from odradek.core.requests.fetch_views import ClientView, FetchView, Replica
+from odradek.core.requests.fetch_views import READ_COMMITTED, ClientView, FetchView, Replica
 from odradek.core.requests.new_leaders import name_leaders
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.types import MS, NO_TOPIC_ID, Instant, Now, Offset, TopicPartition
@@ -58,7 +58,6 @@ NO_RECORDS: Final = b""
 """The records field of a partition with nothing to return. It is empty and not null, because librdkafka treats null as
 a broken message set."""
 
-READ_COMMITTED: Final = 1
 NEW_LEADERS_SINCE: Final = 16
 
 PROBES_MAX: Final = 64
@@ -418,7 +417,7 @@ class FetchCall:
     def enough(self, results: list[tuple[Key, CachedPartition, PartitionData]]) -> bool:
         """Whether the client need not wait: the response is full, or there are enough bytes, an error, or no
         partitions at all."""
-        if self.is_full or self.is_empty() or sum(self.available.values()) >= self.body.min_bytes:
+        if self.is_full or not self.session.cached or sum(self.available.values()) >= self.body.min_bytes:
             return True
         for _, wanted, data in results:
             if _needs_action(data) or data.high_watermark > wanted.partition.high_watermark:
@@ -426,10 +425,6 @@ class FetchCall:
             if self._start_moved(wanted, data.log_start_offset):
                 return True
         return False
-
-    def is_empty(self) -> bool:
-        """Whether the fetch has no partitions."""
-        return not self.session.cached
 
     def wanted_at(self, partition: TopicPartition) -> CachedPartition | None:
         """Return the client's request for a partition that this fetch waits for."""
@@ -531,7 +526,7 @@ class FetchCall:
                 included = self._must_include(wanted, data)
                 if data.records != NO_RECORDS:
                     self.session.served(key)
-                elif data.high_watermark == wanted.partition.fetch_offset and not _needs_action(data):
+                elif self._is_at_end(wanted, data) and not _needs_action(data):
                     self._quieten(key, wanted)
                 if not included:
                     continue
@@ -543,12 +538,16 @@ class FetchCall:
             if self.further or self.passed_over:
                 self._read_ahead()
         responses = []
-        for (name, topic_id), partitions in self.completed(topics).items():
+        for (name, topic_id), partitions in topics.items():
             responses.append(_topic(topic=name, topic_id=topic_id, partitions=tuple(partitions)))
         response = _response(session_id=self.session.id, responses=tuple(responses))
         if refused and self.call.version >= NEW_LEADERS_SINCE:
             session = self.call.session
             response.node_endpoints = name_leaders(self.broker, session, refused, LeaderIdAndEpoch, NodeEndpoint)
+        self.send(response, out)
+
+    def send(self, response: FetchResponse, out: Out) -> None:
+        """Send the finished response. `sessionless_fetch.py` overrides this to add the partitions that it skipped."""
         self.broker.reply(self.call, response, out)
 
     def _is_overtaken(self) -> bool:
@@ -563,10 +562,11 @@ class FetchCall:
         if sum(self.available.values()) >= self.broker.limits.read_ahead_bytes_min:
             self.broker.read_ahead.expect(self.passed_over + self.further, self.max_bytes, self.call.received)
 
-    def completed(self, topics: ByTopic) -> ByTopic:
-        """Return all partitions of the response, given those that were read. `wide_fetch` overrides this to add the
-        partitions that it skipped."""
-        return topics
+    def _is_at_end(self, wanted: CachedPartition, data: PartitionData) -> bool:
+        """Whether the reader has all committed records of a partition that its isolation level lets it read."""
+        reads_committed = self.body.isolation_level == READ_COMMITTED and isinstance(self.view, ClientView)
+        end = data.last_stable_offset if reads_committed else data.high_watermark
+        return end <= wanted.partition.fetch_offset <= data.high_watermark
 
     def _quieten(self, key: Key, wanted: CachedPartition) -> None:
         """Mark a partition that the client has read to its end as up to date, so that the session skips it until it has

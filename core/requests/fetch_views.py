@@ -22,6 +22,8 @@ from odradek.core.wire.fetch import (
 
 Replica = Leader | Follower
 
+READ_COMMITTED: Final = 1
+
 
 class FetchView(Protocol):
     """This is the interface for the rules in which the fetch of a client differs from the fetch of a follower."""
@@ -57,11 +59,11 @@ class ClientView:
     `rack` is the client's rack, if the client is to be directed to a replica there.
     """
 
-    __slots__ = ("_at_followers", "_rack")
+    __slots__ = ("_at_followers", "rack")
 
     def __init__(self, at_followers: bool, rack: str = "") -> None:
         self._at_followers = at_followers
-        self._rack = rack
+        self.rack = rack
 
     def find(self, broker: Broker, key: Key, requested: FetchPartition) -> Replica:
         """Return the replica of a requested partition. Rejects a client whose leader epoch differs from this node's
@@ -90,8 +92,19 @@ class ClientView:
 
     def preferred_replica(self, replica: Replica, offset: Offset) -> int:
         """Return the preferred read replica for the client's rack, or -1. Only a leader knows the other replicas."""
-        near = nearest(replica, self._rack, offset) if self._rack and isinstance(replica, Leader) else None
+        near = nearest(replica, self.rack, offset) if self.rack and isinstance(replica, Leader) else None
         return -1 if near is None else near
+
+    def may_redirect(self, broker: Broker, replica: Replica) -> bool:
+        """Whether `preferred_replica` can name a node without a change of the metadata: the replica leads, and the
+        client's rack has another replica, but not this one."""
+        if not self.rack or not isinstance(replica, Leader):
+            return False
+        image = broker.metadata.image
+        state = image.partition(replica.partition)  # The leader may not have applied it yet.
+        nodes = replica.replicas if state is None else replica.replicas + state.replicas
+        in_rack = [node for node in nodes if node in image.brokers and image.brokers[node].rack == self.rack]
+        return bool(in_rack) and broker.config.node_id not in in_rack
 
     def end(self, replica: Replica) -> Offset:
         """A client reads up to the high watermark."""
@@ -112,7 +125,11 @@ class ClientView:
         return replica
 
     def is_quiet(self, replica: Replica, session: FetchSession, offset: Offset) -> bool:
-        """A client's session can ignore the partition if `offset` has reached the high watermark."""
+        """A client's session can ignore the partition if `offset` has reached the high watermark or, with
+        read_committed, the last stable offset. That offset is provisional while the producer state is rebuilt."""
+        log = replica.log
+        if session.isolation_level == READ_COMMITTED and log.rebuild is None:
+            return log.last_stable_offset(replica.high_watermark) <= offset
         return replica.high_watermark <= offset
 
 

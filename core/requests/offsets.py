@@ -23,7 +23,7 @@ from odradek.core.log.tier import Awaited
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.view import check
 from odradek.core.requests.committing import COMMIT_WAIT_MS, MARKER_WAIT_MS, after_markers, when_committed
-from odradek.core.requests.fetch import READ_COMMITTED
+from odradek.core.requests.fetch_views import READ_COMMITTED
 from odradek.core.types import MS, NO_EPOCH, NO_OFFSET, NO_TIMESTAMP, Now
 from odradek.core.wire.offsets import (
     EpochEndOffset,

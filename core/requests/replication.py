@@ -1,4 +1,4 @@
-"""This module handles the Fetch of a follower, and passes the fetches of clients on to `wide_fetch.py`.
+"""This module handles the Fetch of a follower, and passes the fetches of clients on to `consumer_tail.py`.
 
 `replica_view.py` has the rules for followers. Once a follower has a fetch session, most of its fetches do not arrive
 here, because `follower_tail.py` serves them.
@@ -12,7 +12,7 @@ from odradek.core.connections.fetch_sessions import FetchSession, SessionOwner
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.kernel.broker import Broker
-from odradek.core.requests import wide_fetch
+from odradek.core.requests import consumer_tail
 from odradek.core.requests.fetch import NO_RECORDS, FetchCall
 from odradek.core.requests.follower_tail import FollowerTailFetch
 from odradek.core.requests.replica_view import BY_REPLICAS, ReplicaView, report_fetch_offsets
@@ -27,7 +27,7 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
     state = body.replica_state
     node = body.replica_id if state is None else state.replica_id
     if node < 0:
-        wide_fetch.serve(broker, call, now, out)
+        consumer_tail.serve(broker, call, now, out)
     elif node == broker.config.node_id or node not in broker.metadata.image.brokers:
         _refuse(broker, call, out)
     else:

@@ -29,12 +29,13 @@ from odradek.core.connections.fetch_sessions import CachedPartition, FetchSessio
 from odradek.core.connections.session import Call, Session
 from odradek.core.effects import FileSlice
 from odradek.core.kernel.broker import Broker
+from odradek.core.log.log import Log
 from odradek.core.replica.leader import Leader
 from odradek.core.requests.fetch import FetchCall
-from odradek.core.requests.fetch_views import FetchView
+from odradek.core.requests.fetch_views import READ_COMMITTED, FetchView
 from odradek.core.security.acl import Operation, ResourceType
-from odradek.core.types import MS, Now, TopicPartition, made
-from odradek.core.wire.fetch import FetchRequest
+from odradek.core.types import MS, Instant, Now, Offset, TopicPartition, made
+from odradek.core.wire.fetch import FetchableTopicResponse, FetchPartition, FetchRequest, FetchResponse, PartitionData
 from odradek.core.wire.frames import frame_request
 from odradek.core.wire.plain_fetch import (
     COUNT_MAX,
@@ -69,13 +70,31 @@ def needs_tail_fetch(call: Call, session: FetchSession) -> bool:
         return False
     if len(call.client_id) + len(request.rack_id) > NAME_CHARS_MAX:
         return False
-    if request.min_bytes != 1 or request.max_wait_ms <= 0 or request.isolation_level != 0:
+    if request.min_bytes != 1 or request.max_wait_ms <= 0:
+        return False
+    if request.isolation_level != 0 and session.owner is not None:
         return False
     served = call.session.handlers.get((FETCH, call.version))
     if served is None or served.handler is not served.original:
         return False  # Something has wrapped the handler, such as the injection of faults, and must see every fetch.
     known = call.session.tail_fetch
     return not isinstance(known, TailFetch) or known.session is not session or not known.is_made_for(call)
+
+
+def newest_batches(
+    log: Log, requested: FetchPartition, end: Offset, since: Instant, reads_committed: bool
+) -> FileSlice | None:
+    """Return the records from the requested offset up to the larger offset `end`. The result is None unless they are
+    among the last batches of the active segment, fit into the requested size, and were written at `since` or later, so
+    that their CRCs need no check (see `log/checked.py`). With `reads_committed`, none of them may be aborted."""
+    segment, offset = log.active, requested.fetch_offset
+    if segment is None or offset < log.checked.written_since(since) or offset < log.cleaned.thinned_end:
+        return None
+    span = segment.recent.span(offset, end)
+    if span is None or (reads_committed and log.producers.txns.aborted(offset, end)):
+        return None
+    position, size = span
+    return made(FileSlice, (segment.file, position, size)) if size <= requested.partition_max_bytes else None
 
 
 class TailFetch(ABC):
@@ -105,6 +124,9 @@ class TailFetch(ABC):
         """What the general path does to a response, such as checking that a follower still has its right."""
         self._body = without_partitions(call.body, session.id)
         """This stands for the body of each request. It names no partitions, because the session has them."""
+        self._max_bytes = self._body.max_bytes = broker.throttler.requested_max_bytes(call)
+        """The `max_bytes` of each request. A quota may lower that of `_body`."""
+        self.reads_committed = self._body.isolation_level == READ_COMMITTED
         self._form = FetchForm(self._body, call.version)
         header = frame_request(FETCH, call.version, 0, call.client_id or "", b"")[4:]
         self._api = header[:4]
@@ -137,7 +159,8 @@ class TailFetch(ABC):
         return (
             (call.version, call.client_id) == (self.call.version, self.call.client_id)
             and (request.replica_state, request.rack_id) == (own.replica_state, own.rack_id)
-            and (request.max_wait_ms, request.max_bytes) == (own.max_wait_ms, own.max_bytes)
+            and (request.max_wait_ms, request.isolation_level) == (own.max_wait_ms, own.isolation_level)
+            and self.broker.throttler.requested_max_bytes(call) == self._max_bytes
         )
 
     # The rules that depend on the reader -------------------------------------------------------------------------
@@ -267,16 +290,25 @@ class TailFetch(ABC):
                 traffic.bytes_out += records.size
                 if progress is None:  # The reader is a consumer.
                     leader.consumed(call.session.conn, call.received)
-            elif high_watermark == wanted.partition.fetch_offset and (progress is None or progress.session is session):
+            elif progress is None:
+                offset = wanted.partition.fetch_offset
+                if offset == high_watermark or (offset < high_watermark and log.rebuild is None):  # See `is_quiet`.
+                    session.mark_up_to_date(key, watched)
+            elif high_watermark == wanted.partition.fetch_offset and progress.session is session:
                 session.mark_up_to_date(key, watched)
-        self.broker.unpark(call)
-        call.session.finish(call, pack_response(call.correlation_id, session.id, topics), out)
+        self._send(topics, out)
         return True
+
+    def _send(self, topics: dict[bytes, list[SentResult]], out: Out) -> None:
+        call = self.call
+        self.broker.unpark(call)
+        throttle_time_ms = _charge(call, topics, out) if call.response_hooks else 0
+        frame = pack_response(call.correlation_id, self.session.id, topics, self.reads_committed, throttle_time_ms)
+        call.session.finish(call, frame, out)
 
     def _find_records(self) -> list[Found] | None:
         """Return the changed partitions. The result is None unless some have records for the reader, and all those
-        records are among the last batches of an active segment, fit into the response, and were written so recently
-        that their CRCs need no check (see `log/checked.py`)."""
+        records are `newest_batches` and fit into the response."""
         dirty = self.session.dirty
         if len(dirty) >= COUNT_MAX:
             return None
@@ -289,19 +321,14 @@ class TailFetch(ABC):
                 return None
             log, offset = slot.leader.log, wanted.partition.fetch_offset
             end = slot.leader.high_watermark if slot.progress is None else log.written
+            if self.reads_committed:
+                end = log.last_stable_offset(end)
             records = None
             if offset < end:
-                segment = log.active
-                if segment is None or offset < log.checked.written_since(since) or offset < log.cleaned.thinned_end:
+                records = newest_batches(log, wanted.partition, end, since, self.reads_committed)
+                if records is None or records.size >= bytes_left:
                     return None
-                span = segment.recent.span(offset, end)
-                if span is None:
-                    return None
-                position, size = span
-                bytes_left -= size
-                if size > wanted.partition.partition_max_bytes or bytes_left <= 0:
-                    return None
-                records = made(FileSlice, (segment.file, position, size))
+                bytes_left -= records.size
             found.append((key, wanted, slot, records))
         return found if bytes_left < self._bytes_max else None
 
@@ -320,8 +347,7 @@ class TailFetch(ABC):
             self._hand_over().expire(now, out)
             return
         session.waiting.pop(self, None)
-        self.broker.unpark(call)
-        call.session.finish(call, pack_response(call.correlation_id, session.id, {}), out)
+        self._send({}, out)
 
     def supersede(self, out: Out) -> None:
         """Respond without records, because the next fetch of the session has arrived."""
@@ -335,7 +361,7 @@ class TailFetch(ABC):
 
     def general(self) -> FetchCall:
         """Return the current fetch as the general path represents it."""
-        self.call.response_hooks = self._response_hooks
+        self.call.response_hooks += self._response_hooks
         return FetchCall(self.broker, self.call, self.session, incremental=True, view=self.view())
 
     def _hand_over(self) -> FetchCall:
@@ -345,3 +371,12 @@ class TailFetch(ABC):
         self.broker.park(self.call, fetching, None)
         fetching.listen()
         return fetching
+
+
+def _charge(call: Call, topics: dict[bytes, list[SentResult]], out: Out) -> int:
+    """Show the records of a response to the hooks that quotas have put on its call, and return the throttle time."""
+    slices = [records for results in topics.values() for *_, records in results if records is not None]
+    response = FetchResponse(responses=(FetchableTopicResponse(partitions=(PartitionData(records=tuple(slices)),)),))
+    for amend in call.response_hooks:
+        amend(call, response, out)
+    return response.throttle_time_ms

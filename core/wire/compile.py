@@ -30,7 +30,7 @@ def decoder(cls: type, version: int) -> Decode:
     """The decode function of a declared message or record.  The version must be one it declares."""
     cached = _decoders.get((cls, version))
     if cached is None:
-        cached = _decoders[cls, version] = _make_decoder(cls, version)
+        cached = _decoders[cls, version] = nested_decoder(cls, cls, version)
     return cached
 
 
@@ -38,7 +38,7 @@ def encoder(cls: type, version: int) -> Encode:
     """The encode function of a declared message or record.  The version must be one it declares."""
     cached = _encoders.get((cls, version))
     if cached is None:
-        cached = _encoders[cls, version] = _make_encoder(cls, version)
+        cached = _encoders[cls, version] = nested_encoder(cls, cls, version)
     return cached
 
 
@@ -47,18 +47,20 @@ def compiled() -> tuple[list[tuple[type, int]], list[tuple[type, int]]]:
     return list(_decoders), list(_encoders)
 
 
-def _make_decoder(cls: type, version: int) -> Decode:
+def nested_decoder(message: type, cls: type, version: int) -> Decode:
+    """Compile the decode function of `cls`, which is `message` or a structure in it. The result is not cached."""
     scope: dict[str, Any] = dict(reading.HELPERS)
     scope.update(struct_error=struct.error, unpack_from=struct.unpack_from, WireError=WireError)
-    text = reading.Reading(version, _flexible(cls, version), scope).text(cls)
+    text = reading.Reading(version, _flexible(message, version), scope).text(cls)
     function: Decode = _run(text, f"<wire decode {cls.__name__} v{version}>", scope)["decode"]
     return function
 
 
-def _make_encoder(cls: type, version: int) -> Encode:
+def nested_encoder(message: type, cls: type, version: int) -> Encode:
+    """Compile the encode function of `cls`, which is `message` or a structure in it. The result is not cached."""
     scope: dict[str, Any] = dict(writing.HELPERS)
     scope.update(struct_error=struct.error, pack=struct.pack, EncodeError=EncodeError)
-    text = writing.Writing(version, _flexible(cls, version), scope).text(cls)
+    text = writing.Writing(version, _flexible(message, version), scope).text(cls)
     function: Encode = _run(text, f"<wire encode {cls.__name__} v{version}>", scope)["encode"]
     return function
 

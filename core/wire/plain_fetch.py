@@ -5,7 +5,7 @@ A *plain* request is a Fetch of one of the `PLAIN_VERSIONS` in a fetch session, 
 removes no partition from the session, and its partitions have no tagged fields. A plain response has no errors, no
 aborted transactions, no preferred read replica and no tagged fields. In both, each array has fewer than `COUNT_MAX`
 elements, so that its length takes one byte. All other fetches are left to the general codecs, and so is the unpacking
-of a response with null records, or with 2 MiB of records for one partition.
+of a response with a throttle time, for read_committed, with null records, or with 2 MiB of records for one partition.
 
 Invariant: a frame that is packed here has the bytes that the general encoder gives, and a frame that is unpacked here
 has the values that the general decoder gives.
@@ -45,11 +45,14 @@ _NO_ERROR: Final = bytes(7)
 _NOTHING_SPECIAL: Final = b"\0\xff\xff\xff\xff"
 """In a partition of a response, the null array of aborted transactions, and the preferred read replica -1."""
 
+_NOTHING_ABORTED: Final = b"\1\xff\xff\xff\xff"
+"""The same fields for a reader with read_committed, whose array is empty."""
+
 _EPOCH_AND_COUNT: Final = Struct(">iB")
 _TOPIC: Final = Struct(">16sB")
 _POSITION: Final = Struct(">iiqiqiB")
 _RESPONSE: Final = Struct(">i7siB")
-_FRAMED_RESPONSE: Final = Struct(">ii7xiB")
+_FRAMED_RESPONSE: Final = Struct(">iixi2xiB")
 _RESULT: Final = Struct(">i2xqqq5s")
 _READ_RESULT: Final = Struct(">ihq8xq5sBBB")
 """A partition of a response, and the three bytes at which the length of its records begins."""
@@ -173,16 +176,23 @@ class FetchForm:
         return (session_epoch, positions) if frame[at:] == self._suffix else None
 
 
-def pack_response(correlation_id: int, session_id: int, topics: dict[bytes, list[SentResult]]) -> Chunks:
+def pack_response(
+    correlation_id: int,
+    session_id: int,
+    topics: dict[bytes, list[SentResult]],
+    reads_committed: bool = False,
+    throttle_time_ms: int = 0,
+) -> Chunks:
     """Return the whole frame of a plain response with these results, by topic id. There must be fewer than `COUNT_MAX`
     topics, and fewer results for each."""
     chunks: list[Any] = []
+    constant_fields = _NOTHING_ABORTED if reads_committed else _NOTHING_SPECIAL
     pending = b""  # The bytes since the last records.
     size = 17  # The header, the fields before the topics, and the tagged fields at the end.
     for topic_id, results in topics.items():
         pending += _TOPIC.pack(topic_id, len(results) + 1)
         for index, high_watermark, last_stable_offset, start, records in results:
-            pending += _RESULT.pack(index, high_watermark, last_stable_offset, start, _NOTHING_SPECIAL)
+            pending += _RESULT.pack(index, high_watermark, last_stable_offset, start, constant_fields)
             if records is None:
                 pending += b"\1\0"  # No records, and no tagged fields.
             else:
@@ -192,7 +202,8 @@ def pack_response(correlation_id: int, session_id: int, topics: dict[bytes, list
                 pending = _NO_TAGS
         pending += _NO_TAGS
     chunks.append(pending + _NO_TAGS)
-    chunks[0] = _FRAMED_RESPONSE.pack(size + len(pending), correlation_id, session_id, len(topics) + 1) + chunks[0]
+    head = _FRAMED_RESPONSE.pack(size + len(pending), correlation_id, throttle_time_ms, session_id, len(topics) + 1)
+    chunks[0] = head + chunks[0]
     return tuple(chunks)
 
 

@@ -19,15 +19,15 @@ _MODULES_BY_PACKAGE: Final = {
     "core": "node types",
     "core.base": "machine timers traffic",
     "core.cluster": "controllers links neighbours",
-    "core.connections": "fetch_sessions served session",
+    "core.connections": "fetch_positions fetch_sessions served session",
     "core.kernel": "broker",
     "core.log": """checked commit epochs following journal log producer_table producer_txns producers reader recorder
         rounds segment store watermarks window""",
     "core.records": "batch thin validate",
     "core.replica": "context fetcher follower followers following leader progress replicas subscription view",
     "core.requests": """consumer_tail dispatch fetch fetch_views follower_tail forward pieces produce produce_run
-        repeated replica_view replication tail_fetch wide_fetch""",
-    "core.wire": "frames plain_fetch primitives produce_form",
+        repeated replica_view replication sessionless_fetch tail_fetch""",
+    "core.wire": "frames full_fetch plain_fetch primitives produce_form",
     "io.broker": "disk driver inbox net outbox",
 }
 MODULES: Final = tuple(f"{package}.{name}" for package, names in _MODULES_BY_PACKAGE.items() for name in names.split())

@@ -22,3 +22,15 @@ def patch_for_own_threads(
         return function(*arguments, **keywords)
 
     monkeypatch.setattr(owner, name, dispatch)
+
+
+def count_calls(monkeypatch, owner, name):
+    """Return a list that gets the result of each call of a method."""
+    calls, original = [], getattr(owner, name)
+
+    def counting(*arguments):
+        calls.append(original(*arguments))
+        return calls[-1]
+
+    monkeypatch.setattr(owner, name, counting)
+    return calls

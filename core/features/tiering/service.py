@@ -188,12 +188,15 @@ class Tiering:
             broker.replicas.recopy_if_ready(replica, now, out)
         if replica.failure is not None or log.closed:
             return
+        start_before = log.start
         if isinstance(replica, Leader):
             log.raise_start(start, now, out)
             if log.config.tiered:
                 broker.timers.set(self._led(replica), now.mono)
         self.seeder.want(log)
         if tier == before:
+            if log.start != start_before:
+                replica.poke(out)
             return
         if before is not None and isinstance(replica, Leader):
             _log_deletion(replica, before, out)

@@ -295,6 +295,14 @@ class ModelledCluster:
         broker = self.cluster.running["w1"].broker
         leaders = [broker.leader_of(*partition) for partition in self.logs]
         listeners = [listener for leader in leaders for listener in leader.listeners]
+        # An open connection remembers the positions of its last fetch, which listen for changes.
+        remembered = [
+            position
+            for connection in broker.sessions.values()
+            if connection.sessionless_fetch is not None
+            for position in connection.sessionless_fetch.positions.session.cached.values()
+        ]
+        listeners = [listener for listener in listeners if listener not in remembered]
         held = {
             "waiting requests": len(broker.parked),
             "bytes of requests": broker.backlog.bytes,

@@ -18,6 +18,7 @@ from odradek.sim.clients import messages
 from tests.support.exchanges import (
     altering,
     batch,
+    create,
     creation,
     deletion,
     fetched,
@@ -27,7 +28,9 @@ from tests.support.exchanges import (
     production,
 )
 from tests.support.lab_cluster import LabCluster
+from tests.support.patches import count_calls
 from tests.support.secured import SETTINGS, as_user, grant, granting, limit, revoking, secured
+from tests.support.tailing import SteadyConsumer, transact
 
 TOPICS = ("a", "b")
 PARTITIONS = 4
@@ -132,17 +135,6 @@ def live(seed):
     return cluster
 
 
-def count_calls(monkeypatch, owner, name):
-    calls, original = [], getattr(owner, name)
-
-    def counting(*arguments):
-        calls.append(original(*arguments))
-        return calls[-1]
-
-    monkeypatch.setattr(owner, name, counting)
-    return calls
-
-
 @pytest.mark.parametrize("seed", range(4))
 @pytest.mark.interpreted
 def test_nodes_send_the_same_bytes_at_the_same_times_on_both_paths(seed, monkeypatch):
@@ -156,6 +148,61 @@ def test_nodes_send_the_same_bytes_at_the_same_times_on_both_paths(seed, monkeyp
 
     assert all(served.count(True) > 30 and False in served for served in responses)
     assert fast.frames == general.frames
+
+
+def with_transactions_and_quotas(seed):
+    """Return what a consumer with a session is sent, while transactions end and its quota changes."""
+    rng = Random(seed)
+    lab, root, app = secured()
+    grant(root, "READ TOPIC t")
+    create(root, "t", PARTITIONS)
+    topic, seen = lab.node.broker.topics["t"], []
+    consumer = SteadyConsumer(app, [topic], PLAIN_VERSION, has_session=True)
+    for step in range(150):
+        consumer.settings["isolation_level"] = int(step % 50 < 40)
+        consumer.send()
+        if step % 15 == 0:
+            limit(root, {"user": "app"}, consumer_byte_rate=(1e6, 100, None)[step // 15 % 3])
+        for _ in range(rng.choice((0, 1, 1, 2))):
+            if rng.random() < 0.3:
+                transact(lab, rng.choice(topic.leaders[:2]), commits=rng.random() < 0.7)
+            else:
+                produce(root, "t", batch(bytes(100)), rng.randrange(PARTITIONS))
+            seen.append(app.responses_waiting())
+        if not app.responses_waiting():
+            lab.sleep(500)
+        seen.append((lab.sent[app.conn][0], app.conn in lab.paused))
+        consumer.take()
+    return seen
+
+
+@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.interpreted
+def test_both_paths_send_the_same_with_read_committed_and_quotas(seed, monkeypatch):
+    served = count_calls(monkeypatch, ConsumerTailFetch, "respond")
+    fast = with_transactions_and_quotas(seed)
+    monkeypatch.setattr(consumer_tail, "needs_tail_fetch", lambda *_: False)
+
+    assert with_transactions_and_quotas(seed) == fast
+    assert served.count(True) > 30
+
+
+@pytest.mark.parametrize("ends_transaction", [True, False])
+def test_a_session_gets_the_records_of_a_transaction_as_soon_as_it_may_read_them(ends_transaction):
+    lab, root, _ = secured("t")
+    topic = lab.node.broker.topics["t"]
+    transact(lab, topic.leaders[0])
+    consumer = SteadyConsumer(root, [topic], PLAIN_VERSION, has_session=True, isolation_level=1, max_wait_ms=0)
+    consumer.send()
+    assert consumer.take() == 0
+
+    if ends_transaction:
+        transact(lab, topic.leaders[0], commits=True)
+    else:
+        consumer.settings["isolation_level"] = 0
+    consumer.send()
+
+    assert consumer.take() == 1
 
 
 @pytest.mark.interpreted

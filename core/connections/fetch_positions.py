@@ -1,0 +1,304 @@
+"""This module remembers the last fetch of a consumer that has no fetch session, to find out what has changed since.
+
+Such a consumer names all its partitions in each request, in any order. `wire/full_fetch.py` explains the terms entry,
+position and result. A position is *idle* if it has nothing to read. Its encoded result is then kept, until the
+request has other bytes for the partition, or the replica reports a change. All other positions are *changed*. Idle
+positions are only touched by built-in functions that take whole sequences, such as `map` and `join`, so no Python code
+runs for them.
+
+Invariant: a position is either in `FetchPositions.changed`, or its result is current and it listens to its replica.
+"""
+
+from collections import deque
+from itertools import filterfalse
+from operator import attrgetter
+from typing import Any, Final, Protocol
+
+from odradek.core.base.machine import Out
+from odradek.core.base.traffic import Traffic
+from odradek.core.connections.fetch_sessions import NO_SESSION, CachedPartition, FetchSession, Key
+from odradek.core.replica.follower import Follower
+from odradek.core.replica.leader import Leader
+from odradek.core.types import TopicPartition
+from odradek.core.wire.fetch import FetchPartition, PartitionData
+from odradek.core.wire.full_fetch import ChunkWriter, Entry, FullFetchLayout
+from odradek.core.wire.primitives import WireError
+
+INDEX_BYTES: Final = 4
+"""A position begins with the index of its partition."""
+
+_result_of: Final = attrgetter("result")
+
+
+class PositionWaiter(Protocol):
+    """A fetch that waits for a change of the idle positions."""
+
+    def position_changed(self, position: "Position", replica: Leader | Follower, out: Out) -> None:
+        """Handle a position that was idle until its replica reported a change."""
+
+
+class Position(CachedPartition):
+    """One partition of the consumer, with its last request for it."""
+
+    __slots__ = ("encoded", "key", "replica", "result", "topic")
+
+    def __init__(self, topic: "TopicPositions", key: Key, partition: FetchPartition, encoded: bytes) -> None:
+        super().__init__(partition)
+        self.topic = topic
+        self.key = key
+        self.encoded = encoded
+        """The bytes of `partition` in the request."""
+        self.result = bytes(topic.owner.layout.result_bytes)
+        """The encoded result while the position is idle, and otherwise any bytes of the same size."""
+        self.replica: Leader | Follower | None = None
+        """The replica from which the consumer may read with its leader epoch; None until that has been checked."""
+
+    def mark_idle(self, replica: Leader | Follower, data: PartitionData) -> None:
+        """Keep `data`, which has no records, as the result until the replica reports a change."""
+        topic = self.topic
+        chunks: list[Any] = topic.owner.layout.encode_result(data)[0]
+        self.result = b"".join(chunks)
+        topic.store_result(self)
+        del topic.changed[self], topic.owner.changed[self.key]
+        replica.listeners[self] = None
+
+    def mark_changed(self) -> None:
+        """Drop the result, if there is one."""
+        topic = self.topic
+        topic.entry = None
+        topic.changed[self] = None
+        topic.owner.changed[self.key] = self
+        if self.replica is not None:
+            self.replica.listeners.pop(self, None)
+
+    def poke(self, partition: TopicPartition, out: Out) -> None:
+        """Handle a change of the replica (see `ReadListener`)."""
+        replica = self.replica
+        if replica is None or self not in replica.listeners:
+            return  # An earlier listener of the same change has caused the result to be dropped.
+        if replica.failure is None:
+            self.mark_changed()
+        else:
+            self.topic.invalidate()  # The topic may have been deleted, of which its replicas learn one by one.
+        waiter = self.topic.owner.waiter
+        if waiter is not None:
+            waiter.position_changed(self, replica, out)
+
+
+class TopicPositions:
+    """The positions of the consumer in one topic.
+
+    They are kept in *rows*: byte strings with one *cell* for each position. Most consumers name their partitions in the
+    same cyclic order each time, so the rows are rearranged only if a request is no rotation of them.
+    """
+
+    __slots__ = (
+        "_by_bytes", "_cells", "_field", "_first_cell", "_id", "_name", "_position_row", "_result_row", "_splitter",
+        "changed", "count", "entry", "owner", "traffic",
+    )  # fmt: skip
+
+    def __init__(self, owner: "FetchPositions", field: bytes) -> None:
+        self.owner = owner
+        self._field = field
+        self._name, self._id = owner.layout.decode_topic(field)
+        self.count = 0
+        self._splitter = owner.layout.splitter(0)
+        self._by_bytes: dict[bytes, Position] = {}
+        self._cells: dict[bytes, int] = {}
+        """The number of each position's cell, by its bytes."""
+        self._position_row = bytearray()
+        self._result_row = bytearray()
+        self._first_cell = 0
+        """The cell of the position with which the last request began."""
+        self.changed: dict[Position, None] = {}
+        self.entry: bytes | None = None
+        """The topic's whole entry in the last response, as long as it can be sent again."""
+        self.traffic = Traffic()
+        """The counters of the topic, once one of its replicas has been found."""
+
+    def update(self, positions: bytes) -> None:
+        """Adopt the positions of a new request. Raises `WireError` if one is unusual, or a partition is named twice."""
+        self.entry = None
+        if len(positions) != len(self._position_row) or not self._rotate(positions):
+            self._rearrange(positions)
+
+    def _rotate(self, positions: bytes) -> bool:
+        """Adopt a request that is a rotation of the rows, and has new bytes only for changed positions. For any other
+        request this returns False, and may have adopted some of its positions."""
+        size, cells = self.owner.layout.position_bytes, self._cells
+        first = positions[:size]
+        if first not in cells:
+            for position in self.changed:
+                if position.encoded.startswith(first[:INDEX_BYTES]):
+                    first = position.encoded
+        self._first_cell = cells.get(first, 0)
+        row = _rotated(positions, -self._first_cell * size)
+        for position in self.changed:
+            at = cells[position.encoded] * size
+            encoded = row[at : at + size]
+            if encoded != position.encoded and encoded.startswith(position.encoded[:INDEX_BYTES]):
+                cells[encoded] = cells.pop(position.encoded)
+                self._position_row[at : at + size] = encoded
+                self._move(position, self.owner.layout.decode_position(encoded), encoded)
+        return self._position_row == row
+
+    def _rearrange(self, positions: bytes) -> None:
+        """Adopt any request, and build the rows in its order."""
+        layout = self.owner.layout
+        if len(positions) != self._splitter.size:
+            self.count = len(positions) // layout.position_bytes
+            self._splitter = layout.splitter(self.count)
+        self._cells = dict(zip(self._splitter.unpack(positions), range(self.count), strict=True))
+        if len(self._cells) < self.count:
+            raise WireError("a partition is named twice")
+        for encoded in filterfalse(self._by_bytes.__contains__, self._cells):
+            self._add(encoded)
+        if len(self._by_bytes) > self.count:
+            self._forget_positions_without_cells()
+        self._first_cell = 0
+        self._position_row = bytearray(positions)
+        self._result_row = bytearray().join(map(_result_of, map(self._by_bytes.__getitem__, self._cells)))
+
+    def _add(self, encoded: bytes) -> None:
+        """Add a position of the request, in the place of any earlier one of its partition."""
+        requested = self.owner.layout.decode_position(encoded)
+        key = (self._name, self._id, requested.partition)
+        position = self.owner.session.cached.get(key)
+        if not isinstance(position, Position):
+            added = Position(self, key, requested, encoded)
+            self._by_bytes[encoded] = self.owner.session.cached[key] = added
+            added.mark_changed()
+        elif position.encoded in self._cells:
+            raise WireError("a partition is named twice")
+        else:
+            position.mark_changed()
+            self._move(position, requested, encoded)
+
+    def _move(self, position: Position, requested: FetchPartition, encoded: bytes) -> None:
+        """Give a changed position the consumer's new request for its partition."""
+        self._by_bytes[encoded] = self._by_bytes.pop(position.encoded)
+        if requested.current_leader_epoch != position.partition.current_leader_epoch:
+            position.replica = None
+        position.partition = requested
+        position.encoded = encoded
+
+    def _forget_positions_without_cells(self) -> None:
+        for encoded in list(filterfalse(self._cells.__contains__, self._by_bytes)):
+            position = self._by_bytes.pop(encoded)
+            position.mark_changed()
+            del self.changed[position], self.owner.changed[position.key], self.owner.session.cached[position.key]
+
+    def close(self) -> None:
+        """Forget all positions, because the consumer no longer names the topic."""
+        self._cells.clear()
+        self._forget_positions_without_cells()
+
+    def invalidate(self) -> None:
+        """Drop all results, and have the replicas looked up again."""
+        for position in self._by_bytes.values():
+            position.mark_changed()
+            position.replica = None
+
+    def store_result(self, position: Position) -> None:
+        """Copy the new result of a position into its cell."""
+        size = self.owner.layout.result_bytes
+        assert len(position.result) == size
+        at = self._cells[position.encoded] * size
+        self._result_row[at : at + size] = position.result
+
+    def changed_in_order(self) -> list[tuple[int, Position]]:
+        """Return the changed positions in the order of the request, each with the number of positions before it."""
+        ranked = []
+        for position in self.changed:
+            rank = (self._cells[position.encoded] - self._first_cell) % self.count
+            ranked.append((rank, position))
+        ranked.sort()
+        return ranked
+
+    def write_entry(self, read: dict[Key, PartitionData], writer: ChunkWriter) -> None:
+        """Write the topic's entry in a response. `read` has the results of the changed positions."""
+        layout = self.owner.layout
+        head = self._field + layout.encode_count(self.count)
+        results = _rotated(bytes(self._result_row), self._first_cell * layout.result_bytes)
+        if not self.changed:
+            self.entry = head + results + layout.no_tags
+            writer.pending.append(self.entry)
+            return
+        writer.pending.append(head)
+        written = 0
+        for rank, position in self.changed_in_order():
+            writer.pending.append(results[written : rank * layout.result_bytes])
+            chunks, size = layout.encode_result(read[position.key])
+            writer.add(chunks, size)
+            written = (rank + 1) * layout.result_bytes
+        writer.pending.append(results[written:] + layout.no_tags)
+
+
+def _rotated(row: bytes, first_byte: int) -> bytes:
+    return row[first_byte:] + row[:first_byte]
+
+
+class FetchPositions:
+    """The positions in the last fetch of one connection."""
+
+    __slots__ = ("_by_topic", "_entries", "changed", "layout", "session", "topics", "waiter")
+
+    def __init__(self, layout: FullFetchLayout) -> None:
+        self.layout = layout
+        self.session = FetchSession(NO_SESSION, layout.by_id)
+        """A session without an id, through which the general path sees the fetch. Its `cached` has all positions."""
+        self.topics: dict[bytes, TopicPositions] = {}
+        """The topics, by their topic fields."""
+        self.changed: dict[Key, Position] = {}
+        self.waiter: PositionWaiter | None = None
+        self._entries: list[Entry] = []
+        self._by_topic: dict[bytes, bytes] = {}
+        """The bytes of each topic's positions in the last request, in the order of the response."""
+
+    def update(self, entries: list[Entry], by_topic: dict[bytes, bytes]) -> None:
+        """Adopt the entries of a new request, for which `by_topic` is the result of `positions_by_topic`. After a
+        `WireError`, only `clear` may be called."""
+        topics = self.topics
+        for field, positions in filterfalse(self._by_topic.items().__contains__, by_topic.items()):
+            if field not in topics:
+                topics[field] = TopicPositions(self, field)
+            topics[field].update(positions)
+        if len(topics) > len(by_topic):
+            for field in list(filterfalse(by_topic.__contains__, topics)):
+                topics.pop(field).close()
+        self._entries = entries
+        self._by_topic = by_topic
+
+    def clear(self) -> None:
+        """Forget all positions."""
+        self.update([], {})
+
+    def changed_in_order(self) -> dict[Key, CachedPartition]:
+        """Return the changed positions in the order of the request, in which they share the bytes of a response."""
+        if len(self.changed) < 2:
+            return dict(self.changed)
+        topics = {position.topic: None for position in self.changed.values()}
+        remaining = {topic: deque(topic.changed_in_order()) for topic in topics}
+        passed = dict.fromkeys(topics, 0)  # The number of each topic's positions in the entries so far.
+        ordered: dict[Key, CachedPartition] = {}
+        for field, positions in self._entries:
+            topic = self.topics[field]
+            if topic.changed:
+                passed[topic] += len(positions) // self.layout.position_bytes
+                while remaining[topic] and remaining[topic][0][0] < passed[topic]:
+                    _, position = remaining[topic].popleft()
+                    ordered[position.key] = position
+        return ordered
+
+    def write_entries(self, read: dict[Key, PartitionData]) -> ChunkWriter:
+        """Encode the entries of a response, and count the idle positions as fetched. `read` has the results of the
+        changed ones."""
+        writer = ChunkWriter()
+        for topic in map(self.topics.__getitem__, self._by_topic):
+            if topic.entry is None:
+                topic.write_entry(read, writer)
+                topic.traffic.fetches += topic.count - len(topic.changed)
+            else:
+                writer.pending.append(topic.entry)
+                topic.traffic.fetches += topic.count
+        return writer

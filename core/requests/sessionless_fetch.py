@@ -1,0 +1,366 @@
+"""This module is the fast path for a consumer without a fetch session, such as librdkafka, aiokafka, sarama or KafkaJS.
+
+The first such fetch of a connection takes the general path (`fetch.py`), and leaves a `SessionlessFetch` there for the
+next ones. That object remembers the consumer's positions, and looks only at the *changed* ones: the others are *idle*,
+and have their encoded results at hand (`connections/fetch_positions.py`). If each changed position lacks only the
+newest batches of its log, it responds by itself. Otherwise a `ChangedFetchCall` reads the changed positions by the
+rules of the general path, which cover errors, limits and files.
+
+The result of an idle position depends on three things:
+
+* The position itself, with its offset and epochs. Each request is compared with the last one, byte for byte.
+* The replica. It notifies its listeners when its high watermark or its log start offset moves, and the last stable
+  offset moves only with those. It also does when it stops serving, as with each new leader epoch or a deletion.
+* The consumer's isolation level, rights and rack, which are compared before each response (`_check_conditions`).
+
+Invariant: a consumer gets the same bytes at the same time on both paths.
+"""
+
+from typing import Final
+
+from odradek.core.base.machine import Out
+from odradek.core.connections.fetch_positions import FetchPositions, Position
+from odradek.core.connections.fetch_sessions import CachedPartition, Key, is_sessionless
+from odradek.core.connections.served import ServedApi
+from odradek.core.connections.session import Call, Session
+from odradek.core.errors import Refused
+from odradek.core.kernel.broker import Broker
+from odradek.core.limits import MIB
+from odradek.core.replica.leader import Leader
+from odradek.core.replica.view import divergence
+from odradek.core.requests.fetch import NO_RECORDS, FetchCall
+from odradek.core.requests.fetch_views import ANYWHERE, READ_COMMITTED, Replica, view_of
+from odradek.core.requests.replica_view import BY_CLIENTS
+from odradek.core.requests.tail_fetch import newest_batches
+from odradek.core.security.acl import Operation, ResourceType
+from odradek.core.types import MS, NO_EPOCH, Now
+from odradek.core.wire.fetch import FetchableTopicResponse, FetchRequest, FetchResponse, PartitionData
+from odradek.core.wire.frames import decode_request
+from odradek.core.wire.full_fetch import FULL_VERSIONS, layout_of, positions_by_topic
+from odradek.core.wire.plain_fetch import FETCH
+from odradek.core.wire.primitives import WireError
+from odradek.core.wire.schema import maker
+
+REQUEST_BYTES_MAX: Final = MIB
+"""A larger request takes the general path, which limits the work of decoding it."""
+
+SETTINGS_BYTES_MAX: Final = 1024
+"""The most bytes that a request may have beside its topics, because the connection keeps them."""
+
+_READ: Final = int(Operation.READ)
+_TOPIC: Final = int(ResourceType.TOPIC)
+_data: Final = maker(PartitionData)
+_topic: Final = maker(FetchableTopicResponse)
+_response: Final = maker(FetchResponse)
+
+
+def prepare(broker: Broker, call: Call) -> None:
+    """Give the connection of a sessionless fetch an object that serves its next fetches of this version."""
+    served = call.session.handlers.get((FETCH, call.version))
+    # If something has wrapped the handler, such as the injection of faults, it must see every fetch.
+    if call.version in FULL_VERSIONS and served is not None and served.handler is served.original:
+        call.session.sessionless_fetch = SessionlessFetch(broker, call, served)
+
+
+class SessionlessFetch:
+    """This class serves the sessionless fetches of one connection, one at a time. While a fetch waits with only idle
+    positions, this object is parked with the broker."""
+
+    def __init__(self, broker: Broker, call: Call, served: ServedApi) -> None:
+        self.broker = broker
+        self.call = call
+        """The last fetch, which may still be in progress."""
+        self.positions = FetchPositions(layout_of(call.version))
+        self.view = ANYWHERE
+        self._served = served
+        self._api = FETCH.to_bytes(2, "big") + call.version.to_bytes(2, "big")
+        self._settings = b""
+        """The bytes of the last request after its correlation id, without its topics. The next three fields are decoded
+        from them."""
+        self._client_id: str | None = None
+        self._body = FetchRequest()
+        self._max_bytes = 0
+        """The value that `_body.max_bytes` had before a quota lowered it."""
+        self._conditions: tuple[object, ...] = ()
+        """What the results of all idle positions depend on, beside their replicas."""
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether a fetch is in progress."""
+        return self.call.response is None
+
+    def detach(self) -> None:
+        """Serve no further fetch, and release the positions."""
+        self.call.session.sessionless_fetch = None
+        self.positions.waiter = None
+        self.positions.clear()
+        self.broker.position_budget.release(self)
+
+    # The request -------------------------------------------------------------------------------------------------
+
+    def serve(self, connection: Session, frame: memoryview, now: Now, out: Out) -> bool:
+        """Serve a request frame if it is a usual sessionless fetch, and its positions fit into the node's budget.
+        Otherwise return False: the frame must then be decoded and handled in full."""
+        if connection.calls or frame[:4] != self._api:
+            return False
+        if len(frame) > REQUEST_BYTES_MAX or not self._adopt(bytes(frame), now):
+            self.detach()
+            return False
+        broker, served = self.broker, self._served
+        correlation_id = int.from_bytes(frame[4:8], "big", signed=True)
+        self._body.max_bytes = self._max_bytes
+        self.call = call = Call(
+            connection, FETCH, served.version, correlation_id, self._client_id, self._body, len(frame), now.mono
+        )
+        connection.begin(call, out)
+        if broker.access.quotas and served.quota is not None:
+            broker.throttler.charge(call, served.quota, len(frame), broker.authorizer, out)
+        served.calls_until_timed -= 1
+        if not served.calls_until_timed:
+            connection.time(served, call, BY_CLIENTS)
+        self.view = view_of(broker, call)
+        if not self._respond_or_wait(now, out):
+            ChangedFetchCall(self).serve(now, out)
+        return True
+
+    def _adopt(self, frame: bytes, now: Now) -> bool:
+        """Take over the settings and the positions of a request, and return whether that has succeeded."""
+        layout, partitions_max = self.positions.layout, self.broker.limits.fetch_partitions_max
+        try:
+            without_topics, entries = layout.split(frame, partitions_max)
+            if without_topics[8:] != self._settings and not self._adopt_settings(without_topics):
+                return False
+            by_topic = positions_by_topic(entries)
+            count = sum(map(len, by_topic.values())) // layout.position_bytes
+            if count > partitions_max or not self.broker.position_budget.reserve(self, count, now.mono):
+                return False
+            self.positions.update(entries, by_topic)
+        except WireError:
+            return False
+        return True
+
+    def _adopt_settings(self, without_topics: bytes) -> bool:
+        if len(without_topics) > SETTINGS_BYTES_MAX:
+            return False
+        request = decode_request(memoryview(without_topics), self.broker.limits)
+        self._settings = without_topics[8:]
+        self._client_id = request.client_id
+        self._body = request.body
+        self._max_bytes = self._body.max_bytes
+        return is_sessionless(self._body)
+
+    def _respond_or_wait(self, now: Now, out: Out) -> bool:
+        """Begin the fetch, or return False if it needs the rules of the general path."""
+        if self.broker.replicas.context.promised:
+            return False  # It may have to wait for records that were acknowledged before their commit.
+        self._check_conditions()
+        if self.positions.changed:
+            if self._respond_with_newest(out):
+                return True
+            if self.positions.changed:
+                return False
+        may_wait = self._body.min_bytes > 0 and self._body.max_wait_ms > 0
+        if may_wait and self.broker.park(self.call, self, now.mono + self._body.max_wait_ms * MS):
+            self.positions.waiter = self
+        else:
+            self.send({}, None, out)
+        return True
+
+    # The changed positions ---------------------------------------------------------------------------------------
+
+    def _current_conditions(self) -> tuple[object, ...]:
+        broker = self.broker
+        placement = (self.view.rack, broker.metadata.applied) if self.view.rack else None
+        return self._body.isolation_level, self.call.session.principal, broker.access.changes, placement
+
+    def _check_conditions(self) -> None:
+        """Drop all results if they were made for another isolation level, under other rights, or, for a consumer that
+        is directed to its rack, with other metadata."""
+        conditions = self._current_conditions()
+        if conditions != self._conditions:
+            self._conditions = conditions
+            for topic in self.positions.topics.values():
+                topic.invalidate()
+
+    def find_idle(self) -> None:
+        """Bring the positions up to date: afterwards, only those are changed that have records or need the general
+        path."""
+        self._check_conditions()
+        for position in list(self.positions.changed.values()):
+            self._examine(position)
+
+    def _examine(self, position: Position) -> PartitionData | None:
+        """Mark a changed position as idle if it has nothing to read. If it has records to read, return its result
+        without them. A position that needs the general path stays changed, and has no result."""
+        replica = position.replica
+        if replica is None or replica.failure is not None:
+            replica = position.replica = self._find_replica(position)
+            if replica is None:
+                return None
+        log, offset = replica.log, position.partition.fetch_offset
+        high_watermark, start = replica.high_watermark, log.earliest
+        # The end of a rebuild of the producer state moves the last stable offset, and is not reported to listeners.
+        if log.quarantined or log.rebuild is not None or offset < start or not log.start <= offset <= high_watermark:
+            return None
+        if position.partition.last_fetched_epoch != NO_EPOCH and _diverges(replica, position):
+            return None
+        reads_committed = self._body.isolation_level == READ_COMMITTED
+        data: PartitionData = _data(
+            partition_index=position.partition.partition,
+            high_watermark=high_watermark,
+            last_stable_offset=log.last_stable_offset(high_watermark),
+            log_start_offset=start,
+            aborted_transactions=() if reads_committed else None,
+            records=NO_RECORDS,
+        )
+        if offset < (data.last_stable_offset if reads_committed else high_watermark):
+            return data
+        position.mark_idle(replica, data)
+        return None
+
+    def _find_replica(self, position: Position) -> Replica | None:
+        """Return the replica of a position, unless the consumer gets an error, or may be directed to another node."""
+        broker = self.broker
+        try:
+            replica = self.view.find(broker, position.key, position.partition)
+        except Refused:
+            return None
+        is_allowed = broker.authorizer.allows(self.call.session, _READ, _TOPIC, replica.name)
+        if not is_allowed or self.view.may_redirect(broker, replica):
+            return None
+        position.topic.traffic = broker.topics_by_id[replica.partition.topic_id].traffic
+        return replica
+
+    # The response ------------------------------------------------------------------------------------------------
+
+    def _respond_with_newest(self, out: Out) -> bool:
+        """Examine the changed positions. Respond if those that do not become idle lack only the newest batches of their
+        logs, and these are enough for a response without filling it. Returns whether it has responded."""
+        call, limits, changed = self.call, self.broker.limits, self.positions.changed
+        since = call.received - limits.fetch_trust_ms * MS
+        reads_committed = self._body.isolation_level == READ_COMMITTED
+        read: dict[Key, PartitionData] = {}
+        sizes: dict[Position, int] = {}
+        for position in list(changed.values()):
+            data = self._examine(position)
+            if data is None or position.replica is None:
+                continue
+            end = data.last_stable_offset if reads_committed else data.high_watermark
+            records = newest_batches(position.replica.log, position.partition, end, since, reads_committed)
+            if records is None:
+                return False
+            data.records = (records,)
+            read[position.key] = data
+            sizes[position] = records.size
+        if not read or len(read) < len(changed):
+            return False
+        # Below half of its limit, the general path never takes a response for full.
+        if not self._body.min_bytes <= sum(sizes.values()) < min(self._body.max_bytes, limits.fetch_bytes_max) // 2:
+            return False
+
+        for position, size in sizes.items():
+            traffic = position.topic.traffic
+            traffic.fetches += 1
+            traffic.bytes_out += size
+            if isinstance(position.replica, Leader):
+                position.replica.consumed(call.session.conn, call.received)
+        self.send(read, None, out)
+        return True
+
+    def send(self, read: dict[Key, PartitionData], fields: FetchResponse | None, out: Out) -> None:
+        """Send the response. `read` has the results of all changed positions. `fields` has the fields of the response
+        other than its topics, or is None if they have their defaults."""
+        call, positions = self.call, self.positions
+        positions.waiter = None
+        self.broker.unpark(call)
+        if call.response_hooks:  # A quota charges the records, and sets the throttle time.
+            fields = fields or _response()
+            fields.responses = (_topic(partitions=tuple(read.values())),)
+            for amend in call.response_hooks:
+                amend(call, fields, out)
+        if fields is not None:
+            fields.responses = ()
+        entries = positions.write_entries(read)
+        call.session.finish(
+            call, positions.layout.join(call.correlation_id, fields, len(positions.topics), entries), out
+        )
+
+    # Waiting: the methods of `PositionWaiter` and `Parked` -------------------------------------------------------
+
+    def position_changed(self, position: Position, replica: Replica, out: Out) -> None:
+        """Respond if the position has new records. If it is not idle for another reason, the general path decides."""
+        if replica.failure is None and self._conditions == self._current_conditions():
+            has_responded = self._respond_with_newest(out)
+            if has_responded or not self.positions.changed:
+                return
+        self._hand_over().position_changed(position, replica, out)
+
+    def expire(self, now: Now, out: Out) -> None:
+        """Respond, because `max_wait_ms` has passed."""
+        self._check_conditions()
+        if self.positions.changed:
+            self._hand_over().expire(now, out)
+        else:
+            self.send({}, None, out)
+
+    def abandon(self, out: Out) -> None:
+        """Stop waiting, because the connection has closed."""
+        self.positions.waiter = None
+
+    def _hand_over(self) -> "ChangedFetchCall":
+        """Let the general path wait in the place of this object, until the same deadline."""
+        fetching = ChangedFetchCall(self)
+        self.broker.park(self.call, fetching, None)
+        fetching.listen()
+        return fetching
+
+
+class ChangedFetchCall(FetchCall):
+    """The current fetch of a `SessionlessFetch` on the general path, which sees only its changed positions."""
+
+    __slots__ = ("_owner",)
+
+    def __init__(self, owner: SessionlessFetch) -> None:
+        super().__init__(owner.broker, owner.call, owner.positions.session, False, owner.view)
+        self._owner = owner
+
+    def collect(self, out: Out) -> list[tuple[Key, CachedPartition, PartitionData]]:
+        """Read the positions that are not idle."""
+        self._owner.find_idle()
+        self.session.dirty = self._owner.positions.changed_in_order()
+        results = super().collect(out)
+        self.session.dirty.clear()
+        return results
+
+    def listen(self) -> None:
+        """Wait for the idle positions too."""
+        super().listen()
+        self._owner.positions.waiter = self
+
+    def unlisten(self) -> None:
+        """Stop waiting for partitions."""
+        super().unlisten()
+        self._owner.positions.waiter = None
+
+    def position_changed(self, position: Position, replica: Replica, out: Out) -> None:
+        """Treat a position that was idle like those that were read (see `PositionWaiter`)."""
+        self.replicas[replica.partition] = (replica, position.key, position)
+        replica.listen(self)
+        self.poke(replica.partition, out)
+
+    def send(self, response: FetchResponse, out: Out) -> None:
+        """Send the response, with the idle positions added. None has changed since the last `collect`."""
+        read: dict[Key, PartitionData] = {}
+        for topic in response.responses:
+            for data in topic.partitions:
+                read[topic.topic, topic.topic_id, data.partition_index] = data
+        self._owner.send(read, response, out)
+
+
+def _diverges(replica: Replica, position: Position) -> bool:
+    """Whether the consumer's last record may not be the one that the log has before its offset."""
+    requested = position.partition
+    try:
+        return divergence(replica.log, requested.fetch_offset, requested.last_fetched_epoch) is not None
+    except Refused:
+        return True
