@@ -4,7 +4,7 @@ Such a consumer names all its partitions in each request, in any order. `wire/fu
 position and result. A position is *idle* if it has nothing to read. Its encoded result is then kept, until the
 request has other bytes for the partition, or the replica reports a change. All other positions are *changed*. Idle
 positions are only touched by built-in functions that take whole sequences, such as `map` and `join`, so no Python code
-runs for them.
+runs for them. An idle topic still costs about a hundred bytecodes, which find its entry and count its fetches.
 
 Invariant: a position is either in `FetchPositions.changed`, or its result is current and it listens to its replica.
 """

@@ -1,5 +1,5 @@
 """This module opens the fetch session of a client's Fetch, and has the rules of the fast path (`tail_fetch.py`) for a
-consumer that keeps up with its partitions.
+consumer that keeps up with its partitions. A consumer without a session has its own (`sessionless_fetch.py`).
 
 Invariant: a consumer gets only committed records, and only of topics that it may read when the response is sent.
 """

@@ -123,8 +123,8 @@ class FullFetchLayout:
 
     def decode_position(self, position: bytes) -> FetchPartition:
         """Decode a position that has no tagged fields."""
-        decoded: FetchPartition
-        decoded, _ = self._decode_position(memoryview(position), 0, len(position), Budget(INT32_MAX, 0, 0))
+        budget = Budget(INT32_MAX, tags=0, tag_bytes=0)
+        decoded: FetchPartition = self._decode_position(memoryview(position), 0, len(position), budget)[0]
         return decoded
 
     def splitter(self, count: int) -> Struct:
