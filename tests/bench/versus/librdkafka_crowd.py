@@ -12,6 +12,7 @@ import threading
 import time
 from collections.abc import Callable
 from random import Random
+from syslog import LOG_WARNING
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
@@ -27,7 +28,7 @@ CREATED = struct.Struct("d")
 
 class RealClients:
     def __init__(self, servers: str, topic: str, load: Load) -> None:
-        self.settings = {"bootstrap.servers": servers, "socket.timeout.ms": FROZEN_MS_MAX}
+        self.settings = {"bootstrap.servers": servers, "socket.timeout.ms": FROZEN_MS_MAX, "log_level": LOG_WARNING}
         self.topic = topic
         self.load = load
         producing = self.settings | {"enable.idempotence": True, "linger.ms": load.linger_ms}

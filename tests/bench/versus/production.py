@@ -45,7 +45,8 @@ from tests.bench.versus.brokers import (
 NODES = 3
 VALUE_BYTES = 500
 LEAD_IN_S = 2.0
-"""The beginning of a trial, which is not measured. It is never longer than the measured window."""
+"""The beginning of a trial, which is not measured. It also outlasts the interval at which a node looks for stalled
+leaders: after three freezes without such a check in between, release 0.6.0 moves its leaders."""
 
 WARM_TRIAL_S = 8
 BALANCED_S_MAX = 60
@@ -112,7 +113,7 @@ class Traffic(NamedTuple):
     def trial(self, seconds: float) -> tuple[windows.Trial, float]:
         """Run a trial whose window lasts so long. Returns its figures, and the records of the whole trial."""
         self.java.run("start", self.topic, {}, size=VALUE_BYTES, rate=self.load.records_per_s)
-        time.sleep(min(LEAD_IN_S, seconds))
+        time.sleep(LEAD_IN_S if seconds >= windows.SHORT_TRIAL_S else seconds)
         mark = partial(self.java.run, "mark", self.topic, {})
         trial = windows.measure(self.cluster, self.java.process.pid, mark, seconds)
         (all_records,) = self.java.run("stop", self.topic, {})
