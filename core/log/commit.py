@@ -30,7 +30,6 @@ from odradek.core.log.facts import DirectoryClosed, DirectoryFailed, LogMoved, S
 from odradek.core.log.flushing import FlushTimes
 from odradek.core.log.fullness import Fullness
 from odradek.core.log.index_cache import IndexCache
-from odradek.core.log.journal import JournalEntry
 from odradek.core.log.journal_erasure import JournalErasure
 from odradek.core.log.log import Log
 from odradek.core.log.marker import MARKER, clean_marker
@@ -52,7 +51,7 @@ from odradek.core.log.rounds import (
 from odradek.core.log.segment import Mark
 from odradek.core.log.tokens import Appended, Dropped, Removed, Rolled
 from odradek.core.log.watermarks import Watermarks
-from odradek.core.types import MS, FileName, Instant, Now, Offset, made
+from odradek.core.types import MS, Buffer, FileName, Instant, Now, Offset, made
 
 APPEND_BYTES: Final = 2048
 """Added to the bytes of each append in `unscanned`: recovery spends time on every batch, however small."""
@@ -334,6 +333,7 @@ class Committer:
         self.has_large_append, self.postponed = False, None
         self.rounds += 1
         self.round = current = Round(self.rounds, parts, now.mono)
+        ranges: list[Buffer] = []
         for log, _, covered, _ in parts:
             for segment, mark, direct in covered:
                 position, held = mark[0], segment.held
@@ -346,12 +346,11 @@ class Committer:
                     current.waiting += 1
                 else:
                     self.erasure.journaled.setdefault(log.name, segment.base)
-                    for at, _, data in held[:count]:
-                        current.entries.append(made(JournalEntry, (journal.RANGE, log.name, segment.base, at, data)))
+                    ranges += journal.encode_ranges(log.name, segment.base, held[:count])
                 self.batches += count
                 del held[:count]
-        if current.entries or (recorder.pending_cuts and any(part.log.name in recorder.pending_cuts for part in parts)):
-            self._put_frame(current.entries, current.number, out)
+        if ranges or (recorder.pending_cuts and any(part.log.name in recorder.pending_cuts for part in parts)):
+            self._put_frame(ranges, current.number, out)
             current.waiting += 2
         if current.waiting == 0:
             self._end_round(current, now, out)
@@ -434,8 +433,8 @@ class Committer:
             self.recorder.forget()
             self.points.schedule_all(now)
 
-    def _put_frame(self, entries: list[JournalEntry], round_number: int, out: Out) -> int:
-        sequence = self.recorder.put(entries, round_number, out)
+    def _put_frame(self, ranges: list[Buffer], round_number: int, out: Out) -> int:
+        sequence = self.recorder.put([], round_number, out, ranges)
         if self.checkpoint is not None:
             self.checkpoint.frame_put(sequence)
         return sequence

@@ -20,7 +20,7 @@ Invariant: a frame is accepted as a whole or not at all; `parse` returns no entr
 
 import re
 import struct
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from typing import Final, NamedTuple
 
 from crc32c import crc32c
@@ -35,6 +35,9 @@ _CERTIFICATE: Final = struct.Struct(">qqIi")
 _MAGIC: Final = b"OJF1"
 _NAMES_DURABLE_FRAME: Final = 1 << 62
 _DISTANCES: Final = 1 << 16
+
+COPIED_BATCH_BYTES_MAX: Final = 4096
+"""`encode_ranges` copies batches whose mean size is at most this."""
 
 RANGE: Final = 1
 CERTIFICATE: Final = 2
@@ -129,23 +132,39 @@ def mark_of(entry: JournalEntry) -> Mark:
     return Mark(entry.position, end, last_at, last_crc)
 
 
-def frame(salt: int, number: int, entries: list[JournalEntry], durable: int = 0) -> Frame:
+def encode_ranges(name: str, base: Offset, batches: list[tuple[int, int, Buffer]]) -> list[Buffer]:
+    """Encode a RANGE entry for each (position, end position, bytes) of one segment. Small batches are copied into one
+    chunk, which costs less than to checksum and write each of them separately."""
+    label = name.encode()
+    label_size = len(label)
+    pack = ENTRY_HEADER.pack
+    chunks: list[Buffer] = []
+    for position, _, data in batches:
+        chunks += (pack(RANGE, label_size, base, position, len(data)) + label, data)
+    size = batches[-1][1] - batches[0][0]
+    return [b"".join(chunks)] if size <= COPIED_BATCH_BYTES_MAX * len(batches) else chunks
+
+
+def frame(
+    salt: int, number: int, entries: list[JournalEntry], durable: int = 0, ranges: Sequence[Buffer] = ()
+) -> Frame:
     """Build a journal frame from the entries, whose data is referenced and not copied. `durable` is the number of the
-    last frame of this journal that is known to be durable, or 0."""
+    last frame of this journal that is known to be durable, or 0. `ranges` are results of `encode_ranges`, which
+    follow the entries."""
     distance = number - durable if durable and number - durable < _DISTANCES else 0
-    return frame_with_sequence(salt, _NAMES_DURABLE_FRAME + number * _DISTANCES + distance, entries)
+    return frame_with_sequence(salt, _NAMES_DURABLE_FRAME + number * _DISTANCES + distance, entries, ranges)
 
 
-def frame_with_sequence(salt: int, sequence: int, entries: list[JournalEntry]) -> Frame:
+def frame_with_sequence(salt: int, sequence: int, entries: list[JournalEntry], ranges: Sequence[Buffer] = ()) -> Frame:
     """Build a journal frame with this value in the field `sequence` of its header."""
     payload: list[Buffer] = []
-    length = 0
     for kind, name, base, position, data in entries:
         label = name.encode()
         size = len(data)
         payload.append(ENTRY_HEADER.pack(kind, len(label), base, position, size) + label)
         payload.append(data)
-        length += ENTRY_HEADER.size + len(label) + size
+    payload += ranges
+    length = sum(map(len, payload))
     crc = crc32c(_SEALED.pack(salt, sequence, length))
     for chunk in payload:
         crc = crc32c(chunk, crc)

@@ -48,7 +48,7 @@ from odradek.core.log.state import NO_COPY, UNCLEANED, Cleaned, CompactedCopy, L
 from odradek.core.log.tier import CACHE, RemoteRecords, Tier, hold_back
 from odradek.core.log.tokens import Appended, AppendInfo, Dropped, ProducersRead, Removed, Rolled
 from odradek.core.log.window import Window
-from odradek.core.records.batch import CONTROL_BIT, Header, parse, place, stamp
+from odradek.core.records.batch import CONTROL_BIT, Header, parse, stamp, write_placement
 from odradek.core.records.thin import is_thinned
 from odradek.core.types import MS, NO_EPOCH, NO_TIMESTAMP, Instant, Now, Offset, WallMs, made
 
@@ -291,39 +291,58 @@ class Log:
         if config.log_append_time:
             stamp(buffer, now.wall)
             header = parse(buffer)
-        # Header fields by index, which is faster: every small request runs through here. They are the CRC (4), the
-        # attributes (5), the last offset delta (6) and the producer id (9).
-        first, end = self.end, self.end + header[6] + 1
+
+        first = self.end
+        segment = self.active
+        if (
+            segment is None
+            or epoch != self.epochs.latest
+            or self.must_roll(segment, header, size, now)
+            or (header.producer_id >= 0 and not self.producers.extend(header, first, self.written, self.committed))
+        ):
+            prepared = self._prepare(buffer, header, epoch, now, out)
+            if not isinstance(prepared, Segment):
+                return prepared
+            segment = prepared
+
+        write_placement(buffer, 0, first, header.length, epoch)
+        end = first + header.last_offset_delta + 1
+        position = segment.size
+        segment.add(end, size, header.max_timestamp, first, config.index_interval_bytes, self.recent_batches)
+        self.end = end
+        self.size += size
+        if now.mono >= self.checked.due:
+            self.checked.wrote(first, now.mono, directory.limits.fetch_trust_ms)
+        if config.durability is SYNC:
+            kept = buffer if size <= directory.limits.journal_range_bytes_max else b""
+            segment.held.append((position, segment.size, kept))
+        self.staged.append(buffer)
+        self.staged_crc = header.crc
+        return first
+
+    def _prepare(self, buffer: memoryview, header: Header, epoch: int, now: Now, out: Out) -> Segment | Duplicate:
+        """Check and record the producer of a batch that is about to be staged, and begin a segment and a leader epoch
+        if the batch needs them. Returns the segment for the batch, or a `Duplicate` for a retry."""
+        first = self.end
         producer: Producer | None = None
-        if header[9] >= 0 and not header[5] & CONTROL_BIT:
-            admitted = self._admit(header, end - 1)
+        if header.producer_id >= 0 and not header.attributes & CONTROL_BIT:
+            admitted = self._admit(header, first + header.last_offset_delta)
             if not isinstance(admitted, Producer):  # A failing `isinstance` is slow.
                 return admitted
             producer = admitted
 
         segment = self.active
-        if segment is None or self.must_roll(segment, header, size, now):
+        if segment is None or self.must_roll(segment, header, len(buffer), now):
             self.write_staged(out)
             segment = self.begin_segment(now, out)
         if epoch != self.epochs.latest:
             assert epoch > self.epochs.latest, (epoch, self.epochs.latest)
             self.epochs.assign(epoch, first)
-        place(buffer, first, epoch)
-        segment.add(end, size, header[8], first, config.index_interval_bytes, self.recent_batches)
-        self.end = end
-        self.size += size
-        if now.mono >= self.checked.due:
-            self.checked.wrote(first, now.mono, directory.limits.fetch_trust_ms)
         if producer is not None:
-            self.producers.put(header[9], producer, first, self.written, self.committed)
-        elif header[9] >= 0:
-            self.producers.replay(parse(buffer), self.written, self.committed, buffer)
-        if config.durability is SYNC:
-            kept = buffer if size <= directory.limits.journal_range_bytes_max else b""
-            segment.held.append((segment.size - size, segment.size, kept))
-        self.staged.append(buffer)
-        self.staged_crc = header[4]
-        return first
+            self.producers.put(header.producer_id, producer, first, self.written, self.committed)
+        elif header.producer_id >= 0:
+            self.producers.replay(header._replace(base_offset=first), self.written, self.committed, buffer)
+        return segment
 
     def write_staged(self, out: Out) -> None:
         """Emit one `Append` for the staged batches, if there are any."""
@@ -428,7 +447,7 @@ class Log:
     def _admit(self, header: Header, last: Offset) -> Producer | Duplicate:
         """Check a producer's batch that would end at offset `last`.  Returns the new state of the producer, or the
         batch that this one repeats.  It changes no producer's state."""
-        before = self.producers.table.find(header[9])
+        before = self.producers.table.find(header.producer_id)
         if before is None and self.producers.partial:
             hold_back(self, header.producer_id)
         try:
@@ -447,15 +466,16 @@ class Log:
         """Whether this batch needs a new segment, by Kafka's rules (`LogSegment.shouldRoll`): size, age by the records'
         timestamps, a full index, and the span of offsets."""
         config = self.config
-        if segment.size + size > config.segment_bytes:
-            return segment.size > 0
         began = segment.first_time
-        waited = header[8] - began if began >= 0 else now.wall - segment.created
-        return segment.size > 0 and (
-            waited > config.segment_ms - self.jitter_ms
-            or self.end + header[6] - segment.base > RELATIVE_OFFSET_MAX
+        waited = header.max_timestamp - began if began >= 0 else now.wall - segment.created
+        if (
+            segment.size + size > config.segment_bytes
+            or waited > config.segment_ms - self.jitter_ms
+            or self.end + header.last_offset_delta - segment.base > RELATIVE_OFFSET_MAX
             or len(segment.index.offsets) * 8 >= config.segment_index_bytes
-        )
+        ):
+            return segment.size > 0
+        return False
 
     def roll(self, now: Now, out: Out) -> None:
         """Close the active segment and begin a new one.  Does nothing if the active segment is empty or stale."""

@@ -2,23 +2,24 @@
 
 `producers` has the rules that check a batch against a state.
 
-Invariant: only the few most recently used producers are Python objects; the others are held as the bytes that they have
-in a snapshot. So a million idle producers take 250 MB at most, and a snapshot does not have to pack them.
+Invariant: only producers with an open transaction are Python objects; the others are held as the bytes that they have
+in a snapshot. So a million producers take less than 300 MB, and a snapshot does not have to pack them. The usual batch
+changes these bytes without unpacking them (`ProducerTable.extend`).
 """
 
 import struct
 from collections.abc import Iterator, Mapping
 from functools import lru_cache
-from itertools import chain, islice, starmap
+from itertools import islice, starmap
 from typing import Final, NamedTuple
 
 from crc32c import crc32c
 
+from odradek.core.records.batch import CONTROL_BIT, SEQUENCES, TRANSACTIONAL_BIT, Header
 from odradek.core.types import NO_OFFSET, Offset, WallMs, made
 
-UNPACKED_MAX: Final = 16
-"""The number of producers of a partition that are kept as objects. The others are packed into bytes, unless they have
-an open transaction."""
+BATCHES_KEPT: Final = 5
+"""Batches remembered for each producer: a client has at most five requests in flight (KAFKA-5494)."""
 
 _HEAD: Final = struct.Struct(">4sqi")
 _ENTRY: Final = struct.Struct(">qhqiqb")
@@ -27,6 +28,7 @@ _CRC: Final = struct.Struct(">I")
 _MAGIC: Final = b"OPS1"
 _TIMESTAMP: Final = struct.Struct(">q")
 _TIMESTAMP_AT: Final = 10
+_TRANSACTION_BITS: Final = TRANSACTIONAL_BIT | CONTROL_BIT
 
 
 class BatchMetadata(NamedTuple):
@@ -37,6 +39,13 @@ class BatchMetadata(NamedTuple):
     last_offset: Offset
     offset_delta: int
     timestamp: WallMs
+
+
+MAY_SKIP: Final = BatchMetadata(-1, -1, NO_OFFSET, 0, -1)
+"""A repair puts this entry before the batches of a producer whose later batches may have been lost. The producer's next
+batch may then skip sequence numbers. No real batch matches the entry, so earlier releases ignore it."""
+
+_PACKED_MAY_SKIP: Final = _SEEN.pack(*MAY_SKIP)
 
 
 class Producer(NamedTuple):
@@ -50,16 +59,36 @@ class Producer(NamedTuple):
     """First offset of the open transaction in this partition, or -1."""
 
 
+class _Extension:
+    """This describes how one more batch is added to a packed state that has `batches` of them."""
+
+    __slots__ = ("batches_after", "has_free_place", "kept", "read", "write")
+
+    def __init__(self, batches: int) -> None:
+        self.has_free_place = batches < BATCHES_KEPT
+        self.batches_after = min(batches + 1, BATCHES_KEPT)
+        kept_bytes = (self.batches_after - 1) * _SEEN.size
+        self.kept = slice(-kept_bytes, None)
+        """The bytes of the batches that stay."""
+        self.read = struct.Struct(f">8x h 8x i 9x {(batches - 1) * _SEEN.size}x 4x i 20x").unpack
+        """Reads the epoch, the coordinator epoch, and the last sequence number of the newest batch."""
+        self.write = struct.Struct(f"{_ENTRY.format} {kept_bytes}s {_SEEN.format[1:]}").pack
+        """Packs the fields of `_ENTRY`, the bytes of the batches that stay, and the fields of the new batch."""
+
+
+_EXTENSIONS: Final = {_ENTRY.size + count * _SEEN.size: _Extension(count) for count in range(1, BATCHES_KEPT + 1)}
+"""The extensions by the size of the packed state."""
+
+
 class ProducerTable(Mapping[int, Producer]):
     """The table maps producer ids to states. It is ordered by last use, the least recently used first; producers with
-    an open transaction are exempt from that order."""
+    an open transaction come last."""
 
-    __slots__ = ("_objects", "_packed_states", "_unpacked_max", "appendix")
+    __slots__ = ("_objects", "_packed_states", "appendix")
 
-    def __init__(self, unpacked_max: int = UNPACKED_MAX) -> None:
-        self._unpacked_max = unpacked_max
+    def __init__(self) -> None:
         self._objects: dict[int, Producer] = {}
-        """The producers that are held as objects: the recently used ones, and all with an open transaction."""
+        """The producers with an open transaction."""
         self._packed_states: dict[int, bytes] = {}
         """All other producers, packed as in a snapshot."""
         self.appendix = b""
@@ -85,34 +114,46 @@ class ProducerTable(Mapping[int, Producer]):
         """The producer's state, None for one that is not known."""
         state = self._objects.get(producer_id)
         if state is None and (packed := self._packed_states.get(producer_id)) is not None:
-            return _unpacked(packed)
+            return unpacked(packed)
         return state
 
     def put(self, producer_id: int, state: Producer) -> bool:
         """Store a producer's state, and mark it as the most recently used. Returns whether the producer is new."""
-        unpacked = self._objects
-        new = unpacked.pop(producer_id, None) is None and self._packed_states.pop(producer_id, None) is None
-        unpacked[producer_id] = state
-        if len(unpacked) > self._unpacked_max:
-            self._pack_oldest()
+        new = self._objects.pop(producer_id, None) is None and self._packed_states.pop(producer_id, None) is None
+        if state.txn_first == NO_OFFSET:
+            self._packed_states[producer_id] = _packed(producer_id, state)
+        else:
+            self._objects[producer_id] = state
         return new
 
-    def pack_all(self) -> None:
-        """Pack the states of all producers without an open transaction into bytes, to save memory. A state is unpacked
-        when it is used again."""
-        for _ in range(len(self._objects)):
-            self._pack_oldest()
+    def extend(self, header: Header, base_offset: Offset) -> bytes | None:
+        """Add a batch that continues the sequence of its producer, in the same epoch and outside of any transaction.
+        Returns the producer's packed state before the batch. For any other batch it returns None and changes nothing.
 
-    def _pack_oldest(self) -> None:
-        """Pack the least recently used producer state into bytes. If the producer has an open transaction, its state
-        stays an object and becomes the most recently used instead."""
-        unpacked = self._objects
-        oldest = next(iter(unpacked))
-        state = unpacked.pop(oldest)
-        if state.txn_first == NO_OFFSET:
-            self._packed_states[oldest] = _packed(oldest, state)
-        else:
-            unpacked[oldest] = state
+        `producers.check` accepts each batch that is added here, and the new state is that of `producers.after`.
+        """
+        states = self._packed_states
+        producer_id = header.producer_id
+        before = states.get(producer_id, b"")
+        extension = _EXTENSIONS.get(len(before))
+        if extension is None or header.attributes & _TRANSACTION_BITS:
+            return None
+        epoch, coordinator_epoch, last_sequence = extension.read(before)
+        sequence = header.base_sequence
+        if sequence != last_sequence + 1 or epoch != header.producer_epoch:
+            return None
+        if extension.has_free_place and _PACKED_MAY_SKIP in before:
+            return None
+
+        delta = header.last_offset_delta
+        timestamp = header.max_timestamp
+        del states[producer_id]  # It becomes the most recently used.
+        states[producer_id] = extension.write(
+            producer_id, epoch, timestamp, coordinator_epoch, NO_OFFSET, extension.batches_after,
+            before[extension.kept],
+            sequence, (sequence + delta) % SEQUENCES, base_offset + delta, delta, timestamp,
+        )  # fmt: skip
+        return before
 
     def drop(self, producer_id: int) -> None:
         """Forget a producer, if it is known."""
@@ -121,39 +162,34 @@ class ProducerTable(Mapping[int, Producer]):
 
     def copy(self) -> "ProducerTable":
         """Another table with the same producers."""
-        other = ProducerTable(self._unpacked_max)
+        other = ProducerTable()
         other._objects = dict(self._objects)
         other._packed_states = dict(self._packed_states)
         return other
 
     def in_transactions(self) -> dict[int, Producer]:
         """The producers with an open transaction."""
-        return {producer_id: state for producer_id, state in self._objects.items() if state.txn_first != NO_OFFSET}
+        return dict(self._objects)
 
     def older_than(self, timestamp: WallMs) -> list[int]:
         """Producers whose newest record is older than `timestamp`, and that have no open transaction."""
         read = _TIMESTAMP.unpack_from
-        expired = [
+        return [
             producer_id
             for producer_id, packed in self._packed_states.items()
             if read(packed, _TIMESTAMP_AT)[0] < timestamp
         ]
-        for unpacked_id, state in self._objects.items():
-            if state.timestamp < timestamp and state.txn_first == NO_OFFSET:
-                expired.append(unpacked_id)
-        return expired
 
     def oldest(self, count: int) -> list[int]:
         """Return up to `count` of the least recently used producers that have no open transaction."""
-        idle = (producer_id for producer_id, state in self._objects.items() if state.txn_first == NO_OFFSET)
-        return list(islice(chain(self._packed_states, idle), count))
+        return list(islice(self._packed_states, count))
 
     def encode(self, offset: Offset, appendix: bytes = b"") -> bytes:
         """A snapshot of the state at log end `offset`, in order of last use, with a CRC-32C over everything before
         it."""
         head = _HEAD.pack(_MAGIC, offset, len(self))
-        unpacked = [_packed(producer_id, state) for producer_id, state in self._objects.items()]
-        body = b"".join((head, *self._packed_states.values(), *unpacked, appendix))
+        in_transactions = [_packed(producer_id, state) for producer_id, state in self._objects.items()]
+        body = b"".join((head, *self._packed_states.values(), *in_transactions, appendix))
         return body + _CRC.pack(crc32c(body))
 
 
@@ -181,7 +217,7 @@ def decode(snapshot: bytes) -> tuple[Offset, ProducerTable] | None:
         if txn_first == NO_OFFSET:
             table._packed_states[producer_id] = snapshot[at:end]
         else:
-            table._objects[producer_id] = _unpacked(snapshot[at:end])
+            table._objects[producer_id] = unpacked(snapshot[at:end])
         at = end
     table.appendix = snapshot[at : -_CRC.size]
     return offset, table
@@ -194,7 +230,8 @@ def _packed(producer_id: int, state: Producer) -> bytes:
 
 
 @lru_cache(maxsize=1)  # An append looks its producer up twice: to check the batch, and to be able to undo it.
-def _unpacked(packed: bytes) -> Producer:
+def unpacked(packed: bytes) -> Producer:
+    """Return the state that these bytes of a snapshot hold."""
     _, epoch, timestamp, coordinator_epoch, txn_first, _ = _ENTRY.unpack_from(packed)
     batches = tuple([made(BatchMetadata, seen) for seen in _SEEN.iter_unpack(packed[_ENTRY.size :])])
     return made(Producer, (epoch, batches, timestamp, coordinator_epoch, txn_first))

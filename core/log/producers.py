@@ -8,23 +8,18 @@ Invariant: the state equals that of replaying the log from its start, except for
 restores exactly the state before an append that was undone, but no producer that was forgotten since.
 """
 
+from bisect import bisect_left
+from operator import itemgetter
 from typing import Final, NamedTuple
 
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.producer_budget import ProducerBudget
-from odradek.core.log.producer_table import UNPACKED_MAX, BatchMetadata, Producer, ProducerTable
+from odradek.core.log.producer_table import BATCHES_KEPT, MAY_SKIP, BatchMetadata, Producer, ProducerTable, unpacked
 from odradek.core.log.producer_txns import ALL_PRODUCERS, PartitionTxns, TxnMarker, read_marker
 from odradek.core.records.batch import CONTROL_BIT, SEQUENCES, TRANSACTIONAL_BIT, Header
 from odradek.core.types import NO_EPOCH, NO_OFFSET, Buffer, Offset, WallMs, made
 
-__all__ = ["BatchMetadata", "Producer", "Producers"]
-
-BATCHES_KEPT: Final = 5
-"""Batches remembered for each producer: a client has at most five requests in flight (KAFKA-5494)."""
-
-MAY_SKIP: Final = BatchMetadata(-1, -1, NO_OFFSET, 0, -1)
-"""A repair puts this entry before the batches of a producer whose later batches may have been lost. The producer's next
-batch may then skip sequence numbers. No real batch matches the entry, so earlier releases ignore it."""
+__all__ = ["BATCHES_KEPT", "MAY_SKIP", "BatchMetadata", "Producer", "Producers"]
 
 
 class Duplicate(NamedTuple):
@@ -44,14 +39,11 @@ class Verdict(NamedTuple):
     duplicate: Duplicate | None
 
 
-class _Undo(NamedTuple):
-    """The state that a producer had before the batch that was appended at log end `end_before`."""
+_Undo = tuple[Offset, int, Producer | bytes | None]
+"""The base offset of a batch, the id of its producer, and the state of that producer before the batch, which may be
+packed. This is a plain tuple because every batch makes one."""
 
-    end_before: Offset
-    producer_id: int
-    before: Producer | None
-
-
+_BASE_OFFSET: Final = itemgetter(0)
 _UNKNOWN: Final = Producer(NO_EPOCH, (), -1)
 _PARTIAL: Final = b"P"
 """The byte that ends the extra data of a producer snapshot if producers of uploaded records may be missing from it
@@ -74,13 +66,13 @@ def check(header: Header, producer: Producer | None) -> Duplicate | None:
     """
     if producer is None:
         return None
-    epoch, first = header[10], header[11]  # By index, which is faster: every batch of a client runs through here.
+    epoch, first = header.producer_epoch, header.base_sequence
     known_epoch, batches, _, _, txn_first = producer
     if epoch < known_epoch:
         raise Refused(
             ErrorCode.INVALID_PRODUCER_EPOCH, f"producer epoch {epoch} is older than the current one, {known_epoch}"
         )
-    if header[5] & TRANSACTIONAL_BIT:
+    if header.attributes & TRANSACTIONAL_BIT:
         if first < 0:
             return None  # The offsets of a group, which its coordinator writes without a sequence.
     elif txn_first != NO_OFFSET:
@@ -153,12 +145,11 @@ class Producers:
     """This class holds the state of all producers of one partition. A producer is forgotten when it expires, or when
     the directory's `budget` requires it. Without a budget, producers are not counted."""
 
-    __slots__ = ("_undo", "budget", "floor", "partial", "table", "txns", "undo_limit", "unpacked_max", "verdicts")
+    __slots__ = ("_undo", "budget", "floor", "partial", "table", "txns", "undo_limit", "verdicts")
 
-    def __init__(self, undo_limit: int, unpacked_max: int = UNPACKED_MAX, budget: ProducerBudget | None = None) -> None:
-        self.table = ProducerTable(unpacked_max)
+    def __init__(self, undo_limit: int, budget: ProducerBudget | None = None) -> None:
+        self.table = ProducerTable()
         self.txns = PartitionTxns()
-        self.unpacked_max = unpacked_max
         self.budget = budget
         self.undo_limit = undo_limit
         self.partial = False
@@ -185,7 +176,7 @@ class Producers:
 
     @by_id.setter
     def by_id(self, known: dict[int, Producer]) -> None:
-        self.table = ProducerTable(self.unpacked_max)
+        self.table = ProducerTable()
         for producer_id, state in known.items():
             self.table.put(producer_id, state)
         self._find_open()
@@ -216,24 +207,41 @@ class Producers:
 
     def put(self, producer_id: int, state: Producer, end_before: Offset, written: Offset, committed: Offset) -> None:
         """Store the newest state of a producer, and remember its previous state for `undo`. `end_before` is the log's
-        end before the producer's batch.
-
-        Previous states from the offset `written` on are kept whatever their number: their appends may still fail, and
-        are bounded by their bytes. States below the offset `committed` are not kept: they would take half a MB for each
-        busy partition, for truncations that do not happen.
-        """
+        end before the producer's batch. `written` and `committed` are the log's offsets of these names."""
         table = self.table
-        undo = self._undo
-        undo.append(made(_Undo, (end_before, producer_id, table.find(producer_id))))
+        self._undo.append((end_before, producer_id, table.find(producer_id)))
         if table.put(producer_id, state) and self.budget is not None:
             self.budget.added += 1
         if state.txn_first != NO_OFFSET:
             self.txns.open[producer_id] = state.txn_first
-        while undo and (oldest := undo[0][0]) < written:
-            if oldest >= committed and len(undo) <= self.undo_limit:
-                break
-            del undo[0]
-            self.floor = oldest + 1
+        self._shorten_undo(written, committed)
+
+    def extend(self, header: Header, base_offset: Offset, written: Offset, committed: Offset) -> bool:
+        """Do the work of `check`, `after` and `put` for the usual batch, which continues its producer's sequence
+        outside of a transaction. For any other batch, return False and change nothing."""
+        before = self.table.extend(header, base_offset)
+        if before is None:
+            return False
+        undo = self._undo
+        undo.append((base_offset, header.producer_id, before))
+        if undo[0][0] < committed or len(undo) > self.undo_limit:
+            self._shorten_undo(written, committed)
+        return True
+
+    def _shorten_undo(self, written: Offset, committed: Offset) -> None:
+        """Forget the oldest previous states, so that at most `undo_limit` are left.
+
+        States from the offset `written` on are kept whatever their number: their appends may still fail, and are
+        bounded by their bytes. States below the offset `committed` are not kept: they would take much memory in each
+        busy partition, for truncations that do not happen.
+        """
+        undo = self._undo
+        count = bisect_left(undo, committed if committed < written else written, key=_BASE_OFFSET)
+        while len(undo) - count > self.undo_limit and undo[count][0] < written:
+            count += 1
+        if count:
+            self.floor = undo[count - 1][0] + 1
+            del undo[:count]
 
     def replay(self, header: Header, written: Offset | None = None, committed: Offset = 0, batch: Buffer = b"") -> None:
         """Apply a batch from the log to the producer state without validating it, as recovery and followers do.
@@ -241,6 +249,9 @@ class Producers:
         `written` is the offset up to which the log is written, or None for a batch that is already in the files.
         `batch` holds bytes that begin with the batch; they are read only if it is a transaction marker.
         """
+        written = header.base_offset if written is None else written
+        if self.extend(header, header.base_offset, written, committed):
+            return
         producer_id = header.producer_id
         before = self.table.find(producer_id)
         if header.attributes & CONTROL_BIT:
@@ -257,7 +268,7 @@ class Producers:
             if before is not None and before.epoch > header.producer_epoch:
                 return
             state = after(header, header.base_offset + header.last_offset_delta, before)
-        self.put(producer_id, state, header.base_offset, header.base_offset if written is None else written, committed)
+        self.put(producer_id, state, header.base_offset, written, committed)
 
     def adopt(self, producer_id: int, uploaded: Producer) -> None:
         """Merge in a producer's state from the snapshot that was uploaded with the last segment in tiered storage. A
@@ -265,9 +276,9 @@ class Producers:
         uploaded, known = uploaded._replace(txn_first=NO_OFFSET), self.table.find(producer_id)
         if self.table.put(producer_id, _continued(uploaded, known)) and self.budget is not None:
             self.budget.added += 1
-        for at, undo in enumerate(self._undo if known is not None else ()):
-            if undo.producer_id == producer_id:
-                self._undo[at] = undo._replace(before=_continued(uploaded, undo.before))
+        for at, (base_offset, owner, before) in enumerate(self._undo if known is not None else ()):
+            if owner == producer_id:
+                self._undo[at] = (base_offset, owner, _continued(uploaded, _as_object(before)))
 
     def undo(self, to: Offset) -> bool:
         """Roll the state back to the log end offset `to`. If `to` is below `floor`, returns False and changes nothing,
@@ -275,7 +286,7 @@ class Producers:
         if to < self.floor:
             return False
         _restore(self.table, self._changed_since(to))
-        while self._undo and self._undo[-1].end_before >= to:
+        while self._undo and self._undo[-1][0] >= to:
             self._undo.pop()
         self.txns.cut_end(to)
         self._find_open()
@@ -296,9 +307,10 @@ class Producers:
         """Return, for each producer that has changed since the log end offset `end`, its state at that offset.
         Producers that have since been forgotten are omitted, unless they had an open transaction at `end`."""
         earlier_states: dict[int, Producer | None] = {}
-        for end_before, producer_id, before in reversed(self._undo):
+        for end_before, producer_id, stored in reversed(self._undo):
             if end_before < end:
                 break
+            before = _as_object(stored)
             if (
                 producer_id in earlier_states
                 or producer_id in self.table
@@ -309,8 +321,7 @@ class Producers:
 
     def expire(self, before: WallMs) -> int:
         """Remove the producers whose last record is older than `before` and that have no open transaction, and return
-        their number. Call this regularly, because it also packs the states of the remaining producers."""
-        self.table.pack_all()
+        their number."""
         return self._forget(self.table.older_than(before))
 
     def forget_oldest(self, count: int) -> int:
@@ -342,6 +353,10 @@ class Producers:
         cannot go below it."""
         self._undo.clear()
         self.floor = floor
+
+
+def _as_object(state: Producer | bytes | None) -> Producer | None:
+    return unpacked(state) if isinstance(state, bytes) else state
 
 
 def _continued(earlier: Producer, later: Producer | None) -> Producer:

@@ -11,6 +11,7 @@ the disk is full, its entries go into the next frame.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from random import Random
 from typing import TYPE_CHECKING
 
@@ -24,7 +25,7 @@ from odradek.core.log.repeated_starts import RepeatedStarts
 from odradek.core.log.rounds import FrameSynced, FrameWritten
 from odradek.core.log.segment import Segment
 from odradek.core.log.tokens import Removed
-from odradek.core.types import MS, FileName, Instant, Now, Offset, made
+from odradek.core.types import MS, Buffer, FileName, Instant, Now, Offset, made
 
 if TYPE_CHECKING:
     from odradek.core.log.log import Log
@@ -268,9 +269,9 @@ class Recorder:
         of the logs; if those have many producers, it would otherwise be replaced at once."""
         self.size_max = max(self.limits.journal_bytes_max, 2 * self.size)
 
-    def put(self, entries: list[JournalEntry], round_number: int, out: Out) -> int:
-        """Write one frame and sync it: pending entries first, then certificates, then `entries`.  Returns its
-        sequence."""
+    def put(self, entries: list[JournalEntry], round_number: int, out: Out, ranges: Sequence[Buffer] = ()) -> int:
+        """Write one frame and sync it: pending entries first, then certificates, then `entries`, and then the encoded
+        `ranges` of a commit round.  Returns its sequence."""
         self.lazy_due = None
         self.urgent = False
         self.sequence += 1
@@ -279,7 +280,7 @@ class Recorder:
         self._derived[sequence] = derived = self._new_descriptions() + self._certified()
         if self._repeated_starts.due:
             derived += self._repeated_starts.take(self.size)
-        self.in_flight[sequence] = changes = pending + [entry for entry in entries if entry.kind != journal.RANGE]
+        self.in_flight[sequence] = changes = pending + entries
         for name, waiting in self.pending_cuts.items():
             if waiting == 0:
                 self.pending_cuts[name] = sequence
@@ -287,7 +288,7 @@ class Recorder:
             self.starts[sequence], self._starts = self._starts, {}
         self.deferred.frame_written(sequence)
         durable = self.synced if self.synced >= self._first else 0
-        packed = journal.frame(self.salt, sequence, pending + derived + entries, durable)
+        packed = journal.frame(self.salt, sequence, pending + derived + entries, durable, ranges)
         written = made(FrameWritten, (self.journal_id, self.size, sequence, round_number))
         synced = made(FrameSynced, (self.journal_id, sequence, round_number))
         out.do(made(Append, (self.file, packed.chunks, written, False)))

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from odradek.core.log.journal import JournalEntry
 from odradek.core.log.segment import Mark, Segment
 from odradek.core.types import Instant, Offset
 
@@ -84,7 +83,7 @@ class RoundPart(NamedTuple):
 class Round:
     """A round is one group commit in flight."""
 
-    __slots__ = ("began_at", "entries", "number", "parts", "waiting")
+    __slots__ = ("began_at", "number", "parts", "waiting")
 
     def __init__(self, number: int, parts: list[RoundPart], began_at: Instant = 0) -> None:
         self.began_at = began_at
@@ -92,5 +91,3 @@ class Round:
         self.parts = parts
         self.waiting = 0
         """The number of writes and syncs that must still complete."""
-        self.entries: list[JournalEntry] = []
-        """The byte ranges that this round writes to the journal."""

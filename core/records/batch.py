@@ -3,7 +3,7 @@
 The header is read in one struct call, and patched in place.  The records inside a batch are read by `read`, and the
 rules for what a client may write are in `validate`.
 
-Invariant: nothing here copies a batch; only `place`, `stamp` and `seal` write to a buffer.
+Invariant: nothing here copies a batch; only `place`, `write_placement`, `stamp` and `seal` write to a buffer.
 
 The layout, with the offsets this file relies on (all numbers big-endian):
 
@@ -35,6 +35,8 @@ _PLACE: Final = Struct(">qiibIhi")
 """Unpacks the leading fields of a batch header, from the base offset up to and including the last offset delta."""
 
 header_fields: Final = _HEADER.unpack_from
+write_placement: Final = Struct(">qii").pack_into
+"""Called with (buffer, position, base offset, length, leader epoch), this does the work of `place` in one call."""
 
 HEADER_BYTES: Final = _HEADER.size
 """The size of a batch header, which precedes the records: 61 bytes."""

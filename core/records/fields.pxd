@@ -42,6 +42,9 @@ cdef class RecordWalk:
 @cython.locals(raw=i64)
 cdef i64 _skip_headers(const unsigned char[::1] body, i64 at, i64 count)
 
+@cython.locals(header=tuple, offset=i64, delta=i64, epoch=i64, sequence=i64, count=i64, walk=RecordWalk, work=i64)
+cpdef check_plain_batch(batch, size_max, timestamp_max, i64 work_max, new_walk)
+
 @cython.final
 cdef class RecordCursor:
     cdef const unsigned char[::1] body

@@ -25,9 +25,20 @@ from collections.abc import Callable, Iterable, Sequence
 from struct import unpack_from
 from typing import Any
 
+from crc32c import crc32c
+
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.records.batch import (
+    ATTRIBUTES_AT,
+    HEADER_BYTES,
+    LENGTH_OVERHEAD,
+    MAGIC,
+    TRANSACTIONAL_BIT,
+    Header,
+    header_fields,
+)
 from odradek.core.records.varint import VARINTS
-from odradek.core.types import Buffer
+from odradek.core.types import NO_PRODUCER, NO_TIMESTAMP, Buffer, made
 
 COMPILED = not __file__.endswith((".py", ".pyc"))
 
@@ -247,6 +258,32 @@ def _skip_headers(body: Buffer, at: int, count: int) -> int:
 
 def _wrong_length(at: int, end: int) -> ValueError:
     return ValueError(f"its parts end at byte {at}, its length says {end}")
+
+
+def check_plain_batch(
+    batch: Buffer, size_max: int, timestamp_max: int, work_max: int, new_walk: type[RecordWalk]
+) -> tuple[Header, int] | None:
+    """Return the header of a client's batch and the work of its walk, if the batch is uncompressed, valid and within
+    these bounds. Otherwise return None: `validate` then finds out whether the batch has a fault, and which."""
+    size = len(batch)
+    if not HEADER_BYTES <= size <= size_max or batch[ATTRIBUTES_AT + 1] & ~TRANSACTIONAL_BIT:
+        return None
+    header = header_fields(batch)
+    offset, length, _, magic, crc, attributes, delta, base_time, max_time, producer_id, epoch, sequence, count = header
+    if offset != 0 or length + LENGTH_OVERHEAD != size or magic != MAGIC or attributes & ~TRANSACTIONAL_BIT:
+        return None
+    if not 0 < count <= work_max or delta != count - 1 or not base_time <= max_time <= timestamp_max:
+        return None
+    if (producer_id != NO_PRODUCER or attributes) and (producer_id < 0 or epoch < 0 or sequence < 0):
+        return None
+    walk = new_walk(batch, HEADER_BYTES, count)
+    try:
+        work = walk.advance(work_max)
+    except Refused:
+        return None
+    if not walk.done or base_time + walk.delta_max != max_time or base_time + walk.delta_min < NO_TIMESTAMP:
+        return None
+    return (made(Header, header), work) if crc32c(batch[ATTRIBUTES_AT:]) == crc else None
 
 
 # Reading -------------------------------------------------------------------------------------------------------------

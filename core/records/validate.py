@@ -3,9 +3,9 @@
 The rules are those of Kafka's ProduceRequest, LogValidator and UnifiedLog for magic 2, with a topic's settings
 (`Rules`).  Sequence gaps and producer fencing are checked later, by the log.
 
-There are two stages.  `check_header` always runs, and reads no record.  Then the records are decompressed and walked,
-which means checked one by one.  `quick_check` does that at once for the usual uncompressed batch, and `accepting` does
-it in slices of work for all others.
+There are two stages.  `check_header` reads no record.  Then `accepting` decompresses the records and walks them, which
+means that it checks them one by one, in slices of work.  For the usual batch, which is uncompressed and valid,
+`quick_check` has the record kernel do both stages in one call.
 
 Some rules cannot be applied without a walk (`walk_required`), and a batch that exceeds the bounds of a walk is then
 rejected.  Otherwise the walk only protects consumers.  A topic can turn that off (`Rules.walk`), and a batch that
@@ -51,7 +51,7 @@ from odradek.core.records.batch import (
     stamp,
 )
 from odradek.core.records.build import with_packed
-from odradek.core.records.fields import Prefixes, RecordCursor
+from odradek.core.records.fields import Prefixes, RecordCursor, check_plain_batch
 from odradek.core.records.framing import checking_frames
 from odradek.core.records.read import (
     DECOMPRESSED_BYTES_DEFAULT,
@@ -78,7 +78,7 @@ QUICK_WORK_MIN: Final = 32
 would cost more."""
 
 UNDECIDED: Final = -1
-"""The result of `quick_check` for a batch that needs `accepting`."""
+"""The work that `quick_check` returns for a batch that needs `accepting`."""
 
 _CLIENT_BITS: Final = COMPRESSION_MASK | TRANSACTIONAL_BIT
 
@@ -175,27 +175,20 @@ def accept(records: Buffer, rules: Rules, now_ms: WallMs) -> Accepted:
     return finished(accepting(records, check_header(records, rules), rules, now_ms))
 
 
-def quick_check(records: Buffer, header: Header, rules: Rules, now_ms: WallMs, work_left: int) -> int:
-    """Try to finish the validation of a batch that has passed `check_header`, within `work_left` units of work.
+def quick_check(records: Buffer, rules: Rules, now_ms: WallMs, work_left: int) -> tuple[Header, int]:
+    """Check a batch like `check_header`, and try to finish its validation within `work_left` units of work.
 
-    Returns the work done if the batch can be appended as it is.  Otherwise it returns `UNDECIDED`, and leaves the
-    verdict to `accepting`.  Fields are read by index, which is faster: every small request runs through here.
+    Returns the header, and the work done if the batch can be appended as it is.  Otherwise the work is `UNDECIDED`, and
+    the verdict is left to `accepting`.
     """
-    if walk_required(header, rules, now_ms):
-        return UNDECIDED
-    if not rules.walk:
-        return 0
-    work_max = work_left if work_left > QUICK_WORK_MIN else QUICK_WORK_MIN
-    count = header[12]
-    if header[5] & COMPRESSION_MASK or count > work_max:
-        return UNDECIDED
-    walk = new_walk(records, HEADER_BYTES, count)
-    try:
-        work = walk.advance(work_max)
-    except Refused:
-        return UNDECIDED
-    has_usual_times = header[7] + walk.delta_max == header[8] and header[7] + walk.delta_min >= NO_TIMESTAMP
-    return work if walk.done and has_usual_times else UNDECIDED
+    needs_records = rules.keys_required or rules.schema_prefixes or rules.target or rules.record_bytes_max is not None
+    if rules.walk and not needs_records and rules.before_max_ms == NO_LIMIT_MS:
+        work_max = work_left if work_left > QUICK_WORK_MIN else QUICK_WORK_MIN
+        checked = check_plain_batch(records, rules.max_message_bytes, now_ms + rules.after_max_ms, work_max, new_walk)
+        if checked is not None:
+            return checked
+    header = check_header(records, rules)
+    return header, UNDECIDED if rules.walk or walk_required(header, rules, now_ms) else 0
 
 
 def accepting(records: Buffer, header: Header, rules: Rules, now_ms: WallMs) -> Sliced[Accepted]:
@@ -354,7 +347,7 @@ def walk_required(header: Header, rules: Rules, now_ms: WallMs) -> bool:
         return True
     if rules.timestamp_type != CREATE_TIME:
         return False
-    base, latest = header[7], header[8]  # By index, which is faster: every small request runs through here.
+    base, latest = header.base_timestamp, header.max_timestamp
     if latest < base or latest < NO_TIMESTAMP:
         return True
     return latest > now_ms + rules.after_max_ms or rules.before_max_ms != NO_LIMIT_MS

@@ -321,8 +321,8 @@ class Leader:
         Most waits are for the current end of the log. A batch that a producer retries waits for the offset that its
         first attempt got, so its wait is queued ahead of those for later offsets.
         """
-        log = self.log
         if acks == 1 and not self.defers_acks:
+            log = self.log
             self.acked_end = wait.upto if wait.upto > self.acked_end else self.acked_end
             if len(self.isr) == 1 and log.config.durability is SYNC:
                 self.promise(wait.upto)

@@ -19,6 +19,7 @@ from odradek.core.connections.session import NO_RESPONSE, Call
 from odradek.core.errors import ErrorCode, InvalidRecords, Refused
 from odradek.core.kernel.broker import Broker
 from odradek.core.kernel.features import SchemaCheck
+from odradek.core.log.producers import Duplicate
 from odradek.core.records.batch import TRANSACTIONAL_BIT, Header
 from odradek.core.records.validate import (
     UNDECIDED,
@@ -26,7 +27,6 @@ from odradek.core.records.validate import (
     Accepted,
     Rules,
     accepting,
-    check_header,
     quick_check,
     walk_required,
 )
@@ -251,43 +251,111 @@ class ProduceTask:
     def advance(self, now: Now, out: Out) -> bool:
         """Append batches until the scheduler's work budget is used up, and return whether all are appended. A request
         with a single small, uncompressed batch is appended even if no budget is left."""
-        broker, pending, turns = self.broker, self.pending, self.broker.scheduler
-        topics, by_id = self.body.topic_data, pending.call.version >= TOPIC_IDS_SINCE
+        broker, pending, scheduler = self.broker, self.pending, self.broker.scheduler
+        topics, version = self.body.topic_data, pending.call.version
         resumed, has_appended = self.partial is not None, False
         while len(pending.topics) < len(topics):
             data, results = topics[len(pending.topics)], self.results
-            topic = broker.topic_of(data.name, data.topic_id, by_id)
+            topic = broker.topic_of(data.name, data.topic_id, version >= TOPIC_IDS_SINCE)
+            rules = self._rules(topic)
             parts = data.partition_data
             for at in range(len(results), len(parts)):
                 # After a long batch, other lanes may have the memory for one.
-                if has_appended and (resumed or turns.left <= 0):
+                if has_appended and (resumed or scheduler.left <= 0):
                     return False
                 try:
-                    results.append(self._append(topic, parts[at], now, out))
+                    if topic is None or rules is None:
+                        raise self._refusal(topic)
+                    results.append(self._append(topic, rules, parts[at], now, out))
                 except Refused as refused:
+                    self.partial = None
                     results.append(self._refused(topic, parts[at], refused, now, out))
                 except Interrupted:
                     return False
-                has_appended, self.partial = True, None
+                has_appended = True
             topic_response = _topic_response(name=data.name, topic_id=data.topic_id, partition_responses=tuple(results))
             pending.topics.append(topic_response)
             self.results = []
         self._finish(now, out)
         return True
 
-    def _append(self, topic: Topic | None, data: PartitionProduceData, now: Now, out: Out) -> PartitionProduceResponse:
+    def _rules(self, topic: Topic | None) -> Rules | None:
+        """Return the rules for this request's batches in a topic, or None if all of them get the `_refusal`."""
+        if topic is None or self.crowded or self.pending.acks not in ACKS:
+            return None
+        return topic.rules if self.pending.call.version >= ZSTD_PRODUCE_VERSION else topic.rules_before_zstd
+
+    def _append(
+        self, topic: Topic, rules: Rules, data: PartitionProduceData, now: Now, out: Out
+    ) -> PartitionProduceResponse:
         """Append the batch of one partition, and register the wait that its `acks` requires.
 
-        Raises `Refused` or `Interrupted` before anything has changed. Under load, every batch of the Java client takes
-        this path.
+        Raises `Refused` or `Interrupted` before anything has changed. Nearly every batch of a producer with keys takes
+        this path, so all that is unusual is in other methods.
         """
-        pending, broker = self.pending, self.broker
+        pending = self.pending
+        scheduler = self.broker.scheduler
         acks = pending.acks
-        if topic is None or self.crowded or acks not in ACKS:
-            raise self._refusal(topic)
-        leader = broker.leader_at(topic, data.index)
+        leader = self.broker.leader_at(topic, data.index)
+        if topic.internal or leader.is_paused or leader.defers_acks or leader.under_min_isr:
+            acks = self._check_leader(topic, leader, now)
+        if self.partial is None:
+            records = data.records
+            buffer = records if type(records) is memoryview else _view(records or b"")
+            header, work = quick_check(buffer, rules, now.wall, scheduler.left)
+            if work == UNDECIDED:
+                self._begin_validation(topic, buffer, header, rules, now, out)
+            else:
+                scheduler.left -= work
+        if self.partial is not None:
+            header, buffer = self._finish_validation(self.partial, topic, leader, now, out)
+        if header.attributes & TRANSACTIONAL_BIT:
+            if self.guard is None:
+                raise Refused(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, "the request has no transactional id")
+            self.guard.check(leader, header)
+
+        log = leader.log
+        staged = log.stage(buffer, header, leader.epoch, now, out)
+        topic.traffic.produces += 1
+        scheduler.left -= PARTITION_WORK + len(buffer) // WRITTEN_BYTES_PER_WORK
+        if leader.followers is not None:
+            self.timeout_ms_min = 0
+        if not acks and not leader.defers_acks:
+            leader.acked_end = log.end
+        if not isinstance(staged, int):
+            return self._retried(topic, leader, acks, header, staged, now, out)
+
+        log.write_staged(out)
+        append_time = now.wall if topic.log_append_time else NO_TIMESTAMP
+        result = _partition_response(
+            index=data.index, base_offset=staged, log_append_time_ms=append_time, log_start_offset=log.earliest
+        )
+        if acks:
+            leader.wait(acks, made(Wait, (log.end, pending, pending.await_partition(result))), out)
+        return result
+
+    def _retried(
+        self, topic: Topic, leader: Leader, acks: int, header: Header, original: Duplicate, now: Now, out: Out
+    ) -> PartitionProduceResponse:
+        """Return the result for a batch that the log has already, and wait for the records of its first attempt."""
+        pending = self.pending
+        result = _partition_response(
+            index=leader.partition.partition, base_offset=original.first, log_start_offset=leader.log.earliest
+        )
+        if topic.log_append_time:
+            result.log_append_time_ms = original.timestamp
+        if acks:
+            leader.wait(acks, Wait(original.last + 1, pending, pending.await_partition(result)), out)
+            if header.is_transactional:
+                # A newer leader may have ended the transaction, and then this batch is no retry (`producers.check`).
+                self.broker.replicas.leadership.confirm(leader, pending, pending.await_partition(result), now, out)
+        return result
+
+    def _check_leader(self, topic: Topic, leader: Leader, now: Now) -> int:
+        """Return the `acks` that applies to a partition. Raises `Refused` or `Interrupted` if it takes no batch now."""
         if topic.internal:
             raise Refused(ErrorCode.INVALID_TOPIC_EXCEPTION, f"only the broker writes to {topic.name}")
+        acks = self.pending.acks
         if leader.is_paused or leader.defers_acks:
             acks = self._during_hand_over(leader, now)
         if leader.under_min_isr and acks == -1:
@@ -295,51 +363,7 @@ class ProduceTask:
                 ErrorCode.NOT_ENOUGH_REPLICAS,
                 f"{len(leader.isr)} replicas in sync, min.insync.replicas is {leader.min_isr}",
             )
-        if self.partial is None:
-            records = data.records or b""
-            buffer = records if type(records) is memoryview else _view(records)
-            rules = topic.rules if pending.call.version >= ZSTD_PRODUCE_VERSION else topic.rules_before_zstd
-            header = check_header(buffer, rules)
-            work = quick_check(buffer, header, rules, now.wall, broker.scheduler.left)
-            if work == UNDECIDED:
-                self._begin_validation(topic, buffer, header, rules, now, out)
-            else:
-                broker.scheduler.left -= work
-        if self.partial is not None:
-            accepted = self._continue_validation(self.partial)
-            header, buffer = accepted.header, accepted.buffer
-            if accepted.unchecked:
-                out.note(UNCHECKED, level="debug", topic=topic.name, why=accepted.unchecked)
-            if accepted.prefixes:
-                self._check_schema_ids(topic, leader, accepted, now, out)
-        if header[5] & TRANSACTIONAL_BIT:
-            if self.guard is None:
-                raise Refused(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, "the request has no transactional id")
-            self.guard.check(leader, header)
-
-        log = leader.log
-        staged = log.stage(buffer, header, leader.epoch, now, out)
-        if isinstance(staged, int):
-            log.write_staged(out)
-            first, end, append_time = staged, log.end, now.wall
-        else:
-            first, end, append_time = staged.first, staged.last + 1, staged.timestamp
-        topic.traffic.produces += 1
-        broker.scheduler.left -= PARTITION_WORK + len(buffer) // WRITTEN_BYTES_PER_WORK
-
-        result = _partition_response(index=data.index, base_offset=first, log_start_offset=log.earliest)
-        if topic.log_append_time:
-            result.log_append_time_ms = append_time
-        if leader.followers is not None:
-            self.timeout_ms_min = 0
-        if acks:
-            leader.wait(acks, made(Wait, (end, pending, pending.await_partition(result))), out)
-            if header[5] & TRANSACTIONAL_BIT and not isinstance(staged, int):
-                # A newer leader may have ended the transaction, and then this batch is no retry (`producers.check`).
-                broker.replicas.leadership.confirm(leader, pending, pending.await_partition(result), now, out)
-        elif not leader.defers_acks:
-            leader.acked_end = log.end
-        return result
+        return acks
 
     def _during_hand_over(self, leader: Leader, now: Now) -> int:
         """Return the `acks` that applies to a leader that hands over (see `replica.hand_over`). If the leader is
@@ -425,22 +449,29 @@ class ProduceTask:
             raise Interrupted
         self.partial = accepting(batch, header, rules, now.wall)
 
-    def _continue_validation(self, partial: Sliced[Accepted]) -> Accepted:
-        """Continue to validate the records of a batch, and charge the work to the scheduler. Raises `Interrupted` if
-        the validation must pause so that other requests are served."""
-        turns = self.broker.scheduler
-        before = turns.spent
+    def _finish_validation(
+        self, partial: Sliced[Accepted], topic: Topic, leader: Leader, now: Now, out: Out
+    ) -> tuple[Header, memoryview]:
+        """Continue to validate the records of a batch, charge the work to the scheduler, and return the batch that is
+        to be appended. Raises `Interrupted` if the validation must pause so that other requests are served."""
+        scheduler = self.broker.scheduler
+        before = scheduler.spent
         try:
-            return turns.compute(partial)
+            accepted = scheduler.compute(partial)
         finally:
-            self.work += turns.spent - before
+            self.work += scheduler.spent - before
+        self.partial = None
+        if accepted.unchecked:
+            out.note(UNCHECKED, level="debug", topic=topic.name, why=accepted.unchecked)
+        if accepted.prefixes:
+            self._check_schema_ids(topic, leader, accepted, now, out)
+        return accepted.header, accepted.buffer
 
     def _check_schema_ids(self, topic: Topic, leader: Leader, batch: Accepted, now: Now, out: Out) -> None:
         """Raise `Refused` unless the schema ids of a batch are registered, or `Interrupted` if the request must wait
         for the schema registry. After that wait the batch is validated again, with a new allowance of work."""
         self.schemas = self.schemas or self.broker.features.schema_checks().begin(self.pending.call)
         if not self.schemas.admits(self.lane, topic, leader.log, batch, now, out):
-            self.partial = None
             self.work = 0
             raise Interrupted
 

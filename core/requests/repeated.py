@@ -22,7 +22,7 @@ from odradek.core.effects import Taken
 from odradek.core.errors import Refused
 from odradek.core.kernel.broker import Broker
 from odradek.core.records.batch import TRANSACTIONAL_BIT
-from odradek.core.records.validate import UNDECIDED, accepting, check_header, quick_check
+from odradek.core.records.validate import UNDECIDED, accepting, quick_check
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.topic import Topic
 from odradek.core.requests.produce import TOPIC_IDS_SINCE
@@ -129,8 +129,7 @@ class ExpectedProduce:
                 leader = broker.leader_at(topic, index)
                 if len(frame) >= broker.limits.bulk_request_bytes and broker.commit_priority.concerns(leader, now):
                     break
-                header = check_header(records, rules)
-                work = quick_check(records, header, rules, now.wall, scheduler.left)
+                header, work = quick_check(records, rules, now.wall, scheduler.left)
                 if work == UNDECIDED:
                     header, records, _, unchecked = scheduler.compute(accepting(records, header, rules, now.wall))
                     if unchecked:

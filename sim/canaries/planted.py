@@ -180,12 +180,26 @@ def _producers_not_replayed() -> list[Patch]:
     return [Patch(Producers, "replay", lambda self, *args, **more: None)]
 
 
+def _without_extend() -> Patch:
+    """Let every batch pass `producers.check` and `producers.after`, so that a patch of these applies to all batches."""
+    return Patch(Producers, "extend", lambda self, *args: False)
+
+
 def _short_memory() -> list[Patch]:
-    return [Patch(producers, "BATCHES_KEPT", 2)]
+    return [Patch(producers, "BATCHES_KEPT", 2), _without_extend()]
 
 
 def _no_wrap() -> list[Patch]:
-    return [Patch(producers, "SEQUENCES", 1 << 40)]
+    original = producers.check
+
+    def check(header: Any, producer: Any) -> Any:
+        duplicate = original(header, producer)
+        continues = duplicate is None and producer is not None and producer.epoch == header.producer_epoch
+        if continues and producer.batches and 0 <= header.base_sequence < producer.batches[-1].first_sequence:
+            raise Refused(ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER)
+        return duplicate
+
+    return [Patch(producers, "check", check), _without_extend()]
 
 
 def _any_epoch() -> list[Patch]:
@@ -268,7 +282,7 @@ def _longer_memory() -> list[Patch]:
     def after(header: Any, last_offset: int, producer: Any) -> Any:
         return original(header, last_offset, producer)
 
-    return [Patch(producers, "after", after)]
+    return [Patch(producers, "after", after), _without_extend()]
 
 
 def _sweeps_twice() -> list[Patch]:

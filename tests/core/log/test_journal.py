@@ -104,3 +104,14 @@ def test_the_beginning_of_a_frame_is_not_garbled_but_every_changed_byte_is() -> 
     for at in range(len(last)):
         assert not journal.parse(first + last[:at], 9).garbled
         assert journal.parse(first + last[:at] + bytes([last[at] ^ 1]) + last[at + 1 :], 9).garbled
+
+
+def test_the_ranges_of_a_segment_have_the_bytes_of_single_entries_and_only_small_ones_are_copied() -> None:
+    for size, chunks in ((journal.COPIED_BATCH_BYTES_MAX, 1), (journal.COPIED_BATCH_BYTES_MAX + 1, 6)):
+        batches = [(number * size, (number + 1) * size, bytes([number]) * size) for number in (1, 2, 3)]
+        entries = [JournalEntry(journal.RANGE, "a-0", 10, position, data) for position, _, data in batches]
+
+        ranges = journal.encode_ranges("a-0", 10, batches)
+
+        assert len(ranges) == chunks
+        assert b"".join(journal.frame(5, 1, [], 0, ranges).chunks) == b"".join(journal.frame(5, 1, entries).chunks)

@@ -37,14 +37,14 @@ def read(log: list[tuple[int, str]]) -> tuple[int, list[Aborted]]:
 
 @pytest.mark.parametrize("seed", range(10))
 def test_appends_truncations_and_snapshots_agree_with_the_log(seed: int) -> None:
-    rng, producers, log = Random(seed), Producers(1000, 2), []
+    rng, producers, log = Random(seed), Producers(1000), []
     for _ in range(200):
         chance, to = rng.random(), rng.randint(max(producers.floor, len(log) - 6), len(log))
         if chance < 0.05:
             assert producers.undo(to)
             del log[to:]
         elif chance < 0.1 and (snapshot := producers.snapshot(to)):
-            producers = Producers(1000, 2)
+            producers = Producers(1000)
             producers.load(decode(snapshot)[1], to)
             del log[to:]
         elif chance < 0.15:

@@ -22,7 +22,7 @@ def header(
 
 
 def replayed(headers: list[Header]) -> Producers:
-    producers = Producers(10_000, 3)
+    producers = Producers(10_000)
     for item in headers:
         producers.replay(item)
     return producers
@@ -34,7 +34,7 @@ class ProducersMachine(RuleBasedStateMachine):
     @initialize(undos=st.integers(0, 12))
     def begin(self, undos: int) -> None:
         self.log: list[Header] = []
-        self.producers = Producers(undos, 3)
+        self.producers = Producers(undos)
         self.end = 0
 
     @rule(producer=st.integers(1, 30), count=st.integers(1, 4), newer=st.booleans(), control=st.booleans())

@@ -8,7 +8,6 @@ from odradek.core.base.machine import Out
 from odradek.core.effects import Append, Sync
 from odradek.core.limits import Limits
 from odradek.core.log import journal
-from odradek.core.log.journal import JournalEntry
 from odradek.core.log.log import Log
 from odradek.core.log.recorder import Recorder, described
 from odradek.core.log.rounds import FrameSynced, FrameWritten
@@ -48,7 +47,7 @@ def test_what_is_pending_goes_first_and_once() -> None:
     recorder, out = begun(), Out()
     recorder.drop("gone", (), NOW)
     assert recorder.lazy_due == 5_000_000
-    recorder.put([JournalEntry(journal.RANGE, "t", 0, 0, b"x")], 0, out)
+    recorder.put([], 0, out, journal.encode_ranges("t", 0, [(0, 1, b"x")]))
     assert said(out, recorder) == [(journal.DROP, "gone"), (journal.RANGE, "t")]
     assert recorder.lazy_due is None
     again = Out()
@@ -59,7 +58,7 @@ def test_what_is_pending_goes_first_and_once() -> None:
 def test_a_refused_frame_is_said_again_without_its_bytes() -> None:
     recorder, out = begun(), Out()
     recorder.drop("a", (), NOW)
-    sequence = recorder.put([JournalEntry(journal.RANGE, "t", 0, 0, b"x")], 0, out)
+    sequence = recorder.put([], 0, out, journal.encode_ranges("t", 0, [(0, 1, b"x")]))
     recorder.drop("b", (), NOW)
     recorder.take_back_frames(FrameWritten(recorder.journal_id, 0, sequence, 0), NOW)
     assert (recorder.size, recorder.all_durable) == (0, False)

@@ -21,7 +21,7 @@ def on_every_system(calls):
     return {(file, name): count for (file, name), count in calls.items() if not file.endswith(KERNEL + PORTABLE_POLLER)}
 
 
-@pytest.mark.parametrize(("clients", "in_flight", "most"), [(64, 1, 28), (4, 16, 21), (1, 1, 74)])
+@pytest.mark.parametrize(("clients", "in_flight", "most"), [(64, 1, 25), (4, 16, 18), (1, 1, 71)])
 def test_a_small_produce_costs_no_more_calls_than_it_did(clients, in_flight, most):
     calls = on_every_system(measured(clients, in_flight).calls)
 
@@ -31,7 +31,7 @@ def test_a_small_produce_costs_no_more_calls_than_it_did(clients, in_flight, mos
 def test_a_batch_of_the_java_client_costs_no_more_calls_than_it_did():
     calls = on_every_system(measured(1, 1, 6).calls)
 
-    assert sum(calls.values()) <= 46, sorted(calls.items(), key=lambda item: -item[1])
+    assert sum(calls.values()) <= 40, sorted(calls.items(), key=lambda item: -item[1])
 
 
 def test_the_partitions_of_one_request_share_a_commit_round(tmp_path):

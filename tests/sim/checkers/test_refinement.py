@@ -153,14 +153,14 @@ def header(sequence, count=1, base=0, producer_id=7):
 
 def shown(end, by_id, **more):
     """As much of a log as the walk looks at."""
-    table = Producers(10, 10)
+    table = Producers(10)
     table.by_id = dict(by_id)
     known = {"quarantined": "", "rebuild": None, "start": 0, "bases": [0], **more}
     return type("Shown", (), {"end": end, "producers": table, **known})()
 
 
 def after(*headers):
-    table = Producers(10, 10)
+    table = Producers(10)
     for one in headers:
         table.replay(one)
     return table.by_id
