@@ -44,6 +44,7 @@ NOT_RUN = {
     ("docs/using/simulation.md", "services:\n  orders:"): OWN_SYSTEM,
     ("docs/using/simulation.md", "services:\n  shop:"): OWN_SYSTEM,
     ("docs/reference/simulation.md", "inputs:"): "is part of a file; tests/sim/testing/systems reads it",
+    ("docs/using/simulation.md", "docker build"): "needs Docker; tests/shipping builds and runs this image",
     ("docs/using/iceberg.md", "export PYICEBERG"): "has URLs of files; the scenario configures such a catalog",
     ("docs/operating/compiled.md", "pip install"): "compiles for minutes; .ci/release does it, and tests the build",
     ("docs/operating/containers.md", "docker build"): "needs Docker",

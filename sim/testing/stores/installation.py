@@ -21,6 +21,8 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
+from odradek.sim.testing.traced.probe import IN_CONTAINER
+
 UNPRIVILEGED_USER: Final = "nobody"
 """The user as whom a server runs if the simulation runs as root, which PostgreSQL refuses."""
 UNPRIVILEGED_ID: Final = 65534
@@ -50,7 +52,7 @@ def find_redis() -> Path:
 
 def _check_linux() -> None:
     if sys.platform != "linux":
-        advice = "use a container, or `sim service --real` with a running server"
+        advice = f"{IN_CONTAINER}. Or use `sim service --real` with a running server"
         raise ServerError(f"the database of a test needs Linux, and this is {sys.platform}: {advice}")
 
 

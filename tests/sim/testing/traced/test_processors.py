@@ -2,6 +2,7 @@
 
 import ctypes
 import re
+import sys
 
 import pytest
 
@@ -10,8 +11,9 @@ from odradek.sim.testing.running.simulation import failure_report
 from odradek.sim.testing.scenarios.kept import keep, kept_runs
 from odradek.sim.testing.scenarios.runs import Run
 from odradek.sim.testing.stores import installation
-from odradek.sim.testing.traced import building
+from odradek.sim.testing.traced import building, probe
 from odradek.sim.testing.traced.processors import PROCESSORS, aarch64, processor
+from tests.docs.markdown import ROOT
 
 
 def code_of(word):
@@ -58,6 +60,16 @@ def test_only_a_kept_run_that_was_traced_on_another_processor_causes_a_warning(t
     (warning,) = kept_runs(tmp_path, "test")[1]
 
     assert warning.startswith(f"test-2.json was kept with processor {other.NAME}")
+
+
+def test_on_macos_the_refusals_point_to_the_container(monkeypatch):
+    monkeypatch.setattr(probe, "IS_SUPPORTED", False)
+    monkeypatch.setattr(sys, "platform", "darwin")
+
+    assert "sim/Dockerfile, see docs/using/simulation.md#on-a-mac" in probe.why_impossible.__wrapped__()
+    with pytest.raises(installation.ServerError, match="sim/Dockerfile"):
+        installation.find_redis()
+    assert "\n## On a Mac\n" in (ROOT / "docs/using/simulation.md").read_text("utf-8")
 
 
 def test_a_root_that_cannot_give_files_away_is_advised_to_use_another_user(monkeypatch, tmp_path):
