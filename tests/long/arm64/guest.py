@@ -23,9 +23,11 @@ from tests.long.arm64.system import HERE, ROOT
 from tests.sim.testing.traced.confined import LIKE_DOCKER, confined
 from tests.support.peers import cached, need, run
 
+PROGRAMS = HERE / "programs"
 COMPILER = "aarch64-linux-gnu-gcc"
 PACKAGES = ("core", "io", "sim", "specs")
-RUN_S_MAX = 3000
+RUN_S_MAX = 5400
+"""This limit only ends a guest that hangs. It suffices for one that gets a quarter of a core."""
 QEMU = """qemu-system-aarch64 -machine virt -cpu neoverse-n1 -m 3G -icount shift=0
     -nodefaults -nic none -display none -serial file:console -no-reboot -initrd initramfs"""
 KERNEL_OPTIONS = "console=ttyAMA0 quiet panic=-1 mitigations=off cryptomgr.notests init_on_alloc=0"
@@ -40,7 +42,7 @@ class Guest:
         self._home = home
         self.work = home / "work"
         """The directory that becomes /mnt, in which the script starts. The guest changes only a copy."""
-        shutil.copytree(HERE / "programs", self.work)
+        shutil.copytree(PROGRAMS, self.work)
         _install_odradek(self.work / "installed")
 
     def compile(self, name: str, source: str) -> None:
@@ -67,6 +69,11 @@ class Guest:
             print(console)
         assert re.findall(r"the check has exited with (\d+)", console) == [str(exit_code)]
         return console
+
+
+def on_host(directory: Path, *arguments: str | Path) -> str:
+    """Run the host's Python with these arguments, and return its output."""
+    return subprocess.check_output([sys.executable, *arguments], cwd=directory, text=True, timeout=RUN_S_MAX)
 
 
 def _install_odradek(target: Path) -> None:
