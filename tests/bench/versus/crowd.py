@@ -6,11 +6,11 @@ and the `Load` as JSON. They read these commands, and respond to each with one l
 
     connect      connect all clients, and let each producer write to each partition
     start SEED   begin to produce
-    mark         end a window, and print the numbers that `windows.measure` describes
+    mark         end a measured interval, and print the numbers that `windows.measure` describes
     stop         stop producing, and wait until each record is acknowledged, and each group has it
 
-For each load, a broker gets one topic and one such program. The sides of a broker share them, and a turn changes the
-settings of the topic.
+For each load, a broker gets one topic and one such program. A *side* is a broker with one durability, such as `sync`.
+The sides of a broker share the topic, whose settings are changed before each trial.
 
 Invariant: only one broker and its clients run at a time, and trials with the same number have the same seed.
 """

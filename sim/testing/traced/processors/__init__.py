@@ -25,7 +25,8 @@ class Processor(Protocol):
     AUDIT_ARCHITECTURE: int
     """How a seccomp filter recognises a system call of this processor."""
     CALL_NAMES: dict[int, str]
-    """The system calls by number: those of Linux 5.0, and two later ones. Programs expect that others may be absent."""
+    """The system calls by number: those of Linux 5.0, and two later ones. Programs do not depend on newer
+    calls, because they must also run on kernels without them."""
     C_DEFINITIONS: tuple[str, ...]
     """The compiler's options for vdso.c: how it makes a system call, and what its functions are named."""
     VDSO_VERSION: str
@@ -43,7 +44,7 @@ class Processor(Protocol):
 
     RESTART_USES_LAST_CALL: bool
     """Whether the kernel restarts an interrupted system call with the first argument of the call that it has entered
-    last, which ptrace cannot change."""
+    last, which ptrace cannot change. After the tracer has injected a call, that would be the wrong argument."""
 
     STAT_LINKS_FORMAT: str
     """The format, for `struct`, of `st_nlink`. The offsets are those of `st_nlink`, `st_mode` and `st_uid`."""
@@ -71,7 +72,8 @@ class Processor(Protocol):
         """Return the thread's registers for floating-point numbers and vectors."""
 
     def general_registers(self, registers: Registers) -> tuple[int, ...]:
-        """Return the registers with which a program computes, without the flags, which a statistic may change."""
+        """Return the registers with which a program computes. Equal values after each pass through a loop suggest
+        that the loop only waits. The flags are left out, because a loop that counts its passes changes them."""
 
     def argument_reader(self, formats: Sequence[str]) -> Callable[[Registers], tuple[int, ...]]:
         """Return a function that takes the first arguments of a system call from the registers. `formats` has "i" for

@@ -1,6 +1,7 @@
 """The processor Arm64. The class `Processor` of this package explains the public names.
 
-Arm64 lacks the oldest system calls, such as `open`, `poll` and `fork`, so a handler must make only their successors.
+Arm64 lacks the oldest system calls, such as `open`, `poll` and `fork`, so the tracer must inject only their
+successors into a program: `openat`, `ppoll` and `clone`.
 """
 
 import ctypes
@@ -92,7 +93,8 @@ def argument_reader(formats: Sequence[str]) -> Callable[["Registers"], tuple[int
 
 
 def replace_call(tid: int, registers: "Registers", number: int) -> None:
-    """The kernel has read the number from x8 already, and the program expects that register to keep its value."""
+    """Change the number of the system call through its own register set. The kernel has read the number from x8
+    already, and the program expects that register to keep its value."""
     if number != registers[CALL_NUMBER]:
         _transfer(_PTRACE_SETREGSET, tid, _CALL_NUMBER_SET, ctypes.c_int(number))
 
@@ -115,7 +117,8 @@ def emulate_cycle_counter(registers: "Registers", code: bytes, read_clock: Calla
 
 
 def emulate_processor_query(registers: "Registers", code: bytes) -> bool:
-    """The kernel itself performs such instructions, so none reaches the tracer."""
+    """Return False: the kernel emulates the instructions that read the processor's features, so the tracer sees
+    none."""
     return False
 
 
