@@ -1,10 +1,13 @@
 """This module remembers the last fetch of a consumer that has no fetch session, to find out what has changed since.
 
-Such a consumer names all its partitions in each request, in any order. `wire/full_fetch.py` explains the terms entry,
-position and result. A position is *idle* if it has nothing to read. Its encoded result is then kept, until the
-request has other bytes for the partition, or the replica reports a change. All other positions are *changed*. Idle
-positions are only touched by built-in functions that take whole sequences, such as `map` and `join`, so no Python code
-runs for them. An idle topic still costs about a hundred bytecodes, which find its entry and count its fetches.
+Such a consumer names all its partitions in each request, in any order. A *position* is its request for one partition,
+with the offset, and a *result* is the part of the response for that partition. An *entry* is a *topic field*, which is
+the encoded name or id of a topic, followed by positions or by results (`wire/full_fetch.py`).
+
+A position is *idle* if it has nothing to read. Its encoded result is then kept, until the request has other bytes for
+the partition, or the replica reports a change. All other positions are *changed*. Idle positions are only touched by
+built-in functions that take whole sequences, such as `map` and `join`, so no Python code runs for them. An idle topic
+still costs about a hundred bytecodes, which find its entry and count its fetches.
 
 Invariant: a position is either in `FetchPositions.changed`, or its result is current and it listens to its replica.
 """
@@ -187,6 +190,9 @@ class TopicPositions:
             position = self._by_bytes.pop(encoded)
             position.mark_changed()
             del self.changed[position], self.owner.changed[position.key], self.owner.session.cached[position.key]
+        # A dict keeps the memory of deleted items, which the budget no longer counts. Its copy does not.
+        self._by_bytes = dict(self._by_bytes)
+        self.changed = dict(self.changed)
 
     def close(self) -> None:
         """Forget all positions, because the consumer no longer names the topic."""
@@ -248,7 +254,7 @@ class FetchPositions:
         self.session = FetchSession(NO_SESSION, layout.by_id)
         """A session without an id, through which the general path sees the fetch. Its `cached` has all positions."""
         self.topics: dict[bytes, TopicPositions] = {}
-        """The topics, by their topic fields."""
+        """The topics, by their encoded names or ids."""
         self.changed: dict[Key, Position] = {}
         self.waiter: PositionWaiter | None = None
         self._entries: list[Entry] = []
@@ -259,6 +265,7 @@ class FetchPositions:
         """Adopt the entries of a new request, for which `by_topic` is the result of `positions_by_topic`. After a
         `WireError`, only `clear` may be called."""
         topics = self.topics
+        count_before = len(self.session.cached)
         for field, positions in filterfalse(self._by_topic.items().__contains__, by_topic.items()):
             if field not in topics:
                 topics[field] = TopicPositions(self, field)
@@ -266,6 +273,10 @@ class FetchPositions:
         if len(topics) > len(by_topic):
             for field in list(filterfalse(by_topic.__contains__, topics)):
                 topics.pop(field).close()
+            self.topics = dict(topics)
+        if len(self.session.cached) < count_before:  # The copies release the memory of the deleted items.
+            self.session.cached = dict(self.session.cached)
+            self.changed = dict(self.changed)
         self._entries = entries
         self._by_topic = by_topic
 
@@ -274,7 +285,8 @@ class FetchPositions:
         self.update([], {})
 
     def changed_in_order(self) -> dict[Key, CachedPartition]:
-        """Return the changed positions in the order of the request, in which they share the bytes of a response."""
+        """Return the changed positions in the order of the request. If `max_bytes` does not suffice for the records of
+        all, the earlier ones get theirs."""
         if len(self.changed) < 2:
             return dict(self.changed)
         topics = {position.topic: None for position in self.changed.values()}

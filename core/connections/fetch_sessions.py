@@ -401,9 +401,12 @@ class PositionBudget:
         self.release(holder)
         while self.positions + count > self._positions_max:
             oldest = next(iter(self._by_use), None)
-            if oldest is None or oldest.is_busy or now - self._by_use[oldest][1] < EVICT_AFTER_NS:
+            if oldest is None or now - self._by_use[oldest][1] < EVICT_AFTER_NS:
                 return False
-            oldest.detach()
+            if oldest.is_busy:  # A fetch that still waits counts as a use.
+                self._by_use[oldest] = (self._by_use.pop(oldest)[0], now)
+            else:
+                oldest.detach()
         self._by_use[holder] = (count, now)
         self.positions += count
         return True

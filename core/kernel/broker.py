@@ -216,8 +216,7 @@ class Broker:
         self.throttler = Throttler(config, limits, self.access, self.timers, self.sessions)
         self.clocked: list[Clocked] = [store.committer, self.links]
         """The machines that are busy so often that they keep their own `deadline` instead of using `timers`."""
-        self.scheduler = Scheduler(limits, self.clocked)
-        """The scheduler for work that takes too long for one step."""
+        self.scheduler = Scheduler(limits, self.clocked)  # It runs work that takes too long for one step.
         self.topics: dict[str, Topic] = {}
         self.topics_by_id: dict[TopicId, Topic] = {}
         self.fetch_sessions, self.replica_sessions = _fetch_sessions(limits, Random(rng.getrandbits(64)), self.timers)

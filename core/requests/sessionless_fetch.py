@@ -1,10 +1,11 @@
 """This module is the fast path for a consumer without a fetch session, such as librdkafka, aiokafka, sarama or KafkaJS.
 
-The first such fetch of a connection takes the general path (`fetch.py`), and leaves a `SessionlessFetch` there for the
-next ones. That object remembers the consumer's positions, and looks only at the *changed* ones: the others are *idle*,
-and have their encoded results at hand (`connections/fetch_positions.py`). If each changed position lacks only the
-newest batches of its log, it responds by itself. Otherwise a `ChangedFetchCall` reads the changed positions by the
-rules of the general path, which cover errors, limits and files.
+The first such fetch of a connection takes the general path (`fetch.py`), and the connection gets a `SessionlessFetch`
+for the next ones. That object remembers the consumer's *positions*, which are its requests for single partitions. It
+looks only at the *changed* ones: the others are *idle*, and their encoded parts of the response, the *results*, are
+kept (`connections/fetch_positions.py`). If each changed position lacks only the newest batches of its log, it responds
+by itself. Otherwise a `ChangedFetchCall` reads the changed positions by the rules of the general path, which cover
+errors, limits and files.
 
 The result of an idle position depends on three things:
 
@@ -46,6 +47,10 @@ REQUEST_BYTES_MAX: Final = MIB
 
 SETTINGS_BYTES_MAX: Final = 1024
 """The most bytes that a request may have beside its topics, because the connection keeps them."""
+
+TOPIC_COST: Final = 3
+"""A remembered topic takes about as much memory as this many positions. The budget is charged for each topic but the
+first, which the limit on connections bounds."""
 
 _READ: Final = int(Operation.READ)
 _TOPIC: Final = int(ResourceType.TOPIC)
@@ -132,7 +137,8 @@ class SessionlessFetch:
                 return False
             by_topic = positions_by_topic(entries)
             count = sum(map(len, by_topic.values())) // layout.position_bytes
-            if count > partitions_max or not self.broker.position_budget.reserve(self, count, now.mono):
+            cost = count + TOPIC_COST * (len(by_topic) - 1)
+            if count > partitions_max or not self.broker.position_budget.reserve(self, cost, now.mono):
                 return False
             self.positions.update(entries, by_topic)
         except WireError:
@@ -152,7 +158,8 @@ class SessionlessFetch:
     def _respond_or_wait(self, now: Now, out: Out) -> bool:
         """Begin the fetch, or return False if it needs the rules of the general path."""
         if self.broker.replicas.context.promised:
-            return False  # It may have to wait for records that were acknowledged before their commit.
+            # Some leaders have acknowledged records (acks=1) that are not committed yet. The fetch may have to wait.
+            return False
         self._check_conditions()
         if self.positions.changed:
             if self._respond_with_newest(out):
@@ -237,7 +244,7 @@ class SessionlessFetch:
         """Examine the changed positions. Respond if those that do not become idle lack only the newest batches of their
         logs, and these are enough for a response without filling it. Returns whether it has responded."""
         call, limits, changed = self.call, self.broker.limits, self.positions.changed
-        since = call.received - limits.fetch_trust_ms * MS
+        since = call.received - limits.fetch_trust_ms * MS  # Batches that were written earlier need a check of CRCs.
         reads_committed = self._body.isolation_level == READ_COMMITTED
         read: dict[Key, PartitionData] = {}
         sizes: dict[Position, int] = {}

@@ -184,7 +184,7 @@ OMISSION_CANARIES: Final = (
         "a fetch that waits for records has no timeout",
         "ParkedCallEnds",
         _waiting_consumer,
-        _edit("requests.fetch", "self, now.mono + self.body.max_wait_ms * MS):", "self, None):"),
+        _edit("kernel.broker", "if until is not None:", "if until is not None and call.api_key != 1:"),
     ),
     _omission(
         "session",

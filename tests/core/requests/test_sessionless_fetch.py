@@ -2,6 +2,7 @@
 
 from itertools import groupby
 from random import Random
+from sys import getsizeof
 
 import pytest
 
@@ -10,6 +11,7 @@ from odradek.core.connections.fetch_sessions import EVICT_AFTER_NS, PositionBudg
 from odradek.core.effects import Sync
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
+from odradek.core.requests.sessionless_fetch import TOPIC_COST
 from odradek.core.types import MS
 from odradek.core.wire.fetch import FetchPartition, FetchRequest, FetchTopic
 from odradek.core.wire.full_fetch import FULL_VERSIONS
@@ -304,3 +306,40 @@ def test_a_consumer_that_has_stopped_fetching_loses_its_part_of_the_budget():
 
     assert is_remembered_after_fetching(root)
     assert not is_remembered_after_fetching(app)
+
+
+def test_a_long_wait_keeps_its_part_of_the_budget_and_protects_no_other():
+    lab, root, app = with_remembered_consumer(fetch_session_partitions=2 * COUNT)
+    app.send(whole_topic(wait_ms=2 * EVICT_AFTER_NS // MS), 12)
+    assert is_remembered_after_fetching(root)
+
+    lab.sleep(EVICT_AFTER_NS // MS)
+
+    assert not app.responses_waiting()
+    assert is_remembered_after_fetching(lab.connect())
+    root.request(production("t", batch(b"v")), 12)
+    assert next_offset(app.take().responses[0].partitions[0]) == 1
+
+
+def test_further_topics_count_for_the_budget_even_if_they_are_unknown():
+    lab, _, app = with_remembered_consumer()
+    request = whole_topic()
+    request.topics += fetching("unknown", (0, 0)).topics
+
+    app.request(request, 12)
+
+    assert lab.node.broker.position_budget.positions == COUNT + 1 + TOPIC_COST
+
+
+def test_a_fetch_that_shrinks_releases_the_memory_of_its_tables():
+    lab, _, app = with_remembered_consumer()
+    wide = fetching("t", *((index, 0) for index in range(200)))
+    wide.topics += tuple(fetching(f"u{number}", (0, 0)).topics[0] for number in range(200))
+    app.request(wide, 12)
+
+    app.request(whole_topic(), 12)
+
+    positions = lab.node.broker.sessions[app.conn].sessionless_fetch.positions
+    (topic,) = positions.topics.values()
+    tables = (positions.topics, positions.changed, positions.session.cached, topic.changed, topic._by_bytes)
+    assert max(map(getsizeof, tables)) < 1_000
