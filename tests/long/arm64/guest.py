@@ -2,8 +2,8 @@
 
 The guest has one processor and no network device. Its second disk, /mnt, has the installed Odradek, the folder
 `programs/`, and the files that the test adds. The guest is some thirty times slower than the host, so the host compiles
-all that it can. The guest's clock counts instructions while it computes, so neither that nor the load of the host makes
-a timeout expire in the guest.
+all that it can. The guest's clock counts instructions while it computes, so its timeouts do not expire because the
+emulation is slow or the host is busy.
 
 The script runs as in a container of Docker: without privileges, and without the system calls that Docker refuses.
 """
@@ -80,8 +80,9 @@ def _install_odradek(target: Path) -> None:
     """Copy the package under test, with its compiled parts for Arm64 in place of those for the host."""
     tested = Path(odradek.core.__file__).parents[1]
     system.write_bytecode(*(tested / name for name in PACKAGES))
+    host_builds = shutil.ignore_patterns("compiled_????????")  # Each has a digest of its source in its name.
     for name in PACKAGES:
-        shutil.copytree(tested / name, target / "odradek" / name, ignore=shutil.ignore_patterns("compiled_????????"))
+        shutil.copytree(tested / name, target / "odradek" / name, ignore=host_builds)
     shutil.copytree(_compiled_parts(), target, dirs_exist_ok=True)
     (target / "odradek.dist-info").mkdir()
     (target / "odradek.dist-info/METADATA").write_text(f"Name: odradek\nVersion: {version('odradek')}\n")

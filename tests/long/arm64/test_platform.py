@@ -1,4 +1,4 @@
-"""The traced cases, the runtimes and the stores work and repeat on Linux on Arm64, in the guest of `guest.py`."""
+"""The traced cases, the runtimes, the stores, a node and `sim run` work in the Arm64 guest of `guest.py`."""
 
 import json
 import os
@@ -86,11 +86,27 @@ def test_the_traced_cases_repeat_and_have_the_results_of_x86_64(scenarios, name,
     assert second == first
 
 
-def test_a_kernel_without_the_trap_causes_a_warning(tmp_path):
-    guest = Guest(tmp_path)
+def test_a_kernel_without_the_trap_causes_a_warning(guest):
     guest.compile("processor", (PROGRAMS / "processor.c").read_text())
 
     first, second = runs_of("counter", guest.run("python3 scenarios.py counter", kernel=OLD_KERNEL))
 
     assert first["result"] != second["result"]
     assert first["warnings"] == [REAL_COUNTER]
+
+
+def test_a_node_with_the_compiled_kernel_opens_data_of_x86_64_and_serves_real_clients(guest):
+    on_host(guest.work, "records.py", guest.work / "node")
+
+    output = guest.run("python3 -m odradek.io.main version; cp -r node /tmp; python3 records.py /tmp/node")
+
+    assert re.search(r"kernel\W+compiled", output)
+    written = [f"{machine} {codec}" for machine in ("x86_64", "aarch64") for codec in ("none", "gzip", "lz4", "zstd")]
+    assert re.findall(r"(?m)^read (.+)", output) == written
+
+
+def test_a_seed_of_the_cluster_has_the_hash_of_x86_64(guest):
+    command = "-m odradek.sim.main run --seed 7 --safety-ms 4000 --workload none"
+    (expected,) = re.findall(r"hash \w+", on_host(guest.work, *command.split()))
+
+    assert expected in guest.run(f"python3 {command}")
