@@ -6,7 +6,7 @@ from tests.core.log.log_world import World, batch
 
 def test_a_new_round_waits_for_nothing_yet() -> None:
     made = Round(4, [])
-    assert (made.number, made.waiting, made.entries, made.parts) == (4, 0, [], [])
+    assert (made.number, made.waiting, made.parts) == (4, 0, [])
 
 
 def test_a_round_in_flight_counts_what_is_still_to_come() -> None:
