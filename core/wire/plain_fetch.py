@@ -46,7 +46,8 @@ _NOTHING_SPECIAL: Final = b"\0\xff\xff\xff\xff"
 """In a partition of a response, the null array of aborted transactions, and the preferred read replica -1."""
 
 _NOTHING_ABORTED: Final = b"\1\xff\xff\xff\xff"
-"""The same fields for a reader with read_committed, whose array is empty."""
+"""In a partition of a response to a consumer with read_committed, the empty array of aborted transactions, and the
+preferred read replica -1."""
 
 _EPOCH_AND_COUNT: Final = Struct(">iB")
 _TOPIC: Final = Struct(">16sB")
