@@ -21,7 +21,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final, Protocol
 
-from odradek.core.effects import Append, HardLink, List, Read, Release, Remove, Replace, Sync, Truncate
+from odradek.core.effects import Append, FileSlice, HardLink, List, Read, Release, Remove, Replace, Sync, Truncate
 from odradek.core.events import Done, Event, Failed
 from odradek.core.types import Buffer, FileName, Instant, made
 from odradek.io.base import page_cache
@@ -43,8 +43,8 @@ ARRIVALS_PART: Final = 16
 number."""
 
 TAIL_BYTES: Final = 256 << 10
-"""This many bytes at the end of a file count as cached if they were appended in the present second. That saves readers
-at the end of a log the system calls of a check."""
+"""This many bytes at the end of a file count as cached if they were appended in this second or the last. That saves
+readers at the end of a log the system calls of a check."""
 
 PROMPT_READ_BYTES: Final = 1 << 20
 """When a round of the hub has read this many cached bytes, the completions of further reads wait until the hub has time
@@ -352,9 +352,22 @@ class Disk:
 
     def is_cached(self, file: OpenFile, at: int, size: int) -> bool:
         """Whether these bytes, at least one, can be read without waiting for the disk."""
-        if file.appended_in_s == self.now_s and at >= file.fresh_from and file.size - at <= TAIL_BYTES:
+        if file.appended_in_s >= self.now_s - 1 and at >= file.fresh_from and file.size - at <= TAIL_BYTES:
             return True
         return page_cache.is_cached(file.fd, at, size)
+
+    def read_cached(self, slice_: FileSlice) -> bytes | None:
+        """Return the bytes of a slice if its file is open, and they can be read without waiting. Otherwise, also after
+        an error, return None: the caller then uses `pin`, and learns of the error when it reads."""
+        name, at, size = slice_
+        file = self.files.table.get(name)
+        if file is None or self.health.dead or name in self.replacing or not self.is_cached(file, at, size):
+            return None
+        try:
+            data = os.pread(file.fd, size, at)
+        except OSError:
+            return None
+        return data if len(data) == size else None
 
     def load(self, job: ReadJob) -> None:
         """Have a thread read a part of a slice that is not cached."""

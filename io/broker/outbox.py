@@ -29,6 +29,10 @@ Stream: TypeAlias = "socket.socket | TlsStream"
 JOIN_BYTES_MAX: Final = 64 * 1024
 """Up to this size, copying the chunks into one buffer is cheaper than passing each to the kernel."""
 
+READ_AT_ONCE_BYTES_MAX: Final = 8 * 1024
+"""While a queue stays within this size, cached slices are read as they are queued. That is cheaper than to keep their
+files open until `flush`, which would read them too."""
+
 SENDFILE_BYTES_MIN: Final = 32 * 1024
 """From this size on, `system.send_file` is cheaper than reading and sending the slice."""
 
@@ -74,6 +78,7 @@ class Shelf(Protocol):
     def pin(self, name: FileName) -> OpenFile | None: ...
     def unpin(self, file: OpenFile) -> None: ...
     def is_cached(self, file: OpenFile, at: int, size: int) -> bool: ...
+    def read_cached(self, slice_: FileSlice) -> bytes | None: ...
     def load(self, job: ReadJob) -> None: ...
     def scarce(self, file: OpenFile) -> bool: ...
     def make_way(self, connections: int) -> bool: ...
@@ -114,6 +119,9 @@ class Outbox:
             if type(chunk) is bytes or not isinstance(chunk, FileSlice):  # A failing `isinstance` is slow.
                 put(chunk)
                 size += len(chunk)
+            elif 0 < chunk.size <= READ_AT_ONCE_BYTES_MAX - self.size - size and (data := disk.read_cached(chunk)):
+                put(data)
+                size += chunk.size
             elif chunk.size > 0:
                 file = disk.pin(chunk.file)
                 if file is None:

@@ -10,7 +10,7 @@ from types import SimpleNamespace
 import pytest
 
 from odradek.core.effects import FileSlice
-from odradek.io.broker.outbox import NotCached, Outbox
+from odradek.io.broker.outbox import READ_AT_ONCE_BYTES_MAX, NotCached, Outbox
 from odradek.io.broker.tls.stream import Engine, TlsStream
 from tests.support.pki import Authority
 
@@ -33,6 +33,10 @@ class OneFile:
 
     def is_cached(self, file, at, size):
         return True
+
+    def read_cached(self, slice_):
+        _, at, size = slice_
+        return DATA[at : at + size] if self.is_cached(self.file, at, size) else None
 
     def load(self, job):
         job.perform()
@@ -87,6 +91,17 @@ def test_only_a_large_response_takes_a_call_for_each_part(shelf, size, calls):
 
     assert b"".join(stream.sends) == expected
     assert len(stream.sends) == calls
+
+
+def test_small_slices_are_read_at_once_only_while_the_queue_is_short(shelf):
+    outbox = Outbox()
+
+    put_response(outbox, shelf, 1000)
+    assert shelf.pins == 0
+
+    for _ in range(50):
+        put_response(outbox, shelf, 1000)
+    assert outbox.memory < READ_AT_ONCE_BYTES_MAX + 1000
 
 
 def test_a_slow_peer_gets_each_byte_once_and_in_order(shelf):
