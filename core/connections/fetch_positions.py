@@ -7,7 +7,11 @@ the encoded name or id of a topic, followed by positions or by results (`wire/fu
 A position is *idle* if it has nothing to read. Its encoded result is then kept, until the request has other bytes for
 the partition, or the replica reports a change. All other positions are *changed*. Idle positions are only touched by
 built-in functions that take whole sequences, such as `map` and `join`, so no Python code runs for them. An idle topic
-still costs about a hundred bytecodes, which find its entry and count its fetches.
+still costs about twenty bytecodes, which append its entry and count its fetches.
+
+A consumer that gets all the records of a partition will almost always go on after them. So its position *advances* at
+once: it becomes idle at that offset, and the expected request needs no decoding. Any other request simply differs from
+the remembered bytes.
 
 Invariant: a position is either in `FetchPositions.changed`, or its result is current and it listens to its replica.
 """
@@ -15,22 +19,29 @@ Invariant: a position is either in `FetchPositions.changed`, or its result is cu
 from collections import deque
 from itertools import filterfalse
 from operator import attrgetter
+from struct import Struct
 from typing import Any, Final, Protocol
 
 from odradek.core.base.machine import Out
 from odradek.core.base.traffic import Traffic
 from odradek.core.connections.fetch_sessions import NO_SESSION, CachedPartition, FetchSession, Key
+from odradek.core.effects import Chunks, FileSlice
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
-from odradek.core.types import TopicPartition
-from odradek.core.wire.fetch import FetchPartition, PartitionData
-from odradek.core.wire.full_fetch import ChunkWriter, Entry, FullFetchLayout
+from odradek.core.types import Offset, TopicPartition
+from odradek.core.wire.fetch import FetchPartition, FetchResponse, PartitionData
+from odradek.core.wire.full_fetch import Entry, FullFetchLayout
 from odradek.core.wire.primitives import WireError
 
 INDEX_BYTES: Final = 4
 """A position begins with the index of its partition."""
 
+_SIZE_AND_CORRELATION_ID: Final = Struct(">ii")
 _result_of: Final = attrgetter("result")
+
+Splice = tuple[int, int, bytes, list[Any], int]
+"""A change that one response makes to the entry of a topic. It has the start and the end of the bytes that it replaces,
+the first new bytes, the chunks that follow those (such as slices of files), and the size of these chunks."""
 
 
 class PositionWaiter(Protocol):
@@ -56,11 +67,9 @@ class Position(CachedPartition):
         self.replica: Leader | Follower | None = None
         """The replica from which the consumer may read with its leader epoch; None until that has been checked."""
 
-    def mark_idle(self, replica: Leader | Follower, data: PartitionData) -> None:
-        """Keep `data`, which has no records, as the result until the replica reports a change."""
+    def mark_idle(self, replica: Leader | Follower) -> None:
+        """Keep `result`, which the caller has brought up to date, until the replica reports a change."""
         topic = self.topic
-        chunks: list[Any] = topic.owner.layout.encode_result(data)[0]
-        self.result = b"".join(chunks)
         topic.store_result(self)
         del topic.changed[self], topic.owner.changed[self.key]
         replica.listeners[self] = None
@@ -96,8 +105,8 @@ class TopicPositions:
     """
 
     __slots__ = (
-        "_by_bytes", "_cells", "_field", "_first_cell", "_id", "_name", "_position_row", "_result_row", "_splitter",
-        "changed", "count", "entry", "owner", "traffic",
+        "_by_bytes", "_cells", "_field", "_first_cell", "_head", "_id", "_name", "_position_row", "_result_row",
+        "_splitter", "changed", "count", "entry", "owner", "splices", "traffic",
     )  # fmt: skip
 
     def __init__(self, owner: "FetchPositions", field: bytes) -> None:
@@ -105,6 +114,8 @@ class TopicPositions:
         self._field = field
         self._name, self._id = owner.layout.decode_topic(field)
         self.count = 0
+        self._head = b""
+        """The beginning of the topic's entry: its topic field and `count`."""
         self._splitter = owner.layout.splitter(0)
         self._by_bytes: dict[bytes, Position] = {}
         self._cells: dict[bytes, int] = {}
@@ -116,6 +127,8 @@ class TopicPositions:
         self.changed: dict[Position, None] = {}
         self.entry: bytes | None = None
         """The topic's whole entry in the last response, as long as it can be sent again."""
+        self.splices: list[Splice] = []
+        """What the response that is being built has beyond the row of results."""
         self.traffic = Traffic()
         """The counters of the topic, once one of its replicas has been found."""
 
@@ -135,7 +148,10 @@ class TopicPositions:
                 if position.encoded.startswith(first[:INDEX_BYTES]):
                     first = position.encoded
         self._first_cell = cells.get(first, 0)
-        row = _rotated(positions, -self._first_cell * size)
+        wrapped = -self._first_cell * size
+        row = positions[wrapped:] + positions[:wrapped]
+        if self._position_row == row:
+            return True
         for position in self.changed:
             at = cells[position.encoded] * size
             encoded = row[at : at + size]
@@ -151,6 +167,7 @@ class TopicPositions:
         if len(positions) != self._splitter.size:
             self.count = len(positions) // layout.position_bytes
             self._splitter = layout.splitter(self.count)
+            self._head = self._field + layout.encode_count(self.count)
         self._cells = dict(zip(self._splitter.unpack(positions), range(self.count), strict=True))
         if len(self._cells) < self.count:
             raise WireError("a partition is named twice")
@@ -221,33 +238,63 @@ class TopicPositions:
         ranked.sort()
         return ranked
 
-    def write_entry(self, read: dict[Key, PartitionData], writer: ChunkWriter) -> None:
-        """Write the topic's entry in a response. `read` has the results of the changed positions."""
+    def advance(self, position: Position, replica: Leader | Follower, records: FileSlice, end: Offset) -> None:
+        """Put records into the next response, for a changed position whose `result` is up to date. They reach to the
+        offset `end`, at which the position becomes idle."""
         layout = self.owner.layout
-        head = self._field + layout.encode_count(self.count)
-        results = _rotated(bytes(self._result_row), self._first_cell * layout.result_bytes)
+        encoded = layout.with_offset(position.encoded, end)
+        cell = self._cells[encoded] = self._cells.pop(position.encoded)
+        self._by_bytes[encoded] = self._by_bytes.pop(position.encoded)
+        at = cell * layout.position_bytes
+        self._position_row[at : at + layout.position_bytes] = position.encoded = encoded
+        position.partition.fetch_offset = end
+        position.mark_idle(replica)
+        self.owner.by_topic[self._field] = b""  # A request that repeats the last one now differs from the positions.
+
+        result_at = len(self._head) + (cell - self._first_cell) % self.count * layout.result_bytes
+        tags_at = result_at + layout.result_bytes - len(layout.no_tags)
+        size = records.size
+        self.splices.append((result_at + layout.records_at, tags_at, layout.encode_count(size), [records], size))
+        self.traffic.bytes_out += size
+
+    def replace_result(self, position: Position, data: PartitionData) -> None:
+        """Put a result of the general path into the next response, for a position that stays changed."""
+        layout = self.owner.layout
+        rank = (self._cells[position.encoded] - self._first_cell) % self.count
+        result_at = len(self._head) + rank * layout.result_bytes
+        chunks: list[Any]
+        chunks, size = layout.encode_result(data)
+        first = chunks.pop(0)
+        self.splices.append((result_at, result_at + layout.result_bytes, first, chunks, size - len(first)))
+
+    def write_entry(self, chunks: list[Any], pending: list[bytes]) -> int:
+        """Write the topic's entry, with its splices, into a response. That consists of `chunks` and then of the
+        `pending` bytes, which are joined when another chunk must follow. Returns the size of the new chunks."""
+        layout, row = self.owner.layout, self._result_row
+        first = self._first_cell * layout.result_bytes
+        entry = b"".join((self._head, row[first:], row[:first], layout.no_tags))
         if not self.changed:
-            self.entry = head + results + layout.no_tags
-            writer.pending.append(self.entry)
-            return
-        writer.pending.append(head)
-        written = 0
-        for rank, position in self.changed_in_order():
-            writer.pending.append(results[written : rank * layout.result_bytes])
-            chunks, size = layout.encode_result(read[position.key])
-            writer.add(chunks, size)
-            written = (rank + 1) * layout.result_bytes
-        writer.pending.append(results[written:] + layout.no_tags)
-
-
-def _rotated(row: bytes, first_byte: int) -> bytes:
-    return row[first_byte:] + row[:first_byte]
+            self.entry = entry
+        written = total = 0
+        self.splices.sort()
+        for start, end, new_bytes, new_chunks, size in self.splices:
+            pending += (entry[written:start], new_bytes)
+            written = end
+            if new_chunks:
+                joined = b"".join(pending)
+                pending.clear()
+                chunks.append(joined)
+                chunks += new_chunks
+                total += len(joined) + size
+        self.splices.clear()
+        pending.append(entry[written:])
+        return total
 
 
 class FetchPositions:
     """The positions in the last fetch of one connection."""
 
-    __slots__ = ("_by_topic", "_entries", "changed", "layout", "session", "topics", "waiter")
+    __slots__ = ("_entries", "_plain_fields", "by_topic", "changed", "layout", "session", "topics", "waiter")
 
     def __init__(self, layout: FullFetchLayout) -> None:
         self.layout = layout
@@ -258,15 +305,17 @@ class FetchPositions:
         self.changed: dict[Key, Position] = {}
         self.waiter: PositionWaiter | None = None
         self._entries: list[Entry] = []
-        self._by_topic: dict[bytes, bytes] = {}
+        self.by_topic: dict[bytes, bytes] = {}
         """The bytes of each topic's positions in the last request, in the order of the response."""
+        self._plain_fields = (b"", b"")
+        """The bytes before and after the entries of a response whose other fields have their defaults."""
 
     def update(self, entries: list[Entry], by_topic: dict[bytes, bytes]) -> None:
         """Adopt the entries of a new request, for which `by_topic` is the result of `positions_by_topic`. After a
         `WireError`, only `clear` may be called."""
         topics = self.topics
         count_before = len(self.session.cached)
-        for field, positions in filterfalse(self._by_topic.items().__contains__, by_topic.items()):
+        for field, positions in filterfalse(self.by_topic.items().__contains__, by_topic.items()):
             if field not in topics:
                 topics[field] = TopicPositions(self, field)
             topics[field].update(positions)
@@ -277,8 +326,17 @@ class FetchPositions:
         if len(self.session.cached) < count_before:  # The copies release the memory of the deleted items.
             self.session.cached = dict(self.session.cached)
             self.changed = dict(self.changed)
+        if len(by_topic) != len(self.by_topic):
+            self._plain_fields = self.layout.around_entries(FetchResponse(), len(by_topic))
         self._entries = entries
-        self._by_topic = by_topic
+        self.by_topic = by_topic
+
+    def update_only_entry(self, positions: bytes) -> None:
+        """Do what `update` does, if this request and the last one have a single entry, of the same topic and size."""
+        field = self._entries[0][0]
+        self._entries[0] = (field, positions)
+        self.by_topic[field] = positions
+        self.topics[field].update(positions)
 
     def clear(self) -> None:
         """Forget all positions."""
@@ -302,15 +360,22 @@ class FetchPositions:
                     ordered[position.key] = position
         return ordered
 
-    def write_entries(self, read: dict[Key, PartitionData]) -> ChunkWriter:
-        """Encode the entries of a response, and count the idle positions as fetched. `read` has the results of the
-        changed ones."""
-        writer = ChunkWriter()
-        for topic in map(self.topics.__getitem__, self._by_topic):
+    def encode_response(self, correlation_id: int, fields: FetchResponse | None) -> Chunks:
+        """Return the frame of a response, and count the idle positions as fetched. Each changed position must have had
+        its result replaced. `fields` has the other fields and no topics, or is None if they all have their defaults."""
+        before, after = self._plain_fields if fields is None else self.layout.around_entries(fields, len(self.topics))
+        chunks: list[Any] = []
+        pending = [before]
+        size = 4  # The correlation id.
+        for topic in map(self.topics.__getitem__, self.by_topic):
             if topic.entry is None:
-                topic.write_entry(read, writer)
+                size += topic.write_entry(chunks, pending)
                 topic.traffic.fetches += topic.count - len(topic.changed)
             else:
-                writer.pending.append(topic.entry)
+                pending.append(topic.entry)
                 topic.traffic.fetches += topic.count
-        return writer
+        pending.append(after)
+        if last := b"".join(pending):
+            chunks.append(last)
+        chunks[0] = _SIZE_AND_CORRELATION_ID.pack(size + len(last), correlation_id) + chunks[0]
+        return tuple(chunks)

@@ -24,17 +24,18 @@ from odradek.core.connections.fetch_positions import FetchPositions, Position
 from odradek.core.connections.fetch_sessions import CachedPartition, Key, is_sessionless
 from odradek.core.connections.served import ServedApi
 from odradek.core.connections.session import Call, Session
+from odradek.core.effects import FileSlice
 from odradek.core.errors import Refused
 from odradek.core.kernel.broker import Broker
 from odradek.core.limits import MIB
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.view import divergence
-from odradek.core.requests.fetch import NO_RECORDS, FetchCall
+from odradek.core.requests.fetch import FetchCall
 from odradek.core.requests.fetch_views import ANYWHERE, READ_COMMITTED, Replica, view_of
 from odradek.core.requests.replica_view import BY_CLIENTS
 from odradek.core.requests.tail_fetch import newest_batches
 from odradek.core.security.acl import Operation, ResourceType
-from odradek.core.types import MS, NO_EPOCH, Now
+from odradek.core.types import MS, NO_EPOCH, Now, Offset
 from odradek.core.wire.fetch import FetchableTopicResponse, FetchRequest, FetchResponse, PartitionData
 from odradek.core.wire.frames import decode_request
 from odradek.core.wire.full_fetch import FULL_VERSIONS, layout_of, positions_by_topic
@@ -86,6 +87,10 @@ class SessionlessFetch:
         self._body = FetchRequest()
         self._max_bytes = 0
         """The value that `_body.max_bytes` had before a quota lowered it."""
+        self._around_positions: tuple[bytes, bytes] | None = None
+        """If the last request had one entry: its bytes from the correlation id to the positions, and after them."""
+        self._cost = 0
+        """What the last request has reserved of the node's budget."""
         self._conditions: tuple[object, ...] = ()
         """What the results of all idle positions depend on, beside their replicas."""
 
@@ -129,20 +134,33 @@ class SessionlessFetch:
         return True
 
     def _adopt(self, frame: bytes, now: Now) -> bool:
-        """Take over the settings and the positions of a request, and return whether that has succeeded."""
-        layout, partitions_max = self.positions.layout, self.broker.limits.fetch_partitions_max
+        """Take over the settings and the positions of a request, and return whether that has succeeded. The
+        request of a consumer of one topic usually differs from the last only in its positions, and needs no parsing."""
         try:
-            without_topics, entries = layout.split(frame, partitions_max)
-            if without_topics[8:] != self._settings and not self._adopt_settings(without_topics):
-                return False
-            by_topic = positions_by_topic(entries)
-            count = sum(map(len, by_topic.values())) // layout.position_bytes
-            cost = count + TOPIC_COST * (len(by_topic) - 1)
-            if count > partitions_max or not self.broker.position_budget.reserve(self, cost, now.mono):
-                return False
-            self.positions.update(entries, by_topic)
+            if self._around_positions is None or len(frame) != self.call.size:
+                return self._adopt_entries(frame, now)
+            before, after = self._around_positions
+            if not (frame.startswith(before, 8) and frame.endswith(after)):
+                return self._adopt_entries(frame, now)
+            self.positions.update_only_entry(frame[8 + len(before) : len(frame) - len(after)])
         except WireError:
             return False
+        return self.broker.position_budget.reserve(self, self._cost, now.mono)
+
+    def _adopt_entries(self, frame: bytes, now: Now) -> bool:
+        """Adopt a request that may have other settings or topics than the last one. Raises `WireError`."""
+        layout, partitions_max = self.positions.layout, self.broker.limits.fetch_partitions_max
+        without_topics, entries, end = layout.split(frame, partitions_max)
+        if without_topics[8:] != self._settings and not self._adopt_settings(without_topics):
+            return False
+        by_topic = positions_by_topic(entries)
+        size = sum(map(len, by_topic.values()))
+        count = size // layout.position_bytes
+        self._cost = count + TOPIC_COST * (len(by_topic) - 1)
+        if count > partitions_max or not self.broker.position_budget.reserve(self, self._cost, now.mono):
+            return False
+        self.positions.update(entries, by_topic)
+        self._around_positions = (frame[8 : end - size], frame[end:]) if len(entries) == 1 else None
         return True
 
     def _adopt_settings(self, without_topics: bytes) -> bool:
@@ -170,7 +188,7 @@ class SessionlessFetch:
         if may_wait and self.broker.park(self.call, self, now.mono + self._body.max_wait_ms * MS):
             self.positions.waiter = self
         else:
-            self.send({}, None, out)
+            self._send_records([], out)
         return True
 
     # The changed positions ---------------------------------------------------------------------------------------
@@ -196,9 +214,9 @@ class SessionlessFetch:
         for position in list(self.positions.changed.values()):
             self._examine(position)
 
-    def _examine(self, position: Position) -> PartitionData | None:
-        """Mark a changed position as idle if it has nothing to read. If it has records to read, return its result
-        without them. A position that needs the general path stays changed, and has no result."""
+    def _examine(self, position: Position) -> Offset | None:
+        """Bring the result of a changed position up to date, and mark it as idle if it has nothing to read. If it has
+        records to read, return the offset after them. A position that needs the general path stays changed."""
         replica = position.replica
         if replica is None or replica.failure is not None:
             replica = position.replica = self._find_replica(position)
@@ -209,20 +227,17 @@ class SessionlessFetch:
         # The end of a rebuild of the producer state moves the last stable offset, and is not reported to listeners.
         if log.quarantined or log.rebuild is not None or offset < start or not log.start <= offset <= high_watermark:
             return None
-        if position.partition.last_fetched_epoch != NO_EPOCH and _diverges(replica, position):
+        if position.partition.last_fetched_epoch != NO_EPOCH and _diverges(replica, position, offset):
             return None
         reads_committed = self._body.isolation_level == READ_COMMITTED
-        data: PartitionData = _data(
-            partition_index=position.partition.partition,
-            high_watermark=high_watermark,
-            last_stable_offset=log.last_stable_offset(high_watermark),
-            log_start_offset=start,
-            aborted_transactions=() if reads_committed else None,
-            records=NO_RECORDS,
+        last_stable = log.last_stable_offset(high_watermark)
+        position.result = self.positions.layout.empty_result(
+            position.partition.partition, high_watermark, last_stable, start, reads_committed
         )
-        if offset < (data.last_stable_offset if reads_committed else high_watermark):
-            return data
-        position.mark_idle(replica, data)
+        end = last_stable if reads_committed else high_watermark
+        if offset < end:
+            return end
+        position.mark_idle(replica)
         return None
 
     def _find_replica(self, position: Position) -> Replica | None:
@@ -246,51 +261,53 @@ class SessionlessFetch:
         call, limits, changed = self.call, self.broker.limits, self.positions.changed
         since = call.received - limits.fetch_trust_ms * MS  # Batches that were written earlier need a check of CRCs.
         reads_committed = self._body.isolation_level == READ_COMMITTED
-        read: dict[Key, PartitionData] = {}
-        sizes: dict[Position, int] = {}
+        found: list[tuple[Position, Replica, FileSlice, Offset]] = []
+        size = 0
         for position in list(changed.values()):
-            data = self._examine(position)
-            if data is None or position.replica is None:
+            end = self._examine(position)
+            replica = position.replica
+            if end is None or replica is None:
                 continue
-            end = data.last_stable_offset if reads_committed else data.high_watermark
-            records = newest_batches(position.replica.log, position.partition, end, since, reads_committed)
+            records = newest_batches(replica.log, position.partition, end, since, reads_committed)
             if records is None:
                 return False
-            data.records = (records,)
-            read[position.key] = data
-            sizes[position] = records.size
-        if not read or len(read) < len(changed):
+            if position.partition.last_fetched_epoch != NO_EPOCH and _diverges(replica, position, end):
+                return False  # The position would not be idle after these records.
+            found.append((position, replica, records, end))
+            size += records.size
+        if not found or len(found) < len(changed):
             return False
         # Below half of its limit, the general path never takes a response for full.
-        if not self._body.min_bytes <= sum(sizes.values()) < min(self._body.max_bytes, limits.fetch_bytes_max) // 2:
+        if not self._body.min_bytes <= size < min(self._body.max_bytes, limits.fetch_bytes_max) // 2:
             return False
 
-        for position, size in sizes.items():
-            traffic = position.topic.traffic
-            traffic.fetches += 1
-            traffic.bytes_out += size
-            if isinstance(position.replica, Leader):
-                position.replica.consumed(call.session.conn, call.received)
-        self.send(read, None, out)
+        slices = []
+        for position, replica, records, end in found:
+            position.topic.advance(position, replica, records, end)
+            slices.append(records)
+            if isinstance(replica, Leader):
+                replica.consumed(call.session.conn, call.received)
+        self._send_records(slices, out)
         return True
 
-    def send(self, read: dict[Key, PartitionData], fields: FetchResponse | None, out: Out) -> None:
-        """Send the response. `read` has the results of all changed positions. `fields` has the fields of the response
-        other than its topics, or is None if they have their defaults."""
-        call, positions = self.call, self.positions
-        positions.waiter = None
+    def _send_records(self, slices: list[FileSlice], out: Out) -> None:
+        """Respond when all positions are idle. Some may just have advanced over the records in `slices`."""
+        response = None
+        if self.call.response_hooks:
+            response = _response(responses=(_topic(partitions=(_data(records=tuple(slices)),)),))
+        self.send(response, out)
+
+    def send(self, response: FetchResponse | None, out: Out) -> None:
+        """Send the results that the positions have. `response` has the other fields, and its records are only shown to
+        the hooks of the call. It may be None if there are no hooks, and those fields have their defaults."""
+        call = self.call
+        self.positions.waiter = None
         self.broker.unpark(call)
-        if call.response_hooks:  # A quota charges the records, and sets the throttle time.
-            fields = fields or _response()
-            fields.responses = (_topic(partitions=tuple(read.values())),)
-            for amend in call.response_hooks:
-                amend(call, fields, out)
-        if fields is not None:
-            fields.responses = ()
-        entries = positions.write_entries(read)
-        call.session.finish(
-            call, positions.layout.join(call.correlation_id, fields, len(positions.topics), entries), out
-        )
+        if response is not None:
+            for amend in call.response_hooks:  # A quota charges the records, and sets the throttle time.
+                amend(call, response, out)
+            response.responses = ()
+        call.session.finish(call, self.positions.encode_response(call.correlation_id, response), out)
 
     # Waiting: the methods of `PositionWaiter` and `Parked` -------------------------------------------------------
 
@@ -308,7 +325,7 @@ class SessionlessFetch:
         if self.positions.changed:
             self._hand_over().expire(now, out)
         else:
-            self.send({}, None, out)
+            self._send_records([], out)
 
     def abandon(self, out: Out) -> None:
         """Stop waiting, because the connection has closed."""
@@ -357,17 +374,18 @@ class ChangedFetchCall(FetchCall):
 
     def send(self, response: FetchResponse, out: Out) -> None:
         """Send the response, with the idle positions added. None has changed since the last `collect`."""
-        read: dict[Key, PartitionData] = {}
+        changed = self._owner.positions.changed
+        assert len(changed) == sum(len(topic.partitions) for topic in response.responses)
         for topic in response.responses:
             for data in topic.partitions:
-                read[topic.topic, topic.topic_id, data.partition_index] = data
-        self._owner.send(read, response, out)
+                position = changed[topic.topic, topic.topic_id, data.partition_index]
+                position.topic.replace_result(position, data)
+        self._owner.send(response, out)
 
 
-def _diverges(replica: Replica, position: Position) -> bool:
-    """Whether the consumer's last record may not be the one that the log has before its offset."""
-    requested = position.partition
+def _diverges(replica: Replica, position: Position, offset: Offset) -> bool:
+    """Whether the consumer's last record may not be the one that the log has before `offset`."""
     try:
-        return divergence(replica.log, requested.fetch_offset, requested.last_fetched_epoch) is not None
+        return divergence(replica.log, offset, position.partition.last_fetched_epoch) is not None
     except Refused:
         return True

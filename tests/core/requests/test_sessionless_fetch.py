@@ -1,6 +1,6 @@
 """A fetch without a session gets the same bytes, at the same time, on the fast path and on the general one."""
 
-from itertools import groupby
+from itertools import groupby, product
 from random import Random
 from sys import getsizeof
 
@@ -38,10 +38,10 @@ FIELDS = ("partition", "current_leader_epoch", "fetch_offset", "partition_max_by
 class Consumer:
     """A consumer that mostly repeats its fetch with the next offsets, and sometimes changes something else."""
 
-    def __init__(self, rng, version, rack=""):
+    def __init__(self, rng, version, rack="", topics=TOPICS):
         self.rng = rng
         self.version = version
-        self.offsets = {(name, index): 0 for name in TOPICS for index in range(COUNT)}
+        self.offsets = {(name, index): 0 for name in topics for index in range(COUNT)}
         self.epochs = {}
         self.ids = {}
         self.paused = set()
@@ -93,7 +93,7 @@ class Consumer:
                     self.offsets[key] = next_offset(data)
 
 
-def history(version, positions_max):
+def history(version, topics, positions_max):
     """Return what a consumer is sent while records, transactions, topics, rights and its quota change, and the number
     of its fetches whose positions the node has remembered."""
     rng = Random(version)
@@ -103,7 +103,7 @@ def history(version, positions_max):
     grant(root, "READ TOPIC *")
     for name in TOPICS:
         create(root, name, COUNT)
-    consumer = Consumer(rng, version)
+    consumer = Consumer(rng, version, topics=topics)
     for step in range(120):
         if step % 5 == 0:
             consumer.refresh(broker)
@@ -138,11 +138,11 @@ def history(version, positions_max):
     return [*seen, traffic.fetches, traffic.bytes_out, broker.authorizer.denials], remembered
 
 
-@pytest.mark.parametrize("version", FULL_VERSIONS)
-def test_both_paths_send_and_count_the_same(version):
-    fast, remembered = history(version, positions_max=100)
+@pytest.mark.parametrize(("version", "topics"), [*product(FULL_VERSIONS, [TOPICS]), *product((4, 11, 16), TOPICS)])
+def test_both_paths_send_and_count_the_same(version, topics):
+    fast, remembered = history(version, topics, positions_max=100)
 
-    assert (fast, 0) == history(version, positions_max=0)
+    assert (fast, 0) == history(version, topics, positions_max=0)
     assert remembered > 100
 
 
@@ -252,6 +252,20 @@ def test_a_right_that_is_revoked_during_the_wait_hides_the_high_watermarks():
     response = app.take()
     assert codes(response) == {ErrorCode.TOPIC_AUTHORIZATION_FAILED}
     assert {data.high_watermark for data in response.responses[0].partitions} == {-1}
+
+
+@pytest.mark.parametrize("has_second_topic", [False, True])
+def test_a_consumer_that_repeats_its_request_gets_the_same_records_again(has_second_topic):
+    _, root, _ = with_remembered_consumer()
+    create(root, "u", 1)
+    request = whole_topic()
+    if has_second_topic:
+        request.topics += fetching("u", (0, 0)).topics
+    root.request(production("t", batch(b"v"), 2), 12)
+
+    responses = [root.request(request, 12) for _ in range(4)]
+
+    assert [next_offset(response.responses[0].partitions[2]) for response in responses] == [1] * 4
 
 
 def test_a_consumer_that_then_fetches_as_a_replica_is_refused():
