@@ -21,7 +21,7 @@ The contract of both drivers (`tests/test_disk_contract.py` runs against each):
 8. After a crash a file is its synced prefix plus some, possibly torn, part of the rest.
 9. `Append` creates the file, and its directories, if they are missing.  A missing file reads as empty, and truncating,
    syncing or removing it completes at once.  `Done(remove.then)`: the removal survives a power cut.
-10. A `FileSlice` in a `Send` is read when it is sent, even if its file was truncated or removed meanwhile.  (Then the
+10. A `FileSlice` in a `Send` may be read later, even if its file was truncated or removed meanwhile.  (Then the
     driver may close the connection instead; it never sends other bytes in their place.)  If the disk does not return
     the bytes, the driver feeds `Unreadable` and closes the connection.
 

@@ -40,8 +40,8 @@ _SIZE_AND_CORRELATION_ID: Final = Struct(">ii")
 _result_of: Final = attrgetter("result")
 
 Splice = tuple[int, int, bytes, list[Any], int]
-"""A change that one response makes to the entry of a topic. It has the start and the end of the bytes that it replaces,
-the first new bytes, the chunks that follow those (such as slices of files), and the size of these chunks."""
+"""A replacement of bytes in the entry of a topic, for one response: `(start, end, prefix, inserted, inserted_bytes)`.
+The bytes from `start` to `end` give way to the bytes `prefix` and the chunks `inserted`, such as slices of files."""
 
 
 class PositionWaiter(Protocol):
@@ -52,7 +52,7 @@ class PositionWaiter(Protocol):
 
 
 class Position(CachedPartition):
-    """One partition of the consumer, with its last request for it."""
+    """One partition of the consumer, with its last request for it, or with the expected next one."""
 
     __slots__ = ("encoded", "key", "replica", "result", "topic")
 
@@ -61,9 +61,10 @@ class Position(CachedPartition):
         self.topic = topic
         self.key = key
         self.encoded = encoded
-        """The bytes of `partition` in the request."""
+        """The bytes of `partition` in a request."""
         self.result = bytes(topic.owner.layout.result_bytes)
-        """The encoded result while the position is idle, and otherwise any bytes of the same size."""
+        """The encoded result while the position is idle. Otherwise it is outdated, and the owner of the positions
+        replaces it before `mark_idle` or `TopicPositions.advance`."""
         self.replica: Leader | Follower | None = None
         """The replica from which the consumer may read with its leader epoch; None until that has been checked."""
 
@@ -121,14 +122,15 @@ class TopicPositions:
         self._cells: dict[bytes, int] = {}
         """The number of each position's cell, by its bytes."""
         self._position_row = bytearray()
+        """The encoded positions, in the order of their cells. The next row has their results."""
         self._result_row = bytearray()
         self._first_cell = 0
         """The cell of the position with which the last request began."""
         self.changed: dict[Position, None] = {}
         self.entry: bytes | None = None
-        """The topic's whole entry in the last response, as long as it can be sent again."""
+        """The topic's entry without records, which can be sent again until a position or their order changes."""
         self.splices: list[Splice] = []
-        """What the response that is being built has beyond the row of results."""
+        """The replacements that the next `write_entry` applies and clears."""
         self.traffic = Traffic()
         """The counters of the topic, once one of its replicas has been found."""
 
@@ -262,14 +264,14 @@ class TopicPositions:
         layout = self.owner.layout
         rank = (self._cells[position.encoded] - self._first_cell) % self.count
         result_at = len(self._head) + rank * layout.result_bytes
-        chunks: list[Any]
         chunks, size = layout.encode_result(data)
-        first = chunks.pop(0)
-        self.splices.append((result_at, result_at + layout.result_bytes, first, chunks, size - len(first)))
+        prefix = chunks.pop(0)
+        assert isinstance(prefix, bytes)
+        self.splices.append((result_at, result_at + layout.result_bytes, prefix, chunks, size - len(prefix)))
 
     def write_entry(self, chunks: list[Any], pending: list[bytes]) -> int:
         """Write the topic's entry, with its splices, into a response. That consists of `chunks` and then of the
-        `pending` bytes, which are joined when another chunk must follow. Returns the size of the new chunks."""
+        `pending` bytes, which are joined when another chunk must follow. Returns the size that `chunks` gains."""
         layout, row = self.owner.layout, self._result_row
         first = self._first_cell * layout.result_bytes
         entry = b"".join((self._head, row[first:], row[:first], layout.no_tags))
@@ -277,15 +279,15 @@ class TopicPositions:
             self.entry = entry
         written = total = 0
         self.splices.sort()
-        for start, end, new_bytes, new_chunks, size in self.splices:
-            pending += (entry[written:start], new_bytes)
+        for start, end, prefix, inserted, inserted_bytes in self.splices:
+            pending += (entry[written:start], prefix)
             written = end
-            if new_chunks:
+            if inserted:
                 joined = b"".join(pending)
                 pending.clear()
                 chunks.append(joined)
-                chunks += new_chunks
-                total += len(joined) + size
+                chunks += inserted
+                total += len(joined) + inserted_bytes
         self.splices.clear()
         pending.append(entry[written:])
         return total
@@ -306,7 +308,8 @@ class FetchPositions:
         self.waiter: PositionWaiter | None = None
         self._entries: list[Entry] = []
         self.by_topic: dict[bytes, bytes] = {}
-        """The bytes of each topic's positions in the last request, in the order of the response."""
+        """The bytes of each topic's positions in the last request, in the order of the response. They are empty
+        for a topic in which a position has advanced since."""
         self._plain_fields = (b"", b"")
         """The bytes before and after the entries of a response whose other fields have their defaults."""
 

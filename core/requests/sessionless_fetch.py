@@ -88,9 +88,10 @@ class SessionlessFetch:
         self._max_bytes = 0
         """The value that `_body.max_bytes` had before a quota lowered it."""
         self._around_positions: tuple[bytes, bytes] | None = None
-        """If the last request had one entry: its bytes from the correlation id to the positions, and after them."""
+        """If the last request had one entry: its bytes between the correlation id and the positions, and its bytes
+        after the positions."""
         self._cost = 0
-        """What the last request has reserved of the node's budget."""
+        """The number of positions that the last request has reserved in `broker.position_budget`."""
         self._conditions: tuple[object, ...] = ()
         """What the results of all idle positions depend on, beside their replicas."""
 
@@ -216,7 +217,8 @@ class SessionlessFetch:
 
     def _examine(self, position: Position) -> Offset | None:
         """Bring the result of a changed position up to date, and mark it as idle if it has nothing to read. If it has
-        records to read, return the offset after them. A position that needs the general path stays changed."""
+        records to read, return the offset after them. Return None for an idle position, and for one that needs the
+        general path and so stays changed."""
         replica = position.replica
         if replica is None or replica.failure is not None:
             replica = position.replica = self._find_replica(position)
@@ -293,7 +295,7 @@ class SessionlessFetch:
     def _send_records(self, slices: list[FileSlice], out: Out) -> None:
         """Respond when all positions are idle. Some may just have advanced over the records in `slices`."""
         response = None
-        if self.call.response_hooks:
+        if self.call.response_hooks:  # They only add up the sizes of records, so one partition stands in for all.
             response = _response(responses=(_topic(partitions=(_data(records=tuple(slices)),)),))
         self.send(response, out)
 

@@ -27,7 +27,8 @@ FULL_VERSIONS: Final = range(4, 19)
 SMALL_ENTRY_POSITIONS: Final = 32
 FEW_ENTRIES: Final = 8
 """If more than so many entries follow, those with at most `SMALL_ENTRY_POSITIONS` are found by a regular expression,
-so that no Python code runs for each of a consumer's many small topics."""
+so that no Python code runs for each of a consumer's many small topics. The expression needs counts of a fixed size,
+so they must stay below 127."""
 
 TOPIC_NAME_BYTES_MAX: Final = 249
 _TOPIC_ID_BYTES: Final = 16
@@ -57,8 +58,9 @@ class FullFetchLayout:
         self._offsets = Struct(">i2xqqq")
         """The beginning of a result: the partition, no error, and three offsets. Version 4 lacks the last of them."""
         self._offsets_bytes = self._offsets.size if version >= 5 else self._offsets.size - 8
-        self._uncommitted_end = self._after_offsets(PartitionData(records=b"", aborted_transactions=None))
-        self._committed_end = self._after_offsets(PartitionData(records=b"", aborted_transactions=()))
+        self._uncommitted_suffix = self._after_offsets(PartitionData(records=b"", aborted_transactions=None))
+        self._committed_suffix = self._after_offsets(PartitionData(records=b"", aborted_transactions=()))
+        """The two suffixes are the bytes of an empty result after its offsets, at each isolation level."""
         self._fetch_offset_at = 8 if version >= 9 else 4
         self._decode_position = nested_decoder(FetchRequest, FetchPartition, version)
         replica_id_bytes = 4 if version <= 14 else 0
@@ -79,7 +81,7 @@ class FullFetchLayout:
         return uvarint(count + 1) if self._is_flexible else count.to_bytes(4, "big")
 
     def split(self, frame: bytes, entries_max: int) -> tuple[bytes, list[Entry], int]:
-        """Return the frame of the same request without entries, the entries, and the byte after the last position.
+        """Return the frame of the same request without entries, the entries, and where the last position ends.
         There must be from 1 to `entries_max` entries, and each must have a position. The result is valid only if
         `decode_position` accepts all positions."""
         header_end = _CLIENT_ID_AT + max(0, int.from_bytes(frame[8:_CLIENT_ID_AT], "big", signed=True))
@@ -188,7 +190,7 @@ class FullFetchLayout:
     ) -> bytes:
         """Return the result for a partition that has no error and no records."""
         offsets = self._offsets.pack(partition, high_watermark, last_stable, start)[: self._offsets_bytes]
-        return offsets + (self._committed_end if reads_committed else self._uncommitted_end)
+        return offsets + (self._committed_suffix if reads_committed else self._uncommitted_suffix)
 
     def around_entries(self, fields: FetchResponse, count: int) -> tuple[bytes, bytes]:
         """Return the bytes of a response from its correlation id to its `count` entries, and those after the entries.

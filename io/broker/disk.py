@@ -358,11 +358,12 @@ class Disk:
 
     def read_cached(self, slice_: FileSlice) -> bytes | None:
         """Return the bytes of a slice if its file is open, and they can be read without waiting. Otherwise, also after
-        an error, return None: the caller then uses `pin`, and learns of the error when it reads."""
+        an error, or if they are still queued for writing, return None: the caller must then use `pin`."""
         name, at, size = slice_
         file = self.files.table.get(name)
         if file is None or self.health.dead or name in self.replacing or not self.is_cached(file, at, size):
             return None
+        self.files.existing(name)  # The file now counts as recently used.
         try:
             data = os.pread(file.fd, size, at)
         except OSError:

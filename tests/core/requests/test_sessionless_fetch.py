@@ -138,7 +138,9 @@ def history(version, topics, positions_max):
     return [*seen, traffic.fetches, traffic.bytes_out, broker.authorizer.denials], remembered
 
 
-@pytest.mark.parametrize(("version", "topics"), [*product(FULL_VERSIONS, [TOPICS]), *product((4, 11, 16), TOPICS)])
+@pytest.mark.parametrize(
+    ("version", "topics"), [*product(FULL_VERSIONS, [TOPICS]), *product((4, 11, 16), (["a"], ["b"]))]
+)
 def test_both_paths_send_and_count_the_same(version, topics):
     fast, remembered = history(version, topics, positions_max=100)
 

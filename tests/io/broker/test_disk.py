@@ -7,7 +7,7 @@ import threading
 
 import pytest
 
-from odradek.core.effects import Append, List, Read, Remove, Replace, Sync, Truncate
+from odradek.core.effects import Append, FileSlice, List, Read, Remove, Replace, Sync, Truncate
 from odradek.core.events import Done, Failed
 from odradek.core.log.journal import journal_file
 from odradek.core.log.marker import MARKER, open_marker
@@ -324,6 +324,25 @@ def test_what_an_interrupted_replace_left_is_not_listed_and_goes_away(bench, tmp
 
     assert bench.perform(List(1)) == [Done(1, ())]
     assert sorted(path.name for path in tmp_path.iterdir()) == [".lock", "meta.properties"]
+
+
+def test_a_slice_is_read_at_once_only_if_all_its_bytes_are_written(bench):
+    bench.perform(Append("f", (b"written",), 1))
+    bench.disk.append(Append("f", (b"queued",), 2))
+
+    assert bench.disk.read_cached(FileSlice("f", 1, 6)) == b"ritten"
+    assert bench.disk.read_cached(FileSlice("f", 1, 7)) is None
+    assert bench.disk.read_cached(FileSlice("missing", 0, 1)) is None
+
+
+@pytest.mark.parametrize(("age_s", "expected"), [(0, b"new"), (1, b"new"), (2, None)])
+def test_only_recent_appends_count_as_cached_without_a_check(bench, monkeypatch, age_s, expected):
+    monkeypatch.setattr("odradek.io.base.page_cache.is_cached", lambda fd, at, size: False)
+    bench.perform(Append("f", (b"new",), 1))
+
+    bench.disk.set_time(age_s)
+
+    assert bench.disk.read_cached(FileSlice("f", 0, 3)) == expected
 
 
 def test_a_held_file_can_be_read_after_its_removal(bench):
