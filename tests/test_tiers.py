@@ -78,7 +78,7 @@ def test_each_folder_of_the_third_tier_is_a_part_with_a_row_in_the_readme():
     parts = release("--list").stdout.split()
     readme = (ROOT / "tests/README.md").read_text("utf-8")
 
-    assert parts == [*(Path(folder).name for folder in folders_of("release_folders")), "macos"]
+    assert parts == [*(Path(folder).name for folder in folders_of("release_folders")), "macos", "branches"]
     assert len(set(parts)) == len(parts)
     assert [part for part in parts if f"\n| `{part}` |" not in readme] == []
 

@@ -35,10 +35,12 @@ jobs:
     container:
       image: debian:12
       options: --init --privileged --volume /tmp # The tests create namespaces, loop devices, and overlays in /tmp.
-    timeout-minutes: 60
+    timeout-minutes: ${{ matrix.part == 'branches' && 120 || 60 }} # That part runs the first two tiers.
     steps:
       - run: apt-get update -qq && apt-get install -y -qq --no-install-recommends ca-certificates git python3
       - uses: actions/checkout@v5
+        with:
+          fetch-depth: 2 # A fresh seed that fails is run again on the parent commit.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: mamba-org/setup-micromamba@v2
         with:
