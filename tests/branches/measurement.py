@@ -27,15 +27,17 @@ class NothingMeasured(Exception):
 def mark(root: Path, sources: list[Path], flag_file: Path) -> int:
     """Begin a new measurement of these sources below `root`, and return the number of their branches."""
     flag_file.unlink(missing_ok=True)  # A process of an earlier measurement may still have it mapped.
-    branches: list[Branch] = []
     with _branch_list(flag_file).open("w") as branch_list:
-        for source in sources:
-            tree = ast.parse(source.read_bytes(), source)
-            ProbeWriter(source.relative_to(root).as_posix(), branches).rewrite(tree, flag_file.resolve())
-            _write_bytecode(source, compile(tree, source, "exec", dont_inherit=True))
+        branches = _write_probes(root, sources, flag_file, set())
         json.dump(branches, branch_list)
     flag_file.write_bytes(b"\1" * len(branches))
     return len(branches)
+
+
+def prune(root: Path, sources: list[Path], flag_file: Path) -> int:
+    """Remove the probes that have run, and return how many are left.  The sources must be as they were for `mark`."""
+    already_run = {number for number, is_pending in enumerate(_read_flags(flag_file)) if not is_pending}
+    return len(_write_probes(root, sources, flag_file, already_run)) - len(already_run)
 
 
 def restore(sources: list[Path]) -> None:
@@ -46,9 +48,7 @@ def restore(sources: list[Path]) -> None:
 
 def report(flag_file: Path) -> list[str]:
     """Return the lines of the report: the outermost branches that have not run, file by file, and then the totals."""
-    pending = flag_file.read_bytes()
-    if all(pending):
-        raise NothingMeasured(f"{flag_file} records no branch: run the tests after `mark`, with the same Python")
+    pending = _read_flags(flag_file)
     branches = [Branch(*fields) for fields in json.loads(_branch_list(flag_file).read_bytes())]
     missed = [branch for branch, is_pending in zip(branches, pending, strict=True) if is_pending]
     outermost = [branch for branch in missed if branch.parent is None or not pending[branch.parent]]
@@ -65,6 +65,23 @@ def report(flag_file: Path) -> list[str]:
 
 def _branch_list(flag_file: Path) -> Path:
     return flag_file.with_name(f"{flag_file.name}.json")
+
+
+def _read_flags(flag_file: Path) -> bytes:
+    pending = flag_file.read_bytes()
+    if all(pending):
+        raise NothingMeasured(f"{flag_file} records no branch: run the tests after `mark`, with the same Python")
+    return pending
+
+
+def _write_probes(root: Path, sources: list[Path], flag_file: Path, already_run: set[int]) -> list[Branch]:
+    """Write bytecode with a probe for each branch whose number is not in `already_run`, and return all branches."""
+    branches: list[Branch] = []
+    for source in sources:
+        tree = ast.parse(source.read_bytes(), source)
+        ProbeWriter(source.relative_to(root).as_posix(), branches, already_run).rewrite(tree, flag_file.resolve())
+        _write_bytecode(source, compile(tree, source, "exec", dont_inherit=True))
+    return branches
 
 
 def _write_bytecode(source: Path, code: CodeType) -> None:

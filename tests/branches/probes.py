@@ -54,9 +54,11 @@ class Branch(NamedTuple):
 class ProbeWriter:
     """A probe writer changes the tree of one module, and appends that module's branches to the list of all."""
 
-    def __init__(self, path: str, branches: list[Branch]) -> None:
+    def __init__(self, path: str, branches: list[Branch], already_run: set[int]) -> None:
         self._path = path
         self._branches = branches
+        self._already_run = already_run
+        """The numbers of the branches that need no probe any more."""
         self._first_number = len(branches)
 
     def rewrite(self, module: ast.Module, flag_file: Path) -> None:
@@ -75,8 +77,9 @@ class ProbeWriter:
         statements = body[start:]
         self._branches.append(Branch(self._path, line, scope, finding, _line_count(statements), parent))
         self._visit_block(statements, scope, number)
-        probe = PROBE.format(index=number - self._first_number, number=number)
-        body[start:start] = _parse_at(probe, statements[0].lineno if statements else line)
+        if number not in self._already_run:
+            probe = PROBE.format(index=number - self._first_number, number=number)
+            body[start:start] = _parse_at(probe, statements[0].lineno if statements else line)
         return number
 
     def _visit_block(self, block: list[ast.stmt], scope: str, parent: int) -> None:

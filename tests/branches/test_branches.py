@@ -127,6 +127,26 @@ def test_a_process_that_cannot_open_the_flag_file_still_works(shop):
     assert shop.run("print(total([2, 3]))").stdout == "5\n"
 
 
+def test_the_measurement_goes_on_after_pruning(shop):
+    shop.run("total([]), total([10])")
+
+    assert measurement.prune(shop.root, shop.sources, shop.flag_file) == 3
+    shop.run("total(None), total(['tea'])")
+
+    assert shop.findings() == ["shop/till.py:25 Till.total: never matched: 1 if prices (1 line)"]
+
+
+def test_a_function_whose_branches_have_all_run_has_its_ordinary_bytecode_after_pruning(shop):
+    show_bytecode = "print(total.__code__.co_code)"
+    probed = shop.run(f"{show_bytecode}; total(None), total([10]), total([1, 'tea'])", exit_code=1).stdout
+
+    measurement.prune(shop.root, shop.sources, shop.flag_file)
+    pruned = shop.run(show_bytecode).stdout
+    measurement.restore(shop.sources)
+
+    assert probed != pruned == shop.run(show_bytecode).stdout
+
+
 def test_restored_bytecode_records_nothing(shop):
     shop.run("")
     measurement.restore(shop.sources)
