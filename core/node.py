@@ -301,10 +301,11 @@ class Node:
             self.store.done(token, value, now, out)
 
     def _all_done(self, event: ev.AllDone, now: Now, out: Out) -> None:
-        store = self.store
+        committer = self.store.committer
         for done in event.dones:
-            if type(done[0]) is Appended and not store.dead:
-                store.committer.appended(done[0], now, out)
+            token = done.then
+            if type(token) is Appended and not committer.refusal:
+                committer.appended(token, now, out)
             else:
                 self._done(done, now, out)
             if len(out.facts) * FACTS_PER_LOG >= self.limits.facts_per_step:
@@ -350,13 +351,15 @@ class Node:
     # Facts -------------------------------------------------------------------------------------------------------
 
     def _log_moved(self, fact: log_facts.LogMoved, now: Now, out: Out) -> None:
-        if fact.name == METADATA_LOG:
-            self.broker.metadata.moved(now, out)
+        name = fact.name
+        broker = self.broker
+        if name == METADATA_LOG:
+            broker.metadata.moved(now, out)
             return
-        replica = self.broker.replicas.by_log.get(fact.name)
+        replica = broker.replicas.by_log.get(name)
         if replica is not None and replica.name == OFFSETS_TOPIC:
-            self.broker.commit_priority.offsets_written_at = now.mono
-        self.broker.replicas.moved(fact.name, now, out)
+            broker.commit_priority.offsets_written_at = now.mono
+        broker.replicas.moved(name, now, out)
 
     def _start_kept(self, fact: log_facts.StartKept, now: Now, out: Out) -> None:
         self.broker.replicas.deleted(fact.name, now, out)

@@ -204,7 +204,7 @@ class Committer:
     # Completions ---------------------------------------------------------------------------------------------------
 
     def appended(self, token: Appended, now: Now, out: Out) -> None:
-        log = self.logs.get(token[0])
+        log = self.logs.get(token.name)
         if log is None:
             return
         before = log.traffic.bytes_in
@@ -216,7 +216,7 @@ class Committer:
             self._shorten_recovery(out)
         config = log.config
         if config.durability is SYNC:
-            self.dirty[token[0]] = log
+            self.dirty[log.name] = log
             if size >= self.limits.large_append_bytes:
                 self.has_large_append = True
         elif config.flushes:
@@ -349,7 +349,7 @@ class Committer:
                     ranges += journal.encode_ranges(log.name, segment.base, held[:count])
                 self.batches += count
                 del held[:count]
-        if ranges or (recorder.pending_cuts and any(part.log.name in recorder.pending_cuts for part in parts)):
+        if ranges or (recorder.pending_cuts and any(log.name in recorder.pending_cuts for log, _, _, _ in parts)):
             self._put_frame(ranges, current.number, out)
             current.waiting += 2
         if current.waiting == 0:
@@ -364,16 +364,16 @@ class Committer:
         few_files = few_files or self.recorder.size >= 2 * self.recorder.size_max
         parts = []
         for log, segments in uncovered:
-            covered = []
-            before = False
+            covered: list[Covered] = []
+            direct = few_files
             for segment in segments:
                 size = segment.written.position - segment.covered
-                whole = bool(segment.held) and segment.held[0][0] == segment.covered
+                lacks_bytes = not segment.held or segment.held[0][0] != segment.covered
                 # A journaled range proves all bytes before it durable.  So the segments after one that is synced
                 # directly are synced too.
-                direct = before = before or few_files or not whole or size > limits.journal_range_bytes_max
-                covered.append(made(Covered, (segment, segment.written, direct)))
-            parts.append(made(RoundPart, (log, log.generation, covered, log.written)))
+                direct = direct or lacks_bytes or size > limits.journal_range_bytes_max
+                covered.append((segment, segment.written, direct))
+            parts.append((log, log.generation, covered, log.written))
         return parts
 
     def _round_effect_done(self, number: int, now: Now, out: Out) -> None:
@@ -563,14 +563,12 @@ class Committer:
             self._round_effect_done(token.round, now, out)
 
     def _sync_directly(self, current: Round, out: Out) -> None:
-        for i, part in enumerate(current.parts):
-            covered = []
-            for item in part.covered:
-                if not item.direct:
-                    out.do(Sync(item.segment.file, FileSynced(current.number)))
+        for _, _, covered, _ in current.parts:
+            for i, (segment, mark, direct) in enumerate(covered):
+                if not direct:
+                    out.do(Sync(segment.file, FileSynced(current.number)))
                     current.waiting += 1
-                covered.append(item._replace(direct=True))
-            current.parts[i] = part._replace(covered=covered)
+                    covered[i] = (segment, mark, True)
 
     # Clean shutdown ------------------------------------------------------------------------------------------------
 

@@ -89,6 +89,7 @@ class Log:
         "lagging",
         "mirrored",
         "missed_markers_below",
+        "moved_fact",
         "name",
         "next_retention",
         "pending_end",
@@ -115,6 +116,7 @@ class Log:
 
     def __init__(self, name: str, config: LogConfig, directory: Committer, now: Now, start: Offset = 0) -> None:
         self.name = name
+        self.moved_fact = LogMoved(name)  # It is made once, because each write and each sync emits it.
         self.config = config
         self.directory = directory
         self.generation = next(directory.generations)
@@ -169,8 +171,7 @@ class Log:
         self.staged: list[memoryview] = []
         """The batches for the next `Append` effect; none between steps. `staged_crc` is the CRC of the last one."""
         self.staged_crc = 0
-        self.cutting = 0
-        """Number of truncations that wait for the journal; appends are refused meanwhile."""
+        self.cutting = 0  # The number of truncations that wait for the journal; appends are refused meanwhile.
         self.undone_epoch: int | None = None
         """The last leader epoch in which a full disk has undone appends."""
         self.undone_removals: tuple[Removed, ...] = ()
@@ -534,7 +535,7 @@ class Log:
             self.lagging = last is not self.active
         else:
             self.written = mark[1]
-        out.facts.append(made(LogMoved, (self.name,)))
+        out.facts.append(self.moved_fact)
         return True
 
     def cut_synced(self, base: Offset, out: Out) -> None:
@@ -542,7 +543,7 @@ class Log:
         segment = self.segment_at(base)
         if segment is not None and segment.stale:
             segment.stale = False
-            out.emit(LogMoved(self.name))
+            out.emit(self.moved_fact)
 
     def synced(self, base: Offset, mark: Mark, out: Out) -> None:
         """Record that the file of the segment at `base` is durable up to `mark`."""
@@ -562,7 +563,7 @@ class Log:
         if end > self.durable:
             assert end <= self.end or self.quarantined, (self.name, end, self.end)
             self.durable = end
-            out.facts.append(made(LogMoved, (self.name,)))
+            out.facts.append(self.moved_fact)
 
     def refused(self, token: Appended, now: Now, out: Out) -> None:
         """Undo an append that failed with ENOSPC, and all later ones."""
@@ -912,7 +913,7 @@ class Log:
         self.producers = producers
         self.rebuild = None
         self.directory.steady(self, now, out)
-        out.emit(LogMoved(self.name))
+        out.emit(self.moved_fact)
         out.note("producer state read again after a truncation", log=self.name, producers=len(producers))
 
     def rebuild_failed(self, why: str, now: Now, out: Out) -> None:

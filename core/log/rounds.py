@@ -61,23 +61,14 @@ class MarkerWritten(NamedTuple):
     """Token of the clean-shutdown marker."""
 
 
-class Covered(NamedTuple):
-    """The part of a segment that a group commit makes durable: by a sync of the file if `direct`, and otherwise by a
-    copy in the commit journal."""
+Covered = tuple[Segment, Mark, bool]
+"""A segment, the mark up to which a group commit makes it durable, and whether that happens directly: by a sync of the
+file, and not by a copy in the commit journal."""
 
-    segment: Segment
-    mark: Mark
-    direct: bool
-
-
-class RoundPart(NamedTuple):
-    """The share of one log in a group commit. When the commit ends, the log is durable up to `end`, unless it was
-    truncated meanwhile, which changes its `generation`."""
-
-    log: Log
-    generation: int
-    covered: list[Covered]
-    end: Offset
+RoundPart = tuple["Log", int, list[Covered], Offset]
+"""The share of one log in a group commit: the log, its generation, its covered segments, and the offset up to which it
+is durable afterwards, unless a truncation has changed the generation. These are plain tuples because named ones take
+several times as long to make and to unpack, and a round may have a part for each batch."""
 
 
 class Round:

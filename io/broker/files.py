@@ -42,14 +42,16 @@ class OpenFile:
     """
 
     __slots__ = (
-        "appended_in_s", "change_is_known", "cut", "fd", "fresh_from", "full", "is_removed", "lock", "name", "parents",
-        "pending", "pins", "size", "synced", "written", "written_back",
+        "appended_in_s", "change_is_known", "cut", "fd", "fresh_from", "full", "inode", "is_removed", "lock", "name",
+        "parents", "pending", "pins", "size", "synced", "written", "written_back",
     )  # fmt: skip
 
-    def __init__(self, name: FileName, fd: int, size: int) -> None:
+    def __init__(self, name: FileName, fd: int, size: int, inode: tuple[int, int] | None = None) -> None:
         self.name = name
         self.parents = parents(name)
         self.fd = fd
+        self.inode = inode
+        """The numbers of the file's device and inode, by which `Presence` recognises it while it is open."""
         self.size = self.written_back = size
         self.pins = 1
         """The number of references that keep this file open, including that of the table of open files. The descriptor
@@ -341,7 +343,8 @@ class Files:
         finally:
             os.close(directory)
         self.open += 1
-        return OpenFile(name, fd, os.fstat(fd).st_size)
+        status = os.fstat(fd)
+        return OpenFile(name, fd, status.st_size, (status.st_dev, status.st_ino))
 
 
 NODES = "nodes"

@@ -95,14 +95,24 @@ class Presence:
         """Compare a file with what its name refers to. Its next change must be reported to `changing` again."""
         if isinstance(file, OpenFile):
             file.change_is_known = False
-        path = os.path.join(self._path, file.name)
         try:
             status = os.stat(file.name, dir_fd=self._root, follow_symlinks=False)
         except (FileNotFoundError, NotADirectoryError):
-            return f"{path} was removed or moved"
-        if isinstance(file, OpenFile) and file.fd >= 0 and not os.path.samestat(status, os.fstat(file.fd)):
-            return f"{path} is another file now"
-        return f"{path} has only {status.st_size} of its {file.size} bytes" if status.st_size < file.size else ""
+            return f"{self._path_of(file)} was removed or moved"
+        if isinstance(file, OpenFile) and file.fd >= 0 and not _is_same_file(file, status):
+            return f"{self._path_of(file)} is another file now"
+        if status.st_size < file.size:
+            return f"{self._path_of(file)} has only {status.st_size} of its {file.size} bytes"
+        return ""
+
+    def _path_of(self, file: OpenFile | ListedFile) -> str:
+        return os.path.join(self._path, file.name)
+
+
+def _is_same_file(file: OpenFile, status: os.stat_result) -> bool:
+    """Return whether `status` is that of an open file. Some file systems renumber open files, so a number that differs
+    from the remembered one proves nothing."""
+    return file.inode == (status.st_dev, status.st_ino) or os.path.samestat(status, os.fstat(file.fd))
 
 
 def _is_watched(name: FileName) -> bool:
