@@ -19,7 +19,7 @@ def test_a_round_in_flight_counts_what_is_still_to_come() -> None:
     current = world.store.committer.round
     assert current is not None
     assert current.waiting == 1
-    [share] = current.parts
-    assert (share.log.name, share.generation, share.end) == ("t", 0, 2)
-    [covered] = share.covered
-    assert (covered.direct, covered.mark) == (True, world.log("t").active.written)  # type: ignore[union-attr]
+    [(log, generation, covered, end)] = current.parts
+    assert (log.name, generation, end) == ("t", 0, 2)
+    [(_, mark, direct)] = covered
+    assert (direct, mark) == (True, world.log("t").active.written)  # type: ignore[union-attr]
