@@ -16,6 +16,7 @@ def installed(name: str, project: Path) -> Path:
     def install(into: Path) -> None:
         for file in files:
             shutil.copy(file, into)
-        run(["npm", "ci", "--prefix", into, "--ignore-scripts", "--no-audit", "--no-fund"], INSTALL_TIMEOUT_S)
+        prefix = into.resolve()  # Behind a symbolic link, npm takes the project for a dependency that is not locked.
+        run(["npm", "ci", "--prefix", prefix, "--ignore-scripts", "--no-audit", "--no-fund"], INSTALL_TIMEOUT_S)
 
     return cached(f"node-{name}", files, install) / "node_modules"
