@@ -127,3 +127,13 @@ def test_a_seed_has_the_same_digest_with_both_kernels():
         return subprocess.check_output(command, env=os.environ | environment, text=True, timeout=300).split()[0]
 
     assert digest(ODRADEK_INTERPRETED="1") == digest(ODRADEK_INTERPRETED="0")
+
+
+@pytest.mark.parametrize("kernel", [installed, interpreted], ids=["installed", "interpreted"])
+def test_compaction_copies_the_kept_records_unchanged_and_refuses_bytes_after_the_last(kernel):
+    written = drawn(Random(1), 6)
+    body = bytes(kernel.encode(written, 0, 0))
+
+    assert kernel.kept_records(body, [1, 0] * 3, 0)[0] == kernel.encode(written[::2], 0, 0)
+    with pytest.raises(Refused, match="follow the last"):
+        kernel.record_keys(body + b"\0", 6)

@@ -6,6 +6,7 @@ from odradek.core.base.machine import Out
 from odradek.core.effects import Append, Note, Sync
 from odradek.core.log import journal
 from tests.core.log.log_world import TINY, World, batch, filled, run_but
+from tests.core.log.test_rebuild import FORGETFUL
 
 
 def crowded(logs: int = 7) -> World:
@@ -187,3 +188,20 @@ def test_cuts_that_follow_each_other_closely_do_not_put_off_a_new_journal() -> N
             world.step(only=old)
 
     assert committer.recorder.file != old
+
+
+def test_a_log_whose_producers_are_rebuilt_while_a_piece_is_in_flight_is_in_a_later_piece() -> None:
+    world = filled(limits=FORGETFUL, producer=9)
+    world.cut("t", 6)
+    old = begin(world)
+    while world.step("t/"):
+        pass
+    assert world.log("t").rebuild is None
+    assert old in world.disk.names()
+
+    world.run()
+    world.rest()
+
+    assert old not in world.disk.names()
+    recovered = world.power().log("t")
+    assert (recovered.end, recovered.producers.by_id) == (6, world.log("t").producers.by_id)

@@ -4,6 +4,7 @@ import pytest
 
 from odradek.core.base.machine import Out
 from odradek.core.log.lookup import FoundRecord
+from odradek.core.log.reader import Probe
 from odradek.core.records.batch import HEADER_BYTES, parse
 from tests.core.log.log_world import World, batch, filled
 
@@ -86,3 +87,13 @@ def test_after_a_cut_the_largest_timestamp_is_that_of_what_is_left() -> None:
     world.cut("t", 10)
     world.rest()
     assert latest(world) == FoundRecord(9, 1041, 0)
+
+
+def test_a_record_that_is_deleted_while_its_batch_is_searched_is_not_found() -> None:
+    world = filled(4)
+    lookup = world.log("t").by_time(0, 8)
+    while isinstance(probe := lookup.next(), Probe):
+        lookup.learn(probe, world.disk.read(probe.file, probe.at, probe.size), world.now, Out())
+    world.log("t").advance_start(5, 8, world.now, Out())
+
+    assert world.look(lookup) == FoundRecord(5, 1021, 0)

@@ -7,7 +7,7 @@ from kafka.record.default_records import DefaultRecordBatch
 
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.producer_table import Producer, decode
-from odradek.core.log.producer_txns import Aborted, TxnMarker, marker_batch, read_marker
+from odradek.core.log.producer_txns import Aborted, TxnMarker, marker_batch, outcome_in, read_marker
 from odradek.core.log.producers import Producers, check_marker
 from odradek.core.records.batch import parse, seal
 from odradek.core.records.build import Record, build
@@ -103,3 +103,11 @@ def test_damaged_markers_give_an_outcome_or_none() -> None:
 def test_a_late_marker_does_not_end_a_later_transaction(marker: TxnMarker, code: ErrorCode) -> None:
     with pytest.raises(Refused, match=code.name):
         check_marker(marker, Producer(5, (), 1, 3, txn_first=10))
+
+
+@pytest.mark.parametrize("damage", [{"key": None}, {"value": None}, {"key": bytes(3)}, {"value": bytes(5)}], ids=str)
+def test_a_control_record_with_a_missing_or_short_field_ends_no_transaction(damage) -> None:
+    abort = Record(0, 0, bytes(4), bytes(6))
+
+    assert outcome_in(abort) is not None
+    assert outcome_in(abort._replace(**damage)) is None

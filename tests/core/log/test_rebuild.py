@@ -104,3 +104,15 @@ def test_nothing_is_appended_meanwhile_and_a_stop_waits_for_it() -> None:
     again = world.stop()
     assert again.log("t").producers.by_id == left(again).by_id
     assert again.log("t").producers.by_id
+
+
+def test_a_failed_read_for_an_earlier_truncation_does_not_quarantine_the_log() -> None:
+    world = filled(20, limits=FORGETFUL, producer=9)
+    [read] = [effect for effect in world.cut("t", 30).effects if isinstance(effect, Read)]
+    world.disk.queues[read.file].remove(read)
+    world.cut("t", 8)
+
+    world.store.failed(read.then, "EIO", world.now, Out())
+    world.rest()
+
+    assert isinstance(world.append("t", batch(2, producer=(9, 0, 6))), Duplicate)

@@ -6,6 +6,7 @@ import pytest
 from odradek.core.log import write_back
 from odradek.core.records.batch import place
 from tests.core.log.log_world import TINY, World, batch
+from tests.core.log.test_write_back import make_unreadable
 
 SEGMENT = f"t/{0:020}.log"
 SIZE = len(batch(2))
@@ -130,3 +131,13 @@ def test_with_a_broken_last_frame_the_leader_epoch_decides_between_a_copy_and_an
     store(world, SEGMENT, successor(0, epoch))
 
     assert world.reborn().read("t", 0) == (successor(0, epoch) if stays else copied, 2)
+
+
+def test_a_copy_from_a_damaged_journal_spares_an_intact_batch_before_an_unreadable_block(monkeypatch):
+    world, truncated = journaled()
+    damage_frame_with(world, truncated[:SIZE])
+    current = truncated[: 2 * SIZE] + successor(4, 2) + successor(6, 2, size=write_back.BLOCK_BYTES)
+    store(world, SEGMENT, current)
+    make_unreadable(world, write_back.BLOCK_BYTES, monkeypatch)
+
+    assert content(world.reborn(), SEGMENT) == current

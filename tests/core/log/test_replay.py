@@ -3,9 +3,10 @@
 from odradek.core.log import journal, state
 from odradek.core.log.index import Summary
 from odradek.core.log.journal import JournalEntry
-from odradek.core.log.replay import Picture, Pictures
+from odradek.core.log.replay import LogPicture, Picture, Pictures
 from odradek.core.log.segment import Mark
 from odradek.core.log.state import LogState
+from tests.core.log.log_world import filled
 
 
 def pictures(*entries: JournalEntry) -> Pictures:
@@ -125,3 +126,16 @@ def test_a_segment_in_a_state_is_not_gone_although_an_earlier_one_of_its_name_is
     pictures = Pictures()
     pictures.fold([JournalEntry(journal.GONE, "t", 5, 0, b""), described])
     assert not pictures.logs["t"].gone
+
+
+def test_after_a_lost_swap_only_the_replaced_file_loses_its_proof() -> None:
+    log = filled(20).log("t")
+    replaced, kept = log.bases[:2]
+    before = state.of(log)._replace(revisions=((replaced, 1), (kept, 1)))
+    unproven = tuple((summary, mark._replace(position=0)) for summary, mark in before.segments)
+    picture = LogPicture()
+    picture.begin(before)
+
+    picture.begin(before._replace(revisions=((replaced, 2), (kept, 1)), segments=unproven))
+
+    assert (picture.files[replaced].proven, picture.files[kept].proven) == (0, log.segment_at(kept).size)

@@ -6,11 +6,15 @@ import attrs
 import pytest
 
 from odradek.core.base.machine import Out
+from odradek.core.effects import Read, Replace
 from odradek.core.log import index, producer_snapshots
 from odradek.core.log.index import ENTRY_BYTES
 from odradek.core.log.producer_snapshots import Snapshot
 from odradek.core.log.producers import Producers
 from tests.core.log.log_world import TINY, World, batch
+from tests.core.log.test_deletion import delete
+from tests.core.log.test_rebuild import left
+from tests.core.log.test_tail_files import fail_effects
 
 LIMITS = attrs.evolve(TINY, resume_point_bytes=400, recovery_read_bytes=400, producer_undos=0, index_bytes_total=10**6)
 BATCH_BYTES = len(batch())
@@ -279,3 +283,90 @@ def test_any_order_of_appends_truncations_and_crashes_gives_the_right_results(se
         world = rng.choice((*ENDINGS, rested))(world)
         search(world, rng.randrange(world.log("t").end))
         assert_producers_are_those_of_the_batches(world)
+
+
+def test_a_start_removes_the_snapshots_above_the_end_of_the_log_and_keeps_the_others():
+    world = long_log()
+    before = points_of(world, ".producers")
+    *kept, newest = world.log("t").snapshots
+    world.cut("t", kept[-1])
+    world.close()
+    put_files(world, before)
+
+    world = world.kill()
+
+    del before[producer_snapshots.snapshot_file("t", newest)]
+    assert points_of(world, ".producers") == before
+
+
+def test_a_snapshot_that_a_full_disk_has_refused_is_written_later(monkeypatch):
+    world = long_log(has_level=False)
+    fail_effects(world, Replace, ".producers", "ENOSPC", monkeypatch)
+    assert rested(world).log("t").snapshots == ()
+
+    monkeypatch.undo()
+    assert len(world.stop().log("t").snapshots) == 1
+
+
+@pytest.mark.parametrize("is_being_written", [False, True])
+def test_a_log_that_is_deleted_while_its_snapshot_is_due_leaves_no_file(is_being_written):
+    world = long_log(has_level=False)
+    points = world.store.committer.points
+    points.follow_level(True, world.now)
+    if is_being_written:
+        world.pass_time(0)
+        assert points.writing
+    delete(world, "t")
+
+    assert not points_of(rested(world))
+    assert not points.writing
+
+
+def test_a_truncation_uses_the_snapshot_of_a_log_that_had_no_producers_yet():
+    world = World(7, LIMITS).boot()
+    world.create("t")
+    for _ in range(40):
+        world.append("t", batch())
+        world.run()
+    world = rested(world).stop()
+    append(world, 5)
+    reads = count_reads(world)
+    world.cut("t", 42)
+    rested(world)
+    assert 0 < sum(reads) < 10 * BATCH_BYTES
+    assert world.log("t").producers.by_id == left(world).by_id
+
+
+@pytest.mark.parametrize("change", [{"leader_epoch": 1}, {"revision": 1}, {"created": 1}, {"offset": 0}], ids=str)
+def test_a_recovery_from_an_interrupted_truncation_ignores_snapshots_of_other_batches(change):
+    world = rested(long_log().kill())
+    world.cut("t", BATCHES - 3)
+    world.settle()
+    while world.step("journal"):
+        pass
+    world.disk.kill()
+    for name, data in points_of(world, ".producers").items():
+        foreign = producer_snapshots.decode(data)._replace(producers=b"", **change)
+        put_files(world, {name: producer_snapshots.encode(foreign)})
+
+    world = world.reborn()
+
+    assert world.log("t").end >= BATCHES - 3
+    assert_producers_are_those_of_the_batches(world)
+
+
+def test_a_start_removes_an_index_whose_end_cannot_be_verified_and_keeps_the_records(monkeypatch):
+    world = World(7, LIMITS).boot()
+    world.create("t", segment_bytes=1 << 20)
+    append(world, 10)
+    world = world.stop()
+    append(world, 1)  # The index is not written again for so few bytes.
+    world.close()
+    assert points_of(world)
+    fail_effects(world, Read, ".log", "EIO", monkeypatch)
+
+    world = world.kill()
+
+    assert not points_of(world)
+    monkeypatch.undo()
+    search(world, 10)

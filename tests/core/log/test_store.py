@@ -3,17 +3,18 @@
 import pytest
 
 from odradek.core.base.machine import Out
-from odradek.core.effects import Note, Replace
+from odradek.core.effects import Append, Note, Replace
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.events import Failed
 from odradek.core.limits import Limits
 from odradek.core.log.facts import DirectoryOpened, DirectoryReady, LogOpened
-from odradek.core.log.marker import MARKER
+from odradek.core.log.marker import FAILURE_MARKER, MARKER
 from odradek.core.log.recovery import MARKER_IS_DAMAGED
 from odradek.core.log.store import TOKENS, BootStep, Store
 from odradek.core.log.tokens import ProducersRead
 from odradek.core.records.batch import place
 from tests.core.log.log_world import CONFIG, World, batch, filled
+from tests.core.log.test_tail_files import fail_effects
 
 
 def texts(world: World) -> list[str]:
@@ -202,3 +203,53 @@ def test_every_token_of_this_folder_is_known() -> None:
         *("IndexingRead", "MarkerWritten", "ProducersRead", "Removed", "ReserveTaken", "Rolled", "Stored", "Vouched"),
         "WatermarksStored",
     }
+
+
+def test_after_a_failed_sync_one_start_blames_the_disk_and_the_logs_do_not_count_as_complete() -> None:
+    world = filled(2)
+    acknowledged = world.read("t", 0)
+    world.disk.files[FAILURE_MARKER] = world.disk.files.pop(MARKER)
+
+    world = world.kill()
+    assert (world.store.directory.had_failed, world.store.directory.whole) == (True, False)
+    world = world.kill()
+    assert (world.store.directory.had_failed, world.store.directory.whole) == (False, False)
+    assert world.read("t", 0) == acknowledged
+
+
+def test_a_failed_directory_writes_nothing_when_it_is_woken_or_closed() -> None:
+    world = filled(2)
+    world.disk.sync_fails[world.log("t").active.file] = "EIO"
+    world.append("t", batch())
+    world.run()
+    world.pass_time(1000)
+
+    out = Out()
+    world.store.wake(world.now, out)
+    world.store.close(world.now, out)
+
+    assert (out.effects, out.facts) == ([], [])
+    assert "EIO" in world.store.dead
+
+
+@pytest.mark.parametrize(("why", "starts"), [("ENOSPC", True), ("EIO", False)])
+def test_a_torn_tail_is_dropped_without_a_copy_on_a_full_disk_but_not_on_a_failing_one(
+    why, starts, monkeypatch
+) -> None:
+    disk = filled(2).disk
+    segment = disk.files[f"t/{0:020}.log"]
+    acknowledged = bytes(segment.cache)
+    segment.cache += b"torn"
+    world = World(disk=disk)
+    fail_effects(world, Append, ".log", why, monkeypatch)
+    world.store.begin(world.now, out := Out())
+    world.take(out)
+    world.run()
+    world.store.directory.tail_bytes_left = 1000
+
+    world.store.open("t", CONFIG, world.now, out := Out())
+    world.take(out)
+    world.run()
+
+    assert (LogOpened("t") in world.facts) == starts
+    assert segment.cache == (acknowledged if starts else acknowledged + b"torn")

@@ -106,3 +106,17 @@ def test_the_tail_file_of_an_older_journal_is_reported_and_neither_used_nor_remo
     assert restart(world).read("t", 0) == (acknowledged, 4)
     assert tail_files(world) == [name]
     assert [note.fields["file"] for note in world.disk.notes if note.text == LEFT_OVER] == [name]
+
+
+def test_if_the_tail_is_damaged_in_both_files_neither_copy_replaces_the_other(monkeypatch):
+    world, acknowledged = world_with_damage_before_a_synced_batch()
+    interrupt_recovery(world, Replace, monkeypatch)
+    segment = world.log("t").active.file
+    [tail_file] = tail_files(world)
+    world.disk.flip(tail_file, 0)
+    world.disk.flip(segment, len(acknowledged) - 1)
+    saved = bytes(world.disk.files[tail_file].cache)
+
+    assert tail_file in world.kill().log("t").quarantined
+    assert world.disk.files[tail_file].cache == saved
+    assert world.disk.files[segment].cache[:-1] == acknowledged[:-1]

@@ -7,10 +7,13 @@ import pytest
 from crc32c import crc32c
 
 from odradek.core.base.machine import Out
+from odradek.core.effects import Replace
 from odradek.core.log.epochs import Epochs
 from odradek.core.log.recovery import WATERMARKS_ARE_DAMAGED
-from odradek.core.log.watermarks import WATERMARKS_FILE, Watermark, Watermarks, decode
+from odradek.core.log.watermarks import WATERMARKS_FILE, WRITE_DELAY_MS, Watermark, Watermarks, decode
 from odradek.core.types import Now
+from tests.core.log.log_world import filled
+from tests.core.log.test_tail_files import fail_effects
 from tests.support.lab import Lab
 
 
@@ -64,3 +67,18 @@ def test_a_node_starts_with_a_damaged_file():
 
     assert lab.noted("ready")
     assert lab.noted(WATERMARKS_ARE_DAMAGED)
+
+
+def test_a_directory_stores_its_watermarks_when_a_full_disk_has_space_again(monkeypatch):
+    world = filled(2)
+    world.log("t").commit(4)
+    world.settle()
+    fail_effects(world, Replace, WATERMARKS_FILE, "ENOSPC", monkeypatch)
+    world.pass_time(WRITE_DELAY_MS)
+    world.run()
+    assert WATERMARKS_FILE not in world.disk.names()
+
+    monkeypatch.undo()
+    world.pass_time(WRITE_DELAY_MS)
+    world.run()
+    assert world.power().log("t").committed == 4

@@ -1,6 +1,7 @@
 """What a client may write: each rule alone refuses, and for its own reason."""
 
 from collections.abc import Callable
+from random import Random
 from typing import Any
 
 import attrs
@@ -413,3 +414,19 @@ def test_any_header_over_any_bytes_is_accepted_whole_or_refused(header: Header, 
 def test_rules_are_values() -> None:
     assert attrs.evolve(RULES, walk=True) == WALK
     assert hash(WALK) == hash(Rules())
+
+
+def test_a_wrong_max_timestamp_in_a_read_only_buffer_is_corrected_in_a_copy() -> None:
+    assert accept(bytes(changed(three(), max_timestamp=-1)), WALK, NOW).buffer == three()
+
+
+def test_a_batch_whose_recompression_stops_at_the_size_limit_is_refused_and_not_stored_in_part() -> None:
+    value = Random(1).randbytes(50_000) * 8  # The repetitions are too far apart for snappy.
+    batch = build([Record(0, NOW, None, value)], compression=ZSTD)
+    rules = Rules(target=SNAPPY, max_message_bytes=len(batch))
+
+    with pytest.raises(Refused, match="as snappy") as refused:
+        accept(batch, rules, NOW)
+
+    assert refused.value.code is ErrorCode.MESSAGE_TOO_LARGE
+    assert [record.value for record in records(accept(batch, Rules(target=SNAPPY), NOW).buffer)] == [value]

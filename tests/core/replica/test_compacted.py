@@ -140,3 +140,14 @@ def test_a_follower_searches_only_the_first_batches_of_a_costly_answer() -> None
     assert [header.base_offset for _, header in scan(compacted.within_work_budget(costly))] == [0, 3]
     assert not compacted.lacks_deletions(costly)
     assert compacted.lacks_deletions(memoryview(thinned(0, bytes(compacted.UNPACKED_BYTES_MAX))))
+
+
+def test_a_batch_that_is_too_large_to_search_counts_as_one_whose_tombstones_have_expired(monkeypatch) -> None:
+    kept = [Record(0, 0, b"gone", None), Record(1, 0, b"k", bytes(1000))]
+    thinned = build(kept, last_offset=2, delete_horizon=5, compression=ZSTD)
+    monkeypatch.setattr(compacted, "UNPACKED_BYTES_MAX", 1000)
+
+    inspected = compacted.within_work_budget(memoryview(thinned + thinned))
+
+    assert inspected == thinned
+    assert compacted.lacks_deletions(inspected)

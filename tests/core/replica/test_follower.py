@@ -2,6 +2,7 @@
 
 import pytest
 
+from odradek.core.base.facts import LeaderDisputed
 from odradek.core.base.machine import Out
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode
@@ -337,3 +338,48 @@ def test_a_batch_of_an_epoch_that_has_not_begun_is_refused() -> None:
     bad[13] ^= 1
     bench.answer(records=bad)
     assert bench.log.end == 0
+
+
+def test_the_batches_of_a_leader_that_has_compacted_less_are_taken_only_when_that_is_durable() -> None:
+    bench = FollowerBench()
+    bench.answer(records=records(0), clean_end=100)
+    bench.run()
+
+    bench.answer(records=records(2), clean_end=50)
+    assert (bench.log.end, bench.at) == (2, None)
+    bench.run()
+    bench.world.pass_time(CONFIG.backoff_ms)
+    bench.answer(records=records(2), clean_end=50)
+    bench.run()
+
+    recovered = bench.world.power().log("t")
+    assert (recovered.end, recovered.copy.clean_end) == (4, 50)
+
+
+def test_committed_records_stay_however_often_the_leader_lacks_them_and_it_is_reported_once() -> None:
+    bench = FollowerBench(epochs=(1, 1))
+    bench.log.commit(4)
+    bench.follower.guards_committed = True
+    facts = []
+    for _ in range(3):
+        facts += bench.answer(diverging_epoch=EpochEndOffset(epoch=1, end_offset=2)).facts
+        bench.world.pass_time(CONFIG.backoff_ms)
+
+    assert (bench.log.end, facts) == (4, [LeaderDisputed(HERE, 4)])
+
+
+def test_a_truncation_that_has_waited_for_a_read_changes_no_file_after_a_shutdown() -> None:
+    bench, to = unknown()
+    read = begin_truncation(bench, to)
+    bench.world.close()
+    out = Out()
+    bench.follower.read_done(0, bench.world.disk.read(read.file, read.at, read.size), bench.now, out)
+    assert (out.effects, bench.log.end) == ([], 40)
+
+
+def test_a_failed_read_for_a_truncation_is_ignored_in_a_later_leader_epoch() -> None:
+    bench, to = unknown()
+    begin_truncation(bench, to)
+    bench.follower.fail(ErrorCode.NOT_LEADER_OR_FOLLOWER, Out())
+    bench.follower.read_failed(0, "EIO", bench.now, Out())
+    assert (bench.log.quarantined, bench.log.end) == ("", 40)

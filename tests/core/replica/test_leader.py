@@ -263,3 +263,17 @@ def test_after_a_full_disk_took_its_first_records_the_epoch_begins_anew() -> Non
     bench.log.truncate(1, bench.now, bench.out)
     bench.leader.cut(1, bench.out)
     assert bench.log.end_of_epoch(4) == (4, 1)
+
+
+def test_no_fetch_waits_for_acknowledged_records_that_a_full_disk_has_undone() -> None:
+    bench = Bench()
+    kept = bench.append(2)
+    bench.wrote()
+    bench.leader.promise(bench.append(3))
+
+    bench.log.truncate(kept, bench.now, bench.out)
+    bench.leader.cut(kept, bench.out)
+
+    assert bench.member.promised == {bench.leader: kept}
+    bench.synced()
+    assert bench.member.promised == {}

@@ -28,6 +28,7 @@ from tests.support.tiers import (
     fill,
     filled,
     log_of,
+    offset_for,
     read,
     restarted,
     tiered_lab,
@@ -195,3 +196,13 @@ def test_no_tier_lies_at_the_end_of_the_offsets():
     old, last = log_of(filled(22)[0]).tier, 2**63 - 1
     assert controller.decided(old, old._replace(start=last), 99) == old
     assert controller.decided(old, old._replace(number=old.number + 1, end=last), 99) == old
+
+
+def test_an_unreadable_file_of_the_cache_fails_one_request_and_the_log_stays_in_service():
+    lab, client = filled()
+    failures = ["EIO"]
+    lab.fail = lambda effect: failures.pop() if failures and isinstance(effect, ef.Read) else None
+
+    assert offset_for(lab, client, 0).error_code == ErrorCode.KAFKA_STORAGE_ERROR
+    assert offset_for(lab, client, 0).offset == 0
+    assert values(read(lab, client, 0))[0] == value(0)

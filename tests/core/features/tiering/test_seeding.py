@@ -115,3 +115,22 @@ def test_settings_that_change_while_a_node_is_down_reach_its_logs():
     cluster.settle()
     assert cluster.read(node) == list(map(value, range(40)))
     assert cluster.log(node).start == 35
+
+
+def test_the_retry_of_an_uploaded_batch_is_held_back_even_if_its_producer_has_a_later_local_batch():
+    cluster = TieredCluster(replicas=2)
+    old, (new,) = cluster.leader, cluster.followers
+    cluster.kill(new)
+    cluster.produce(by_producer(0))
+    cluster.fill(30)
+    cluster.produce(by_producer(1))
+    cluster.up(new).fail = fails(UNAVAILABLE, ef.GetObject)
+    cluster.settle()
+    cluster.kill(old)
+    assert cluster.run(60_000, lambda: cluster.leader == new)
+
+    assert cluster.produce(by_producer(1)).base_offset == 31
+    assert cluster.produce(by_producer(0)).error_code == ErrorCode.KAFKA_STORAGE_ERROR
+    cluster.labs[new].fail = fails(None)
+    cluster.run(2 * CHECK_MS)
+    assert [cluster.produce(by_producer(sequence)).base_offset for sequence in range(3)] == [0, 31, 32]

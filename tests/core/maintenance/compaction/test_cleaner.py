@@ -1,8 +1,10 @@
 """Passes on a node: their ends, and what may happen meanwhile."""
 
-from odradek.core.effects import Clean
+from odradek.core.effects import Clean, Replace
+from odradek.core.events import Stopping
+from odradek.core.log.inventory import revision_of
 from tests.support.compacting import EAGER, LARGE, Compacted, read_through
-from tests.support.exchanges import BROKER, TOPIC, alter, commit, committed, create, find
+from tests.support.exchanges import BROKER, TOPIC, alter, commit, committed, create, delete_records, find
 
 
 def test_without_a_driver_that_cleans_or_with_the_cleaner_off_all_records_stay() -> None:
@@ -46,3 +48,36 @@ def test_a_dirty_ratio_above_one_is_refused() -> None:
     client = Compacted().client
     assert "no more than 1" in alter(client, BROKER, "", log_cleaner_min_cleanable_ratio="50").error_message
     assert "no more than 1" in alter(client, TOPIC, "t", min_cleanable_dirty_ratio="50").error_message
+
+
+def test_the_files_of_a_pass_that_ends_during_a_shutdown_are_removed_by_the_next_start() -> None:
+    topic = Compacted()
+    lab = topic.lab
+    lab.hold = lambda effect: type(effect) is Clean
+    topic.write("a=1", "a=2", LARGE).wait()
+    copies = {file for file in lab.files if file.startswith(topic.log.name) and revision_of(file)}
+    lab.hold = lambda effect: type(effect) is Replace
+    lab.feed(Stopping())
+    while lab.held:
+        lab.release()
+    assert lab.halted == ""
+    assert copies & set(lab.files)
+
+    topic.restart()
+
+    assert not copies & set(lab.files)
+    assert topic.read() == "0:a=1 1:a=2"
+
+
+def test_records_that_were_deleted_during_a_pass_do_not_return_with_the_next_one() -> None:
+    topic = Compacted(cleanup_policy="compact,delete")
+    topic.lab.hold = lambda effect: type(effect) is Clean
+    topic.write("a=1", "b=1", LARGE).wait()
+    assert delete_records(topic.client, "t", 3).low_watermark == 3
+    topic.write("a=2", "a=3", LARGE)
+    topic.lab.hold = lambda effect: False
+    topic.lab.release()
+
+    topic.wait().restart()
+
+    assert (topic.log.start, topic.read()) == (3, "4:a=3")
