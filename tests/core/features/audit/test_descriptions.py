@@ -21,6 +21,7 @@ from tests.support.audited import AUDITING, audited_node, new_lines
 from tests.support.exchanges import alter, altering, commit, join_alone
 from tests.support.lab_cluster import LabCluster
 from tests.support.logins import guarded, log_in
+from tests.support.sharing import queue
 
 AUDITED_KEYS = [api.key for api in ALL_APIS if isinstance(api.audit, Audited)]
 VALUES = "resource old new"
@@ -127,3 +128,14 @@ def test_a_reassignment_and_an_election_are_logged_for_their_partition():
         ("t-0", {"replicas": [1, 2]}, {"replicas": [2, 1]}),
         ("t-0", {"leader": 1}, {"leader": 2, "election": "preferred"}),
     ]
+
+
+def test_a_deletion_of_the_offsets_of_a_share_group_has_the_outcome_of_each_topic():
+    lab, client, member = queue(1, config=AUDITING)
+    member.take()
+    member.leave()
+    lab.notes.clear()
+    request = request_of(ApiKey.DELETE_SHARE_GROUP_OFFSETS, group_id="g")
+    request.topics += request_of(ApiKey.DELETE_SHARE_GROUP_OFFSETS, topic_name="missing").topics
+    client.request(request)
+    assert new_lines(lab, "new outcome") == [({"t": None}, "success"), ({"missing": None}, "failure")]

@@ -197,3 +197,27 @@ def test_every_audited_api_can_be_denied_by_a_node_that_has_only_one_role():
             app.send(filled(APIS[key].request, APIS[key].highest))
             assert cluster.run(5000, app.responses_waiting), key
     assert ("CreateAcls", "denied") in new_lines(cluster.labs.values(), "action outcome")
+
+
+def automatic_creation():
+    return MetadataRequest(topics=(MetadataRequestTopic(name="t"),), allow_auto_topic_creation=True)
+
+
+def test_a_topic_that_several_brokers_create_automatically_has_one_line(cluster):
+    for node in cluster.labs:
+        as_user(cluster.client(node), "root").send(automatic_creation())
+    cluster.run(2000)
+    assert new_lines(cluster.labs.values(), "resource outcome") == [("t", "success")]
+
+
+def test_an_automatic_creation_whose_response_is_lost_has_an_unknown_outcome(cluster):
+    broker = next(node for node in cluster.labs if node != cluster.controller)
+    assert cluster.run(5000, send(cluster, creation("opens-the-connection")).responses_waiting)
+    new_lines(cluster.labs.values(), "outcome")
+    cluster.cut |= {(node, broker) for node in cluster.labs}
+
+    send(cluster, automatic_creation())
+    cluster.run(40_000)
+
+    assert "t" in cluster.labs[cluster.controller].node.broker.topics
+    assert new_lines(cluster.labs.values(), "node resource outcome") == [(broker, "t", "unknown")]

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from odradek.core import effects as ef
 from odradek.core.configs import parse_broker
 from odradek.core.events import UNAVAILABLE
 from odradek.core.features.tiering import janitor, names, reconciler
@@ -366,3 +367,48 @@ def test_a_cluster_from_before_a_recovery_deletes_nothing_in_the_folder_of_the_l
 
     assert kept <= set(cluster.objects)
     assert TIERING.of(cluster.labs[1].node.broker).is_disputed
+
+
+@pytest.mark.parametrize("listed", ["all folders", "one folder"])
+def test_a_second_recovery_during_a_listing_of_the_bucket_loses_no_upload(tmp_path, listed):
+    cluster, files = forgetful()
+    lab = cluster.labs[1]
+    suffix = "/logs" if listed == "all folders" else stored(cluster)[0].folder.rstrip("/")
+    lab.hold = lambda effect: isinstance(effect, ef.ListObjects) and effect[0].endswith(suffix)
+    recover(cluster, files, tmp_path / "first")
+    cluster.run(20_000)
+    assert lab.held
+    assert not lab.noted(reconciler.ADOPTED)
+
+    lab.hold = lambda effect: False
+    recover(cluster, deepcopy(cluster.files[cluster.controller_id]), tmp_path / "second")
+    assert cluster.run(60_000, lambda: lab.noted(reconciler.ADOPTED) and cluster.leader)
+    cluster.fill(20)
+    lab.release()
+    scanned(cluster)
+
+    assert cluster.read(1) == list(map(value, range(80)))
+
+
+def test_the_janitor_sends_no_further_deletion_that_it_had_planned_before_a_recovery(tmp_path):
+    cluster, files = forgetful()
+    lab = cluster.labs[1]
+    cluster.run(5000)
+    lab.hold = lambda effect: isinstance(effect, ef.DeleteObject)
+    cluster.delete_before(50)
+    cluster.run(5000)
+    kept = stored(cluster)
+    assert lab.held
+    assert kept[0].offset < 50
+    lab.fail = fails(UNAVAILABLE, ef.ListObjects)
+    recover(cluster, files, tmp_path)
+    cluster.run(20_000)
+
+    lab.hold = lambda effect: False
+    lab.release()
+    assert stored(cluster) == kept
+
+    lab.fail = fails(None)
+    scanned(cluster)
+    assert stored(cluster)[0].offset == 50
+    assert cluster.read(1, 50) == list(map(value, range(50, 60)))

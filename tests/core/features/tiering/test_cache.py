@@ -5,11 +5,13 @@ import pytest
 from odradek.core import effects as ef
 from odradek.core.errors import ErrorCode
 from odradek.core.events import SpaceMeasured
+from odradek.core.features.tiering import cache
 from odradek.core.features.tiering.downloads import RETRY_MS
 from odradek.core.features.tiering.feature import TIERING
 from odradek.core.log.tier import CACHE
 from tests.support.exchanges import (
     batch,
+    deletion,
     fetched_records,
     fetching,
     produce,
@@ -94,3 +96,22 @@ def test_a_fetch_whose_download_is_rejected_over_the_limit_is_woken_to_try_again
 
     assert client.responses_waiting()
     assert fetched_records(client.take().responses[0].partitions[0])[0].offset == 0
+
+
+def test_records_of_a_topic_that_is_deleted_during_their_download_do_not_stay_in_the_cache():
+    lab, client = filled()
+    lab.hold = lambda effect: isinstance(effect, ef.Append) and effect.file.startswith(CACHE)
+    assert values(read(lab, client, 0)) == []
+    assert any(file.startswith(CACHE) for file in lab.files)
+
+    client.request(deletion("t"))
+    lab.release()
+
+    assert not any(file.startswith(CACHE) for file in lab.files)
+
+
+def test_a_chunk_whose_batches_are_indexed_in_several_slices_is_served_whole(monkeypatch):
+    monkeypatch.setattr(cache, "BATCHES_PER_SLICE", 2)
+    lab, client = filled(12, tiered_lab(limits={"tier_chunk_bytes": 2000, "tier_part_bytes": 2000}))
+
+    assert read_from(lab, client, 3) == list(map(value, range(3, 12)))

@@ -134,3 +134,19 @@ def test_the_retry_of_an_uploaded_batch_is_held_back_even_if_its_producer_has_a_
     cluster.labs[new].fail = fails(None)
     cluster.run(2 * CHECK_MS)
     assert [cluster.produce(by_producer(sequence)).base_offset for sequence in range(3)] == [0, 31, 32]
+
+
+@pytest.mark.parametrize("has_expired", [False, True])
+def test_a_new_follower_takes_an_uploaded_producer_unless_it_has_expired(has_expired):
+    cluster = TieredCluster(replicas=2)
+    (new,) = cluster.followers
+    cluster.kill(new)
+    assert cluster.produce(by_producer(0)).error_code == 0
+    cluster.fill(12)
+    cluster.node_settings[new] = {"producer.id.expiration.ms": "1000" if has_expired else "3600000"}
+
+    cluster.up(new)
+    cluster.settle()
+
+    assert not cluster.log(new).producers.partial
+    assert list(cluster.log(new).producers.table) == ([] if has_expired else [7])

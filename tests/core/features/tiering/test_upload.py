@@ -4,18 +4,22 @@ import pytest
 
 from odradek.core import effects as ef
 from odradek.core.errors import ErrorCode
-from odradek.core.events import DENIED, UNAVAILABLE, SpaceMeasured
+from odradek.core.events import DENIED, UNAVAILABLE, Failed, SpaceMeasured
 from odradek.core.features.tiering import names
 from odradek.core.features.tiering.feature import TIERING
 from odradek.core.log.tier import untiered_bytes
 from odradek.core.requests.offsets import EARLIEST_LOCAL, EARLIEST_PENDING_UPLOAD, LATEST_TIERED
 from tests.support.exchanges import (
     EARLIEST,
+    TOPIC,
+    alter,
     batch,
+    create,
     produce,
 )
 from tests.support.tiers import (
     CHECK_MS,
+    TIERED,
     delete_before,
     fails,
     fill,
@@ -158,3 +162,46 @@ def test_uploads_that_a_lost_manifest_has_stopped_go_on_when_its_records_are_del
     lab.sleep(5 * CHECK_MS)
     assert log_of(lab).tier.end >= 25
     assert read_from(lab, client, 10) == list(map(value, range(10, 30)))
+
+
+@pytest.mark.parametrize("read_fails", [False, True])
+def test_records_that_are_deleted_while_an_upload_reads_them_never_reach_the_bucket(read_fails):
+    lab, client = filled(1)
+    fill(lab, client, range(1, 8))
+    lab.hold = lambda effect: isinstance(effect, ef.Read)
+    lab.sleep(2 * CHECK_MS)
+    lab.hold = lambda effect: False
+    (done,) = lab.held
+    assert delete_before(lab, client, 8).low_watermark == 8
+
+    lab.feed(Failed(done.then, "ENOENT") if read_fails else done)
+    assert stored(lab) == []
+
+    fill(lab, client, range(8, 30))
+    lab.sleep(2 * CHECK_MS)
+    assert log_of(lab).start >= 25
+    assert read_from(lab, client, 8) == list(map(value, range(8, 30)))
+
+
+@pytest.mark.parametrize(
+    "settings",
+    [{"remote_log_copy_disable": "true"}, {"remote_storage_enable": "false", "remote_log_delete_on_disable": "true"}],
+    ids=["copying", "tiering"],
+)
+def test_a_partition_that_is_switched_off_while_it_waits_for_a_slot_uploads_nothing_and_frees_the_slot(settings):
+    lab, client = filled(1, tiered_lab(limits={"tier_uploads": 1}))
+    create(client, "waiting", **TIERED | {"local_retention_bytes": "-2"})
+    lab.hold = lambda effect: isinstance(effect, ef.PutObject)
+    fill(lab, client, range(1, 8))
+    lab.sleep(2 * CHECK_MS)
+    fill(lab, client, range(8), "waiting")
+    lab.sleep(2 * CHECK_MS)
+
+    assert alter(client, TOPIC, "waiting", **settings).error_code == 0
+    lab.hold = lambda effect: False
+    lab.release()
+    fill(lab, client, range(8, 12))
+    lab.sleep(2 * CHECK_MS)
+
+    assert {name.partition.topic_id for name in stored(lab)} == {lab.node.broker.topics["t"].id}
+    assert (log_of(lab).tier.end, log_of(lab, "waiting").start) == (10, 0)

@@ -4,12 +4,13 @@ import pytest
 
 from odradek.core.errors import ErrorCode
 from odradek.core.features.mirroring.feature import MIRRORING
+from odradek.core.limits import Limits
 from odradek.core.quorum import records as r
 from odradek.core.quorum.image import Image
 from odradek.core.security.acl import Permission
 from odradek.core.wire import mirrors as w
 from odradek.core.wire.topics import CreatePartitionsRequest, CreatePartitionsTopic
-from tests.support.exchanges import batch, deletion
+from tests.support.exchanges import batch, creation, deletion, fetching
 from tests.support.lab_cluster import LabCluster
 from tests.support.mirrored import TOPIC, ScriptedMirror, source_batch
 from tests.support.secured import SETTINGS, acl, as_user, grant
@@ -193,3 +194,30 @@ def test_a_mirror_deletes_records_unless_an_acl_denies_that(is_denied):
     mirror.cluster.run(1000)
     assert result.error_code == (ErrorCode.TOPIC_AUTHORIZATION_FAILED if is_denied else 0)
     assert mirror.offsets() == ([0, 1, 2] if is_denied else [])
+
+
+def test_an_append_in_progress_writes_nothing_to_a_new_topic_of_the_same_name():
+    mirror = ScriptedMirror()
+    client = mirror.cluster.client(1)
+    client.send(mirror.appending(0, source_batch(0, epoch=5)))  # It waits for the checkpoint of this epoch.
+    assert not client.responses_waiting()
+
+    mirror.cluster.client(1).send(deletion(TOPIC))
+    mirror.cluster.client(1).send(creation(TOPIC))
+
+    assert mirror.cluster.run(1000, client.responses_waiting)
+    assert client.take().topics[0].partitions[0].error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+    assert mirror.offsets() == []
+
+
+def test_an_append_beyond_the_limit_of_waiting_requests_writes_nothing_and_can_be_repeated():
+    mirror = ScriptedMirror(limits=Limits(parked_requests=5))
+    for _ in range(5):
+        mirror.cluster.client(1).send(fetching(TOPIC, (0, 0), wait_ms=500), 12)
+
+    assert mirror.append(0, source_batch(0)).error_code == ErrorCode.REQUEST_TIMED_OUT
+    mirror.cluster.run(1000)
+    assert mirror.offsets() == []
+
+    assert mirror.append(0, source_batch(0)).error_code == 0
+    assert mirror.offsets() == [0]

@@ -8,8 +8,9 @@ from odradek.core.errors import ErrorCode
 from odradek.core.features.mirroring.broker.controller import TOPICS_MAX
 from odradek.core.features.mirroring.client.interface import Side
 from odradek.core.features.mirroring.client.state import NameChoice
+from odradek.core.records.batch import HEADER_BYTES
 from odradek.core.wire.configs import DescribeConfigsRequest, DescribeConfigsResource
-from odradek.core.wire.fetch import FetchRequest
+from odradek.core.wire.fetch import FetchRequest, PartitionData
 from odradek.core.wire.mirrors import AppendMirrorsRequest
 from tests.support import exchanges
 from tests.support.compacting import EAGER, keyed
@@ -419,3 +420,50 @@ def test_a_throttled_response_does_not_count_as_caught_up(two):
     two.run(3000)
 
     assert mirror.current_ms(mirror.topics["t"].copies[0]) <= since
+
+
+def test_a_new_mirror_continues_the_copy_of_a_replicated_source():
+    two = TwoClusters(ready_cluster(3))
+    create_assigned(two.source, {"t": (1, 2, 3)})
+
+    for value in (b"first", b"second"):
+        two.source.request(1, exchanges.production("t", batch(value)), 12)
+        mirror = two.mirror()
+        copied = two.catch_up()
+        two.kill(mirror)
+
+    assert copied == [(0, b"k", b"first"), (1, b"k", b"second")]
+    assert mirror.resets == 0
+
+
+def test_a_last_batch_with_another_checksum_and_unreadable_records_stops_the_copy(two):
+    mirror = two.mirror()
+    before = two.catch_up()
+    two.kill(mirror)
+    write(two, b"later")
+
+    def garbled(request, response):
+        if type(request.body) is FetchRequest and (request.side, request.lane) == (Side.SOURCE, "join"):
+            other = source_batch(0, 1)
+            response.responses[0].partitions[0].records = other[:HEADER_BYTES].ljust(len(other), b"\xff")
+        return response
+
+    two.tamper = garbled
+    two.mirror()
+
+    stops(two, "the source has another record at offset 1")
+    assert contents(two.target) == before
+
+
+def test_fetched_records_of_a_partition_that_is_not_in_the_session_are_not_copied(two):
+    def with_another_partition(request, response):
+        if request.lane == "fetch":
+            for topic in response.responses:
+                topic.partitions = (PartitionData(partition_index=7, records=source_batch(0, 1, 2)), *topic.partitions)
+        return response
+
+    two.tamper = with_another_partition
+    two.mirror()
+
+    assert two.catch_up() == [(0, b"k", b"a"), (1, b"k", b"b")]
+    assert contents(two.target, index=1) == []
