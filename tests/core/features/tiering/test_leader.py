@@ -12,11 +12,13 @@ from tests.support.exchanges import (
     MAX_TIMESTAMP,
     TOPIC,
     alter,
+    altering,
     batch,
 )
 from tests.support.tiers import (
     CHECK_MS,
     GARBAGE_MS,
+    deleting,
     fill,
     filled,
     log_of,
@@ -99,3 +101,20 @@ def test_retention_waits_for_the_high_watermark_of_a_new_leader():
     led.leader.high_watermark = high
     lab.sleep(2 * CHECK_MS)
     assert led.log.earliest == 12
+
+
+def test_a_deletion_that_waits_for_the_first_tier_is_done_locally_when_tiering_is_switched_off():
+    lab, client = filled(12, remote_storage_enable="false")
+    lab.hold = lambda effect: isinstance(effect, ef.Sync)
+    lab.connect().send(altering(TOPIC, "t", remote_storage_enable="true"))
+    lab.connect().send(altering(TOPIC, "t", remote_storage_enable="false", remote_log_delete_on_disable="true"))
+    lab.release()
+    client.send(deleting(7))
+    assert (log_of(lab).config.tiered, log_of(lab).tier, log_of(lab).start) == (True, None, 0)
+
+    lab.hold = lambda effect: False
+    lab.release()
+    lab.sleep(100)
+
+    assert client.take().topics[0].partitions[0].low_watermark == log_of(lab).earliest == 7
+    assert read_from(lab, client, 7) == list(map(value, range(7, 12)))
