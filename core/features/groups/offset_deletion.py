@@ -41,7 +41,7 @@ def has_only_trash(ledger: GroupLedger, group: str) -> bool:
 class DeletedTopics:
     """Tracks the offsets that are still stored under a name that their topic no longer has."""
 
-    __slots__ = ("_group", "_ids", "_image", "_ledger", "_partitions", "_topics", "groups")
+    __slots__ = ("_group", "_ids", "_image", "_is_vacating", "_ledger", "_partitions", "_topics", "groups")
 
     def __init__(self, ledger: GroupLedger, image: Image) -> None:
         self._ledger = ledger
@@ -56,6 +56,8 @@ class DeletedTopics:
         """The deleted topics that the current pass over `_group` covers."""
         self._partitions: list[TopicAndPartition] = []
         """The partitions of `_group` that still need a tombstone."""
+        self._is_vacating = False
+        """Whether the current pass only vacates names to which other offsets of `_group` will move in a later one."""
 
     def add(self, topic: str, topic_id: TopicId | None = None) -> None:
         """Schedule the move or the deletion of all offsets under the name `topic`, which belong to the topic with this
@@ -120,7 +122,7 @@ class DeletedTopics:
         )
 
     def take(self, budget: Budget) -> list[LedgerChange]:
-        """Return as many of the next changes as the budget allows."""
+        """Return as many of the next changes as the budget allows. They must be written before the next call."""
         changes: list[LedgerChange] = []
         while self.groups and budget.left > 0:
             budget.spend(1)
@@ -129,6 +131,8 @@ class DeletedTopics:
             elif not self._partitions:
                 self._forget(self._group, self._topics)
                 self._group = None
+                if self._is_vacating:
+                    break  # The next pass must find these changes in the ledger.
             elif self._concerns(self._group, (where := self._partitions.pop())[0]):
                 changes += self._changes(self._group, where)
         return changes
@@ -140,6 +144,18 @@ class DeletedTopics:
         budget.spend(len(partitions) // SKIMMED_PER_WORK)
         self._partitions = [where for where in partitions if self._concerns(group, where[0])]
         self._topics = dict.fromkeys([topic, *[name for name, _ in self._partitions]])
+
+        # A restored topic may get a name under which the group still has offsets of a newer, deleted topic. Those must
+        # leave first, or they would be taken for commits since the restore.
+        occupied = {
+            destination: None
+            for name in self._topics
+            if (destination := self._destination(name)) and destination != name and self._concerns(group, destination)
+        }
+        self._is_vacating = bool(occupied)
+        if occupied:
+            self._topics = occupied
+            self._partitions = [where for where in self._partitions if where[0] in occupied]
 
     def take_now(self, group: str, topics: Iterable[str]) -> list[LedgerChange]:
         """Return the pending changes that must be written before the group commits offsets for these topics, and
