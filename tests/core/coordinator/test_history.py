@@ -11,6 +11,7 @@ from odradek.core.wire.groups import DeleteGroupsRequest
 from tests.support.exchanges import commit, create, fetch, find
 from tests.support.lab import Client, Lab
 from tests.support.ledgers import restated
+from tests.support.transacting import hold_appends, release_appends
 
 CONFIG = {"offsets.topic.num.partitions": "1", "offsets.topic.segment.bytes": "8000"}
 
@@ -80,3 +81,40 @@ def test_a_state_that_shrank_is_restated() -> None:
         client.request(DeleteGroupsRequest(groups_names=(group,)), 2)
         lab.sleep(1)
     assert log.end - GROUPS.of(lab.node.broker).hosts[0].history.since.start < 25
+
+
+def during_a_restatement() -> tuple[Lab, Client, Log]:
+    lab, client, log = bench(shard_work_per_step=4)
+    for number in range(30):
+        assert commit(client, f"g{number}", "t", number) == 0
+    assert GROUPS.of(lab.node.broker).hosts[0].history.restating
+    return lab, client, log
+
+
+def test_a_restatement_with_a_refused_slice_gets_no_checkpoint_and_a_later_one_is_whole() -> None:
+    lab, client, log = during_a_restatement()
+    log.cutting += 1
+    lab.sleep(1)
+    log.cutting -= 1
+    lab.sleep(100)
+    assert (lab.noted("shard log not restated"), lab.noted("shard log restated")) == (True, False)
+
+    for number in range(10):
+        commit(client, "g", "t", number)
+    lab.sleep(100)
+    assert lab.noted("shard log restated")
+    assert survives_a_restart(lab)
+
+
+def test_a_restatement_waits_while_too_many_records_are_uncommitted(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(history, "AHEAD_MAX", 0)
+    lab, _, log = during_a_restatement()
+    end = log.end
+    hold_appends(lab, OFFSETS_TOPIC)
+    lab.sleep(100)
+    assert end < log.end <= end + 4
+
+    release_appends(lab)
+    lab.sleep(100)
+    assert lab.noted("shard log restated")
+    assert survives_a_restart(lab)

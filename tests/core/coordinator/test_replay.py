@@ -5,6 +5,7 @@ import pytest
 from odradek.core import effects as ef
 from odradek.core.base.machine import Out
 from odradek.core.coordinator.replay import Replay
+from odradek.core.events import Failed
 from odradek.core.limits import Limits
 from odradek.core.records.batch import Header
 from odradek.core.records.read import records
@@ -141,3 +142,21 @@ def test_a_replay_waits_for_records_that_are_appended_but_not_written_yet() -> N
     lab.release()
     lab.sleep(20)
     assert (sink.values, sink.ends) == ([b"late"], ["finished"])
+
+
+def test_a_read_that_fails_after_the_stop_is_not_reported() -> None:
+    lab, replay, sink = bench()
+    out = Out()
+    replay.read_next(Now(lab.mono, lab.wall), out)
+    replay.stop()
+    (read,) = out.effects
+    lab.feed(Failed(read.then, "EIO"))
+    assert sink.ends == []
+
+
+def test_a_log_that_has_become_shorter_breaks_the_replay() -> None:
+    lab, replay, sink = bench(count=2)
+    log = lab.node.broker.topics["t"].leaders[0].log
+    lab.act(lambda now, out: log.truncate(2, now, out))
+    run(lab, replay)
+    assert (sink.values[::2], sink.ends) == ([b"0"], ["broke"])

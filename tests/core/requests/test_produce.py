@@ -4,8 +4,11 @@ import pytest
 
 from odradek.core import effects as ef
 from odradek.core.errors import ErrorCode
+from odradek.core.events import Woke
+from odradek.core.limits import Limits
 from odradek.core.records.batch import GZIP, LZ4, NONE, ZSTD, parse
-from odradek.core.types import NO_TOPIC_ID
+from odradek.core.requests.produce import HELD_MS_MAX
+from odradek.core.types import MS, NO_TOPIC_ID
 from odradek.core.wire.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from tests.support.exchanges import (
     LATEST,
@@ -256,3 +259,31 @@ def test_a_failed_write_halts_the_node_before_any_ack() -> None:
     client.send(production("t", batch(b"a"), acks=1), 12)
     assert client.responses_waiting() == 0
     assert lab.halted
+
+
+def test_a_repeated_batch_with_acks_0_is_stored_once() -> None:
+    _, client = bench()
+    data = sequenced(init_producer(client), 0)
+    for _ in range(2):
+        client.send(production("t", data, acks=0), 12)
+    assert (client.responses_waiting(), client.is_closed) == (0, False)
+    assert read_all(client.lab.connect(), "t") == [b"v"]
+
+
+def test_a_paused_leader_refuses_the_batch_of_a_request_that_has_waited_for_long_already() -> None:
+    lab, client = booted(limits=Limits(work_per_turn=1))
+    create(client, "t", 2)
+    request = production("t", batch(b"a"), 0)
+    request.topic_data += production("t", batch(b"b"), 1).topic_data
+    lab.gives_turns = False
+    client.send(request, 12)
+
+    lab.node.broker.leader_of("t", 1).is_paused = True
+    lab.mono += HELD_MS_MAX * MS
+    lab.wall += HELD_MS_MAX
+    lab.gives_turns = True
+    lab.feed(Woke())
+
+    codes = [topic.partition_responses[0].error_code for topic in client.take().responses]
+    assert codes == [ErrorCode.NONE, ErrorCode.NOT_LEADER_OR_FOLLOWER]
+    assert [read_all(client, "t", index) for index in (0, 1)] == [[b"a"], []]

@@ -11,16 +11,17 @@ from odradek.core.connections.fetch_sessions import EVICT_AFTER_NS, PositionBudg
 from odradek.core.effects import Sync
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
-from odradek.core.requests.sessionless_fetch import TOPIC_COST
+from odradek.core.requests.sessionless_fetch import SETTINGS_BYTES_MAX, TOPIC_COST
 from odradek.core.types import MS
 from odradek.core.wire.fetch import FetchPartition, FetchRequest, FetchTopic
 from odradek.core.wire.full_fetch import FULL_VERSIONS
 from odradek.core.wire.placement import AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic
 from odradek.sim.clients import messages
-from tests.support.exchanges import batch, create, creation, deletion, fetching, production
+from tests.support.exchanges import batch, create, creation, deletion, fetched, fetching, production, values
 from tests.support.lab_cluster import LabCluster
 from tests.support.secured import codes, grant, granting, limiting, revoking, secured
 from tests.support.tailing import next_offset, transact
+from tests.support.transacting import create_assigned
 
 TOPICS = "ab"
 COUNT = 4
@@ -359,3 +360,31 @@ def test_a_fetch_that_shrinks_releases_the_memory_of_its_tables():
     (topic,) = positions.topics.values()
     tables = (positions.topics, positions.changed, positions.session.cached, topic.changed, topic._by_bytes)
     assert max(map(getsizeof, tables)) < 1_000
+
+
+def test_a_fetch_with_a_long_client_id_is_served_and_not_remembered():
+    lab, root, app = with_remembered_consumer()
+    root.request(production("t", batch(b"v")), 12)
+
+    app.send(whole_topic(), 12, client_id="x" * SETTINGS_BYTES_MAX)
+
+    assert next_offset(app.take().responses[0].partitions[0]) == 1
+    assert lab.node.broker.position_budget.positions == 0
+
+
+def test_a_consumer_that_keeps_its_last_epoch_after_records_of_a_newer_one_learns_of_the_divergence():
+    cluster = LabCluster(3)
+    assert cluster.run(20_000, lambda: cluster.ready)
+    create_assigned(cluster, {"t": (1, 2)})
+    cluster.request(1, production("t", batch(b"old")), 12)
+    cluster.request(1, reassignment("t", 0, [2]))
+    cluster.run(1_000)
+    cluster.request(2, production("t", batch(b"new")), 12)
+    client, request = cluster.client(2), fetching("t", (0, 1))
+    (position,) = request.topics[0].partitions
+    position.last_fetched_epoch = 0
+    assert [values(fetched(client.request(request, 12))) for _ in range(2)] == [[b"new"]] * 2
+
+    position.fetch_offset = 2
+
+    assert fetched(client.request(request, 12)).diverging_epoch.end_offset == 1

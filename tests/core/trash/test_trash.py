@@ -5,6 +5,7 @@ from random import Random
 import pytest
 
 from odradek.core.effects import HardLink, Release, Sync
+from odradek.core.errors import ErrorCode
 from odradek.core.events import SpaceMeasured
 from odradek.core.limits import Limits
 from odradek.core.log.fullness import RESERVE
@@ -159,6 +160,14 @@ def test_the_folders_of_earlier_releases_are_listed_and_other_files_cannot_be_er
 
     request(lab, EmptyTrashRequest(paths=(*(item.id for item in items(lab)), *foreign)))
     assert [name for name in names if name in lab.files] == foreign
+
+
+def test_a_node_whose_directory_takes_no_writes_refuses_to_empty_its_trash():
+    lab = with_entries("moved")
+    (item,) = items(lab)
+    lab.node.broker.store.committer.refusal = "the node is stopping"
+    assert request(lab, EmptyTrashRequest(paths=(item.id,))).error_code == ErrorCode.KAFKA_STORAGE_ERROR
+    assert f"{item.id}/0.log" in lab.files
 
 
 def test_a_long_list_comes_in_pages_and_expires_whole():

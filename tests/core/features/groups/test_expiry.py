@@ -1,6 +1,7 @@
 from typing import Any
 
 from odradek.core.limits import Limits
+from odradek.core.types import MS
 
 MINUTE = 60_000
 RETENTION = 60 * MINUTE
@@ -78,3 +79,15 @@ def test_a_retention_the_client_asked_for_comes_first(make_lab: Any) -> None:
     assert lab.offsets() == {("t", 1): 1}
     lab.wait(2 * RETENTION)
     assert lab.offsets() == {("t", 1): 1}
+
+
+def test_expiry_goes_on_past_a_group_that_was_deleted_meanwhile(make_lab: Any) -> None:
+    lab = make_lab(Limits(shard_work_per_step=2), offsets_retention_ms=RETENTION)
+    for group in "abc":
+        lab.commit({("t", 0): 1}, group=group)
+    lab.mono += RETENTION * MS
+    lab.wake()
+    assert (lab.listing(), lab.delete("b")) == (["a", "b"], 0)
+    lab.wait(10)
+    lab.fail_over()
+    assert lab.listing() == []

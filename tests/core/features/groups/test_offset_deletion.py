@@ -71,3 +71,15 @@ def test_refused_tombstones_are_written_again_after_a_pause(make_lab: Any) -> No
     assert (lab.offsets(), len(lab.shard.ledger.offsets["g"])) == ({("u", 0): 2}, 31)
     lab.wait(20)
     assert list(lab.shard.ledger.offsets["g"]) == [("u", 0)]
+
+
+def test_a_deletion_in_progress_spares_a_commit_for_the_next_topic_of_the_name(make_lab: Any) -> None:
+    lab = make_lab(Limits(shard_work_per_step=10))
+    for group in ("other", "g"):
+        lab.commit(WIDE, group=group)
+    lab.shard.topic_deleted("t", lab.now)
+    lab.wake()
+    lab.commit({("t", 0): 9})
+    lab.wait(100)
+    lab.fail_over()
+    assert (lab.offsets(), lab.offsets(group="other")) == ({("t", 0): 9}, {})

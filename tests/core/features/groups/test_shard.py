@@ -8,8 +8,14 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.config import GroupConfig
 from odradek.core.features.groups.memory_budget import CoordinatorMemory
 from odradek.core.features.groups.shard import Shard
+from odradek.core.features.groups.state_records import RecordKey, encode_record_key
 from odradek.core.limits import Limits
+from odradek.core.quorum.names import OFFSETS_TOPIC
+from odradek.core.records.batch import parse
+from odradek.core.records.build import Record, build
 from odradek.core.types import MS, Now
+from tests.support.consumers import Scene
+from tests.support.exchanges import commit, committed
 from tests.support.ledgers import restated
 
 
@@ -101,3 +107,45 @@ def test_members_of_a_loaded_group_go_on_undisturbed(lab: Any) -> None:
     assert [lab.heartbeat(member, generation) for member in ids] == [0, 0]
     assert lab.answers[lab.sync(ids[1], generation)].assignment == ids[1].encode()
     assert lab.commit_code({("t", 0): 1}, ids[0], generation) == ErrorCode.NONE
+
+
+def test_a_deletion_that_a_fail_over_interrupts_fails_and_can_be_repeated(make_lab: Any) -> None:
+    lab = make_lab(Limits(shard_work_per_step=10))
+    lab.commit({("t", index): 1 for index in range(15)})
+    ticket = lab.ticket()
+    lab.step(lab.shard.delete_group, "g", ticket)
+    lab.fail_over()
+    assert (lab.answers[ticket].error_code, len(lab.offsets())) == (ErrorCode.NOT_COORDINATOR, 5)
+    assert (lab.delete(), lab.snapshot()) == (ErrorCode.NONE, [])
+
+
+def test_a_replay_that_begins_above_the_high_watermark_proves_no_group_absent(lab: Any) -> None:
+    lab.commit({("t", 0): 1})
+    records = [Record(5, 0, *lab.log[0])]
+    shard = Shard(0, lab.config, lab.limits, Random(1), CoordinatorMemory(1 << 20), 4)
+    shard.replayed(parse(build(records, base_offset=5)), records)
+    lab.step(shard.loaded, Budget(100))
+    context = shard.context(lab.now, ShardOut())
+
+    with pytest.raises(Refused) as refused:
+        shard.seen_committed(context, "deleted at offset 4")
+    assert refused.value.code is ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
+
+    lab.step(shard.committed, [None])
+    assert shard.seen_committed(context, "deleted at offset 4") is None
+
+
+@pytest.mark.parametrize(("kind", "name"), [(3, ""), (5, "a"), (6, ""), (7, "a"), (8, "a")])
+def test_a_group_with_an_unreadable_record_keeps_its_offsets_and_takes_new_members(kind: int, name: str) -> None:
+    scene = Scene()
+    assert commit(scene.client, "g", "t", 7) == 0
+    scene.settled("a")
+    leader = scene.lab.node.broker.leader_of(OFFSETS_TOPIC, 0)
+    scene.lab.act(lambda now, out: leader.write([(encode_record_key(RecordKey("g", kind, name)), b"\0\0")], now, out))
+
+    scene.restart()
+    scene.lab.sleep(60_000)  # The session of the old member ends.
+
+    assert scene.lab.noted("unreadable record of a group ignored")
+    assert committed(scene.client, "g", "t").committed_offset == 7
+    assert len(scene.settled("b")[0].owned) == 4

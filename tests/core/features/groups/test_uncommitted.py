@@ -3,11 +3,15 @@
 import pytest
 
 from odradek.core.errors import ErrorCode
+from odradek.core.features.groups.schema import OffsetCommitValue, OffsetKey
+from odradek.core.features.groups.uncommitted import UncommittedChanges
 from odradek.core.quorum.names import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
+from odradek.core.wire.consumer_groups import ConsumerGroupDescribeRequest
 from odradek.core.wire.groups import DeleteGroupsRequest, DescribeGroupsRequest, ListGroupsRequest
 from odradek.core.wire.transactions import ListTransactionsRequest
 from tests.support.exchanges import committing, offset_fetching
 from tests.support.lab_cluster import LabCluster
+from tests.support.ledgers import ledger_with
 from tests.support.transacting import Transactor, create_assigned
 
 
@@ -86,3 +90,28 @@ def test_loaded_offsets_that_are_not_known_to_be_committed_are_not_shown(cluster
     cluster.run(20_000)
     assert offset_of(cluster, "changed")[0] == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
     assert cluster.request(1, ListGroupsRequest()).error_code == 0
+
+
+def test_a_group_whose_loaded_deletion_is_not_known_to_be_committed_is_not_called_dead(cluster: LabCluster) -> None:
+    cluster.kill(1)
+    cluster.up(1)
+    cluster.run(20_000)
+    for request in (DescribeGroupsRequest(groups=("deleted",)), ConsumerGroupDescribeRequest(group_ids=("deleted",))):
+        assert cluster.request(1, request).groups[0].error_code == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
+
+
+def test_each_group_of_an_uncommitted_batch_is_shown_its_own_earlier_offset() -> None:
+    earlier = {"a": OffsetCommitValue(offset=1), "b": OffsetCommitValue(offset=2)}
+    changes = UncommittedChanges()
+    changes.add(tuple((OffsetKey(group, "t", 0), value) for group, value in earlier.items()))
+    assert {group: changes.offsets(ledger_with({}), group).held["t", 0] for group in earlier} == earlier
+
+
+def test_a_rejected_batch_that_is_removed_again_does_not_expose_the_next_one() -> None:
+    rejected, appended = [((OffsetKey("g", "t", index), None),) for index in range(2)]
+    changes = UncommittedChanges()
+    changes.add(rejected)
+    changes.remove(rejected)
+    changes.add(appended)
+    changes.remove(rejected)
+    assert changes.offsets(ledger_with({("g", "t", 1): 5}), "g").held == {}

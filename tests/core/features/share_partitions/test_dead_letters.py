@@ -4,13 +4,15 @@ import pytest
 
 from odradek.core.base.work import finished
 from odradek.core.quorum.image import BROKER_RESOURCE
-from odradek.core.records.batch import ZSTD
+from odradek.core.records.batch import ZSTD, parse
 from odradek.core.records.build import Record, build
 from odradek.core.records.read import keys_and_values
-from tests.support.exchanges import alter, batch, create, fetch, fetched_records, produce
+from tests.support.exchanges import alter, batch, create, deletion, fetch, fetched_records, produce
 from tests.support.lab import Lab
+from tests.support.odd_batches import batch_of
 from tests.support.sharing import ACCEPT, REJECT, RELEASE, SMALL, Sharer, positions, queue
-from tests.support.transacting import hold_appends
+from tests.support.transacting import hold_appends, release_appends
+from tests.support.trash import restore
 
 LETTERS = {"errors_deadletterqueue_topic_name": "dlq.t", "share_delivery_count_limit": "2"}
 COPIES = LETTERS | {"errors_deadletterqueue_copy_record_enable": "true"}
@@ -126,3 +128,44 @@ def test_copies_that_do_not_fit_into_one_batch_follow_in_the_next():
     a.ack((0, 7, REJECT))
     lab.sleep(1000)
     assert [value for value, _ in letters(client)] == values
+
+
+def test_the_records_of_an_unreadable_batch_get_letters_and_the_next_batch_is_copied():
+    lab, client, a = queue(**COPIES)
+    create(client, "dlq.t", **ENABLED)
+    leader, unreadable = lab.node.broker.leader_of("t", 0), bytearray(batch_of(ZSTD, b"two records"))
+    lab.act(lambda now, out: leader.log.append(memoryview(unreadable), parse(unreadable), leader.epoch, now, out))
+    produce(client, "t", batch(b"readable"))
+    a.take()
+    a.ack((0, 2, REJECT))
+    omissions = [(value, "copy.omitted" in headers) for value, headers in letters(client)]
+    assert omissions == [(None, True), (None, True), (b"readable", False)]
+
+
+def test_a_letter_waits_for_its_copy_while_the_high_watermark_is_behind_the_record():
+    lab, client, a = queue(1, **COPIES)
+    create(client, "dlq.t", **ENABLED)
+    leader = lab.node.broker.leader_of("t", 0)
+    a.take()
+    leader.high_watermark = 0  # As at a new leader, whose followers have not fetched yet.
+    a.ack((0, 0, REJECT))
+    assert letters(client) == []
+    leader.high_watermark = 1
+    lab.sleep(500)
+    assert [value for value, _ in letters(client)] == [b"v0"]
+
+
+def test_a_letter_that_is_committed_after_its_share_partition_has_ended_archives_nothing():
+    lab, client, a = queue(1, **COPIES)
+    create(client, "dlq.t", **ENABLED)
+    a.take()
+    hold_appends(lab, "dlq.t")
+    assert a.ack((0, 0, REJECT)) == 0
+    client.request(deletion("t"))
+    release_appends(lab)
+    restore(lab, "t")
+    assert positions(client) == {("t", 0): (0, 1)}
+
+    assert Sharer(lab, a.topic_id, "b").take() == []
+    assert [value for value, _ in letters(client)] == [b"v0", b"v0"]
+    assert positions(client) == {("t", 0): (1, 0)}

@@ -1,8 +1,10 @@
 """The APIs of share coordinators, as leaders use them."""
 
 import attrs
+import pytest
 
 from odradek.core.errors import ErrorCode
+from odradek.core.features.share_partitions import coordinator_shard
 from odradek.core.features.share_partitions.persister import _REQUESTS
 from odradek.core.limits import Limits
 from odradek.core.wire import share_state as wire
@@ -77,3 +79,17 @@ def test_a_reset_that_its_sender_gave_up_and_repeated_undoes_no_acknowledgement(
 
     assert ask(client, a.topic_id, reading(0)).start_offset == 5
     assert old.is_closed
+
+
+@pytest.mark.parametrize("accepted", [(1, 2, 3, 4), (5, 7)], ids=["in the request", "in the state"])
+def test_a_write_with_too_many_ranges_changes_nothing(monkeypatch, accepted):
+    monkeypatch.setattr(coordinator_shard, "RANGES_MAX", 3)
+    _, client, a = queue()
+    for entry in (initializing(1, 0), reading(0), writing(1, 0, 0, 1, 3)):
+        assert ask(client, a.topic_id, entry).error_code == 0
+    before = ask(client, a.topic_id, reading(0))
+
+    assert ask(client, a.topic_id, writing(1, 0, 0, *accepted)).error_code == ErrorCode.INVALID_REQUEST
+
+    assert ask(client, a.topic_id, reading(0)) == before
+    assert ask(client, a.topic_id, writing(1, 0, 0, 5)).error_code == 0

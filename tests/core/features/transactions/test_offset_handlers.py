@@ -4,12 +4,13 @@ from random import Random
 
 import pytest
 
+from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode as E
 from odradek.core.features.groups.feature import GROUPS
 from odradek.core.limits import Limits
 from odradek.core.wire.transactions import TxnOffsetCommitRequestTopic
 from tests.support.exchanges import commit, committed, coordinating, create, deletion, find, join_alone, offset_fetching
-from tests.support.transacting import Transactor, another, restarted, with_producer
+from tests.support.transacting import Transactor, another, release_appends, restarted, with_producer
 
 
 def stable(p: Transactor) -> tuple[int, int]:
@@ -129,3 +130,16 @@ def test_version_6_names_topics_by_id_and_an_unknown_group_by_its_own_code() -> 
     assert commit(unknown, known) == [(unknown, E.UNKNOWN_TOPIC_ID), (known, 0)]
     assert p.end() == 0
     assert GROUPS.of(lab.node.broker).host_of("g").shard.ledger.offsets_of("g")["t", 0].offset == 5
+
+
+@pytest.mark.parametrize("v2", [False, True])
+def test_a_group_coordinator_that_loads_stores_no_offset_of_a_transaction(v2: bool) -> None:
+    lab, p = with_producer(v2)
+    find(p.client, "g")
+    commit(p.client, "g", "t", 3)
+    lab.hold = lambda effect: isinstance(effect, Read)
+    lab.act(GROUPS.of(lab.node.broker).hosts[0].load)
+    assert p.offset(7) == E.COORDINATOR_LOAD_IN_PROGRESS
+    release_appends(lab)
+    assert stable(p) == (0, 3)
+    assert (p.offset(7), p.end(), stable(p)) == (0, 0, (0, 7))

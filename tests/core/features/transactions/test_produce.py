@@ -3,6 +3,7 @@
 import pytest
 
 from odradek.core.errors import ErrorCode as E
+from odradek.core.features.transactions.feature import TRANSACTIONS
 from odradek.core.limits import Limits
 from odradek.core.requests.committing import COMMIT_WAIT_MS
 from tests.support.compacting import LARGE, Compacted
@@ -127,3 +128,25 @@ def test_the_rest_of_an_aborted_transaction_stays_hidden_when_its_start_is_delet
     assert delete_records(p.client, "t", 1).error_code == 0
     restarted(lab, p)
     assert visible(p.client, offset=1) == []
+
+
+def test_a_full_table_of_rejected_batches_still_keeps_the_newest_producer_in_order() -> None:
+    lab, p = with_producer(limits=Limits(txn_senders_max=1))
+    assert [p.produce(b"first", index) for index in (0, 1)] == [E.INVALID_TXN_STATE] * 2
+    assert len(TRANSACTIONS.of(lab.node.broker).admissions.rejected_sequences) == 1
+    assert (p.add(1), p.produce(b"second", 1)) == ([0], E.OUT_OF_ORDER_SEQUENCE_NUMBER)
+
+
+def test_a_long_request_of_a_transaction_appends_nothing_after_its_connection_has_closed() -> None:
+    lab, p = with_producer(limits=Limits(work_per_turn=1))
+    for index in (0, 1):
+        p.write(b"a", index)
+    request, version = p.producing(b"b", 0)
+    request.topic_data += p.producing(b"b", 1)[0].topic_data
+    lab.gives_turns = False
+    p.client.send(request, version)
+    p.client.close()
+    lab.gives_turns = True
+    p.client = lab.connect()
+    assert (p.end(), visible(p.client, 1)) == (0, [b"a"])
+    assert not TRANSACTIONS.of(lab.node.broker).admissions._by_producer

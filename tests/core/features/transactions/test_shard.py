@@ -13,6 +13,7 @@ from tests.support.exchanges import coordinating, produced
 from tests.support.transacting import (
     STATE,
     TIMEOUT_MS,
+    another,
     hold_appends,
     release_appends,
     restarted,
@@ -174,3 +175,26 @@ def test_a_writer_of_version_2_is_told_that_the_last_transaction_has_not_ended(o
     lab.sleep(MARKER_WAIT_MS)
     answer = p.client.take()
     assert (answer.topics[0].partitions[0] if offsets else produced(answer)).error_code == E.CONCURRENT_TRANSACTIONS
+
+
+def test_an_id_that_begins_a_transaction_while_its_family_expires_is_kept(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(shard_module, "SLICE_IDS", 1)
+    lab, _ = with_producer(config={"transactional.id.expiration.ms": "10000"})
+    producers = [another(lab, f"job-{n}") for n in range(3)]
+    lab.sleep(10_000)
+    assert len(shard(lab).entries) == 2
+    producers[1].write(b"a")
+    lab.sleep(100)
+    assert list(shard(lab).entries) == ["job-1"]
+    assert (producers[1].end(), visible(lab.connect())) == (0, [b"a"])
+
+
+def test_a_coordinator_that_loads_while_its_clock_is_in_doubt_gives_a_transaction_its_whole_timeout() -> None:
+    lab, p = with_producer()
+    p.write(b"a")
+    lab.wall += 1_000 * TIMEOUT_MS
+    lab.act(TRANSACTIONS.of(lab.node.broker).shards.hosts[0].load)
+    lab.sleep(TIMEOUT_MS - 1)
+    assert shard(lab).entries["x"].state is TxnState.ONGOING
+    lab.sleep(1)
+    assert lab.noted("transaction timed out")
