@@ -346,7 +346,8 @@ class Trash:
             except Refused as refused:
                 out.note("the controller cannot write", level="warning", why=str(refused))
             else:
-                self.check_within(1, now)
+                # A full disk may undo the decision, and the next check then proposes the same records again.
+                self.check_within(CHECK_MS_MIN if self._broker.store.committer.fullness.full else 1, now)
 
     def _evict(self, now: Now, out: Out) -> None:
         """Erase entries while the trash is beyond its bounds: by the order of `Reason`, and the oldest first."""

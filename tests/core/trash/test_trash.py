@@ -4,7 +4,7 @@ from random import Random
 
 import pytest
 
-from odradek.core.effects import HardLink, Release, Sync
+from odradek.core.effects import Append, HardLink, Release, Sync
 from odradek.core.errors import ErrorCode
 from odradek.core.events import SpaceMeasured
 from odradek.core.limits import Limits
@@ -16,9 +16,9 @@ from odradek.core.types import Now
 from odradek.core.wire.placement import AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic
 from odradek.core.wire.trash import ITEMS_MAX, EmptyTrashRequest
 from tests.core.trash.test_losses import kept_offsets, kill, log, one_holder, partition, start, state
-from tests.support.exchanges import batch, booted, create, deletion, produce, production
+from tests.support.exchanges import batch, booted, create, deletion, produce, production, read_all
 from tests.support.lab import START_WALL_MS, Lab
-from tests.support.trash import items, reasons, request
+from tests.support.trash import empty, items, reasons, request, restore
 
 LOG = f"{'07' * 16}-0"
 HOUR_MS = 3_600_000
@@ -185,3 +185,46 @@ def test_the_name_of_an_entry_gives_its_origin_back_and_no_other_name_raises():
         assert origin_of(origin.folder) == origin
         at = rng.randrange(len(origin.folder))
         assert origin_of(origin.folder[:at] + rng.choice("/ ٣\n") + origin.folder[at:]) is None
+
+
+def test_a_leftover_tail_file_that_cannot_be_linked_stays_where_it_is_until_it_expires():
+    lab, client = booted()
+    tail = f"{create(client, 't').hex()}-0/{0:020}.log.9.0.00000000.tail"
+    produce(client, "t", batch(b"whole"))
+    lab = Lab(lab.files | {tail: bytearray(b"left over")}, {"log.set.aside.ms": "10000"})
+    lab.fail = lambda effect: "EPERM" if isinstance(effect, HardLink) else None
+    lab.boot().sleep(5_000)
+    assert (reasons(lab), lab.files[tail]) == (["lost"], b"left over")
+
+    lab.sleep(120_000)
+
+    assert (reasons(lab), tail in lab.files, read_all(lab.connect(), "t")) == ([], False, [b"whole"])
+
+
+@pytest.mark.parametrize("take_out", [restore, empty])
+def test_the_files_of_a_topic_that_leaves_the_trash_at_once_are_not_released(take_out):
+    lab, client = booted()
+    lab.node.broker.releases_files = True
+    folder = create(client, "t").hex()
+    produce(client, "t", batch(b"record"))
+    client.request(deletion("t"))
+    take_out(lab, "t")
+    released = []
+    lab.fail = lambda effect: released.append(effect.file) if isinstance(effect, Release) else None
+    lab.sleep(5_000)
+    assert [file for file in released if folder in file] == []
+
+
+def test_the_expiry_of_a_topic_that_a_full_disk_refuses_is_retried_about_once_a_second():
+    lab, client = booted(config={"log.trash.ms": "5000"})
+    create(client, "t")
+    client.request(deletion("t"))
+    lab.fail = lambda effect: "ENOSPC" if isinstance(effect, Append) else None
+    lab.sleep(10_000)
+    assert reasons(lab) == ["deleted"]
+    assert 2 <= [note.text for note in lab.notes].count("appends undone, the disk is full") <= 10
+
+    lab.fail = lambda effect: None
+    lab.sleep(20_000)
+
+    assert (reasons(lab), lab.halted) == ([], None)
