@@ -12,7 +12,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.log.marker import MARKER
 from odradek.core.metadata.metadata_log import METADATA_LOG as LOG
-from odradek.core.metadata.snapshots import snapshot_in
+from odradek.core.metadata.snapshots import encoding, snapshot_in
 from odradek.core.quorum.records import encode
 from odradek.core.raft.ballot import ELECTION_FILE
 from odradek.core.wire.configs import (
@@ -371,3 +371,58 @@ def test_a_node_that_restarts_often_still_takes_snapshots(small: None) -> None:
 
     assert lab.node.broker.metadata.log.start > 0
     assert taken < 10, "a start alone is no reason for a snapshot"
+
+
+def test_a_snapshot_that_becomes_durable_while_the_node_stops_removes_no_part_of_the_log(small: None) -> None:
+    lab, client = booted()
+    lab.hold = lambda effect: takes_snapshot(effect) or writes_marker(effect)
+    busy(client)
+    lab.feed(ev.Stopping())
+    before = metadata_files(lab)
+    assert len(lab.held) == 2
+
+    lab.release()
+
+    assert (lab.halted, set(before) - set(lab.files)) == ("", set())
+    assert image(Lab(files=lab.files).boot()) == image(lab)
+
+
+def test_a_snapshot_whose_encoding_ends_while_the_node_stops_is_not_stored(
+    small: None, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("odradek.core.metadata.metadata_log.SMALL_IMAGE", 0)
+    lab, client = booted()
+
+    def slow_encoding(*arguments: Any) -> Any:
+        while not lab.held:
+            yield 10**9
+        return (yield from encoding(*arguments))
+
+    monkeypatch.setattr("odradek.core.metadata.metadata_log.encoding", slow_encoding)
+    lab.gives_turns = False
+    lab.hold = writes_marker
+    create(client, "t", 40)
+    assert lab.node.broker.scheduler.lanes
+    lab.feed(ev.Stopping())
+    lab.sleep(100)
+    lab.release()
+
+    assert (lab.halted, snapshots(lab)) == ("", [])
+    monkeypatch.undo()
+    assert len(Lab(files=lab.files).boot().node.broker.topics["t"].leaders) == 40
+
+
+def test_a_metadata_log_that_has_lost_durable_bytes_halts_the_node_and_no_segment_changes() -> None:
+    lab, client = booted()
+    create(client, "t")
+    produce(client, "t", batch(b"a"))
+    files = lab.stop()
+    (segment,) = (name for name in metadata_files(lab) if name.endswith(".log"))
+    del files[segment][100:]
+    before = {name: bytes(data) for name, data in files.items() if name.endswith(".log")}
+
+    again = Lab(files=files)
+    again.feed(ev.Started())
+
+    assert again.halted
+    assert {name: files[name] for name in before} == before

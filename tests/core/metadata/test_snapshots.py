@@ -112,3 +112,9 @@ def test_no_room_leaves_the_latest_where_it_is() -> None:
     snapshots.take(NEW, encode(NEW, VOTERS, 1, TOPICS), out)
     snapshots.not_stored(stored(out))
     assert (snapshots.latest, snapshots.storing) == (OLD, False)
+
+
+def test_a_snapshot_with_a_record_of_an_unknown_type_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("odradek.core.quorum.records.encode", lambda record: b"\x01\x7f\x00")
+    with pytest.raises(Refused, match="cannot be decoded"):
+        decode(encode(NEW, VOTERS, 1, TOPICS))

@@ -1,6 +1,7 @@
 """The vote file, and what waits for it."""
 
 import pytest
+from crc32c import crc32c
 
 from odradek.core.base.machine import Out
 from odradek.core.errors import Refused
@@ -72,3 +73,9 @@ def test_a_full_disk_is_tried_again():
     ballot.write(out)
     ballot.stored(ElectionStored(1), out)
     assert ballot.durable
+
+
+def test_an_intact_file_of_another_format_is_refused():
+    body = b"?" + encode_election(VoteState(7))[1:-4]
+    with pytest.raises(Refused, match="another release"):
+        decode_election(body + crc32c(body).to_bytes(4, "big"))

@@ -5,6 +5,7 @@ from random import Random
 import pytest
 
 from odradek.core.effects import Append, Read, Remove, Replace
+from odradek.core.events import Stopping
 from odradek.core.limits import Limits
 from odradek.core.log.fullness import RESERVE
 from odradek.core.log.marker import MARKER, open_marker
@@ -12,6 +13,7 @@ from odradek.core.log.trash_names import TOPICS_FILE, EntryOrigin, Reason
 from odradek.core.trash import absent_topics
 from odradek.core.trash.absent_topics import AbsentTopic
 from odradek.core.trash.deletions import Deletion
+from odradek.core.trash.old_journals import BLOCK_BYTES
 from odradek.core.wire.trash import EmptyTrashRequest
 from tests.core.trash.test_losses import after_a_cut, kill, start, state
 from tests.support import tiers
@@ -266,3 +268,78 @@ def test_the_table_is_read_back_and_any_changed_byte_is_noticed():
         data[rng.randrange(len(data))] ^= rng.randrange(1, 256)
         assert absent_topics.decode(bytes(data)) is None
         assert absent_topics.decode(absent_topics.with_checksum(rng.randbytes(50))) is None
+
+
+def old_journal(lab):
+    (name,) = (name for name in lab.files if "-repair/journal/" in name)
+    return name
+
+
+def test_a_block_that_stays_unreadable_does_not_keep_the_rest_of_a_journal_from_being_erased():
+    lab, _, _ = with_copies()
+    journal = old_journal(lab)
+    lab.files[journal][:0] = bytes(BLOCK_BYTES)
+    lab = restarted(lab)
+    lab.fail = lambda effect: "EIO" if isinstance(effect, Read) and (effect.file, effect.at) == (journal, 0) else None
+
+    erase_topic(lab.connect(), "t")
+    lab.sleep(MINUTE_MS)
+
+    assert (holders(lab.files), lab.files[journal].count(b"innocent")) == ([], 1)
+
+
+@pytest.mark.parametrize("slow_effect", [Read, Replace])
+def test_a_journal_that_leaves_the_trash_during_its_rewrite_does_not_come_back(slow_effect):
+    lab, client, _ = with_copies()
+    journal = old_journal(lab)
+    lab.hold = lambda effect: isinstance(effect, slow_effect) and effect.file == journal
+    erase_topic(client, "t")
+    lab.sleep(MINUTE_MS)
+    assert lab.held
+
+    request(lab, EmptyTrashRequest(paths=(EntryOrigin(START_WALL_MS, Reason.REPAIR).folder,)))
+    lab.release()
+    lab.sleep(MINUTE_MS)
+
+    assert (listed(lab), holders(lab.files)) == ([("other", "cut")], [])
+    assert {journal, TOPICS_FILE}.isdisjoint(lab.files)
+
+
+def test_a_stopping_node_leaves_the_rewrite_of_a_journal_to_its_next_start():
+    lab, client, _ = with_copies()
+    journal = old_journal(lab)
+    lab.hold = lambda effect: isinstance(effect, Read | Replace) and effect.file in (journal, MARKER)
+    erase_topic(client, "t")
+    lab.sleep(MINUTE_MS)
+    lab.feed(Stopping())
+    lab.release()
+    assert (lab.halted, holders(lab.files)) == ("", [journal])
+
+    lab = restarted(lab)
+    lab.sleep(MINUTE_MS)
+
+    assert (holders(lab.files), lab.files[journal].count(b"innocent")) == ([], 1)
+
+
+def test_a_damaged_journal_is_not_kept_if_the_settings_keep_nothing_aside():
+    lab, client = booted(limits=JOURNALED)
+    create(client, "t")
+    for _ in range(5):
+        produce(client, "t", batch(SECRET))
+    (journal,) = (data for name, data in lab.files.items() if name.startswith("journal/"))
+    journal[journal.index(SECRET) - 1] ^= 1
+    lab.files[MARKER] = bytearray(open_marker("boot"))
+
+    lab = Lab(lab.files, {"log.set.aside.ms": "0"}, JOURNALED).boot("boot")
+
+    assert (items(lab), read_all(lab.connect(), "t")) == ([], [SECRET] * 5)
+
+
+def test_the_metadata_remembers_only_the_latest_tiers_that_have_ended(monkeypatch):
+    monkeypatch.setattr("odradek.core.quorum.image.ENDED_TIERS_MAX", 1)
+    lab = tiers.tiered_lab()
+    for _ in range(2):
+        _, client = tiers.filled(10, lab)
+        latest = lab.node.broker.topics["t"].id
+        erase_topic(client, "t")
+    assert [partition.topic_id for partition, _ in lab.node.broker.metadata.image.ended_tiers] == [latest]

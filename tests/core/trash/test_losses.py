@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.effects import Read
+from odradek.core.effects import Append, Read
 from odradek.core.log.losses import LOSSES_FILE, UNKNOWN_END
 from odradek.core.log.trash_names import TRASH_FOLDER
 from odradek.core.records.batch import scan
@@ -269,3 +269,19 @@ def test_an_empty_disk_that_leads_is_a_loss():
         start(cluster, node, wiped=True)
 
     assert [loss.first for loss in state(cluster, partition(cluster).leader).losses] == [0]
+
+
+def test_a_disk_that_fills_during_the_copy_costs_the_copy_but_neither_the_cut_nor_its_report():
+    cluster = one_holder()
+    start(cluster, 3)
+    elect_uncleanly(cluster, 3)
+    lab = cluster.up(2)
+    lab.hold = lambda effect: isinstance(effect, Append) and effect.file.startswith(TRASH_FOLDER)
+    assert cluster.run(20_000, lambda: lab.held)
+
+    lab.act(lab.node.store.committer.fullness.begin)
+    lab.release()
+    cluster.run(2_000)
+
+    assert (kept_offsets(cluster, 2), log(cluster, 2).end) == ([], 2)
+    assert [(loss.first, loss.end, loss.file) for loss in state(cluster, 2).losses] == [(2, 5, "")]

@@ -9,7 +9,8 @@ from odradek.core.quorum import topics
 from odradek.core.quorum.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image
 from odradek.core.wire.commits import OffsetFetchRequest, OffsetFetchRequestGroup
 from odradek.core.wire.groups import ListGroupsRequest
-from odradek.core.wire.trash import EmptyTrashRequest
+from odradek.core.wire.placement import AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic
+from odradek.core.wire.trash import EmptyTrashRequest, RestoreTopicsRequest
 from odradek.io.client.admin import trash
 from odradek.io.client.errors import ClientError
 from tests.core.trash.test_losses import kill, log, one_holder, partition, start
@@ -272,3 +273,85 @@ def test_a_dedicated_controller_lets_a_topic_expire_after_its_own_restart():
     assert reasons(cluster) == ["deleted"]
     cluster.run(45_000)
     assert (reasons(cluster), len(cluster.labs[2].node.store.logs)) == ([], 1)
+
+
+def test_only_as_many_of_the_oldest_topics_are_erased_as_a_newly_deleted_one_needs(monkeypatch):
+    monkeypatch.setattr(topics, "TRASH_PARTITIONS_MAX", 3)
+    lab, client, _ = deleted_topic()
+    for name, partitions in (("second", 1), ("third", 1), ("wide", 2)):
+        create(client, name, partitions)
+        client.request(deletion(name))
+        lab.sleep(10)
+    assert [item.summary.topic for item in items(lab)] == ["third", "wide"]
+
+
+def test_a_repeated_request_does_not_touch_the_restored_topic():
+    lab, client, _ = deleted_topic()
+    repeated = restoring(lab, "other")
+    restore(lab, "t")
+    produce(client, "t", batch(b"new"))
+
+    assert client.request(repeated).topics[0].error_code == ErrorCode.TOPIC_ALREADY_EXISTS
+    assert ("other" in lab.node.broker.topics, read_all(client, "t", start=3)) == (False, [b"new"])
+
+
+def test_a_request_for_two_topics_restores_neither():
+    lab, client, _ = deleted_topic()
+    create(client, "u")
+    client.request(deletion("u"))
+    first, second = restoring(lab, "t", 0), restoring(lab, "u", 1)
+
+    response = client.request(RestoreTopicsRequest(topics=first.topics + second.topics))
+
+    assert [topic.error_code for topic in response.topics] == [ErrorCode.INVALID_REQUEST] * 2
+    assert reasons(lab) == ["deleted"] * 2
+
+
+def with_changed_copy(restoration, **fields):
+    """Put other values into the report of the only copy, and return the request."""
+    (copy,) = restoration.topics[0].brokers[0].copies
+    for name, value in fields.items():
+        setattr(copy, name, value)
+    return restoration
+
+
+@pytest.mark.parametrize("wrong", [{"partition_index": -1}, {"partition_index": 10**6}, {"last_epoch": 2**31 - 1}])
+def test_a_forgotten_log_stays_in_the_trash_if_its_report_is_impossible(wrong):
+    earlier, client = booted()
+    folder = create(client, "t").hex()
+    produce(client, "t", batch(b"only copy"))
+    lab = Lab({name: data for name, data in earlier.stop().items() if folder in name}).boot()
+
+    (result,) = request(lab, with_changed_copy(restoring(lab, "found"), **wrong)).topics
+
+    assert (result.error_code, reasons(lab)) == (ErrorCode.INVALID_REQUEST, ["forgotten"])
+
+
+def test_committed_offsets_that_the_best_copy_lacks_are_named():
+    lab, client, _ = deleted_topic()
+    (result,) = client.request(with_changed_copy(restoring(lab, "t"), high_watermark=7)).topics
+    assert result.partitions[0].gap == "offsets 3 to 6 were committed, and are missing"
+
+
+def test_a_topic_whose_records_were_evicted_comes_back_empty_and_the_gap_is_reported():
+    lab, client, _ = deleted_topic(config={"log.trash.bytes": "1"})
+    lab.sleep(5_000)
+
+    assert "no broker has an intact copy" in restore(lab, "t").partitions[0].gap
+    produce(client, "t", batch(b"new"))
+    assert read_all(Lab(lab.files).boot().connect(), "t") == [b"new"]
+
+
+def test_a_reassignment_that_the_deletion_has_interrupted_completes_after_the_restore():
+    cluster = one_holder()
+    start(cluster, 2)
+    start(cluster, 3)
+    move = ReassignableTopic(name="t", partitions=(ReassignablePartition(partition_index=0, replicas=(4,)),))
+    request(cluster, AlterPartitionReassignmentsRequest(topics=(move,)))
+    request(cluster, deletion("t"))
+    start(cluster, 4)
+
+    assert restore(cluster, "t").partitions[0].gap == ""
+
+    assert cluster.run(20_000, lambda: partition(cluster).replicas == (4,))
+    assert (partition(cluster).leader, log(cluster, 4).end) == (4, 5)

@@ -5,6 +5,7 @@ from copy import deepcopy
 import pytest
 
 from odradek.core.config.node import parse_voters
+from odradek.core.configs import parse_broker
 from odradek.core.errors import Unusable
 from odradek.core.metadata import snapshots
 from odradek.core.offline.fork import Fork
@@ -12,6 +13,7 @@ from odradek.core.offline.quorum import QuorumRecovery
 from odradek.core.quorum.era import Era
 from odradek.core.quorum.image import NO_LEADER, Image
 from odradek.core.quorum.leaders import UNCLEAN
+from odradek.core.raft.ballot import ELECTION_FILE
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.raft.voters import VoterSet
 from odradek.core.wire.placement import ElectLeadersRequest
@@ -19,6 +21,8 @@ from odradek.core.wire.topics import CreatableReplicaAssignment, CreatableTopic,
 from odradek.io.main import main
 from tests.support.copies import CopyingCluster
 from tests.support.exchanges import batch, production
+from tests.support.lab_cluster import BOTH
+from tests.support.lab_cluster import settings as node_settings
 
 STAGING = (4, 5, 6)
 
@@ -178,3 +182,53 @@ def test_a_recovery_by_an_earlier_release_has_a_number_but_writes_no_record():
 def test_the_command_names_a_wrong_option(tmp_path, capsys, options):
     assert main(["log", "fork", str(tmp_path), *options]) == 2
     assert options[-2] in capsys.readouterr().err
+
+
+ONE_VOTER = parse_voters("--voters", ["1@127.0.0.1:9191"])
+
+
+@pytest.mark.parametrize(
+    ("config", "voters", "complaint"),
+    [
+        (None, (), "one of several"),
+        ({"node.id": "2"}, (), "belongs to node 1"),
+        (node_settings(1, {1: BOTH}, dynamic=False), ONE_VOTER, "leave out --voters"),
+        ({"node.id": "1"}, ONE_VOTER, "controller.listener.names"),
+        (node_settings(1, {1: "broker"}, dynamic=True), ONE_VOTER, "is no controller"),
+    ],
+)
+def test_a_fork_refuses_settings_that_do_not_fit_the_disk_or_the_voters(tmp_path, config, voters, complaint):
+    parsed = None if config is None else parse_broker(config)
+    with pytest.raises(Unusable, match=complaint):
+        CopyingCluster().offline(1, tmp_path, lambda survey, _: Fork(survey, b"c" * 16, parsed, voters))
+
+
+@pytest.mark.parametrize(
+    ("files", "complaint"),
+    [({}, "has no metadata"), ({snapshots.file_of(SnapshotId(5, 1)): b"damaged"}, "cannot be read")],
+)
+def test_a_disk_without_readable_metadata_is_not_forked(tmp_path, files, complaint):
+    cluster = CopyingCluster()
+    cluster.files[1] = files
+    (tmp_path / "1").mkdir()
+    with pytest.raises(Unusable, match=complaint):
+        fork(cluster, 1, tmp_path)
+
+
+def test_a_damaged_vote_file_stops_a_recovery_before_any_change_until_it_is_removed(tmp_path):
+    cluster = CopyingCluster(dynamic=True)
+    cluster.write()
+    for node in (1, 2, 3):
+        cluster.kill(node)
+    files = cluster.files[1]
+    files[ELECTION_FILE][5] ^= 1
+
+    with pytest.raises(Unusable, match="remove it from"):
+        cluster.offline(1, tmp_path / "refused", QuorumRecovery)
+
+    assert {name: (tmp_path / "refused" / name).read_bytes() for name in files} == files
+    del files[ELECTION_FILE]
+    cluster.offline(1, tmp_path / "again", QuorumRecovery)
+    cluster.up(1)
+    assert cluster.run(30_000, lambda: cluster.is_in_sync(1))
+    assert cluster.log_end(1) == 1

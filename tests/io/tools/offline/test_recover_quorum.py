@@ -12,8 +12,9 @@ from odradek.core.wire.metadata import MetadataRequest
 from odradek.core.wire.topics import CreatableTopic, CreatePartitionsRequest, CreatePartitionsTopic, CreateTopicsRequest
 from odradek.io.base.system import page_cache_id
 from odradek.io.tools.offline.durable import DurableFiles, survey_of
-from tests.support.exchanges import batch, creation, production
+from tests.support.exchanges import batch, commit, committed, coordinating, creation, production
 from tests.support.lab_cluster import BOTH, LabCluster, settings
+from tests.support.trash import reasons
 
 
 def recover(town, node, root):
@@ -138,3 +139,27 @@ def test_a_running_broker_stops_serving_a_partition_that_the_recovered_quorum_la
 
     assert len(cluster.request(2, MetadataRequest(topics=None)).topics[0].partitions) == 1
     assert [log.end for name, log in cluster.labs[2].node.store.logs.items() if name.endswith("-1")] == [1]
+
+
+def test_a_running_broker_keeps_the_offsets_topic_that_the_recovered_quorum_lacks_and_serves_a_new_one(tmp_path):
+    cluster = LabCluster(3, {1: "controller", 2: "broker", 3: "controller"}, offsets_topic_replication_factor="1")
+    assert cluster.run(20_000, lambda: cluster.ready)
+    cluster.request(2, creation("t"))
+    older_files = deepcopy(cluster.files[1])
+    cluster.request(2, coordinating("g", 4), 4)
+    cluster.run(1_000)
+    assert commit(cluster.client(2), "g", "t", 7) == 0
+    for controller in (1, 3):
+        cluster.kill(controller)
+    cluster.files[1] = older_files
+
+    recover(cluster, 1, tmp_path)
+    cluster.dynamic = True
+    cluster.up(1)
+    cluster.run(30_000)
+    cluster.request(2, coordinating("g", 4), 4)
+    cluster.run(1_000)
+
+    client = cluster.client(2)
+    assert ("forgotten" in reasons(cluster), committed(client, "g", "t").committed_offset) == (True, -1)
+    assert (commit(client, "g", "t", 3), committed(client, "g", "t").committed_offset) == (0, 3)

@@ -298,3 +298,15 @@ def test_only_the_batches_in_an_unreadable_block_are_lost():
     data = b"".join(batch_at(offset, bytes(BLOCK_BYTES // 2 - 70)) for offset in range(8))
 
     assert OneFile(data, bad=1).kept(8) == [0, 1, 4, 5, 6, 7]
+
+
+def test_a_repair_keeps_the_whole_last_segment_of_another_log_if_none_of_it_is_intact(log, stored, tmp_path):
+    root = shutil.copytree(stored["killed"], tmp_path / "copy")
+    torn = files(log, root, "table")[-1].with_name(f"{extent(log, root, 'table')[1]:020}.log")
+    flip(files(log, root, "plain")[1], 300)
+    torn.write_bytes(b"x" * 100)
+
+    rows = log("repair", root, "-t", "plain", "--execute")
+
+    assert Path(rows[-1]["kept_in"], torn.relative_to(root)).read_bytes() == b"x" * 100
+    assert not torn.exists()
