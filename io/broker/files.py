@@ -108,9 +108,12 @@ class Files:
         self.open = 0
         """The number of open descriptors, including those of files that left the table and are still in use."""
         self.table: dict[FileName, OpenFile] = {}
+        self.change_count = 1
+        """A counter of the changes to the entries of all directories. They share it, so that a late sync of a removed
+        directory cannot count for a new directory of the same name."""
         self.changed: dict[str, int] = {}
-        """For each directory, a counter of the changes to its entries, which is compared with `synced`. A directory
-        that is missing here counts as changed once, so that it gets a first sync."""
+        """For each directory, `change_count` after its last change, which is compared with `synced`. A directory that
+        is missing here has the count 1, so that it gets a first sync."""
         self.synced: dict[str, int] = {}
         """For each directory, the count in `changed` up to which its entries are durable."""
 
@@ -194,7 +197,8 @@ class Files:
 
     def changed_entry(self, directory: str) -> None:
         """Record that an entry of this directory was added, removed or renamed."""
-        self.changed[directory] = self.changed.get(directory, 1) + 1
+        self.change_count += 1
+        self.changed[directory] = self.change_count
 
     def unsynced(self, directories: tuple[str, ...]) -> tuple[tuple[str, int], ...]:
         """Those of the directories whose entries may not be durable, each with its current count of changes."""

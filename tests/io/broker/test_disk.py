@@ -444,3 +444,37 @@ def test_closing_begins_no_sync_after_its_deadline(tmp_path, monkeypatch):
 
     assert len(synced) <= SYNCS_AT_ONCE + 1
     assert (tmp_path / MARKER).exists()
+
+
+def test_a_late_sync_of_a_removed_directory_does_not_count_for_a_new_one_of_its_name(bench):
+    bench.perform(Append("d/0", (b"x",), 1), Append("d/1", (b"x",), 2))
+    bench.disk.remove(Remove("d/0", 3))
+    bench.disk.flush()  # The result of this sync of the directory is collected only after the next removal.
+    bench.perform(Remove("d/1", 4))
+    bench.fresh()
+
+    bench.perform(Append("d/2", (b"x",), 5), Sync("d/2", 6))
+
+    assert bench.fresh() == ["d/2", "d", "."]
+
+
+def test_a_listing_has_the_files_that_wait_for_a_descriptor(bench):
+    names = [f"d/{number:02}" for number in range(20)]
+
+    events = bench.perform(*(Append(name, (b"x",), 1) for name in names), List(2))
+
+    assert events[-1] == Done(2, tuple((name, 1) for name in names))
+
+
+def test_a_held_file_learns_of_later_truncations_until_it_is_released(bench):
+    bench.perform(Append("f", (b"0123456789",), 1))
+    held = bench.disk.pin("f")
+    bench.perform(Truncate("f", 8, 2))
+    bench.disk.set_time(1)
+
+    bench.perform(Truncate("f", 0, 3))
+
+    assert held.cut == 0
+    bench.disk.unpin(held)
+    bench.disk.set_time(2)
+    assert bench.disk.cut_files == {}
