@@ -1,17 +1,22 @@
 """The worker process of compaction, with real files."""
 
+import errno
 import os
 import time
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 from threading import Semaphore
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
 from odradek.core.effects import Clean
 from odradek.core.events import Done, Failed
-from odradek.io.broker import cleaning
+from odradek.core.maintenance.compaction.job import CleaningResult
+from odradek.io.base.system import system
+from odradek.io.broker import cleaning, cleaning_worker
 from odradek.io.broker.cleaning_worker import perform
 from tests.support.compacting import Passes, job_over, keyed
 
@@ -87,4 +92,56 @@ def test_the_worker_ends_when_its_parent_holds_its_input_no_longer(directory: Di
 def test_a_pass_leaves_the_last_free_bytes_to_producers(directory: Directory, monkeypatch: Any) -> None:
     monkeypatch.setattr(os, "statvfs", lambda fd: os.statvfs_result((4096, 4096, 1000, 40, 40, 0, 0, 0, 0, 255)))
     assert perform(str(directory.root), directory.job) == "ENOSPC"
+    assert directory.files == directory.model.files
+
+
+def test_an_output_that_is_written_and_synced_in_pieces_gets_its_name_only_when_it_is_whole(
+    directory: Directory, monkeypatch: Any
+) -> None:
+    synced_sizes = []
+    monkeypatch.setattr(cleaning_worker, "SYNC_BYTES", 4)
+    monkeypatch.setattr(system, "sync_file", lambda fd: synced_sizes.append(os.fstat(fd).st_size))
+
+    with closing(cleaning_worker.WorkerFiles(str(directory.root), directory.job)) as files:
+        for piece in (b"abc", b"def", b"g"):
+            files.write("t/new", piece)
+        assert "t/new" not in directory.files
+        files.finish("t/new")
+
+    assert synced_sizes == [6, 7]
+    assert directory.files == directory.model.files | {"t/new": b"abcdefg"}
+
+
+@pytest.mark.parametrize(
+    ("call", "error", "reason"),
+    [
+        ("writev", OSError(errno.EIO, "a bad block"), "EIO"),
+        ("writev", MemoryError(), "ENOMEM"),
+        ("pread", OSError(errno.ENOMEM, "no memory"), "ENOMEM"),
+    ],
+)
+def test_a_failed_pass_leaves_no_file_and_does_not_blame_its_inputs(
+    directory: Directory, monkeypatch: Any, call: str, error: Exception, reason: str
+) -> None:
+    monkeypatch.setattr(os, call, Mock(side_effect=error))
+
+    assert perform(str(directory.root), directory.job) == reason
+    assert directory.files == directory.model.files
+
+
+def test_an_input_that_the_disk_cannot_read_is_reported_as_damaged(directory: Directory, monkeypatch: Any) -> None:
+    monkeypatch.setattr(os, "pread", Mock(side_effect=OSError(errno.EIO, "a bad block")))
+
+    result = perform(str(directory.root), directory.job)
+
+    assert result == CleaningResult(damage=f"reading {directory.job.inputs[0][0]} at byte 0 failed: EIO")
+    assert directory.files == directory.model.files
+
+
+def test_a_job_fails_if_the_worker_cannot_be_started(directory: Directory, monkeypatch: Any) -> None:
+    monkeypatch.setattr(cleaning, "WORKER", (str(directory.root / "no-python"),))
+
+    directory.cleaning.begin(Clean(directory.job, "job"))
+
+    assert directory.completion() == Failed("job", f"the worker cannot be started: {os.strerror(errno.ENOENT)}")
     assert directory.files == directory.model.files

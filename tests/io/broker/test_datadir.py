@@ -14,6 +14,7 @@ from odradek.core.metadata.snapshots import encode, file_of
 from odradek.core.quorum.identity import new_identity
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.raft.voters import VoterSet
+from odradek.io.base.system import system
 from odradek.io.broker.datadir import INITIAL_SNAPSHOT, DataDir, Unusable
 from odradek.io.broker.files import Files
 
@@ -192,3 +193,44 @@ def test_a_linked_directory_and_a_link_with_another_name_are_accepted(tmp_path):
     claim.release()
 
     assert claim.identity is not None
+
+
+@pytest.mark.parametrize(
+    ("line", "complaint"),
+    [(b"\xff\n", "cannot be read"), (b"scram.users=xy\n", "is damaged"), (b"scram.users=05\n", "is damaged")],
+)
+def test_a_directory_whose_marker_cannot_be_decoded_is_not_formatted_again(tmp_path, line, complaint):
+    claimed(str(tmp_path), 1).release()
+    marker = tmp_path / "meta.properties"
+    damaged = marker.read_bytes() + line
+    marker.write_bytes(damaged)
+
+    with pytest.raises(Unusable, match=complaint):
+        claimed(str(tmp_path), 1)
+
+    assert marker.read_bytes() == damaged
+
+
+def test_a_formatting_whose_sync_fails_leaves_no_marker_and_can_be_repeated(tmp_path, monkeypatch):
+    claim = DataDir(str(tmp_path), 1)
+    with monkeypatch.context() as patch:
+        patch.setattr(system, "sync_file", lambda fd: os.close(-1))
+        with pytest.raises(Unusable, match="cannot be used"):
+            claim.format(new_identity(Random(0)))
+    claim.release()
+    assert not (tmp_path / "meta.properties").exists()
+
+    claimed(str(tmp_path), 1).release()
+
+    assert sorted(os.listdir(tmp_path)) == [".lock", "meta.properties"]
+
+
+def test_a_link_in_the_place_of_the_lock_is_not_written_through(tmp_path):
+    (tmp_path / "other.pid").write_text("1\n")
+    (tmp_path / "data").mkdir()
+    (tmp_path / "data/.lock").symlink_to(tmp_path / "other.pid")
+
+    with pytest.raises(Unusable, match="cannot be used"):
+        DataDir(str(tmp_path / "data"), 1)
+
+    assert (tmp_path / "other.pid").read_text() == "1\n"

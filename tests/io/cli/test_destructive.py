@@ -198,3 +198,51 @@ def test_new_data_is_private_and_what_exists_stays_as_it_is(odradek, tmp_path, u
     assert {path.read_text() for path in foreign} == {"a week of work"}
     in_root = [path.name for path in new if path.parent == home / "data" and path.is_file()]
     assert [name for name in in_root if not re.fullmatch(NODE_FILE_NAME, name)] == ["meta.properties"]
+
+
+@pytest.mark.parametrize(
+    ("line", "code", "words"),
+    [
+        ("topic alter NAME -p 2 --dry-run", 2, "checks only settings"),
+        ("topic alter NAME -p 2 --throttle 1MB", 2, "limits the copies"),
+        ("topic alter NAME -r 2", 1, "broker"),
+        ("topic alter NAME-absent -r 1", 1, "does not exist"),
+        ("topic keep-local NAME", 0, "Nothing was changed"),
+        ("topic keep-local NAME --execute", 1, "none of these partitions is held"),
+        ("topic replay NAME --to NAME --offset 0 --until 0 --execute", 2, "names one letter"),
+        ("topic replay NAME --to NAME --from= --execute", 2, "cannot be empty"),
+        ("topic replay NAME --to NAME --until soon --execute", 2, "--until: "),
+    ],
+)
+def test_a_preview_or_a_refused_step_leaves_the_topic_as_it_was(run, line, code, words):
+    outcome = run(line)
+
+    assert outcome.code == code
+    assert words in outcome.err
+    assert run("consume NAME -e").lines == ["entry"]
+    assert "PartitionCount: 1\t" in run("topic describe NAME").out
+
+
+def test_a_refused_deletion_of_records_fails_the_command(odradek, run, name):
+    run("topic create NAME-table -c cleanup.policy=compact")
+    odradek.ok("produce", f"{name}-table", "-f", "%k %v\\n", stdin=b"key value\n")
+
+    outcome = run("topic delete-records NAME-table --before end --execute")
+
+    assert outcome.code == 1
+    assert "POLICY_VIOLATION" in outcome.err
+    assert run("consume NAME-table -e").lines == ["value"]
+
+
+@pytest.mark.parametrize(
+    ("line", "words"),
+    [("trash empty NAME NAME-absent", "has no topic or entry"), ("trash restore NAME --as=", "needs a name")],
+)
+def test_a_wrong_name_leaves_a_topic_in_the_trash(run, name, line, words):
+    run("topic delete NAME")
+
+    outcome = run(f"{line} --execute")
+
+    assert outcome.code == 1
+    assert words in outcome.err
+    assert name in run("trash list NAME").out

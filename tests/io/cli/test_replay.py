@@ -166,3 +166,14 @@ def test_a_cluster_that_refuses_the_membership_gets_its_letters_with_a_warning(o
     messages = odradek.ok("topic", "replay", name, "--to", name, "--group", name, "--execute").err
 
     assert ("INVALID_SESSION_TIMEOUT" in messages, "Sent 1 record." in messages) == (True, True)
+
+
+@pytest.mark.parametrize(("until", "values"), [("@3", ["b"]), ("@4", ["b", "c"])])
+def test_only_the_letters_between_two_times_are_sent(odradek, client, name, until, values):
+    topic(client, name)
+    odradek.ok("topic", "create", f"{name}-dlt", "-c", "retention.ms=-1")
+    odradek.ok("produce", f"{name}-dlt", "-f", "%T %v\\n", stdin=b"1000 a\n2000 b\n3000 c\n")
+
+    odradek.ok("topic", "replay", f"{name}-dlt", "--to", name, "--from", "@2", "--until", until, "--execute")
+
+    assert odradek.ok("consume", name, "-e").lines == values

@@ -426,3 +426,25 @@ def test_include_follows_topics_that_are_created_and_deleted(kafka, at_broker, n
         line = f"console-consumer --include NAME-.* --from-beginning --max-messages 2 --timeout-ms 30000 {group}"
 
         assert kafka(line.replace("NAME", name)).lines == ["first", "second"]
+
+
+def test_two_offsets_for_one_partition_delete_no_records(kafka, odradek, name):
+    odradek.ok("produce", name, stdin=b"a\nb\n")
+    rows = [{"topic": name, "partition": 0, "offset": offset} for offset in (1, 2)]
+    Path("delete.json").write_text(json.dumps({"partitions": rows}))
+
+    outcome = kafka("delete-records --offset-json-file delete.json", code=1)
+
+    assert "duplicate topic partitions" in outcome.out + outcome.err
+    assert odradek.ok("consume", name, "-e").lines == ["a", "b"]
+
+
+def test_the_deletion_of_a_protected_topic_fails_and_keeps_its_records(kafka, odradek, name):
+    odradek.ok("topic", "create", name, "-c", "deletion.protection=true")
+    odradek.ok("produce", name, stdin=b"a\n")
+
+    outcome = kafka(f"topics --delete --topic {name}", code=1)
+    odradek.ok("topic", "alter", name, "--delete-config", "deletion.protection")  # Other tests share the broker.
+
+    assert "deletion.protection" in outcome.out + outcome.err
+    assert odradek.ok("consume", name, "-e").lines == ["a"]

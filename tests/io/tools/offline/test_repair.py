@@ -6,6 +6,7 @@ import shutil
 from itertools import count
 from pathlib import Path
 from random import Random
+from unittest.mock import Mock
 
 import pytest
 from confluent_kafka import Producer
@@ -310,3 +311,61 @@ def test_a_repair_keeps_the_whole_last_segment_of_another_log_if_none_of_it_is_i
 
     assert Path(rows[-1]["kept_in"], torn.relative_to(root)).read_bytes() == b"x" * 100
     assert not torn.exists()
+
+
+def test_a_file_system_without_hard_links_keeps_a_copy_of_the_damaged_file(log, copy, monkeypatch):
+    segment = files(log, copy, "plain")[1]
+    flip(segment, 300)
+    damaged = segment.read_bytes()
+    monkeypatch.setattr(os, "link", Mock(side_effect=OSError(errno.EPERM, "no hard links")))
+
+    rows = log("repair", copy, "--execute")
+
+    assert (Path(rows[-1]["kept_in"]) / segment.relative_to(copy)).read_bytes() == damaged
+    assert len(records(log, copy, "plain")) == COUNT - 1
+
+
+@pytest.mark.parametrize(
+    ("options", "code", "complaint"), [(("-p", 0), 2, "needs --topic"), (("-t", "plane"), 1, "has no such log")]
+)
+def test_a_repair_whose_options_name_no_log_changes_no_segment(log, copy, options, code, complaint):
+    segment = files(log, copy, "plain")[1]
+    flip(segment, 300)
+    before = contents(segment.parent)
+
+    log("repair", copy, *options, "--execute", code=code)
+
+    assert complaint in log.err
+    assert contents(segment.parent) == before
+
+
+def test_a_repair_by_another_user_changes_nothing(log, copy, monkeypatch):
+    flip(files(log, copy, "plain")[1], 300)
+    (copy / ".lock").unlink()  # A copy of a directory may lack its hidden files.
+    before = contents(copy)
+    monkeypatch.setattr(os, "geteuid", lambda: copy.stat().st_uid + 1)
+
+    log("repair", copy, "--execute", code=1)
+
+    assert "belongs to another user" in log.err
+    assert contents(copy) == before
+
+
+def test_a_repair_of_a_directory_without_a_node_id_changes_nothing(log, copy):
+    marker = copy / "meta.properties"
+    marker.write_text(marker.read_text().replace("node.id=", "#"))
+    before = contents(copy)
+
+    log("repair", copy, "--execute", code=1)
+
+    assert "names no node.id" in log.err
+    assert contents(copy) == before
+
+
+def test_the_plan_of_a_fork_changes_nothing(log, copy):
+    before = contents(copy)
+
+    log("fork", copy, "--id", "Q" * 22)
+
+    assert "--execute" in log.err
+    assert contents(copy) == before
