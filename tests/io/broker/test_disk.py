@@ -478,3 +478,13 @@ def test_a_held_file_learns_of_later_truncations_until_it_is_released(bench):
     bench.disk.unpin(held)
     bench.disk.set_time(2)
     assert bench.disk.cut_files == {}
+
+
+def test_an_append_to_a_file_that_is_being_closed_follows_its_earlier_bytes(bench, tmp_path):
+    bench.perform(*(Append(f"d/{number}", (b"first",), 1) for number in range(8)))
+    bench.disk.append(Append("d/8", (b"x",), 2))
+    bench.disk.flush()
+    assert [file.name for file in bench.disk.closing] == ["d/0"]
+
+    assert bench.perform(Append("d/0", (b" second",), 3)) == [Done(2), Done(3)]
+    assert (tmp_path / "d/0").read_bytes() == b"first second"
