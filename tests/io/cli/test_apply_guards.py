@@ -405,3 +405,22 @@ def test_a_change_without_consent_is_previewed_but_not_announced_as_made(broker,
 
     assert "This removes or changes" in apply(text).err
     assert "This removes or changes" not in apply(text, "--execute").err
+
+
+@pytest.mark.parametrize("secured", [HIDDEN_LOGIN], indirect=True)
+def test_no_right_that_a_node_may_need_is_pruned_while_the_login_of_the_nodes_is_hidden(secured, apply):
+    acls = """acls:
+    - {allow: "User:peer", operations: [ClusterAction], cluster: true}
+    - {allow: "User:*", operations: [ClusterAction], cluster: true}
+    - {allow: "User:intern", operations: [Describe], cluster: true}
+    """
+    assert apply(acls, "--execute", *login("node")).code == 0
+
+    outcome = apply(EVERYTHING, "--prune", "--execute", "--json", *login("node"))
+
+    found = {
+        row["resource"].removeprefix("ACL of User:"): row["result"]
+        for row in outcome.objects
+        if "ACL" in row["resource"]
+    }
+    assert found == {"peer": "undeclared", "*": "undeclared", "intern": "changed"}

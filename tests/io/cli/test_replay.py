@@ -177,3 +177,17 @@ def test_only_the_letters_between_two_times_are_sent(odradek, client, name, unti
     odradek.ok("topic", "replay", f"{name}-dlt", "--to", name, "--from", "@2", "--until", until, "--execute")
 
     assert odradek.ok("consume", name, "-e").lines == values
+
+
+def test_another_record_at_the_offset_of_the_original_is_never_sent_in_its_place(odradek, client, name):
+    stranger = record(b"of a topic that was created again", b"k", [OWN])
+    topic(client, name, [stranger])
+    headers = named("__dlq.errors.", name, 0, 0)
+    older = record(None, None, headers, ms=stranger.timestamp - 3_600_000)
+    of_lost_partition = record(None, None, named("__dlq.errors.", name, 1, 0))
+    topic(client, f"dlq.{name}", [older, of_lost_partition, record(None, None, headers[:1])])
+    write(client, f"dlq.{name}", [record(b"job", b"k", headers)])
+
+    odradek.ok("topic", "replay", f"dlq.{name}", "--execute", "--skip-unsendable")
+
+    assert contents(client, name, 0)[1:] == [(b"k", b"job", ())]

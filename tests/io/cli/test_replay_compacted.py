@@ -179,3 +179,23 @@ def test_a_user_who_may_only_write_to_the_target_is_warned_and_sends_as_in_earli
     assert replay_conflicts.NOT_CHECKED.finding in messages
     assert "--overwrite" not in messages
     assert "Sent 1 record." in messages
+
+
+def test_of_two_letters_without_a_source_the_younger_one_remains(odradek, client, name):
+    young = record(b"young", b"ann")
+    topic(client, name, cleanup_policy="compact")
+    topic(client, f"{name}-dlq", [young, record(b"old", b"ann", ms=young.timestamp - 1)])
+
+    found = actions(odradek, name, "--to", name, "--execute", "--skip-unsendable")
+
+    assert found == ["send", f"skip: {replay_conflicts.OUT_OF_ORDER.finding}"]
+    assert latest(client, name) == {b"ann": b"young"}
+
+
+def test_a_chosen_letter_that_is_gone_sends_nothing(odradek, client, name):
+    table(client, name, [(b"ann", b"old")], [0])
+    odradek.ok("topic", "delete-records", f"{name}-dlq", "--before", "1", "--execute")
+    replay = Replay(client, f"{name}-dlq", name)
+
+    assert "was deleted" in replay.send(replay.at_positions([(0, 0)])).obstacle
+    assert replay.sent == 0

@@ -213,3 +213,34 @@ def test_a_json_schema_gives_types_and_a_key_with_a_schema_is_decoded(odradek, w
     found = rows(odradek, query, "--registry", registry)
 
     assert found == [{"_key": "al", "total": "DOUBLE", "never": "BOOLEAN", "more": "x"}]
+
+
+def test_an_export_names_the_records_that_were_deleted_before_it_read_them(odradek, write, name, tmp_path):
+    write(*numbered([0]))
+    odradek.ok("export", name, tmp_path)
+    write(*numbered([1, 2, 3]))
+    odradek.ok("topic", "delete-records", name, "--before", 3, "--execute")
+
+    assert "run once without --strict" in odradek("export", name, tmp_path, "--strict").err
+    assert exported(tmp_path) == [0]
+    assert f"offsets 1 to 2 of {name}-0 were deleted" in odradek.ok("export", name, tmp_path).err
+    odradek.ok("export", name, tmp_path, "--strict")
+    assert exported(tmp_path) == [0, 3]
+
+
+def test_an_export_that_is_ahead_of_its_topic_does_not_skip_new_records_silently(odradek, write, name, tmp_path):
+    write(*numbered([0]))
+    odradek.ok("export", name, tmp_path)
+    next(tmp_path.glob("*.parquet")).rename(tmp_path / f"0-{0:020}-{8:020}.parquet")
+    write(*numbered([1]))
+
+    assert "up to offset 9, but it ends at 2" in odradek("export", name, tmp_path).err
+
+
+def test_an_export_that_was_killed_before_it_had_named_its_topic_begins_again(odradek, write, name, tmp_path):
+    write(*numbered([0]))
+    (tmp_path / "_unfinished.tmp").write_text('{"top')
+
+    odradek.ok("export", name, tmp_path)
+
+    assert exported(tmp_path) == [0]

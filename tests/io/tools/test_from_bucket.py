@@ -452,3 +452,12 @@ def test_refused_keys_are_reported_everywhere_and_shown_nowhere(odradek, tmp_pat
     assert "\nodradek_bucket_failing 1\n" in texts[3]
     assert "remote.storage.key.secret" in texts[4]
     assert [text for text in texts if seaweed.KEY_ID in text or seaweed.KEY_SECRET in text] == []
+
+
+def test_a_topic_that_did_not_come_from_the_bucket_is_not_resumed(odradek, at_broker, name, bucket):
+    odradek.ok("produce", f"{name}table", stdin=b"own\n")
+
+    refused = odradek(*restoring(bucket, "--topic", "table", "--prefix", name, "--resume"))
+
+    assert "was not restored from this bucket" in refused.err
+    assert odradek.ok("consume", f"{name}table", "-e").lines == ["own"]

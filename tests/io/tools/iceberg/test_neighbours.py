@@ -247,3 +247,21 @@ def test_following_outlasts_the_broker_and_a_catalog_that_fails_after_a_commit(l
             lake.catalog.drop_table(lake.table_name)
             with pytest.raises(Failed, match="cannot be read"):
                 next(commits)
+
+
+@pytest.mark.parametrize("later", [[], [1, 2]])
+def test_a_copy_without_the_last_marker_is_exported_from_the_offset_of_that_marker(
+    lake, odradek, transact, tmp_path, later
+):
+    transact(b'{"n": 0}')
+    transact(b'{"n": -1}', end="abort")  # This transaction can begin only when the marker of the first is written.
+    lake.export()
+    odradek.ok("backup", tmp_path / "saved", "--topic", lake.topic)
+    odradek.ok("topic", "delete", lake.topic)
+    odradek.ok("restore", tmp_path / "saved", "--no-groups", "--new-offsets")
+    lake.client.forget()
+
+    export(lake, *later)
+    export(lake, 3)
+
+    assert lake.column("n") == [0, *later, 3]

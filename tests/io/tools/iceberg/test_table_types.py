@@ -1,7 +1,7 @@
 """The table's schema rules the types of an Iceberg export, and follows compatible changes."""
 
 import json
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime
 from decimal import Decimal
 
 import pytest
@@ -308,3 +308,64 @@ def test_the_bounds_of_files_let_a_reader_skip_only_those_without_a_match(lake):
     filters = {"n < 0": 1, "n >= 3": 2, "s > 'c'": 1, "x < 0": 1, "x is null": 1, "_offset = 2": 1, "n > 9": 0}
     filters |= {"_timestamp > '2020-01-01T00:00:00+00:00'": 2, "_timestamp < '2020-01-01T00:00:00+00:00'": 0}
     assert {text: len(list(lake.table.scan(text).plan_files())) for text in filters} == filters
+
+
+def test_a_field_that_the_schema_has_lost_is_reported_once(lake, avro):
+    avro({"n": "int", "gone": "int"}, {"n": 0, "gone": 7})
+    for n in (1, 2):
+        avro({"n": "int"}, {"n": n})
+
+    assert lake.column("gone") == [7, None, None]
+    assert lake.warnings == ["the column gone is NULL in new rows: their schema lacks its field"]
+
+
+def test_the_records_in_a_map_fill_a_column_that_the_user_has_renamed(lake, avro):
+    fields = {"parts": ["null", {"type": "map", "values": record(field("n"), name="Part")}]}
+    avro(fields, {"parts": {"a": {"n": 1}}})
+    with lake.table.update_schema() as change:
+        change.rename_column("parts.value.n", "count")
+    avro(fields, {"parts": {"b": {"n": 2}}}, {"parts": {}}, {"parts": None})
+
+    assert lake.column("parts")[:3] == [[("a", {"count": 1})], [("b", {"count": 2})], []]
+    assert not lake.column("parts")[3]
+
+
+def test_bytes_do_not_enter_a_string_column_as_base64(lake, avro):
+    avro({"data": "string"}, {"data": "text"})
+    avro({"data": "bytes"}, {"data": "/w=="}, strict=False)
+
+    assert lake.column("data") == ["text", None]
+    assert lake.column("data_binary") == [None, b"\xff"]
+
+
+def test_a_column_of_dates_takes_only_days_that_exist(lake):
+    import pyarrow as pa  # noqa: PLC0415
+
+    lake.catalog.create_namespace("shop")
+    lake.catalog.create_table(lake.table_name, pa.schema({"day": pa.date32()}))
+    lake.write({"day": "2026-02-28"}, {"day": "2026-02-30"})
+    lake.export()
+
+    assert lake.column("day") == [date(2026, 2, 28), None]
+    assert lake.column("day_string") == [None, "2026-02-30"]
+
+
+@pytest.mark.parametrize(("column", "is_nullable", "complaint"), [("n", False, "required"), ("_offset", True, "must")])
+def test_a_table_with_a_column_that_cannot_hold_every_record_gets_no_rows(lake, column, is_nullable, complaint):
+    import pyarrow as pa  # noqa: PLC0415
+
+    lake.catalog.create_namespace("shop")
+    lake.catalog.create_table(lake.table_name, pa.schema([pa.field(column, pa.bool_(), is_nullable)]))
+    lake.write({"n": None})
+
+    with pytest.raises(Failed, match=complaint):
+        lake.export()
+    assert lake.table.snapshots() == []
+
+
+def test_an_object_in_a_second_column_can_gain_a_member(lake):
+    for value in (1, {"a": 1}, {"a": 2, "b": 3, "c": []}):
+        lake.write({"to": value})
+        lake.export()
+
+    assert lake.column("to_struct") == [None, {"a": 1, "b": None}, {"a": 2, "b": 3}]

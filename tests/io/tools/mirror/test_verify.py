@@ -126,3 +126,13 @@ def test_a_batch_that_cannot_be_unpacked_does_not_hide_the_other_partitions(monk
 
     assert first.difference.startswith("it cannot be compared: the batch at offset 0")
     assert (second.records, second.difference) == (1, "")
+
+
+def test_equal_records_in_another_topic_of_the_same_name_do_not_verify_a_copy(monkeypatch):
+    mirror = ScriptedMirror()  # The id of its source is not the id of any topic in this cluster.
+    assert not mirror.append(0, source_batch(0)).error_code
+    client = connect(monkeypatch, mirror.cluster)
+
+    (verdict,) = verify.verify(client, client, describe_mirrors(client), SimpleNamespace(add=lambda *_: None))
+
+    assert verdict.difference == "the source has another topic of this name"

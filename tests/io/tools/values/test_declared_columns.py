@@ -78,3 +78,14 @@ def test_a_whole_number_may_be_written_as_a_fraction(scene, odradek):
     assert printed == ['{"n": 9007199254740993, "either": 1.0}', '{"n": 1000, "either": 0}']
     for number in (b"1.5", b"1.00000000000000000001", b"1e999999"):
         assert "is not of the type long" in odradek("produce", scene.topic, "--encode", stdin=b'{"n": %b}' % number).err
+
+
+def test_each_row_keeps_its_type_of_event_when_its_file_is_written_again(scene, odradek, tmp_path):
+    for names, kind in ((("Opened", "Closed"), "boolean"), (("Moved",), "int")):
+        for name in names:
+            scene.write(scene.register(record(field("x", kind), name=name), "AVRO", f"{scene.topic}-{name}") + b"\0")
+        last = odradek.ok("export", scene.topic, tmp_path / "lake")
+
+    assert "written again" in last.err
+    rows = scene.rows(f"select _type, x from {FILES.format(tmp_path / 'lake')} order by _offset")
+    assert rows == [("Opened", "false"), ("Closed", "false"), ("Moved", "0")]

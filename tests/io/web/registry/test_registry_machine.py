@@ -367,3 +367,28 @@ def test_a_damaged_request_or_record_leaves_a_state_that_can_be_served():
             stored += "id" in api("POST /subjects/t/versions", raw=json.dumps(mutated(body, chance)).encode())
         assert "money" in [one["subject"] for one in api("GET /schemas")]
     assert 0 < stored < ROUNDS
+
+
+def test_a_deleted_context_stays_deleted_and_its_ids_are_not_given_again(api):
+    assert api.add(":.c:s", ONE) == 1
+    for path in ("/subjects/:.c:s", "/subjects/:.c:s?permanent=true", "/contexts/.c"):
+        api(f"DELETE {path}")
+
+    for registry in (api, api.compacted()):
+        assert registry("GET /contexts") == ["."]
+        assert registry.add(":.c:s", TWO) == 2
+
+
+def test_a_registry_without_a_free_id_stores_nothing(api):
+    api("PUT /mode/last", mode="IMPORT")
+    api.add("last", '"int"', id=2**31 - 1)
+
+    assert api.error("POST /subjects/s/versions", THREE) == 42205
+    assert api("GET /subjects/s/versions") == [1, 2]
+
+
+def test_another_registrys_record_that_clears_a_subject_erases_only_deleted_versions(api):
+    api("DELETE /subjects/s/versions/1")
+    clearing = (b'{"keytype":"CLEAR_SUBJECT","subject":"s","magic":0}', b'{"subject":"s"}')
+
+    assert Machine([*api.log, clearing])("GET /subjects/s/versions?deleted=true") == [2]
