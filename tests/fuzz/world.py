@@ -291,10 +291,12 @@ class World:
         assert not [call for call in broker.parked if call.session.conn in conns]
         assert not broker._readers, "a read that nobody waits for"
         sessions = list(broker.fetch_sessions._by_use.values())  # They outlive their connections, and are bounded.
+        last_fetch = broker.sessions[BYSTANDER].sessionless_fetch  # The only open connection keeps its positions.
+        positions = [] if last_fetch is None else last_fetch.positions.session.cached.values()
         for leader in broker.replicas.by_partition.values():
             for listener in leader.listeners:
                 if isinstance(listener, SharePartition):  # It ends when its share coordinator has answered.
                     assert not (listener.users or listener.waiting or listener.expecting), "a share session is left"
                 else:
-                    assert listener in sessions, "a fetch that nobody waits for"
+                    assert listener in sessions or listener in positions, "a fetch that nobody waits for"
         assert self.ask_as_bystander(API_VERSIONS, 3, KNOWN).error_code == 0
