@@ -1,6 +1,6 @@
 """This program reports the branches in `core/` and `io/` that no process has run.  `.ci/release branches` uses it.
 
-    python -m tests.branches mark FILE      add probes to the cached bytecode; they record in FILE from now on
+    python -m tests.branches mark FILE      add probes to the cached bytecode; they record in FILE, which is created
     python -m tests.branches prune FILE     remove the probes that have run, so that later processes are faster
     python -m tests.branches report FILE    print the branches that have not run so far, also during the tests
     python -m tests.branches restore        write the ordinary bytecode again

@@ -85,7 +85,7 @@ def _write_probes(root: Path, sources: list[Path], flag_file: Path, already_run:
 
 
 def _write_bytecode(source: Path, code: CodeType) -> None:
-    """Write the file that Python loads in place of `source` while that keeps its time and size (PEP 552)."""
+    """Write the file that Python loads while the time and the size of `source` are unchanged (PEP 552)."""
     status = source.stat()
     cached = Path(cache_from_source(source))
     cached.parent.mkdir(parents=True, exist_ok=True)
@@ -95,7 +95,7 @@ def _write_bytecode(source: Path, code: CodeType) -> None:
 
 def _describe(branch: Branch) -> str:
     size = "1 line" if branch.line_count == 1 else f"{branch.line_count} lines"
-    return f"{branch.path}:{branch.line} {branch.scope or '<module>'}: {branch.finding} ({size})"
+    return f"{branch.path}:{branch.line} {branch.scope or '<module>'}: {branch.message} ({size})"
 
 
 def _count_by_package(branches: list[Branch]) -> Counter[str]:

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 PROBE = "if __pending__[{index}]: __pending__[{index}] = __flags__[{number}] = 0"
+"""`index` counts the branches within the module, and `number` those of all modules."""
 
 PROLOGUE = """
 def __map_flags__():
@@ -44,9 +45,10 @@ class Branch(NamedTuple):
     line: int
     scope: str
     """The qualified name of the function or class, or nothing at the top of a module."""
-    finding: str
+    message: str
     """What the report says if the branch has not run, such as `never true: size < 0`."""
     line_count: int
+    """The lines of the body.  Those of a false arm include the lines that the true arm jumps past."""
     parent: int | None
     """The number of the branch that leads to this one.  The body of a module has none."""
 
@@ -70,12 +72,12 @@ class ProbeWriter:
         prologue = PROLOGUE.format(file=str(flag_file), first=self._first_number, count=count)
         module.body[start:start] = _parse_at(prologue, module.body[start].lineno)
 
-    def _add_branch(self, body: list[ast.stmt], line: int, finding: str, scope: str, parent: int | None) -> int:
+    def _add_branch(self, body: list[ast.stmt], line: int, message: str, scope: str, parent: int | None) -> int:
         """Put probes into `body` and into the branches within it, and return its number."""
         number = len(self._branches)
         start = _first_executable(body)
         statements = body[start:]
-        self._branches.append(Branch(self._path, line, scope, finding, _line_count(statements), parent))
+        self._branches.append(Branch(self._path, line, scope, message, _line_count(statements), parent))
         self._visit_block(statements, scope, number)
         if number not in self._already_run:
             probe = PROBE.format(index=number - self._first_number, number=number)
