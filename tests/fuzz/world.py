@@ -298,5 +298,5 @@ class World:
                 if isinstance(listener, SharePartition):  # It ends when its share coordinator has answered.
                     assert not (listener.users or listener.waiting or listener.expecting), "a share session is left"
                 else:
-                    assert listener in sessions or listener in positions, "a fetch that nobody waits for"
+                    assert listener in sessions or listener in positions, "a closed connection has left a listener"
         assert self.ask_as_bystander(API_VERSIONS, 3, KNOWN).error_code == 0
