@@ -56,32 +56,40 @@ class Librdkafka:
                 "linger.ms": 1,
             }
         )
-        self.consumer = Consumer(
-            {
-                **everyone,
-                "group.id": settings.group,
-                "auto.offset.reset": "earliest",
-                "enable.auto.commit": False,
-                "session.timeout.ms": int(settings.session_s * 1000),
-                "heartbeat.interval.ms": 500,
-                "fetch.wait.max.ms": 50,
-                "isolation.level": "read_committed",
-            }
-        )
+        self.consumer_config = {
+            **everyone,
+            "group.id": settings.group,
+            "auto.offset.reset": "earliest",
+            "enable.auto.commit": False,
+            "session.timeout.ms": int(settings.session_s * 1000),
+            "heartbeat.interval.ms": 500,
+            "fetch.wait.max.ms": 50,
+            "isolation.level": "read_committed",
+        }
+        self.consumer = Consumer(self.consumer_config)
+        self.is_subscribed = False
         self.seen: list[Rebalance] = []
 
     def assign(self, starts: dict[Key, int]) -> None:
-        self._asked(self.consumer.unsubscribe)
+        """A consumer that has subscribed is replaced by a new one.  librdkafka finishes `unsubscribe` only in a later
+        poll, and then revokes the partitions that were assigned by hand in the meantime."""
+        if self.is_subscribed:
+            self._close_consumer()
+            self.consumer = Consumer(self.consumer_config)
         wanted = [TopicPartition(*place, STARTS.get(start, start)) for place, start in starts.items()]
         self._asked(lambda: self.consumer.assign(wanted))
 
     def subscribe(self, topics: Sequence[str]) -> None:
-        self._asked(self.consumer.unassign)
+        if not self.is_subscribed:
+            self._asked(self.consumer.unassign)
+        self.is_subscribed = True
         watch = {f"on_{event}": self._watch(name) for event, name in EVENTS.items()}
         self._asked(lambda: self.consumer.subscribe(list(topics), **watch))
 
     def _watch(self, name: str) -> Callable[[Any, list[Any]], None]:
         def happened(_: Any, places: list[Any]) -> None:
+            if not self.is_subscribed:  # The consumer is closing, and may have no generation any more.
+                return
             keys = tuple(Key(place.topic, place.partition) for place in places)
             self.seen.append(Rebalance(name, keys, self.generation()))
 
@@ -184,8 +192,12 @@ class Librdkafka:
                 raise
 
     def close(self) -> None:
-        self.producer.purge()
+        self.producer.purge(blocking=False)  # Otherwise it waits while it holds the interpreter's lock.
         self.producer.flush(0)
+        self._close_consumer()
+
+    def _close_consumer(self) -> None:
+        self.is_subscribed = False
         self._asked(self.consumer.close)
 
     def _asked(self, ask: Callable[[], Any]) -> Any:
