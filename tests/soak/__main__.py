@@ -43,6 +43,7 @@ from tests.soak.cluster_faults import CLUSTER_FAULTS
 from tests.soak.course import BrokerFailed, Orders, Outcome, run
 from tests.soak.drivers import LIBRARIES
 from tests.soak.faults import FAULTS
+from tests.soak.watch import watch_exit
 
 CLEAN, FAILED, INVALID, UNFINISHED = 0, 1, 2, 3
 
@@ -107,6 +108,8 @@ def main() -> int:
     except (BrokerFailed, NotHere) as why:
         print(why, file=sys.stderr)
         return FAILED
+    finally:
+        watch_exit()
     print(json.dumps(figures(outcome)) if wanted.json else summary(orders, outcome, time.monotonic() - began))
     code = exit_code(outcome)
     if code == CLEAN and wanted.history is None:

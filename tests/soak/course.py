@@ -115,7 +115,9 @@ def run(orders: Orders) -> Outcome:
     scribe.close()
     struck = sorted((one for nemesis in nemeses for one in nemesis.struck), key=lambda one: one.began)
     finished = all(worker.read_all for worker in workers)
-    verdict = judge(lines(str(orders.history)), overrides=None if finished else {"complete": False})
+    # Clients that are still closing, or that the garbage collector destroys now, can hang this process too.
+    with watched(bound_s):
+        verdict = judge(lines(str(orders.history)), overrides=None if finished else {"complete": False})
     return Outcome(
         verdict=verdict,
         entries=scribe.entries,

@@ -8,6 +8,7 @@ Invariant: nothing here depends on how fast the machine is; a run goes on until 
 import json
 import subprocess
 import sys
+import warnings
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -64,17 +65,19 @@ def run(client: str, history: Path) -> Course:
 def ordered(history: Path, *kind: str) -> Course:
     """A run that froze as a whole is done again: it says nothing about brokers.  confluent-kafka waits for librdkafka's
     threads in many calls without giving up the interpreter's lock, and once that was for ever."""
-    orders = [*kind, f"--history={history}", *SLICE]
+    command = [sys.executable, "-m", "tests.soak", *kind, f"--history={history}", *SLICE]
+    log = history.with_name("stderr")  # A pipe would stay open for as long as any child of a hung run lives.
     for _ in range(ATTEMPTS):
-        done = subprocess.run(
-            [sys.executable, "-m", "tests.soak", *orders], cwd=ROOT, capture_output=True, text=True, check=False
-        )
-        print(done.stderr)
-        if HUNG not in done.stderr:
+        with log.open("w") as file:
+            done = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, stderr=file, text=True, check=False)
+        stderr = log.read_text()
+        print(stderr)
+        if HUNG not in stderr:
             break
-    assert done.stdout, done.stderr
+        warnings.warn(f"a run of the soak hung:\n{stderr}", stacklevel=2)
+    assert done.stdout, stderr
     entries = [json.loads(line) for line in history.read_text("utf-8").splitlines()]
-    return Course(done.returncode, json.loads(done.stdout), done.stderr, entries)
+    return Course(done.returncode, json.loads(done.stdout), stderr, entries)
 
 
 @pytest.mark.parametrize("client", COURSES)

@@ -37,3 +37,8 @@ def watched(bound_s: float) -> Iterator[None]:
         over.set()
         pulse.join()
         faulthandler.cancel_dump_traceback_later()
+
+
+def watch_exit() -> None:
+    """Give the process FROZEN_S to end.  Python destroys the remaining clients as it exits, which has no bound."""
+    faulthandler.dump_traceback_later(FROZEN_S, exit=True)
