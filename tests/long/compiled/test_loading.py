@@ -15,6 +15,8 @@ if sys.argv[1]:
 import odradek.io.cli.start.serve, odradek.core.node
 print(*[name for name in sys.modules if name.startswith("odradek.")])
 """
+IMPORTED_LATER = {"core.connections.fetch_positions", "core.requests.sessionless_fetch", "core.wire.full_fetch"}
+"""The compiled modules that a node imports only when a consumer first needs them."""
 
 
 def imported_by_a_node(directory):
@@ -26,7 +28,7 @@ def test_a_build_imports_no_feature_earlier_than_the_source_does(build):
     from_source = imported_by_a_node("")
 
     assert imported_by_a_node(build) == from_source
-    assert from_source >= {f"odradek.{name}" for name in MODULES}
+    assert {name for name in MODULES if f"odradek.{name}" not in from_source} == IMPORTED_LATER
 
 
 def test_the_real_nodes_of_the_tests_run_the_build(build):
