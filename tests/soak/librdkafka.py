@@ -68,11 +68,12 @@ class Librdkafka:
         }
         self.consumer = Consumer(self.consumer_config)
         self.is_subscribed = False
+        """True from `subscribe` until the consumer begins to close.  Rebalances are recorded only meanwhile."""
         self.seen: list[Rebalance] = []
 
     def assign(self, starts: dict[Key, int]) -> None:
-        """A consumer that has subscribed is replaced by a new one.  librdkafka finishes `unsubscribe` only in a later
-        poll, and then revokes the partitions that were assigned by hand in the meantime."""
+        """Assign partitions by hand.  A consumer that has subscribed is first replaced by a new one: librdkafka
+        finishes `unsubscribe` only in a later poll, and would then revoke these partitions too."""
         if self.is_subscribed:
             self._close_consumer()
             self.consumer = Consumer(self.consumer_config)

@@ -12,11 +12,12 @@ import time
 from collections.abc import Iterator
 
 FROZEN_S = 60.0
-"""A library that waits while it holds the interpreter's lock stops every thread, and all bounds that Python keeps."""
+"""A library that waits while it holds the interpreter's lock stops every thread, and so every timeout in Python."""
 
 PULSE_S = 5.0
+"""How often a thread restarts the timer of the fault handler, which shows that the process is not frozen."""
 HUNG = "Timeout ("
-"""What stderr has then."""
+"""The beginning of the fault handler's report on stderr."""
 
 
 @contextlib.contextmanager
@@ -40,5 +41,6 @@ def watched(bound_s: float) -> Iterator[None]:
 
 
 def watch_exit() -> None:
-    """Give the process FROZEN_S to end.  Python destroys the remaining clients as it exits, which has no bound."""
+    """Give the process FROZEN_S to end.  Python destroys the remaining clients as it exits, which has no bound.
+    Call this after `watched` has closed, because both use the same timer."""
     faulthandler.dump_traceback_later(FROZEN_S, exit=True)
