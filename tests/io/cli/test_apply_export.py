@@ -128,6 +128,19 @@ def test_undeclared_subjects_later_versions_and_levels_are_drift_and_are_never_p
     assert contents(registry) == before
 
 
+def test_a_read_only_subject_fails_the_preview_and_stays_unchanged(cluster):
+    apply, registry = cluster
+    registry.register("a", record("A", a="int"))
+    registry.ask(dict, "PUT", "/mode/a", {"mode": "READONLY"})
+    text = json.dumps({"schemas": [{"subject": "a", "schema": record("A", a="long").text}]})
+    before = contents(registry)
+
+    for result in (apply(text=text), apply("--execute", text=text)):
+        assert result.code == 1
+        assert "its mode is READONLY" in result.err
+    assert contents(registry) == before
+
+
 def test_schemas_that_were_not_read_are_named(cluster):
     apply, registry = cluster
     registry.register("a", record("A"))

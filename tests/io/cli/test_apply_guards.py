@@ -424,3 +424,21 @@ def test_no_right_that_a_node_may_need_is_pruned_while_the_login_of_the_nodes_is
         if "ACL" in row["resource"]
     }
     assert found == {"peer": "undeclared", "*": "undeclared", "intern": "changed"}
+
+
+@pytest.mark.parametrize(
+    ("words", "complaint"),
+    [
+        (PRUNE_ALL, "name a FILE"),
+        (("--export", *PRUNE_ALL), "only print"),
+        (("-", "--allow-topic-deletion", "--execute"), "has no effect without --prune"),
+    ],
+)
+def test_an_incomplete_request_to_prune_deletes_nothing(odradek, broker, words, complaint):
+    odradek.ok("topic", "create", "orders")
+
+    result = odradek("apply", *words, stdin=EVERYTHING.encode())
+
+    assert result.code == 2
+    assert complaint in result.err
+    assert odradek.ok("topic", "list").lines == ["orders"]

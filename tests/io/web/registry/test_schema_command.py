@@ -119,6 +119,20 @@ def test_a_level_is_set_shown_and_reset(schema):
         assert schema("config levelled --reset") == (0, "levelled: BACKWARD\n")
 
 
+def test_an_empty_subject_does_not_set_the_level_of_the_whole_registry(odradek, schema_registry):
+    config = ("schema", "config", f"--registry={schema_registry.url}")
+
+    assert "SUBJECT is empty" in odradek(*config, "", "--level=none").err
+    assert odradek.ok(*config).lines == ["the registry: BACKWARD"]
+
+
+def test_the_end_of_compatibility_checks_is_announced(odradek, schema_registry):
+    config = ("schema", "config", "unchecked", f"--registry={schema_registry.url}")
+
+    assert "consumers cannot read" in odradek.ok(*config, "--level=none").err
+    assert not odradek.ok(*config, "--reset").err
+
+
 def test_versions_and_subjects_are_deleted_softly_or_permanently(schema, schema_registry):
     for name in ("old", "new"):
         schema(f"register gone {name}.avsc")
