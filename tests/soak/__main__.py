@@ -111,6 +111,7 @@ def main() -> int:
     finally:
         watch_exit()
     print(json.dumps(figures(outcome)) if wanted.json else summary(orders, outcome, time.monotonic() - began))
+    sys.stdout.flush()  # The watchdog would end the process without flushing the verdict.
     code = exit_code(outcome)
     if code == CLEAN and wanted.history is None:
         history.unlink()

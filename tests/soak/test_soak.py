@@ -72,7 +72,7 @@ def ordered(history: Path, *kind: str) -> Course:
             done = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, stderr=file, text=True, check=False)
         stderr = log.read_text()
         print(stderr)
-        if HUNG not in stderr:
+        if done.stdout or HUNG not in stderr:  # A verdict counts, even if the process hangs afterwards.
             break
         warnings.warn(f"a run of the soak hung:\n{stderr}", stacklevel=2)
     assert done.stdout, stderr
