@@ -5,6 +5,7 @@ Invariant: it ends in bounded time, with every process that it started ended and
 """
 
 import contextlib
+import faulthandler
 import os
 import re
 import threading
@@ -207,6 +208,8 @@ def worked(
     stop.set()
     for thread in threads:
         thread.join(max(0.0, deadline.at - time.monotonic()))
+    if any(thread.is_alive() for thread in threads):
+        faulthandler.dump_traceback()  # The stacks on stderr show the call from which a client has not returned.
     for closing in [closing for worker in workers for closing in worker.closing]:
         closing.join(CLOSE_S)
     complaints += [f"thread {worker.number} broke: {worker.broken}" for worker in workers if worker.broken]

@@ -59,12 +59,15 @@ def course(tmp_path_factory: pytest.TempPathFactory) -> Callable[[str], Course]:
 
 def run(client: str, history: Path) -> Course:
     kind = [f"--client={client}", f"--durability={COURSES[client]}", f"--faults={','.join(faults(client))}"]
-    return ordered(history, *kind)
+    return run_soak(history, *kind)
 
 
-def ordered(history: Path, *kind: str) -> Course:
-    """A run that froze as a whole is done again: it says nothing about brokers.  confluent-kafka waits for librdkafka's
-    threads in many calls without giving up the interpreter's lock, and once that was for ever."""
+def run_soak(history: Path, *kind: str) -> Course:
+    """Run the soak with the options `kind`.  Repeat it if the watchdog ended it before it printed its verdict.
+
+    librdkafka can deadlock when a broker stops (see docs/using/clients.md).  If the blocked call holds the GIL, the
+    whole process freezes, and there is no verdict.  If it does not, the run prints the stacks of its threads, and ends
+    as unfinished.  Such a run is not repeated, because a broker that withholds records causes the same verdict."""
     command = [sys.executable, "-m", "tests.soak", *kind, f"--history={history}", *SLICE]
     log = history.with_name("stderr")  # A pipe would stay open for as long as any child of a hung run lives.
     for _ in range(ATTEMPTS):
@@ -103,7 +106,7 @@ def test_three_nodes_keep_what_was_acked_when_they_die_hang_and_lose_one_another
     struck = ("kill", "kill-all", "pause", "cut", "one-way", "reassign")
     kind = ("--nodes=3", "--client=kafka-python", "--durability=sync", f"--faults={','.join(struck)}")
 
-    assert_clean(ordered(tmp_path / "history.jsonl", *kind), struck)
+    assert_clean(run_soak(tmp_path / "history.jsonl", *kind), struck)
 
 
 @pytest.mark.parametrize("older", [str(path) for path in UPGRADED], ids=[path.parent.name for path in UPGRADED])
@@ -112,7 +115,7 @@ def test_no_operation_of_a_client_fails_when_a_cluster_is_upgraded_node_by_node_
 ) -> None:
     kind = ("--nodes=3", "--client=librdkafka", "--faults=upgrade", "--patient", f"--older={older}")
 
-    assert_clean(ordered(tmp_path / "history.jsonl", *kind), ("upgrade",))
+    assert_clean(run_soak(tmp_path / "history.jsonl", *kind), ("upgrade",))
 
 
 BITES = (

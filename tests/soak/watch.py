@@ -1,8 +1,8 @@
 """This module is a watchdog: a process that hangs prints the stacks of its threads to stderr, and exits.
 
-It uses Python's fault handler, whose thread needs no lock of the interpreter.
-Invariant: while `watched` is open, no thread can stop the whole process for much longer than FROZEN_S, and nothing
-lasts longer than its bound.
+It uses Python's fault handler, whose thread does not need the GIL.
+Invariant: while `watched` is open, no thread can stop the whole process for much longer than FROZEN_S, and the
+watched block does not last much longer than its `bound_s`.
 """
 
 import contextlib
@@ -12,7 +12,8 @@ import time
 from collections.abc import Iterator
 
 FROZEN_S = 60.0
-"""A library that waits while it holds the interpreter's lock stops every thread, and so every timeout in Python."""
+"""How long the whole process may stand still.  A library that waits while it holds the GIL stops every thread, and so
+every timeout in Python."""
 
 PULSE_S = 5.0
 """How often a thread restarts the timer of the fault handler, which shows that the process is not frozen."""
@@ -22,7 +23,8 @@ HUNG = "Timeout ("
 
 @contextlib.contextmanager
 def watched(bound_s: float) -> Iterator[None]:
-    """Only one at a time.  The process ends with exit code 1 when it hangs."""
+    """End the process with exit code 1 if it freezes during this block, or if the block takes longer than `bound_s`.
+    Such blocks must not overlap, because the fault handler has only one timer."""
     until, over = time.monotonic() + bound_s, threading.Event()
 
     def watch() -> None:
