@@ -12,8 +12,9 @@ if the action is not allowed, or breaks an invariant. The variables of the speci
     hw              the leader's high watermark at the time when it proposes a manifest or a log start offset
     store           the objects that exist in the bucket
 
-A tier's `number` counts the versions of its manifest. `Fn` is a TLA+ record. Each of the `needs` has the `id` of an
-object, and `next`, the offset after its last record: the object is needed until the log start offset reaches `next`.
+A tier's `number` counts the versions of its manifest. Each of the `needs` has the `id` of an object, and `next`, the
+offset after its last record: the object is needed until the log start offset reaches `next`. The class `Fn` holds such
+a TLA+ value with named fields.
 
 A record is identified by its offset, and by the leader epoch and the CRC of its batch. The comparison of a partition
 ends when its topic is deleted, its tiering is switched off, or a replica is repaired or loses records through damage.
@@ -73,8 +74,8 @@ def _records(headers: Iterable[Header]) -> list[tuple[int, str]]:
 
 
 def _object_id(text: str) -> Value:
-    """Return the specification's id for the object with this name: the number of its upload, and its name within the
-    folder of the tier."""
+    """Return the specification's id for the object with this name: the `number` of the manifest for which it was
+    uploaded, and its name within the folder of the tier."""
     name = names.parse_name(text)
     assert name is not None, text
     return (name.number, text.removeprefix(name.folder))
@@ -121,8 +122,8 @@ class TierWalk:
         self.local_starts: dict[int, int] = {}
         """By node id: the first offset on its disk, as the specification has it."""
         self.last_proposal: tuple[object, ...] = ()
-        """The log start offset and the state of the uploaded records (`Tier`) that the leader wanted to propose to the
-        controller after its last step."""
+        """The log start offset and the `Tier` that the leader wanted to propose to the controller after its last
+        step. The tuple is empty before the first proposal."""
         self.proposal_epochs: dict[str, int] = {}
         """By the name of a manifest, the leader epoch in which it was proposed."""
         self.uploaded_segments: dict[str, Content] = {}
@@ -197,9 +198,11 @@ class TierWalk:
             self.serving = True
 
     def _has_kept_records(self, node: int, before: ObservedLog, log: Log) -> bool:
-        """Return whether the log has kept its records since the observation `before`, instead of being emptied. After a
-        restart this is assumed only for the serving leader, which may restart within its epoch and apply a new log
-        start offset before it is observed again."""
+        """Return whether the log has kept its records since the observation `before`, instead of being emptied.
+
+        A restart creates a new `Log`, whose generation cannot be compared with the old one. A follower may have emptied
+        its log meanwhile, so it counts as emptied. The serving leader counts as having kept its records: it may restart
+        within its epoch, and apply a new log start offset before it is observed again."""
         if before.log is log:
             return before.generation == log.generation
         return self.serving and node == self.leader
@@ -237,7 +240,8 @@ class TierWalk:
             )
 
     def _read_manifest(self, name: str, end: int) -> Content:
-        """Return the content of the manifest or manifest page `name`, which ends at the offset `end`."""
+        """Return the content of the manifest `name`, which ends at the offset `end`. A long manifest is a tree: an
+        entry of level 0 is a segment, and any other entry is a *page*, an object that lists further entries."""
         found = Content([Fn(id=_object_id(name), next=end)], [])
         for entry in formats.decode_manifest(self.objects[name]) if name in self.objects else ():
             if entry.next > self.tier.start:
@@ -297,7 +301,8 @@ class Tiers(Tie):
         """The highest offset of the metadata log that any node has applied."""
         self.walks: dict[TopicPartition, TierWalk] = {}
         self.known: dict[TopicPartition, None] = {}
-        """The partitions that have ever had a tier. Only the first tier of each is compared."""
+        """The partitions that have ever had a tier. Switching tiering off and on again begins a new tier, with another
+        `Tier.generation`. Only the first tier of each partition is compared."""
 
     def compared(self) -> Compared:
         """Return True for each tiered partition that is being compared, and False for each one in `excluded`."""
@@ -355,7 +360,7 @@ class Tiers(Tie):
         self.spent_ns += perf_counter_ns() - began
 
     def _check_replica(self, host: Host, node: int, replica: Leader | Follower) -> None:
-        """Check a changed replica, and that it has read back from the bucket whatever it has deleted locally."""
+        """Check a changed replica, and that it has verified the bucket's copy before it deleted local records."""
         walk, log = self.walks[replica.partition], replica.log
         before = walk.observed_logs.get(node)
         is_shorter = before is not None and before.log is not log and log.end < before.log.durable
