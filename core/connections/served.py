@@ -33,6 +33,7 @@ class ServedApi:
         "calls_until_timed",
         "forwarded",
         "handler",
+        "has_node_form",
         "key",
         "original",
         "overtakes",
@@ -51,6 +52,9 @@ class ServedApi:
         self.quota: Quota | None = None
         """The quota to which the requests of this API are charged. None on controller listeners, which have no
         quotas."""
+        self.has_node_form: Callable[[Any, Any], bool] | None = None
+        """A function that takes the broker and a call, and returns whether nodes send requests of that form
+        (`requests/node_traffic.py`). None if nodes never send this API."""
         self.forwarded = False
         """Whether only the active controller can answer this API, so that brokers forward its requests. An Envelope
         request may contain only such an API."""

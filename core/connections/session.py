@@ -40,6 +40,7 @@ class Call:
         "body",
         "client_id",
         "correlation_id",
+        "is_node_traffic",
         "received",
         "response",
         "response_hooks",
@@ -67,6 +68,8 @@ class Call:
         self.body = body
         self.size = size
         self.received = received
+        self.is_node_traffic = False
+        """Whether `requests/node_traffic.py` has classified this request as traffic between nodes."""
         self.response: Chunks | None = None
         """The encoded response; None until it is ready."""
         self.response_hooks: tuple[Callable[[Call, Any, Out], None], ...] = ()
@@ -165,7 +168,7 @@ class Session:
         self.listener = ""
         """The name of the listener that accepted the connection."""
         self.is_from_node = False
-        """Whether the connection uses a controller listener, or has carried a follower's fetch or a check of a peer.
+        """Whether the connection uses a controller listener, or has carried node traffic (`Call.is_node_traffic`).
         It may have one request in progress even if the backlog is full: the writes that fill it wait for these."""
         self.handlers: Handlers = {}
         """The APIs that are served on that listener."""

@@ -10,7 +10,6 @@ is read after that delay.
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from enum import Enum
 from math import floor
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
@@ -22,8 +21,6 @@ from odradek.core.effects import FileSlice
 from odradek.core.limits import Limits
 from odradek.core.security import quota
 from odradek.core.security.access import AccessRules
-from odradek.core.security.acl import CLUSTER_NAME, Operation, ResourceType
-from odradek.core.security.authorizer import Authorizer
 from odradek.core.types import MS, Instant, Now
 from odradek.core.wire.keys import ApiKey
 
@@ -60,25 +57,9 @@ class Meter(Enum):
 
 
 class Exempt(NamedTuple):
-    """Declares that requests are neither charged to a quota nor delayed."""
+    """Declares that the requests of an API are neither charged to a quota nor delayed."""
 
     reason: str
-    case: str = ""
-    """Which requests of the API are exempt, in the words of the manual.  It is empty if all are."""
-    applies: Callable[[Any, int], bool] | None = None
-    """A function that takes a request and its version, and returns whether the request is exempt from quotas. None if
-    all requests of the API are exempt."""
-    only_brokers: bool = False
-    """Whether only a sender with CLUSTER_ACTION on the cluster is exempt.  Quotas are charged before rights are
-    checked, so any client could otherwise send such requests, and have them denied, without a limit."""
-
-    def covers(self, call: Call, authorizer: Authorizer) -> bool:
-        """Whether this request is exempt."""
-        if self.applies is not None and not self.applies(call.body, call.version):
-            return False
-        return not self.only_brokers or authorizer.allows(
-            call.session, Operation.CLUSTER_ACTION, ResourceType.CLUSTER, CLUSTER_NAME
-        )
 
 
 class Quota(NamedTuple):
@@ -179,11 +160,12 @@ class Throttler:
         self.delayed_ms = 0
         """The sum of all delays that quotas have imposed on this node's clients, in milliseconds."""
 
-    def charge(self, call: Call, declared: Quota, size: int, authorizer: Authorizer, out: Out) -> None:
-        """Charge a request of `size` bytes, which arrived on a listener for clients, as its API declares."""
+    def charge(self, call: Call, declared: Quota, size: int, out: Out) -> None:
+        """Charge a request of `size` bytes, which arrived on a listener for clients, as its API declares. Traffic
+        between nodes is never charged."""
         session, now = call.session, call.received
         meter, exempt = declared
-        if exempt is not None and exempt.covers(call, authorizer):
+        if exempt is not None or call.is_node_traffic:
             session.account = None
             return
         account = session.account

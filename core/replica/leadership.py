@@ -145,7 +145,7 @@ class Witness:
 
 
 def _request(leaders: Iterable[Leader]) -> FetchRequest:
-    """Build a consumer Fetch request that tests whether a replica is in the same leader epochs as `leaders`.
+    """Build a Fetch request that tests whether a replica is in the same leader epochs as `leaders`.
 
     Every replica rejects the fetch, because its offset is before the first offset. A replica in the same leader epoch
     rejects the offset, while one in another epoch rejects the epoch first (KIP-320, KIP-392).
@@ -163,6 +163,14 @@ def _request(leaders: Iterable[Leader]) -> FetchRequest:
         max_bytes=0,
         topics=tuple([FetchTopic(topic_id=topic, partitions=tuple(positions)) for topic, positions in topics.items()]),
     )
+
+
+def is_confirmation_request(request: FetchRequest) -> bool:
+    """Whether a Fetch has the form of `_request`, in which it can return no records. It must have no fetch session,
+    because that could add other positions."""
+    if request.max_bytes or request.max_wait_ms or request.session_id or request.session_epoch != -1:
+        return False
+    return all(position.fetch_offset == NO_OFFSET for topic in request.topics for position in topic.partitions)
 
 
 class Leadership:

@@ -8,7 +8,7 @@ are `Lazy`.
 
 from typing import Final
 
-from odradek.core.connections.throttling import Exempt, Meter, Quota
+from odradek.core.connections.throttling import Exempt
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Handler
 from odradek.core.quorum import level
@@ -35,6 +35,7 @@ from odradek.core.requests.declaration import (
     CLIENT_TRAFFIC,
     CLUSTER_SIZE,
     CONSTANT_WORK,
+    FETCHED_BYTES,
     FIRST_RELEASE,
     IN_ORDER,
     NODE_TRAFFIC,
@@ -83,13 +84,6 @@ _OF_SHARE_PARTITION: Final = When("of a share partition", lambda request, _: req
 _LOGIN: Final = Exempt("it is part of a login")
 _BEFORE_LOGIN: Final = NoRights("a client sends it before it has logged in")
 _OWN_TOKENS: Final = NoRights("the handler lets only the owner, the requester and the renewers change a token")
-_PEERS: Final = Exempt("brokers send it to one another", only_brokers=True)
-_REPLICATION: Final = Exempt(
-    "replication has throttles of its own",
-    "by a replica",
-    lambda request, version: is_from_replica(request),
-    only_brokers=True,
-)
 
 _LOGIN_AUDIT: Final = NotAudited("the authenticator reports a failed login")
 _CREATION_AUDIT: Final = NotAudited("a topic that it creates is recorded as CreateTopics")
@@ -255,7 +249,7 @@ APIS: Final = (
                  code=ErrorCode.TOPIC_AUTHORIZATION_FAILED),
             checked_by_handler(Operation.READ, ResourceType.TOPIC, "by a consumer"),
         ),
-        quota=Quota(Meter.FETCHED_BYTES, _REPLICATION), level=FIRST_RELEASE,
+        quota=FETCHED_BYTES, level=FIRST_RELEASE,
         work=BoundedBy("the limit on the partitions of a fetch"), order=Order(overtakes=(ApiKey.FETCH,)),
         audit=CLIENT_TRAFFIC),
     Api(ApiKey.LIST_OFFSETS, offsets.list_offsets, Listeners.CLIENTS, THIS_NODE,
@@ -468,7 +462,7 @@ APIS: Final = (
         quota=REQUEST_TIME, level=STORES_NOTHING, work=_PARTITION_COUNT, order=IN_ORDER, audit=READS_ONLY),
     Api(ApiKey.CHECK_PEER, Lazy(_check_peer), Listeners.BOTH, THIS_NODE,
         rights=(on_cluster(Operation.CLUSTER_ACTION),),
-        quota=_PEERS, level=STORES_NOTHING, work=_PARTITION_COUNT, order=IN_ORDER, audit=NODE_TRAFFIC),
+        quota=REQUEST_TIME, level=STORES_NOTHING, work=_PARTITION_COUNT, order=IN_ORDER, audit=NODE_TRAFFIC),
     Api(ApiKey.DESCRIBE_TRASH, Lazy(_describe_trash), Listeners.CLIENTS, THIS_NODE,
         rights=(on_cluster(Operation.DESCRIBE),),
         quota=REQUEST_TIME, level=STORES_NOTHING, work=_TRASH_LIMIT, order=IN_ORDER, audit=READS_ONLY),

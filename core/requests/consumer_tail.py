@@ -10,6 +10,7 @@ from odradek.core.connections.session import Call, Session
 from odradek.core.errors import Refused
 from odradek.core.kernel.broker import Broker
 from odradek.core.replica.leader import Leader
+from odradek.core.replica.leadership import is_confirmation_request
 from odradek.core.requests.fetch import FetchCall
 from odradek.core.requests.fetch_views import ANYWHERE, ClientView, view_of
 from odradek.core.requests.replica_view import BY_CLIENTS
@@ -25,7 +26,8 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
     except Refused as refused:
         broker.reply(call, FetchResponse(error_code=refused.code, session_id=0), out)
         return
-    _prepare_sessionless(broker, call)
+    if not is_confirmation_request(call.body):  # The fast path would give the next ones the rules of a client.
+        _prepare_sessionless(broker, call)
     view = view_of(broker, call)
     if incremental and view is ANYWHERE and needs_tail_fetch(call, session):
         ConsumerTailFetch(broker, call, session).attach()
@@ -91,5 +93,5 @@ class ConsumerTailFetch(TailFetch):
         broker = self.broker
         self._body.max_bytes = self._max_bytes
         if broker.access.quotas and self._served.quota is not None:
-            broker.throttler.charge(self.call, self._served.quota, self.call.size, broker.authorizer, out)
+            broker.throttler.charge(self.call, self._served.quota, self.call.size, out)
         self._bytes_max = min(self._body.max_bytes, broker.limits.fetch_bytes_max) // 2

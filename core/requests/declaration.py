@@ -13,6 +13,9 @@ in this order:
 
     quota ▶ order on the connection ▶ pieces ▶ rights ▶ forwarding ▶ feature level ▶ quota on partitions
           ▶ audit log ▶ handler
+
+The declared rights and quotas are those of clients. `requests/node_traffic.py` decides which requests are traffic
+between nodes, which needs only CLUSTER_ACTION and pays no quota.
 """
 
 from collections.abc import Callable

@@ -1,7 +1,8 @@
 """This module passes each frame of a connection to the handler of its API.
 
 A connection has the table of the APIs that its listener serves (`serving.py` builds it).  This module decodes the
-frame, charges it to the client's quotas, and holds it back while earlier requests of the connection must finish first.
+frame, classifies it as a node's or a client's, charges it to the client's quotas, and holds it back while earlier
+requests of the connection must finish first.
 
 Invariant: for any bytes, either one request is served or the connection is closed; nothing else changes.
 """
@@ -13,7 +14,7 @@ from odradek.core.base.notes import REQUEST_MALFORMED, REQUEST_NOT_SERVED
 from odradek.core.connections.session import Call, HeldCall, Session
 from odradek.core.kernel.broker import Broker
 from odradek.core.limits import MIB
-from odradek.core.requests import clock_wait, repeated, versions
+from odradek.core.requests import clock_wait, node_traffic, repeated, versions
 from odradek.core.requests.repeated import ExpectedProduce
 from odradek.core.requests.replica_view import BY_CLIENTS
 from odradek.core.requests.tail_fetch import TailFetch
@@ -59,9 +60,11 @@ def receive(broker: Broker, session: Session, frame: memoryview, now: Now, out: 
         session.close(out)
         return
     call = Call(session, key, version, correlation_id, client_id, body, size, now.mono)
+    if served.has_node_form is not None:
+        node_traffic.classify(broker, call, served.has_node_form)
     session.begin(call, out)
     if broker.access.quotas and served.quota is not None:
-        broker.throttler.charge(call, served.quota, len(frame), broker.authorizer, out)
+        broker.throttler.charge(call, served.quota, len(frame), out)
     served.calls_until_timed -= 1
     if not served.calls_until_timed:
         session.time(served, call, BY_CLIENTS if key == FETCH else APIS[key].name)

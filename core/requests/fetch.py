@@ -250,7 +250,7 @@ class FetchCall:
         """Fill in the response for one partition, and return the bytes that it takes from the budget. `taken` is what
         earlier partitions have taken. Raises Refused."""
         partition = wanted.partition
-        if self.broker.authorizer.enabled and isinstance(self.view, ClientView):
+        if self.broker.authorizer.enabled and isinstance(self.view, ClientView) and not self.call.is_node_traffic:
             self._authorize(key, out)
         replica = self.view.find(self.broker, key, partition)
         log = replica.log

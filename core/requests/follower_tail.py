@@ -3,21 +3,16 @@
 Invariant: the leaders record the same progress of the follower on both paths.
 """
 
-from typing import Final
-
 from odradek.core.base.machine import Out
 from odradek.core.connections.fetch_sessions import CachedPartition, FetchSession, Slot
 from odradek.core.connections.session import Call, Session
 from odradek.core.kernel.broker import Broker
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.progress import Progress
+from odradek.core.requests.node_traffic import has_node_right
 from odradek.core.requests.replica_view import BY_REPLICAS, ReplicaView, report_fetch_offsets
 from odradek.core.requests.tail_fetch import TailFetch
-from odradek.core.security.acl import CLUSTER_NAME, Operation, ResourceType
 from odradek.core.types import Now
-
-_CLUSTER_ACTION: Final = int(Operation.CLUSTER_ACTION)
-_CLUSTER: Final = int(ResourceType.CLUSTER)
 
 
 class FollowerTailFetch(TailFetch):
@@ -34,8 +29,7 @@ class FollowerTailFetch(TailFetch):
         registration = self.broker.metadata.image.brokers.get(self._node)
         if registration is None or registration.epoch > self._broker_epoch:
             return False
-        authorizer = self.broker.authorizer
-        return not authorizer.enabled or authorizer.allows(connection, _CLUSTER_ACTION, _CLUSTER, CLUSTER_NAME)
+        return not self.broker.authorizer.enabled or has_node_right(self.broker, connection)
 
     def new_slot(self, leader: Leader, wanted: CachedPartition) -> Slot | None:
         """Return a slot if the leader has recorded progress from this session, and the follower's last record is from

@@ -3,7 +3,7 @@
 Each API declares the rights that it requires as a list of `Need`s.  The field `without` of a need selects what happens
 if the right is missing: the whole request is rejected, entries are removed from the request, or parts of the response
 are hidden.  Changes to the response are registered in `call.response_hooks`, and applied when the handler responds.
-The authorizer evaluates the ACLs.
+The authorizer evaluates the ACLs.  Traffic between nodes (`node_traffic.py`) needs no right but CLUSTER_ACTION.
 
 Invariant: a handler gets no entry that its client may not use, and a response names no resource that the client may not
 see.
@@ -18,8 +18,9 @@ from odradek.core.connections.session import NO_RESPONSE, Call
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Broker, Handler
 from odradek.core.requests.declaration import Api
+from odradek.core.requests.node_traffic import takes_dead_letters
 from odradek.core.requests.precedence import Precedence, once_each
-from odradek.core.security.acl import CLUSTER_NAME, ResourceType
+from odradek.core.security.acl import CLUSTER_NAME, Operation, ResourceType
 from odradek.core.security.authorizer import right
 from odradek.core.security.rights import Need, Without
 from odradek.core.types import NO_EPOCH, NO_OFFSET, NO_TOPIC_ID, Now
@@ -59,7 +60,8 @@ def _serve(needs: tuple[Need, ...], handler: Handler, broker: Broker, call: Call
 
 def _producing(needs: tuple[Need, ...], handler: Handler) -> Handler:
     """Wrap the Produce handler in the check of its ACL rights, `needs`. A request without a transactional id whose
-    topics are all allowed goes straight to the handler; any other gets the general check (`_serve`)."""
+    topics are all allowed goes straight to the handler; any other gets the general check (`_serve`). Node traffic is
+    allowed only a topic that takes dead letters now, since the topic may have been unknown when the request arrived."""
     _, written = needs
     operation, resource = int(written.operation), int(written.resource)
 
@@ -68,7 +70,10 @@ def _producing(needs: tuple[Need, ...], handler: Handler) -> Handler:
         if body.transactional_id is None:
             for data in body.topic_data:
                 topic = broker.topics.get(data.name) or broker.topics_by_id.get(data.topic_id)
-                if topic is None or not broker.authorizer.allows(call.session, operation, resource, topic.name):
+                if topic is None or not (
+                    broker.authorizer.allows(call.session, operation, resource, topic.name)
+                    or (call.is_node_traffic and takes_dead_letters(broker.metadata.image, topic.name))
+                ):
                     break
             else:
                 handler(broker, call, now, out)
@@ -81,7 +86,10 @@ def _producing(needs: tuple[Need, ...], handler: Handler) -> Handler:
 def _check(needs: tuple[Need, ...], broker: Broker, call: Call, out: Out) -> Any:
     """Check each ACL right in `needs` for a request, and remove the entries that are denied. Returns the finished
     response if the whole request or all of its entries are denied, and None if the handler must still run."""
+    is_node_right_enough = call.is_node_traffic and call.api_key != PRODUCE  # `_producing` admits dead letters.
     for need in needs:
+        if is_node_right_enough and need.operation is not Operation.CLUSTER_ACTION:
+            continue
         if need.instead is not None and broker.authorizer.allows(call.session, need.instead, CLUSTER, CLUSTER_NAME):
             continue
         response = _CHECKS[need.without](need, broker, call, out)

@@ -14,7 +14,6 @@ from odradek.core.wire.peers import CheckPeerRequest, CheckPeerResponse
 def check(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Handle a CheckPeer request (key 20032)."""
     body: CheckPeerRequest = call.body
-    call.session.is_from_node = True
     if body.wants_padding:
         broker.reply(call, CheckPeerResponse(padding=bytes(max(0, min(body.response_padding_bytes, MIB)))), out)
         return

@@ -155,6 +155,7 @@ class PiecewiseCall:
         piece = Call(
             PieceSession(self), call.api_key, call.version, call.correlation_id, call.client_id, body, 0, now.mono
         )
+        piece.is_node_traffic = call.is_node_traffic
         self.piece, self.advancing = piece, True
         if self.spliced.size > broker.limits.answer_bytes_max:
             broker.reply(piece, refusal(body, call.version, ErrorCode.POLICY_VIOLATION, TOO_LARGE), out)

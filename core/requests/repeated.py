@@ -25,6 +25,7 @@ from odradek.core.records.batch import TRANSACTIONAL_BIT
 from odradek.core.records.validate import UNDECIDED, accepting, quick_check
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.topic import Topic
+from odradek.core.requests.node_traffic import claims_to_be_node
 from odradek.core.requests.produce import TOPIC_IDS_SINCE
 from odradek.core.requests.produce_run import ProduceRun
 from odradek.core.security.acl import Operation, ResourceType
@@ -52,6 +53,8 @@ def learn(broker: Broker, call: Call, served: ServedApi, frame_bytes: int) -> No
     if session.decoded_produces % LEARN_EVERY != 1 or call.version not in FORM_VERSIONS or len(body.topic_data) != 1:
         return
     if served.handler is not served.original:
+        return
+    if claims_to_be_node(broker, call):  # The fast path would give dead letters the rules of a client.
         return
     is_short = len(body.topic_data[0].name) + len(call.client_id or "") <= NAME_CHARS_MAX
     if (
@@ -149,7 +152,7 @@ class ExpectedProduce:
             call = Call(session, PRODUCE, served.version, correlation_id, self.client_id, self.body, held, mono)
             session.begin(call, out)
             if broker.access.quotas and served.quota is not None and not broker.throttler.covers(call, size, mono):
-                broker.throttler.charge(call, served.quota, size, broker.authorizer, out)
+                broker.throttler.charge(call, served.quota, size, out)
             served.calls_until_timed -= 1
             if not served.calls_until_timed:
                 session.time(served, call, "Produce")

@@ -31,7 +31,6 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
     elif node == broker.config.node_id or node not in broker.metadata.image.brokers:
         _refuse(broker, call, out)
     else:
-        call.session.is_from_node = True
         epoch = -1 if state is None else state.replica_epoch
         _serve(broker, call, ReplicaView(NodeId(node), epoch, now.mono), now, out)
 

@@ -17,7 +17,8 @@ from odradek.core.errors import Refused
 from odradek.core.kernel.broker import Broker, Handler
 from odradek.core.quorum import level
 from odradek.core.requests import forward, mutations, pieces
-from odradek.core.requests.declaration import Api, InPieces, Lazy, Level, PartitionQuota
+from odradek.core.requests.declaration import Api, InPieces, Lazy, Level, Listeners, PartitionQuota
+from odradek.core.requests.node_traffic import node_form
 from odradek.core.requests.versions import served_range
 from odradek.core.types import Now
 from odradek.core.wire.keys import ApiKey
@@ -37,6 +38,8 @@ def for_clients(apis: Mapping[int, Api], config: BrokerConfig) -> Handlers:
                 handler = pieces.in_pieces(api, api.work.entry_work, handler)
             served = table[key, version] = ServedApi(key, version, handler, overtakes)
             served.quota = quota
+            if form := node_form(api, version, Listeners.CLIENTS):
+                served.has_node_form = form.matches
             served.forwarded = api.answered_by.controller
             served.advertised_if = api.advertised_if
     return table
@@ -50,6 +53,8 @@ def for_controllers(apis: Mapping[int, Api], config: BrokerConfig) -> Handlers:
         handler = _local_handler(api)
         for version in _versions(key):
             served = table[key, version] = ServedApi(key, version, _guarded(api, version, handler, config), None)
+            if form := node_form(api, version, Listeners.CONTROLLERS):
+                served.has_node_form = form.matches
             served.forwarded = api.answered_by.controller
     return table
 

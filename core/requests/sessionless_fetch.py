@@ -125,7 +125,7 @@ class SessionlessFetch:
         )
         connection.begin(call, out)
         if broker.access.quotas and served.quota is not None:
-            broker.throttler.charge(call, served.quota, len(frame), broker.authorizer, out)
+            broker.throttler.charge(call, served.quota, len(frame), out)
         served.calls_until_timed -= 1
         if not served.calls_until_timed:
             connection.time(served, call, BY_CLIENTS)

@@ -5,15 +5,12 @@ request to the active controller writes no line, and the controller writes one w
 """
 
 from odradek.core.base.machine import Out
-from odradek.core.cluster.links import NODE_CLIENT_ID
 from odradek.core.connections.session import Call
 from odradek.core.features.audit.descriptions import DESCRIPTIONS
 from odradek.core.features.audit.service import AuditLog
 from odradek.core.kernel.broker import Broker, Handler
 from odradek.core.requests.declaration import Api, Audited
-from odradek.core.requests.forward import DecidedSession, EnvelopeSession
 from odradek.core.requests.serving import bare_handler
-from odradek.core.security.acl import CLUSTER_NAME, Operation, ResourceType
 from odradek.core.types import Now
 
 
@@ -26,7 +23,7 @@ def audited(log: AuditLog, api: Api) -> Handler:
     except_nodes = api.audit.except_nodes
 
     def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
-        if not applies_to(call.body) or (except_nodes and _is_from_node(broker, call)):
+        if not applies_to(call.body) or (except_nodes and call.is_node_traffic):
             handler(broker, call, now, out)
             return
         request = log.begin(call, api.answered_by.controller)
@@ -34,12 +31,3 @@ def audited(log: AuditLog, api: Api) -> Handler:
         request.handler_returned()
 
     return serve
-
-
-def _is_from_node(broker: Broker, call: Call) -> bool:
-    """Whether another node has sent the request on its own behalf.  A client id alone proves nothing."""
-    return (
-        not isinstance(call.session, DecidedSession | EnvelopeSession)
-        and NODE_CLIENT_ID.fullmatch(call.client_id or "") is not None
-        and broker.authorizer.allows(call.session, Operation.CLUSTER_ACTION, ResourceType.CLUSTER, CLUSTER_NAME)
-    )

@@ -4,7 +4,6 @@
 
 from typing import Final
 
-from odradek.core.connections.throttling import Exempt
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Handler
 from odradek.core.quorum import level
@@ -36,8 +35,6 @@ from odradek.core.security.rights import (
     on_group,
 )
 from odradek.core.wire.keys import ApiKey
-
-_BETWEEN_BROKERS: Final = Exempt("brokers send it to one another", only_brokers=True)
 
 _LEVEL: Final = Level(level.CONSUMER_GROUPS, "A share group")
 _STATE_LEVEL: Final = _LEVEL._replace(code=ErrorCode.COORDINATOR_NOT_AVAILABLE)
@@ -111,20 +108,20 @@ APIS: Final = (
     # The stored state, for other brokers.  The share coordinator applies requests in their order.
     Api(ApiKey.INITIALIZE_SHARE_GROUP_STATE, Lazy(_share_state), Listeners.CLIENTS, THIS_NODE,
         rights=(on_cluster(Operation.CLUSTER_ACTION),),
-        quota=_BETWEEN_BROKERS, level=_STATE_LEVEL, work=InPieces(60), order=IN_ORDER, audit=NODE_TRAFFIC),
+        quota=REQUEST_TIME, level=_STATE_LEVEL, work=InPieces(60), order=IN_ORDER, audit=NODE_TRAFFIC),
     Api(ApiKey.READ_SHARE_GROUP_STATE, Lazy(_share_state), Listeners.CLIENTS, THIS_NODE,
         rights=(on_cluster(Operation.CLUSTER_ACTION),),
-        quota=_BETWEEN_BROKERS, level=_STATE_LEVEL, work=InPieces(60),
+        quota=REQUEST_TIME, level=_STATE_LEVEL, work=InPieces(60),
         order=Order(overtakes=(ApiKey.READ_SHARE_GROUP_STATE,)), audit=NODE_TRAFFIC),
     Api(ApiKey.WRITE_SHARE_GROUP_STATE, Lazy(_share_state), Listeners.CLIENTS, THIS_NODE,
         rights=(on_cluster(Operation.CLUSTER_ACTION),),
-        quota=_BETWEEN_BROKERS, level=_STATE_LEVEL, work=InPieces(60),
+        quota=REQUEST_TIME, level=_STATE_LEVEL, work=InPieces(60),
         order=Order(overtakes=(ApiKey.WRITE_SHARE_GROUP_STATE,)), audit=NODE_TRAFFIC),
     Api(ApiKey.DELETE_SHARE_GROUP_STATE, Lazy(_share_state), Listeners.CLIENTS, THIS_NODE,
         rights=(on_cluster(Operation.CLUSTER_ACTION),),
-        quota=_BETWEEN_BROKERS, level=_STATE_LEVEL, work=InPieces(60), order=IN_ORDER, audit=NODE_TRAFFIC),
+        quota=REQUEST_TIME, level=_STATE_LEVEL, work=InPieces(60), order=IN_ORDER, audit=NODE_TRAFFIC),
     Api(ApiKey.READ_SHARE_GROUP_STATE_SUMMARY, Lazy(_share_state), Listeners.CLIENTS, THIS_NODE,
         rights=(on_cluster(Operation.CLUSTER_ACTION),),
-        quota=_BETWEEN_BROKERS, level=_STATE_LEVEL, work=InPieces(60), order=IN_ORDER, audit=NODE_TRAFFIC),
+        quota=REQUEST_TIME, level=_STATE_LEVEL, work=InPieces(60), order=IN_ORDER, audit=NODE_TRAFFIC),
 )
 # fmt: on

@@ -16,22 +16,21 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from odradek.core.base.machine import Out
 from odradek.core.base.work import Computation, Sliced
+from odradek.core.config.shares import TAKES_DEAD_LETTERS
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.share_partitions.in_flight import REJECTED
 from odradek.core.features.share_partitions.reading import ShareReading
 from odradek.core.features.share_partitions.states import ARCHIVING, StateRange
 from odradek.core.log.log import Unchecked
-from odradek.core.quorum.image import TOPIC_RESOURCE
 from odradek.core.records.batch import HEADER_BYTES, scan
 from odradek.core.records.build import Record, build
 from odradek.core.records.read import keys_and_values
+from odradek.core.requests.node_traffic import takes_dead_letters
 from odradek.core.types import MS, Now, Offset
 from odradek.core.wire.produce import PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData
 
 if TYPE_CHECKING:
     from odradek.core.features.share_partitions.partition import SharePartition
-
-ENABLE: Final = "errors.deadletterqueue.group.enable"
 
 LETTERS_MAX: Final = 200
 """The most dead letters in one batch."""
@@ -172,7 +171,7 @@ class DeadLetters:
             return
         topic, topic_image = broker.topics.get(name), broker.metadata.image.topics.get(name)
         if topic is None or topic_image is None:
-            shares.peers.create(name, {ENABLE: "true", "message.timestamp.type": "CreateTime"}, now, out)
+            shares.peers.create(name, {TAKES_DEAD_LETTERS: "true", "message.timestamp.type": "CreateTime"}, now, out)
             self._retry("", now, out)
             return
 
@@ -194,9 +193,9 @@ class DeadLetters:
             return f"{name} does not begin with errors.deadletterqueue.topic.name.prefix ({prefix})"
         if topic is None:
             creates = broker.config.errors_deadletterqueue_auto_create_topics_enable
-            return None if creates else f"{name} does not exist: create it with {ENABLE}=true"
-        enabled = broker.metadata.image.settings(TOPIC_RESOURCE, name).get(ENABLE, "").strip().lower() == "true"
-        return None if enabled else f"{name} needs {ENABLE}=true"
+            return None if creates else f"{name} does not exist: create it with {TAKES_DEAD_LETTERS}=true"
+        enabled = takes_dead_letters(broker.metadata.image, name)
+        return None if enabled else f"{name} needs {TAKES_DEAD_LETTERS}=true"
 
     def _letters(self, originals: Originals, bytes_max: int, now: Now) -> list[Record]:
         """Build as many dead-letter records as fit into one batch. A letter that is too large by itself is built

@@ -5,7 +5,6 @@ producers without transactions use them too."""
 
 from typing import Final
 
-from odradek.core.connections.throttling import Exempt, Meter, Quota
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Handler
 from odradek.core.quorum import level
@@ -42,14 +41,6 @@ _PRODUCER: Final = Need(Operation.WRITE, ResourceType.TRANSACTIONAL_ID, "transac
 
 _BROKER_VERSION: Final = 4
 """From this version on, AddPartitionsToTxn is sent by brokers and not by producers (KIP-890)."""
-
-_BY_BROKERS: Final = Exempt(
-    "brokers send it to one another",
-    "from version 4",
-    lambda request, version: version >= _BROKER_VERSION,
-    only_brokers=True,
-)
-_MARKERS: Final = Exempt("brokers send it to one another", only_brokers=True)
 
 _LEVEL: Final = Level(level.TRANSACTIONS, "A transactional producer", ErrorCode.COORDINATOR_NOT_AVAILABLE)
 """The level of the feature `odradek.version` that the APIs of transactions need. Below it they fail with a retriable
@@ -111,7 +102,7 @@ APIS: Final = (
             Need(Operation.WRITE, ResourceType.TOPIC, "name", Without.ALL_ENTRIES, versions=range(_BROKER_VERSION)),
             Need(Operation.CLUSTER_ACTION, ResourceType.CLUSTER, versions=since(_BROKER_VERSION)),
         ),
-        quota=Quota(Meter.REQUEST_TIME, _BY_BROKERS), level=_LEVEL, work=REQUEST_SIZE,
+        quota=REQUEST_TIME, level=_LEVEL, work=REQUEST_SIZE,
         order=Order(overtakes=(ApiKey.ADD_PARTITIONS_TO_TXN,)), audit=CLIENT_TRAFFIC),
     Api(ApiKey.ADD_OFFSETS_TO_TXN, Lazy(_add_offsets_to_txn), Listeners.CLIENTS, THIS_NODE,
         rights=(_PRODUCER, on_group(Operation.READ)),
@@ -125,7 +116,7 @@ APIS: Final = (
         audit=CLIENT_TRAFFIC),
     Api(ApiKey.WRITE_TXN_MARKERS, Lazy(_write_txn_markers), Listeners.CLIENTS, THIS_NODE,
         rights=(Need(Operation.CLUSTER_ACTION, ResourceType.CLUSTER, instead=Operation.ALTER),),
-        quota=_MARKERS, level=Level(level.TRANSACTIONS, "A transaction marker"),
+        quota=REQUEST_TIME, level=Level(level.TRANSACTIONS, "A transaction marker"),
         work=REQUEST_SIZE, order=Order(overtakes=(ApiKey.WRITE_TXN_MARKERS,)),
         audit=Audited("if it is not from a broker", except_nodes=True)),
     Api(ApiKey.DESCRIBE_TRANSACTIONS, Lazy(_describe_transactions), Listeners.CLIENTS, THIS_NODE,

@@ -10,7 +10,6 @@ not served, because it could end the producer's next transaction.
 from typing import Final
 
 from odradek.core.base.machine import Out
-from odradek.core.cluster.links import NODE_CLIENT_ID
 from odradek.core.connections.newest import drop_delayed
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
@@ -39,7 +38,7 @@ resends them."""
 class MarkersCall:
     """This is a WriteTxnMarkers request that waits until its markers are committed."""
 
-    __slots__ = ("awaited", "broker", "by_broker", "call", "count", "response")
+    __slots__ = ("awaited", "broker", "call", "count", "response")
 
     def __init__(self, broker: Broker, call: Call) -> None:
         self.broker = broker
@@ -47,8 +46,6 @@ class MarkersCall:
         self.awaited: dict[int, WritableTxnMarkerPartitionResult] = {}
         """The entries of the response whose markers are not committed yet, by a number that `count` assigns. Each holds
         REQUEST_TIMED_OUT until its result is known."""
-        self.by_broker = NODE_CLIENT_ID.fullmatch(call.client_id or "") is not None
-        """Whether the client id is that of a broker, as opposed to an operator's tool."""
         self.count = 0
         """The last key used in `awaited`."""
         self.response: WriteTxnMarkersResponse | None = None
@@ -76,7 +73,7 @@ class MarkersCall:
         result = WritableTxnMarkerPartitionResult(partition_index=to[1], error_code=ErrorCode.REQUEST_TIMED_OUT)
         if marker.producer_id < 0 or marker.epoch < 0:
             result.error_code = ErrorCode.INVALID_REQUEST
-        elif (leader := self.broker.local_leader(*to)) and leader.log.mirrored and not self.by_broker:
+        elif (leader := self.broker.local_leader(*to)) and leader.log.mirrored and not self.call.is_node_traffic:
             result.error_code = leader.log.mirrored[0]  # Only the source, or the promotion, ends a copied transaction.
         elif len(self.awaited) < MARKERS_MAX and not self.broker.parked_limit_reached:
             self.count += 1
@@ -131,7 +128,7 @@ def write(broker: Broker, call: Call, now: Now, out: Out) -> None:
         broker.reply(call, refusal(call.body, call.version, ErrorCode.INVALID_REQUEST), out)
         return
     writing = MarkersCall(broker, call)
-    if writing.by_broker and not _is_current(broker, call, out):
+    if call.is_node_traffic and not _is_current(broker, call, out):
         return
     results = [writing.write(marker, now, out) for marker in call.body.markers]
     writing.response = WriteTxnMarkersResponse(markers=tuple(results))

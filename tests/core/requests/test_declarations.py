@@ -3,17 +3,19 @@ below its feature level.  The requests are made from the declarations, so a new 
 
 import pytest
 
-from odradek.core.connections.throttling import Exempt, Meter, Quota
+from odradek.core.connections.throttling import Exempt, Meter
 from odradek.core.errors import ErrorCode
 from odradek.core.events import Spent
 from odradek.core.features.installed import CLIENT_APIS, CONTROLLER_APIS
 from odradek.core.limits import Limits
-from odradek.core.requests.declaration import Level, PartitionQuota
+from odradek.core.requests.declaration import Level, Listeners, PartitionQuota
+from odradek.core.requests.node_traffic import ANY_FORM, node_form
 from odradek.core.requests.versions import served_range
 from odradek.core.security.acl import Permission, ResourceType
-from odradek.core.security.rights import Without
+from odradek.core.security.rights import Without, is_from_replica
 from odradek.core.types import MS
 from odradek.core.wire.fetch import ReplicaState
+from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.metadata import MetadataRequest
 from odradek.core.wire.registry import APIS
 from odradek.core.wire.schema import shape
@@ -98,8 +100,10 @@ def test_a_request_is_denied_exactly_without_its_rights(key, at_controller):
 
 
 def is_exempt(api, request, version):
-    exempt = api.quota.exempt if isinstance(api.quota, Quota) else api.quota
-    return isinstance(exempt, Exempt) and (exempt.applies is None or exempt.applies(request, version))
+    """Whether the request is part of a login, or one that no client sends."""
+    if api.key is ApiKey.FETCH:
+        return is_from_replica(request)
+    return isinstance(api.quota, Exempt) or node_form(api, version, Listeners.CLIENTS) is ANY_FORM
 
 
 def has_records(message_type):
@@ -145,7 +149,7 @@ def test_the_requests_of_brokers_are_exempt_only_for_a_sender_with_their_right(i
             user.send(request, version)
             delayed[api.key.name] = user.conn in lab.paused
 
-    assert {"FETCH", "WRITE_TXN_MARKERS", "WRITE_SHARE_GROUP_STATE"} <= delayed.keys()
+    assert {"FETCH", "ADD_PARTITIONS_TO_TXN", "WRITE_SHARE_GROUP_STATE"} <= delayed.keys()
     assert delayed == dict.fromkeys(delayed, not is_broker)
 
 
