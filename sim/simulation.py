@@ -20,6 +20,8 @@ from odradek.sim.checkers.amnesia import LastFrame
 from odradek.sim.checkers.clocks import ClockFaults
 from odradek.sim.checkers.cluster import ClusterChecks
 from odradek.sim.checkers.early import Early
+from odradek.sim.checkers.fencing import Fencings
+from odradek.sim.checkers.impairments import Impairments
 from odradek.sim.checkers.leaders import LeaderChecks
 from odradek.sim.checkers.model import Model
 from odradek.sim.checkers.obligations.checker import Obligations
@@ -102,6 +104,9 @@ class Simulation:
         self.watch.must_wait = clocks.must_wait
         self.watch.others += [clocks, Early(world, plan, self.watch.marks, self.model.deletions, clocks.must_wait)]
         self.obligations = self._add_obligations(clocks)
+        self.fencings = Fencings(world, self.hosts)
+        self.impairments = Impairments(world, self.hosts, clocks)
+        self.watch.others += [self.fencings, self.impairments]
         self.trials = TrialRecoveries(self.watch)
         self.watch.others.append(self.trials)
         self._watch_windows()

@@ -16,7 +16,7 @@ from odradek.core.base.notes import TRANSACTIONAL_ID_EXPIRED
 from odradek.core.configs import BrokerConfig
 from odradek.core.types import MS, Instant
 from odradek.sim.world import Violation, World
-from odradek.sim.world.disturbances import DISK, Part
+from odradek.sim.world.disturbances import DISK, NEVER_DISTURBED, Part
 from odradek.sim.world.host import Host
 
 COMPARISON_MS: Final = 4_000
@@ -61,6 +61,8 @@ class ClockFaults:
         """From when nothing has kept two nodes from comparing their clocks."""
         self._last_wait_ends: Instant = 0
         """The latest end of any wait. A node that starts before it takes the wait over from its peers."""
+        self._suspected_at: dict[str, Instant] = {}
+        """When the clock of each machine last jumped, or was seen to be far from the majority."""
 
     def began(self, host: Host) -> None:
         assert host.node is not None
@@ -99,6 +101,7 @@ class ClockFaults:
         """Allow a process to wait, and then to compare its clock again."""
         process.skew_range_ms = (host.skew_ms, host.skew_ms)
         process.has_compared = False
+        self._suspected_at[host.name] = self._world.now
         process.may_wait_until = self._world.now + (process.config.clock_jump_wait_ms + COMPARISON_MS) * MS
         self._last_wait_ends = max(self._last_wait_ends, process.may_wait_until)
         self._disturb(AFTER_FAULT_MS)
@@ -114,6 +117,12 @@ class ClockFaults:
     def doubted_until(self, host: Host) -> Instant:
         """Return the time of the last `look` at which the world gave the node a reason to doubt its clock."""
         return self._processes[host.name].doubted_until
+
+    def wrong_until(self, host: Host) -> Instant:
+        """Return the last time at which the clock of a machine jumped, or was far from the majority."""
+        if not self.agrees_with_majority(host):
+            return self._world.now
+        return self._suspected_at.get(host.name, NEVER_DISTURBED)
 
     def look(self, are_nodes_serving: bool) -> None:
         """Find out which nodes have a reason to doubt their clocks. Call this about twice a second. Nodes may compare

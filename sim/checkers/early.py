@@ -1,4 +1,4 @@
-"""This checker verifies that nothing is deleted, aborted, expired or fenced without cause, or before its time.
+"""This checker verifies that nothing is deleted, aborted or expired without cause, or before its time.
 
 It measures each period itself, independently of the node's timers, and only reads. A note of the node triggers each
 check:
@@ -7,10 +7,8 @@ check:
                        is no reason during the wait after a jump of the clock
     AbortedInTime      a transaction times out only after its timeout
     ForgottenInTime    a transactional id expires only after `transactional.id.expiration.ms` without a change
-    FencedInTime       a broker whose connection is open is fenced only after a session without a heartbeat
     ShrunkInTime       a follower with its records leaves the ISR only after `replica.lag.time.max.ms` behind, or if it
-                       is impaired or its disk is full, and the world has given it a fault that explains this
-    ImpairedByAFault   a node gives way, or is deposed as a stalled leader, only after such a fault
+                       is impaired (which `impairments.py` judges), or refuses records after a fault of its disk
 
 Clients check the rest: `members` the eviction from a group, and `committers` the expiry of offsets.
 """
@@ -23,10 +21,8 @@ from typing import Any, Final, NamedTuple, cast
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.base.notes import (
-    BROKER_FENCED,
     ISR_CHANGE_REQUESTED,
     LOG_COMPACTED,
-    NODE_GONE,
     SEGMENTS_DELETED,
     TRANSACTION_TIMED_OUT,
     TRANSACTIONAL_ID_EXPIRED,
@@ -34,22 +30,16 @@ from odradek.core.base.notes import (
 from odradek.core.features.transactions.schema import TxnEntry, TxnState
 from odradek.core.log.segment import Segment
 from odradek.core.maintenance.compaction.job import CleaningResult
-from odradek.core.metadata.leader_reports import LEADERS_DEPOSED
 from odradek.core.node import Node
 from odradek.core.quorum.names import TRANSACTIONS_TOPIC
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, Instant
-from odradek.core.watchdog.watchdog import GIVES_WAY
-from odradek.core.wire.frames import decode_request
-from odradek.sim.checkers.excuses import may_be_impaired
+from odradek.sim.checkers.excuses import may_be_impaired, was_damaged
 from odradek.sim.checkers.id_changes import IdChanges
 from odradek.sim.checkers.invariants import Marks
 from odradek.sim.plans.plan import Plan
 from odradek.sim.world import Violation, World
 from odradek.sim.world.host import AMONG_NODES, Host
-
-HEARTBEAT: Final = (63).to_bytes(2, "big")
-"""The first bytes of a BrokerHeartbeat request."""
 
 WEEK_MS: Final = 7 * 86_400_000
 IMPAIRMENT_KNOWN_MS: Final = 40_000
@@ -78,9 +68,6 @@ class Process:
         self.lowest_offset_ms: int | None = None
         """The smallest difference between the wall clock of the process and true time. After a jump of its clock, a
         node may keep to the earlier time for a while, so it may write timestamps with this offset."""
-        self.controller_tasks: object = None
-        self.last_heartbeats: dict[int, Instant] = {}
-        """The time of each broker's last heartbeat, during the controller term of `controller_tasks`."""
         self.caught_up: dict[str, tuple[Leader, dict[int, Instant]]] = {}
         """For each log and follower, the last time at which the follower is known to have had all records."""
 
@@ -110,21 +97,19 @@ class Early:
         """When a transaction, or a state of a transactional id, was first seen on any node."""
         self.impaired_at: dict[int, Instant] = {}
         """By node id, the true time of the last step in which the node was impaired, or deposed as a stalled leader."""
-        self.machines = {node.node_id: node.name for node in plan.nodes}
+        self.hosts: dict[int, Host] = {}
+        """The hosts that have started, by node id."""
         self.judges: dict[str, Callable[[Host, Node, Process, Any], None]] = {
             SEGMENTS_DELETED: self._deleted,
             TRANSACTION_TIMED_OUT: self._aborted,
             TRANSACTIONAL_ID_EXPIRED: self._forgotten,
-            NODE_GONE: self._disconnected,
-            BROKER_FENCED: self._fenced,
             ISR_CHANGE_REQUESTED: self._shrunk,
-            GIVES_WAY: self._gave_way,
-            LEADERS_DEPOSED: self._deposed,
         }
 
     def began(self, host: Host) -> None:
         """Reset what was observed of the node, because a new process has started."""
         self.processes[host.name] = Process()
+        self.hosts[host.plan.node_id] = host
 
     def dies(self, host: Host, power: bool) -> None:
         """Do nothing: the timers of a process end with the process."""
@@ -155,8 +140,6 @@ class Early:
                 seen.segments[log.name] = log.segments[:]
             if type(replica) is Leader:
                 self._leads(host, seen, replica)
-        if type(event) is ev.Received and event.conn > 0 and event.frame[:2] == HEARTBEAT and host.sent is not None:
-            self._heartbeat(host, node, seen, event, effects)
         if TRANSACTIONS_TOPIC in node.broker.coordinators:
             self._transactions(host, node, seen)
 
@@ -231,48 +214,6 @@ class Early:
                 raise Violation("ForgottenInTime", f"{fields['id']} expired after {passed} of {span} ms")
             self.world.count("expired transactional ids judged")
 
-    # Brokers -----------------------------------------------------------------------------------------------------
-
-    def _heartbeat(self, host: Host, node: Node, seen: Process, event: ev.Received, effects: list[ef.Effect]) -> None:
-        """Record a broker's heartbeat at the active controller. One after the end of its SASL session does not count,
-        because the node closes the connection."""
-        metadata = node.broker.metadata
-        if metadata.controller is None or any(
-            type(effect) is ef.Close and effect.conn == event.conn for effect in effects
-        ):
-            return
-        if seen.controller_tasks is not metadata.controller_tasks:
-            seen.controller_tasks, seen.last_heartbeats = metadata.controller_tasks, {}
-        body = decode_request(event.frame).body
-        known = metadata.controller.image.brokers.get(body.broker_id)
-        if known is not None and known.epoch == body.broker_epoch:
-            seen.last_heartbeats[body.broker_id] = host.mono
-
-    def _disconnected(self, host: Host, node: Node, seen: Process, fields: Any) -> None:
-        seen.last_heartbeats.pop(fields["node"], None)
-
-    def _fenced(self, host: Host, node: Node, seen: Process, fields: Any) -> None:
-        if seen.controller_tasks is node.broker.metadata.controller_tasks and fields["broker"] in seen.last_heartbeats:
-            passed, span = (
-                (host.mono - seen.last_heartbeats[fields["broker"]]) // MS,
-                node.broker.config.broker_session_timeout_ms,
-            )
-            if passed < span:
-                raise Violation("FencedInTime", f"{host.name} fenced {fields['broker']} after {passed} of {span} ms")
-            self.world.count("fenced brokers judged")
-
-    def _gave_way(self, host: Host, node: Node, seen: Process, fields: Any) -> None:
-        self._check_impaired(host.name, f"gives way for the fault {fields['fault']}")
-
-    def _deposed(self, host: Host, node: Node, seen: Process, fields: Any) -> None:
-        for node_id in fields["brokers"]:
-            self._check_impaired(self.machines[node_id], "is deposed as a stalled leader")
-
-    def _check_impaired(self, machine: str, what: str) -> None:
-        if not may_be_impaired(self.world, machine):
-            raise Violation("ImpairedByAFault", f"{machine} {what}, and the world has left it alone")
-        self.world.count("impairments judged")
-
     # Followers ---------------------------------------------------------------------------------------------------
 
     def _leads(self, host: Host, seen: Process, leader: Leader) -> None:
@@ -298,8 +239,7 @@ class Early:
                 dropped = number in fields["isr"] and number not in fields["wanted"] and number in times
                 impaired_at = self.impaired_at.get(number) if number in leader.context.impaired else None
                 is_impaired = impaired_at is not None and self.world.now - impaired_at < IMPAIRMENT_KNOWN_MS * MS
-                # What the nodes report only narrows the excuse. The world must have given it.
-                if (is_impaired or not progress.accepts_records) and may_be_impaired(self.world, self.machines[number]):
+                if is_impaired or (not progress.accepts_records and self._may_refuse_records(number)):
                     continue
                 if dropped and not 0 <= progress.end < leader.high_watermark:
                     passed = (host.mono - times[number]) // MS
@@ -307,6 +247,10 @@ class Early:
                         what = f"{host.name} drops {number} from the ISR of {name} after {passed} of {span} ms"
                         raise Violation("ShrunkInTime", what)
                     self.world.count("followers dropped from the ISR judged")
+
+    def _may_refuse_records(self, node_id: int) -> bool:
+        follower = self.hosts[node_id]
+        return may_be_impaired(self.world, follower.name) or was_damaged(follower)
 
 
 def _swap(segments: list[Segment], log: str, result: CleaningResult) -> None:

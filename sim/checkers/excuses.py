@@ -1,5 +1,6 @@
 """The excuses that several checkers share. Each follows from `World.disturbances`, and none from a node's state."""
 
+from collections.abc import Collection
 from typing import Final
 
 from odradek.core.types import MS, Instant
@@ -8,16 +9,24 @@ from odradek.sim.world.disk import DAMAGE, MISREAD
 from odradek.sim.world.disk_timing import FAILING
 from odradek.sim.world.disturbances import NEVER_DISTURBED, PAUSED, Part
 from odradek.sim.world.host import Host
+from odradek.sim.world.spans import Span, covered_ns, overlaps
 
 NOTICE_MS: Final = 10_000
 """How long a node may take to notice that its disk has free space again."""
 
-IMPAIRED_MS_MAX: Final = 120_000
-"""For how long after a fault a node may count as impaired: until it finds the fault over, then for the shortest time
-of an impairment or of a deposition, and until its peers know of the end."""
+IMPAIRED_MS_MAX: Final = 45_000
+"""For how long a fault can explain that an impairment begins. It is the time in which the manual promises a working
+leader, so no verdict may rest on anything older."""
+CHECK_MS: Final = 2000
+"""The time after which a node repeats a test of a link that has failed."""
+REPORTED_MS: Final = 20_000
+"""For how long a failed test or a blame may stay in the reports of the nodes after it has ended."""
 
-TEMPORARY_PARTS: Final = (Part.DISK_SPEED, Part.DISK_SPACE, Part.NETWORK, Part.BUCKET, Part.OPERATOR)
-"""The parts whose disturbances explain an impairment for `IMPAIRED_MS_MAX` after their end."""
+SLOW_MS_MIN: Final = 500
+BROKEN_MS_MIN: Final = 5000
+STALLED_MS_MIN: Final = 10_000
+"""For how long faults must have held up a disk, a link and the fetches from a leader to explain an impairment. Each is
+half of the time that the manual names."""
 
 
 def was_damaged(host: Host) -> bool:
@@ -37,12 +46,56 @@ def may_be_unable_to_save(host: Host, since: Instant) -> bool:
     return since <= max(full_until, misread_at) + NOTICE_MS * MS + host.longest_pause + host.timed_disk.slowest
 
 
+def _lasting_fault(world: World, spans: list[Span], ms_min: int, tail_ms: int = 0) -> str:
+    """Return the longest of these faults if together they fill `ms_min` of the last `IMPAIRED_MS_MAX`, or else ""."""
+    if not spans or covered_ns(spans, _recently(world), world.now, tail_ms * MS) < ms_min * MS:
+        return ""
+    return max(spans, key=lambda span: span.until - span.began).fault
+
+
+def _recently(world: World) -> Instant:
+    return world.now - IMPAIRED_MS_MAX * MS
+
+
+def _disk_waits(world: World, machine: str) -> list[Span]:
+    spans = world.disturbances.spans
+    pauses = [span for span in spans(machine, [Part.PROCESS], _recently(world)) if span.fault == PAUSED]
+    return pauses + spans(machine, [Part.DISK_SPEED, Part.DISK_SPACE], _recently(world))
+
+
+def slow_disk(world: World, machine: str) -> str:
+    """Return the fault for which a node may find its disk slow, or "". It cannot tell a pause from a blocked write."""
+    return _lasting_fault(world, _disk_waits(world, machine), SLOW_MS_MIN)
+
+
+def full_disk(world: World, machine: str) -> str:
+    """Return the fault for which a node may find its disk full, or ""."""
+    return _lasting_fault(world, world.disturbances.spans(machine, [Part.DISK_SPACE], _recently(world)), 0)
+
+
 def may_be_impaired(world: World, machine: str) -> bool:
-    """Return whether the world has given a machine a fault for which it may have to give way. A clock that was moved
-    and a disk whose contents were changed stay so."""
-    disturbances = world.disturbances
-    if disturbances.disturbed_until(machine, [Part.CLOCK, Part.DISK_CONTENTS]) != NEVER_DISTURBED:
-        return True
-    paused_until = disturbances.disturbed_until(machine, [Part.PROCESS], PAUSED)
-    others_until = disturbances.disturbed_until(machine, TEMPORARY_PARTS)
-    return world.now <= max(paused_until, others_until) + IMPAIRED_MS_MAX * MS
+    """Return whether a fault of its disk explains that a node gives way. `impairments.py` has the other diagnoses."""
+    return bool(slow_disk(world, machine) or full_disk(world, machine))
+
+
+def stalling_fault(host: Host) -> str:
+    """Return the fault of its own storage for which a leader may serve no fetches, or ""."""
+    world = host.world
+    if was_damaged(host):
+        return DAMAGE
+    waits = world.disturbances.spans(host.name, [Part.BUCKET, Part.OPERATOR], _recently(world))
+    return _lasting_fault(world, waits + _disk_waits(world, host.name), STALLED_MS_MIN, CHECK_MS)
+
+
+def broken_links(host: Host, hosts: Collection[Host], machines_min: int) -> str:
+    """Return the fault that has broken the links of a node's machine with `machines_min` other machines at about the
+    same time, or "". A fault of one other machine breaks only the links with that one."""
+    world = host.world
+    own = [other for other in hosts if other.plan.machine == host.plan.machine]
+    by_machine: dict[str, list[Span]] = {}
+    for peer in hosts:
+        if peer not in own:
+            links = [world.disturbances.link_spans(node.name, peer.name, _recently(world)) for node in own]
+            by_machine.setdefault(peer.plan.machine, []).extend(span for link in links for span in link)
+    broken = [spans for spans in by_machine.values() if _lasting_fault(world, spans, BROKEN_MS_MIN, CHECK_MS)]
+    return _lasting_fault(world, broken[0], 0) if overlaps(broken, machines_min, "", REPORTED_MS * MS) else ""

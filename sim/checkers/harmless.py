@@ -3,15 +3,14 @@
 The run has load, and an operator who does *routine work*, such as restarts, reassignments and preferred elections.
 Neither counts as a fault. The rules are:
 
-    RunningNodeStays    the committed metadata fences no broker whose process runs, and was not requested to stop
     HealthyLeaderStays  no partition changes its leader before the operator's routine work has begun
     ForcedForAReason    a hand-over is forced only under overload, and only by a stop or by a requested election
 
 It also tightens the rule AckedSurvives. In other runs, any change of leader may lose an uncommitted record with
 `acks=1`. Here that is allowed only if the leader has reported its offset in a forced hand-over (see `may_be_cut`).
 
-Other checkers verify in every run that no node is impaired without a fault (`early.py`), and that no log is quarantined
-without damage (`invariants.py`).
+Other checkers verify in every run that no node is fenced or impaired without a fault (`fencing.py`, `impairments.py`),
+and that no log is quarantined without damage (`invariants.py`).
 """
 
 from collections import defaultdict
@@ -21,7 +20,7 @@ from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.base.notes import HAND_OVER_FORCED
 from odradek.core.quorum.image import Image
-from odradek.core.types import MS, Instant, NodeId
+from odradek.core.types import MS, Instant
 from odradek.sim.checkers.account.evidence import Evidence
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.world import Violation
@@ -43,8 +42,6 @@ class Harmless:
         self._is_overloaded = is_overloaded
         self._applied = 0
         """The offset of the metadata that was checked last."""
-        self._live: dict[str, int] = {}
-        """For each broker that is not fenced, how often its host had started (`Host.lives`) when it was unfenced."""
         self._leaders: dict[tuple[bytes, int], int] | None = {}
         """The first leader of each partition, by topic id and index; None once leaders may change."""
         self._election_requested_at: Instant = NEVER_DISTURBED
@@ -73,7 +70,6 @@ class Harmless:
                 self._check_forced(host, effect.fields)
         if self._evidence.applied > self._applied:
             self._applied = self._evidence.applied
-            self._check_brokers(self._evidence.image)
             self._check_leaders(self._evidence.image)
 
     def _is_stopping(self, host: Host) -> bool:
@@ -88,14 +84,6 @@ class Harmless:
         offsets = range(fields["first_offset"], fields["last_offset"] + 1)
         self._reported[fields["topic"], fields["partition"]].append(offsets)
         self._world.count(FORCED)
-
-    def _check_brokers(self, image: Image) -> None:
-        for name, host in self._evidence.hosts.items():
-            broker = image.brokers.get(NodeId(host.plan.node_id))
-            if broker is not None and not broker.fenced:
-                self._live.setdefault(name, host.lives)
-            elif self._live.pop(name, None) == host.lives and host.running and not self._is_stopping(host):
-                raise Violation("RunningNodeStays", f"{name} is fenced, although it runs and no fault has struck")
 
     def _check_leaders(self, image: Image) -> None:
         if self._leaders is None:

@@ -6,10 +6,10 @@ import attrs
 import pytest
 
 from odradek.core.base.notes import HAND_OVER_FORCED
+from odradek.core.cluster.registration import RegistrationState
 from odradek.core.effects import Note
 from odradek.core.events import Woke
-from odradek.core.types import MS
-from odradek.sim.checkers.excuses import IMPAIRED_MS_MAX, may_be_impaired
+from odradek.sim.checkers.excuses import may_be_impaired
 from odradek.sim.checkers.harmless import Harmless
 from odradek.sim.clients import bulk
 from odradek.sim.clients.client import Sleep
@@ -45,9 +45,10 @@ def moves_leaders_unannounced(routine):
     yield from TASKS["election"](routine._replace(checker=Harmless(routine.operator.evidence, False)))
 
 
-def suspends_a_node(routine):
+def ends_the_heartbeats(routine):
     routine.checker.expect_new_leaders()
-    routine.operator.hosts[0].pause(20_000)
+    host = next(host for host in routine.operator.hosts if host.node.broker.metadata.controller is None)
+    host.node.life._broker_registration.state = RegistrationState.GONE
     yield Sleep(20_000)
 
 
@@ -63,7 +64,7 @@ def kills_the_busy_leader(routine):
     ("load", "harm", "rule"),
     [
         ("sustained", moves_leaders_unannounced, "HealthyLeaderStays"),
-        ("sustained", suspends_a_node, "RunningNodeStays"),
+        ("sustained", ends_the_heartbeats, "FencedByAFault"),
         ("burst", kills_the_busy_leader, "AckedSurvives"),
     ],
 )
@@ -96,12 +97,10 @@ def test_a_report_alone_justifies_no_forced_hand_over(is_overloaded, is_requeste
         after_a_forced_hand_over(is_overloaded, is_requested)
 
 
-def test_routine_work_excuses_no_impairment_and_a_repair_only_for_a_while():
+def test_neither_routine_work_nor_a_repair_excuses_an_impairment():
     run = Run(day("sustained"))
 
     run.operator.did_routine("upgrades", "n1")
-    assert not may_be_impaired(run.world, "n1")
     run.operator.did("logs repaired", "n1")
-    assert may_be_impaired(run.world, "n1")
-    run.world.now += (IMPAIRED_MS_MAX + 1) * MS
+
     assert not may_be_impaired(run.world, "n1")

@@ -15,7 +15,6 @@ from odradek.core.types import MS, Instant, NodeId
 from odradek.sim.checkers.obligations.bucket_waits import after_reading_back
 from odradek.sim.checkers.obligations.deadlines import Pending
 from odradek.sim.checkers.obligations.subject import Subject
-from odradek.sim.world.disturbances import Part
 from odradek.sim.world.host import Host
 
 LASTING_CONNECTION_MS: Final = 35_000
@@ -54,7 +53,7 @@ def unfenced_brokers(subject: Subject) -> Iterator[Pending]:
         if host is not None and host.node is None:
             due_ms = broker.config.broker_session_timeout_ms
             # A heartbeat that the network has delayed renews the session.
-            excused_until = partial(host.world.disturbances.disturbed_until, host.name, [Part.NETWORK])
+            excused_until = partial(host.world.disturbances.link_disturbed_until, host.name, subject.host.name)
             yield Pending(
                 (controller, node_id, host.lives), f"has not fenced the dead {host.name}", due_ms, excused_until
             )

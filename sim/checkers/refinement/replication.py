@@ -216,7 +216,8 @@ class Replication(Tie):
         """Check all partitions with the metadata of a node that has applied more than any other."""
         image, applied = node.broker.metadata.image, node.broker.metadata.applied
         self._image, self._applied = image, applied
-        absent = partial(self._absent, node.broker.config.broker_session_timeout_ms // WAIT_DIVISOR)
+        config = node.broker.config
+        absent = partial(self._absent, config.node_id, config.broker_session_timeout_ms // WAIT_DIVISOR)
         for name, compared in list(self.partitions.items()):
             state, walk = image.partition(compared.partition), compared.walk
             if state is None:
@@ -245,11 +246,17 @@ class Replication(Tie):
 
     # Faults ----------------------------------------------------------------------------------------------------------
 
-    def _absent(self, wait_ms: int) -> list[int]:
-        """Return the nodes that the world has disturbed during the time for which an election waits."""
-        parts, since = (Part.PROCESS, Part.NETWORK, Part.DISK_SPEED), self.world.now - wait_ms * MS
-        disturbed_until = self.world.disturbances.disturbed_until
-        return [node for node, machine in self._machines.items() if disturbed_until(machine, parts) > since]
+    def _absent(self, controller: int, wait_ms: int) -> list[int]:
+        """Return the nodes that a fault of their own, or of their link with the controller, has struck during the time
+        for which an election waits."""
+        disturbances = self.world.disturbances
+        since = self.world.now - wait_ms * MS
+        return [
+            node
+            for node, machine in self._machines.items()
+            if disturbances.spans(machine, (Part.PROCESS, Part.DISK_SPEED), since)
+            or disturbances.link_spans(machine, self._machines[controller], since)
+        ]
 
     def _replicas_on(self, host: Host) -> list[tuple[str, ObservedReplica]]:
         """Return the replicas of a machine, including the removed ones, with the names of their logs."""

@@ -67,7 +67,7 @@ def test_a_segment_that_is_compacted_and_deleted_in_one_step_has_the_age_of_its_
     replica = Fake(name="t", partition=Fake(partition=0), log=Fake(name="t-0", segments=[active]))
     broker = Fake(replicas=Fake(by_log={"t-0": replica}), coordinators={}, watchdog=Fake(impairment=None))
     node = Fake(broker=broker, stage=None)
-    host = Fake(name="n1", node=node, now=Fake(wall=5000))
+    host = Fake(name="n1", plan=Fake(node_id=1), node=node, now=Fake(wall=5000))
     plan = Fake(nodes=[], topics=[TopicPlan(name="t", partitions=1, config={"retention.ms": "1000"})])
     early = Early(World("1"), plan, {"n1": Fake(last_note_step=1, steps=1, changes=Fake(replicas=[]))}, {})
     early.began(host)
