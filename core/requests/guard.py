@@ -21,7 +21,6 @@ from odradek.core.requests.declaration import Api
 from odradek.core.requests.node_traffic import takes_dead_letters
 from odradek.core.requests.precedence import Precedence, once_each
 from odradek.core.security.acl import CLUSTER_NAME, Operation, ResourceType
-from odradek.core.security.authorizer import right
 from odradek.core.security.rights import Need, Without
 from odradek.core.types import NO_EPOCH, NO_OFFSET, NO_TOPIC_ID, Now
 from odradek.core.wire.keys import ApiKey
@@ -98,10 +97,6 @@ def _check(needs: tuple[Need, ...], broker: Broker, call: Call, out: Out) -> Any
     return None
 
 
-def _why(need: Need) -> str:
-    return f"Authorization failed: this needs {right(need.operation, need.resource)}."
-
-
 def _name(need: Need, broker: Broker, entry: Any) -> str | None:
     """The name of the resource of an entry; None for a topic id that this node does not know."""
     if need.resource is CLUSTER:
@@ -126,7 +121,7 @@ def _request(need: Need, broker: Broker, call: Call, out: Out) -> Any:
         if need.until_response:
             call.response_hooks = (partial(_refuse_if_revoked, need, broker), *call.response_hooks)
         return None
-    return refusal(body, call.version, need.error, _why(need))
+    return refusal(body, call.version, need.error, need.error_message)
 
 
 def _entries(need: Need, broker: Broker, call: Call, out: Out) -> Any:
@@ -179,7 +174,12 @@ def _add_denied(
 ) -> None:
     for code, denied_entries in denied.items():
         add_refused(
-            response, list_fields, denied_entries, call.version, code, _why(need) if code == need.error else None
+            response,
+            list_fields,
+            denied_entries,
+            call.version,
+            code,
+            need.error_message if code == need.error else None,
         )
 
 
@@ -193,7 +193,7 @@ def _later(amend: Callable[..., None], need: Need, broker: Broker, call: Call, o
 def _refuse_if_revoked(need: Need, broker: Broker, call: Call, response: Any, out: Out) -> None:
     """Turn the response into a refusal if the client has lost the right while its request waited."""
     if not broker.authorizer.admits(call, need.operation, need.resource, _name(need, broker, call.body), out):
-        refused = refusal(call.body, call.version, need.error, _why(need))
+        refused = refusal(call.body, call.version, need.error, need.error_message)
         for field in shape(type(refused)).fields:
             setattr(response, field.name, getattr(refused, field.name))
 

@@ -10,6 +10,7 @@ from typing import Any, Final, NamedTuple
 
 from odradek.core.errors import ErrorCode
 from odradek.core.security.acl import Operation, ResourceType
+from odradek.core.security.authorizer import right
 
 _VERSIONS_END: Final = 2**15
 
@@ -21,6 +22,15 @@ _ERRORS: Final = {
     ResourceType.USER: ErrorCode.DELEGATION_TOKEN_AUTHORIZATION_FAILED,
     ResourceType.DELEGATION_TOKEN: ErrorCode.DELEGATION_TOKEN_AUTHORIZATION_FAILED,
 }
+
+_MESSAGES: Final = {
+    ErrorCode.TOPIC_AUTHORIZATION_FAILED: "Topic authorization failed.",
+    ErrorCode.GROUP_AUTHORIZATION_FAILED: "Group authorization failed.",
+    ErrorCode.CLUSTER_AUTHORIZATION_FAILED: "Cluster authorization failed.",
+    ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED: "Transactional Id authorization failed.",
+    ErrorCode.DELEGATION_TOKEN_AUTHORIZATION_FAILED: "Delegation Token authorization failed.",
+}
+"""Kafka's messages for these errors, which scripts search for."""
 
 
 class Without(Enum):
@@ -76,6 +86,12 @@ class Need(NamedTuple):
     def error(self) -> ErrorCode:
         """The error code of a refusal."""
         return self.code or _ERRORS[self.resource]
+
+    @property
+    def error_message(self) -> str:
+        """The message of a refusal: Kafka's, which is shorter for the creation of a topic, and the missing right."""
+        of_kafka = "Authorization failed." if self.operation is Operation.CREATE else _MESSAGES[self.error]
+        return f"{of_kafka} This needs {right(self.operation, self.resource)}."
 
 
 class NoRights(NamedTuple):

@@ -19,6 +19,7 @@ from odradek.core.features.groups.handlers import GatheredPart, run_for_each_gro
 from odradek.core.features.groups.shard import Shard
 from odradek.core.kernel.broker import Broker
 from odradek.core.security.acl import Operation, ResourceType
+from odradek.core.security.rights import Need
 from odradek.core.types import Now
 from odradek.core.wire.refusal import refusal
 
@@ -93,7 +94,8 @@ def check_may_describe(broker: Broker, call: Call, topics: Iterable[str], out: O
     """Raise `Refused(TOPIC_AUTHORIZATION_FAILED)` unless the client may describe all these topics."""
     for name in topics if broker.authorizer.enabled else ():
         if not broker.authorizer.admits(call, Operation.DESCRIBE, ResourceType.TOPIC, name, out):
-            raise Refused(ErrorCode.TOPIC_AUTHORIZATION_FAILED, "Authorization failed: this needs DESCRIBE on TOPIC.")
+            need = Need(Operation.DESCRIBE, ResourceType.TOPIC)
+            raise Refused(need.error, need.error_message)
 
 
 def describe_groups(api: DescribeApi, broker: Broker, call: Call, now: Now, out: Out) -> None:

@@ -1,5 +1,7 @@
 """What a client with some rights gets, and what it learns of the rest."""
 
+import pytest
+
 from odradek.core.base.notes import ACCESS_DENIED
 from odradek.core.security.authorizer import NOT_LOADED
 from odradek.core.types import HISTORY_QUERY
@@ -7,7 +9,7 @@ from odradek.core.wire.cluster import DescribeClusterRequest
 from odradek.core.wire.groups import DescribeGroupsRequest, ListGroupsRequest
 from odradek.core.wire.metadata import DescribeTopicPartitionsRequest, MetadataRequest, MetadataRequestTopic
 from odradek.core.wire.producers import InitProducerIdRequest
-from odradek.core.wire.registry import APIS
+from odradek.core.wire.registry import APIS, NAMES
 from odradek.core.wire.topics import DeleteTopicsRequest, DeleteTopicState
 from odradek.io.broker.warning_rate import WARNINGS_MAX
 from odradek.sim.clients.contents import filled
@@ -149,3 +151,20 @@ def test_nodes_that_are_no_super_users_say_why_they_form_no_cluster():
     assert not town.run(10_000, lambda: town.ready)
     assert any(note.fields.get("why") == NOT_LOADED for note in town.labs[1].notes)
     assert [lab.halted for lab in town.labs.values()] == [None] * 3
+
+
+@pytest.mark.parametrize(
+    ("api", "values", "message"),
+    [
+        ("AlterClientQuotas", {}, "Cluster authorization failed. This needs ALTER_CONFIGS on CLUSTER."),
+        ("CreatePartitions", {}, "Topic authorization failed. This needs ALTER on TOPIC."),
+        ("CreateTopics", {}, "Authorization failed. This needs CREATE on TOPIC."),
+        ("FindCoordinator", {}, "Group authorization failed. This needs DESCRIBE on GROUP."),
+        ("FindCoordinator", {"key_type": 1}, "Transactional Id authorization failed. This needs DESCRIBE on"),
+    ],
+)
+def test_a_denial_begins_with_the_words_of_kafka(api, values, message):
+    _, _, user = secured()
+    version = NAMES[api].settled
+
+    assert f"'{message}" in repr(user.request(filled(NAMES[api].request, version, **values), version))
