@@ -24,6 +24,7 @@ from odradek.sim.checkers.fencing import Fencings
 from odradek.sim.checkers.impairments import Impairments
 from odradek.sim.checkers.leaders import LeaderChecks
 from odradek.sim.checkers.model import Model
+from odradek.sim.checkers.node_requests import NodeRequests
 from odradek.sim.checkers.obligations.checker import Obligations
 from odradek.sim.checkers.obligations.restarts import Restarts
 from odradek.sim.checkers.obligations.trash import Discards
@@ -164,7 +165,7 @@ class Simulation:
         cluster.agreement.on_loss = self.owners.records_lost
         cluster.agreement.exposed = self.exposure.after_power_cut
         cluster.agreement.led = self.model.led
-        self.watch.others += [cluster, Truncations(self.ledger)]
+        self.watch.others += [cluster, Truncations(self.ledger), NodeRequests(self.hosts)]
         self.faults.on_power_cut.append(cluster.agreement.power_cut)
         self.faults.wiped += [self.watch.wiped, cluster.superset.wiped, cluster.quorum.wiped]
         self.faults.wiped.append(cluster.amnesia.wiped)

@@ -76,6 +76,15 @@ RECOVERY_KEEPS_THE_LEVEL: Final = (
 """With these edits, a recovery of the quorum raises no feature level."""
 
 RELAPSES: Final[dict[str, Relapse]] = {
+    "node-needs-a-right-of-clients": _without(
+        "core.requests.fetch", " and not self.call.is_node_traffic:", ":", "NodesAreNotDenied"
+    ),
+    "node-pays-a-quota-of-clients": _without(
+        "core.connections.throttling",
+        "or call.is_node_traffic:",
+        "or (call.is_node_traffic and getattr(call.body, 'max_bytes', 1)):",
+        "NodesAreNotThrottled",
+    ),
     "damaged-during-a-compaction": _without(
         "sim.checkers.account.evidence", "if record in damaged:", "if False:", "AckedSurvives"
     ),

@@ -31,6 +31,7 @@ from odradek.sim.workloads import (
     fast_ending,
     index_files,
     insync,
+    least_rights,
     logins,
     long_log,
     lost_disks,
@@ -99,6 +100,7 @@ class Workload(NamedTuple):
 SHARES_IF_DENSE: Final = {
     **{"dense": 1.0, "fast-ending": 1.0, "transactions": 0.25, "zombies": 0.2, "controllers": 0.15},
     **{"compaction": 0.1, "tiering": 0.1, "crowd": 0.05, "mixed": 0.05, "shares": 0.05, "walkthroughs": 0.0},
+    "least-rights": 0.15,
     **{"erasure": 0.05, "error-responses": 0.3, "reactions": 0.3, "index-files": 0.3, "portions": 0.1},
     **{"lost-disks": 0.3, "wrong-clocks": 0.2, "bandwidth": 0.15, "defaults": 0.2},
 }
@@ -132,6 +134,7 @@ WORKLOADS: Final[dict[str, Workload]] = {
     "fast-ending": Workload(fast_ending.extend, fast_ending.attach, share=0.85),
     "index-files": Workload(index_files.extend, share=0.3),
     "insync": Workload(insync.extend, insync.attach, share=0.25, fits=insync.fits),
+    "least-rights": Workload(least_rights.extend, least_rights.attach, share=0.7, fits=least_rights.fits, is_last=True),
     "logins": Workload(logins.extend, logins.attach, share=0.25),
     "long-log": Workload(long_log.extend, long_log.attach, share=0.15, fits=long_log.fits),
     "lost-disks": Workload(lost_disks.extend, fits=lost_disks.fits, needs=("dense",)),

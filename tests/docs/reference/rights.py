@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from odradek.core.features.installed import CLIENT_APIS, CONTROLLER_APIS
+from odradek.core.requests import node_traffic
 from odradek.core.security.acl import ResourceType
 from odradek.core.security.authorizer import right
 from odradek.core.security.rights import Need, Without
@@ -28,6 +29,14 @@ def parts() -> Iterator[str]:
     for name, needs in named:
         rows.setdefault("<br>".join(map(_sentence, needs)) or "nothing", []).append(name)
     yield table(("API", "needs (and what happens without it)"), [(", ".join(rows[text]), text) for text in rows])
+    yield "## Requests of nodes"
+    yield (
+        "[Traffic between nodes](../operating/acls.md#the-rights-of-nodes) needs only CLUSTER_ACTION on CLUSTER. It "
+        "consists of the APIs that always need this right, and of the following requests."
+    )
+    forms = [(APIS[key].name, form.text) for key, form in node_traffic.AT_BROKERS.items()]
+    forms += [(f"{APIS[key].name} at a controller", form.text) for key, form in node_traffic.AT_CONTROLLERS.items()]
+    yield table(("API", "what a node sends it for"), forms)
 
 
 def _sentence(need: Need) -> str:
