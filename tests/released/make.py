@@ -1,6 +1,6 @@
 """Writes data with the installed release, to be kept for all that follow.
 
-    python -m tests.released.make tests/released/format-7
+    python -m tests.released.make tests/released/format-8
 
 The folder gets the directories of one node that was stopped, of one that was killed, and of three that were stopped,
 each with its bucket, and a backup, all as archives; `expected.json` with what clients must find in them; and the
@@ -20,7 +20,7 @@ from tests.released.contents import Found
 from tests.released.contents_2 import back_up, restored
 from tests.released.contents_3 import BUCKET, restored_from_bucket
 from tests.released.contents_5 import config
-from tests.released.contents_6 import fill, found
+from tests.released.contents_7 import COPYING_NODE, begin_copy, fill, found
 
 RELEASE, BACKUP, CHART = "release", "backup", "chart"
 
@@ -69,6 +69,7 @@ def keep_cluster(folder: Path, home: Path) -> dict[str, Found]:
         cluster.start()
         fill(cluster.bootstrap_servers, replicas=len(cluster.nodes))
         expected = found(cluster.bootstrap_servers)
+        begin_copy(cluster.bootstrap_servers, Path(cluster.nodes[COPYING_NODE - 1].data_dir))
         cluster.stop()
         pack(folder, "cluster-stopped", home, BUCKET, *(f"{Path(node.home).name}/data" for node in cluster.nodes))
     finally:
