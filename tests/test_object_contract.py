@@ -389,6 +389,71 @@ def test_puts_have_checksums_only_where_the_server_demands_them(tmp_path, mock, 
     assert [method for method, _, _ in mock.requests].count("PUT") == puts
 
 
+WHOLE = b"x"
+IN_PARTS = bytes(150)
+REQUEST_TIMEOUT = (400, "RequestTimeout")
+NOT_IMPLEMENTED = (501, "NotImplemented")
+of_both_sizes = pytest.mark.parametrize("content", [WHOLE, IN_PARTS], ids=["whole", "in parts"])
+
+
+@pytest.fixture
+def put_errors(tmp_path, mock, monkeypatch):
+    """A function that puts some contents into the mock in turn, and returns the error of each put, or None."""
+    monkeypatch.setattr(cloud, "PART_BYTES", 100)
+    driver = mocked(tmp_path, mock)
+    return lambda *contents: [getattr(ask(driver, ef.PutObject, "a/b", (data,)), "detail", None) for data in contents]
+
+
+@of_both_sizes
+@pytest.mark.parametrize(
+    ("has_object_lock", "refusal"),
+    [(False, NOT_IMPLEMENTED), (False, (403, "SignatureDoesNotMatch")), (True, (400, "InvalidRequest"))],
+)
+def test_a_wrong_guess_about_checksums_is_forgotten(mock, put_errors, content, has_object_lock, refusal):
+    mock.checksums = has_object_lock
+    mock.checksum_refusal = refusal
+    assert put_errors(WHOLE, content) == [None, None]
+    mock.put_errors.append(REQUEST_TIMEOUT)
+
+    errors = put_errors(*[content] * 4)
+
+    assert errors[0] is not None
+    assert errors[2:] == [None, None]
+
+
+def test_a_right_guess_about_checksums_is_kept_after_a_put_in_parts(mock, put_errors):
+    mock.checksums = True
+
+    assert put_errors(*[IN_PARTS] * 3) == ["HTTP 400 InvalidRequest", None, None]
+
+
+def test_a_wrong_guess_about_checksums_does_not_hide_the_first_error(mock, put_errors):
+    mock.checksums = False
+    mock.checksum_refusal = NOT_IMPLEMENTED
+    mock.put_errors.append(REQUEST_TIMEOUT)
+
+    assert put_errors(WHOLE, WHOLE) == ["HTTP 400 RequestTimeout", None]
+
+
+@pytest.mark.parametrize(("status", "code"), [NOT_IMPLEMENTED, (500, "InternalError")])
+def test_checksums_end_if_the_server_takes_them_only_for_whole_objects(mock, put_errors, status, code):
+    mock.put_errors.append(REQUEST_TIMEOUT)
+    assert put_errors(WHOLE) == [None]
+    mock.checksums = False
+    mock.checksum_refusal = (status, code)
+
+    assert put_errors(*[IN_PARTS] * 3) == [f"HTTP {status} {code}", None, None]
+
+
+@of_both_sizes
+@pytest.mark.parametrize(("status", "code"), [(400, "ExpiredToken"), (503, "SlowDown")])
+def test_an_error_with_another_cause_brings_no_checksums(mock, put_errors, content, status, code):
+    mock.put_errors.append((status, code))
+
+    assert put_errors(content, content) == [f"HTTP {status} {code}", None]
+    assert not any("x-amz-checksum-sha256" in headers for _, _, headers in mock.requests)
+
+
 def test_a_real_server_accepts_the_checksums(tmp_path, server):
     driver = s3(tmp_path, server)
     driver.transfers._store._sends_checksums = True

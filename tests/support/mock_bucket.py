@@ -1,10 +1,13 @@
 """An object server on the loopback address, with the single puts, gets, deletes and listings of all three clouds.
+It also has the multipart uploads of S3.
 
 It checks no signature and no checksum header, as some real servers do not.
 """
 
 import re
+import socket
 import ssl
+import sys
 import time
 from collections.abc import Callable
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -40,6 +43,12 @@ class MockBucket(ThreadingHTTPServer):
         """The status and the error code with which every get is answered."""
         self.checksums: bool | None = None
         """Whether a put must have a checksum header, as under Object Lock, or must have none. None accepts both."""
+        self.checksum_refusal = (400, "InvalidRequest")
+        """The status and the error code for a put that violates `checksums`."""
+        self.put_errors: list[tuple[int, str]] = []
+        """The statuses and error codes for the next valid puts. Each is used once."""
+        self.parts: dict[str, dict[int, bytes]] = {}
+        """The parts of the unfinished multipart upload of each path, by their numbers."""
         self.pause_s = 0.0
         """The time that each 16 KiB of a body take, in both directions."""
         Thread(target=self.serve_forever, args=(0.01,), daemon=True).start()
@@ -48,6 +57,11 @@ class MockBucket(ThreadingHTTPServer):
         """Bind without the look-up of a name that the base class makes."""
         self.socket.bind(self.server_address)
         self.server_address = self.socket.getsockname()
+
+    def handle_error(self, request: socket.socket, client_address: tuple[str, int]) -> None:
+        """Report an error, unless the client has left: it abandons the other parts of an upload when one fails."""
+        if not isinstance(sys.exception(), ConnectionError):
+            super().handle_error(request, client_address)
 
     def __exit__(self, *details: object) -> None:
         self.shutdown()
@@ -61,18 +75,39 @@ class _Handler(BaseHTTPRequestHandler):
         body = self.rfile.read(int(self.headers["Content-Length"]))
         time.sleep(len(body) // PIECE_BYTES * self.server.pause_s)
         if self.server.checksums not in (None, "x-amz-checksum-sha256" in self.headers):
-            self._respond(400, b"<Error><Code>InvalidRequest</Code></Error>")
+            self._refuse(*self.server.checksum_refusal)
             return
-        self.server.objects[unquote(self.path)] = self.server.transform_put(body)
+        path, _, query = self.path.partition("?")
+        part_number = int(dict(parse_qsl(query)).get("partNumber", 0))
+        if self.server.put_errors and part_number <= 1:
+            self._refuse(*self.server.put_errors.pop(0))
+            return
+        if part_number:
+            self.server.parts.setdefault(path, {})[part_number] = body
+        else:
+            self.server.objects[unquote(self.path)] = self.server.transform_put(body)
         self._respond(200, b"")
 
     def do_DELETE(self) -> None:
-        self._respond(self._delete(self.path), b"")
+        self._respond(204 if "?uploadId" in self.path else self._delete(self.path), b"")
 
     def _delete(self, path: str) -> int:
         return 404 if self.server.objects.pop(unquote(path), None) is None else 202
 
     def do_POST(self) -> None:
+        path, _, query = self.path.partition("?")
+        if query.startswith("uploads"):
+            self._respond(200, b"<InitiateMultipartUploadResult><UploadId>1</UploadId></InitiateMultipartUploadResult>")
+        elif query.startswith("uploadId"):
+            self.rfile.read(int(self.headers["Content-Length"]))
+            self.server.objects[unquote(path)] = b"".join(
+                part for _, part in sorted(self.server.parts.pop(path).items())
+            )
+            self._respond(200, b"<CompleteMultipartUploadResult><ETag>1</ETag></CompleteMultipartUploadResult>")
+        else:
+            self._delete_in_batch()
+
+    def _delete_in_batch(self) -> None:
         """Serve one of Azure's batches, with a single delete."""
         (path,) = re.findall(r"DELETE (\S+)", self.rfile.read(int(self.headers["Content-Length"])).decode())
         part = f"Content-Type: application/http\r\nContent-ID: 0\r\n\r\nHTTP/1.1 {self._delete(path)} Done\r\n\r\n"
@@ -91,12 +126,14 @@ class _Handler(BaseHTTPRequestHandler):
             return
         data = self.server.objects.get(unquote(self.path))
         if data is None or self.server.refusal:
-            status, code = self.server.refusal or (404, "NoSuchKey")
-            self._respond(status, f"<Error><Code>{code}</Code></Error>".encode())
+            self._refuse(*self.server.refusal or (404, "NoSuchKey"))
             return
         first, last = map(int, re.findall(r"\d+", self.headers["Range"]))
         last = min(last, len(data) - 1)
         self._respond(206, data[first : last + 1], f"bytes {first}-{last}/{len(data)}")
+
+    def _refuse(self, status: int, code: str) -> None:
+        self._respond(status, f"<Error><Code>{code}</Code></Error>".encode())
 
     def _respond(self, status: int, body: bytes, content_range: str = "") -> None:
         self.server.requests.append((self.command, self.path, {k.lower(): v for k, v in self.headers.items()}))

@@ -45,7 +45,9 @@ TIERED_RECORDS = re.compile(r".*\.[0-9]+\.log")
 are small or soon replaced, and the cheaper classes charge for a minimum size and time."""
 
 IN_ARCHIVE = ("InvalidObjectState", "BlobArchived", "BlobBeingRehydrated")
-BAD_REQUEST = "HTTP 400"
+CHECKSUM_REFUSALS = ("HTTP 400", "HTTP 501")
+"""How servers refuse a put for its checksum, or for the lack of one. This proves nothing: S3 also uses the status 400
+for passing errors, such as RequestTimeout."""
 BEYOND_THE_END = "HTTP 416"
 NO_BUCKET = ("NoSuchBucket", "ContainerNotFound")
 REFUSALS = ("InvalidAccessKeyId", "SignatureDoesNotMatch", "ExpiredToken", "InvalidToken", "AuthenticationFailed")
@@ -84,7 +86,11 @@ class CloudStore:
             raise ConfigError(KEY_SECRET, f"{KEY_ID} and {KEY_SECRET} must be printable ASCII")
         self._timeouts = PutTimeouts(timeout_ms / 1000)
         self._sends_checksums = False
-        """S3 demands a checksum of each put under Object Lock, and some other servers refuse that header."""
+        """Whether the last successful put had checksums. S3 demands them under Object Lock, and some other servers
+        refuse them."""
+        self._guessed_checksums: bool | None = None
+        """If not None, it replaces `_sends_checksums` for the next put in parts, and only for that one. Threads share
+        both fields: a lost update costs one failed put."""
         self._may_send_checksums = address.scheme == "s3"
         try:
             with nullcontext() if by_role else _without_variables():
@@ -106,7 +112,10 @@ class CloudStore:
             self._check_that_bucket_responds(name)
         began = monotonic()
         try:
-            self._put_in_accepted_form(name, b"".join(pieces) if size <= PART_BYTES else pieces, factor)
+            if size <= PART_BYTES:
+                self._put_whole(name, b"".join(pieces), factor)
+            else:
+                self._put_in_parts(name, pieces, factor)
         except StoreFailure as failure:
             if failure.why == TIMED_OUT:
                 self._timeouts.timed_out(factor)
@@ -122,20 +131,39 @@ class CloudStore:
                 self._timeouts.reset()
                 raise
 
-    def _put_in_accepted_form(self, name: str, content: bytes | Iterator[Buffer], factor: int) -> None:
-        """Put an object with or without a checksum. If S3 calls that a bad request, change to the other form."""
+    def _put_whole(self, name: str, content: bytes, factor: int) -> None:
+        """Put an object in one request. If the server may have refused its form, try the other form at once."""
         checksums = self._sends_checksums
         try:
-            self._put(self._stores[factor, checksums], name, content)
+            self._put(name, content, factor, checksums)
         except StoreFailure as failure:
-            if not self._may_send_checksums or not failure.detail.startswith(BAD_REQUEST):
+            if not self._may_concern_checksums(failure):
                 raise
-            self._sends_checksums = not checksums
-            if not isinstance(content, bytes):
-                raise  # The pieces are used up. The caller retries the put.
-            self._put(self._stores[factor, not checksums], name, content)
+            try:
+                self._put(name, content, factor, not checksums)
+            except StoreFailure as second_failure:
+                if self._may_concern_checksums(second_failure):
+                    raise failure from None  # The guess was wrong, so the first error names the cause.
+                raise
 
-    def _put(self, store: LibraryStore, name: str, content: bytes | Iterator[Buffer]) -> None:
+    def _put_in_parts(self, name: str, pieces: Iterator[Buffer], factor: int) -> None:
+        """Put a large object. A failure uses up its pieces, so only the caller's retry can try the other form."""
+        checksums = self._sends_checksums if self._guessed_checksums is None else self._guessed_checksums
+        self._guessed_checksums = None
+        try:
+            self._put(name, pieces, factor, checksums)
+        except StoreFailure as failure:
+            # Checksums that worked for whole objects may fail for parts, and a failed abort hides the part's error.
+            if checksums or self._may_concern_checksums(failure):
+                self._guessed_checksums = not checksums
+            raise
+
+    def _may_concern_checksums(self, failure: StoreFailure) -> bool:
+        return self._may_send_checksums and failure.why != DENIED and failure.detail.startswith(CHECKSUM_REFUSALS)
+
+    def _put(self, name: str, content: bytes | Iterator[Buffer], factor: int, checksums: bool) -> None:
+        """Put an object in one of two forms, with checksums or without, and remember the form if that succeeds."""
+        store = self._stores[factor, checksums]
         unread: list[StoreFailure] = []
 
         def watched(pieces: Iterator[Buffer]) -> Iterator[Buffer]:
@@ -159,6 +187,7 @@ class CloudStore:
             if unread:
                 raise unread[0] from None
             raise
+        self._sends_checksums = checksums
 
     def get(self, name: str, at: int, size: int) -> Buffer:
         """Read a range. Returns a view of the library's buffer, because a copy would hold the interpreter's lock."""
