@@ -85,7 +85,13 @@ class Limits:
     stops reading from the connections that have such requests."""
 
     connections_max: int = 12_000
-    """Open connections; further ones are closed at once."""
+    """Open connections of clients; further ones are closed."""
+
+    node_connections_max: int = 6_000
+    """Connections that other nodes have opened. They do not count as those of clients."""
+
+    reserved_connections: int = 1_024
+    """Connections that may yet prove to be those of nodes or operators (see `connections/reserve.py`)."""
 
     connections_per_host: int = 10_000
     """Open connections of one peer address (Kafka's `max.connections.per.ip`); fewer than all, so that a client that
@@ -99,7 +105,7 @@ class Limits:
     """TLS handshakes in progress on one listener, each for at most `dial_ms_max`; further clients wait."""
 
     logins_max: int = 2_000
-    """Connections of one listener that have not logged in; a further one closes the oldest."""
+    """Connections of one listener that have not logged in; a further one closes the oldest of a client."""
 
     login_ms_max: int = 10_000
     """Time for the first SASL login of a connection."""

@@ -25,7 +25,7 @@ from odradek.core.cluster.links import RequestFailure
 from odradek.core.cluster.producer_ids import ProducerIds
 from odradek.core.configs import BrokerConfig
 from odradek.core.connections.accept import Acceptor
-from odradek.core.connections.session import Call, CallUnblocked
+from odradek.core.connections.session import Call, CallUnblocked, Session
 from odradek.core.effects import Effect
 from odradek.core.errors import Broken, ErrorCode
 from odradek.core.features.installed import CLIENT_APIS, CONTROLLER_APIS, DELEGATED, INSTALLED
@@ -109,7 +109,7 @@ class Node:
         )
         self.broker.handlers = for_own_requests(CLIENT_APIS)
         self.broker.delegates = for_delegation(DELEGATED)
-        self._acceptor = Acceptor(self.broker, *self.broker.served)
+        self._acceptor = Acceptor(self.broker, *self.broker.served, self._receive_kept)
         self.life = life = Life(self.broker, identity, rng)
         self.broker.authorizer.is_current = life.is_current
         self._events = self._event_handlers()
@@ -241,6 +241,11 @@ class Node:
         elif session.closing or self.broker.outdated:
             return
         elif session.gate is None or session.gate.admits(frame, now, out):
+            receive(self.broker, session, frame, now, out)
+
+    def _receive_kept(self, session: Session, frame: memoryview, now: Now, out: Out) -> None:
+        """Serve a request that has arrived while its connection waited for a rate."""
+        if not (session.closing or self.broker.outdated):
             receive(self.broker, session, frame, now, out)
 
     def _offered(self, event: ev.Offered, now: Now, out: Out) -> None:

@@ -15,6 +15,11 @@ HIDDEN_NAME: Final = "(hidden)"
 """In a node's health report, the name of a topic that the client may not describe is replaced by a placeholder that
 begins with this text. No valid topic name begins with it."""
 
+NODE_SOFTWARE: Final = "odradek"
+"""The software name in the ApiVersions requests of a node."""
+CLI_SOFTWARE: Final = "odradek-cli"
+"""The software name in the ApiVersions requests of the command line and of the Python client."""
+
 RELEASE_QUERY: Final = "odradek-release"
 """If a client sends this as its `client_software_name` in ApiVersions, the response also lists the feature
 `odradek-release=VERSION`."""

@@ -15,6 +15,12 @@ READY: Final = "ready"
 """The text of the log line after which clients may connect to this node."""
 AUDIT_LINE: Final = "audit"
 """The text of the lines of the audit log, which are written as JSON at every log level."""
+NODE_CONNECTED: Final = "a connection is that of another node"
+"""After this note, the driver no longer lets the connection `conn` compete with clients for memory."""
+
+# Limits on connections
+CONNECTION_REFUSED: Final = "connection refused, too many are open"
+CONNECTION_WAITS: Final = "connection waits for the rate of new connections"
 
 # Logins
 LOGGED_IN: Final = "logged in"

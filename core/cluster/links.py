@@ -33,7 +33,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.events import TrafficMeasured
 from odradek.core.limits import Limits
 from odradek.core.security.sasl.exchange import LoginFailed
-from odradek.core.types import MS, VERSION, ConnId, Instant, Now, made
+from odradek.core.types import MS, NODE_SOFTWARE, VERSION, ConnId, Instant, Now, made
 from odradek.core.wire.frames import API_VERSIONS, decode_response, encode_request, frame_request
 from odradek.core.wire.plain_fetch import FETCH, PLAIN_VERSION, unpack_response
 from odradek.core.wire.primitives import EncodeError, WireError
@@ -47,7 +47,7 @@ API_VERSIONS_VERSION: Final = 4
 """The version of ApiVersions that a node sends first to another node. Every release of Odradek serves it, and later
 versions of the API add nothing that nodes need."""
 
-SOFTWARE: Final = "odradek"
+SOFTWARE: Final = NODE_SOFTWARE
 
 NODE_CLIENT_ID: Final = re.compile(r"node-[0-9]{1,10}")
 """Matches the client id that a node uses in its requests."""

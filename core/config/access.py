@@ -32,6 +32,17 @@ CONNECTION_RATE: Final = Setting(
     value_level=lambda text: 1 if text == str(INT_MAX) else 3,
 )
 
+MAX_CONNECTIONS: Final = Setting(
+    "max.connections",
+    ConfigType.INT,
+    str(INT_MAX),
+    "Maximum open connections of clients; further ones are closed. With the prefix of a listener, those of that "
+    "listener. More than 12,000 are possible only if the node's file sets this without a prefix.",
+    1,
+    INT_MAX,
+    dynamic=True,
+)
+
 ACCESS: Final = (
     CONNECTION_RATE,
     Setting("telemetry.max.bytes", ConfigType.INT, "1048576", "The largest push of a client's metrics, in bytes.", 1),
@@ -57,28 +68,28 @@ ACCESS: Final = (
 )
 
 
-def rated_listener(name: str) -> str:
-    """The upper-case name of the listener whose connection rate the setting `name` limits; empty for any other
-    setting."""
+def limited_listener(limit: Setting, name: str) -> str:
+    """If `name` is the setting `limit` with the prefix of a listener, return that listener's name in upper case;
+    otherwise an empty string."""
     if not name.startswith("listener.name."):
         return ""
     listener, _, rest = name.removeprefix("listener.name.").partition(".")
-    return listener.upper() if rest == CONNECTION_RATE.name else ""
+    return listener.upper() if rest == limit.name else ""
 
 
-def connection_rates(layers: Iterable[Mapping[str, str]]) -> dict[str, int]:
-    """The connection rate limits by listener name; the limit of the whole node has the key "".
+def limits_by_listener(limit: Setting, layers: Iterable[Mapping[str, str]]) -> dict[str, int]:
+    """The values of the setting `limit` by listener name; the limit of the whole node has the key "".
 
     A later layer of settings overrides an earlier one.  An invalid value, which an earlier release may have stored, is
     ignored.
     """
-    rates: dict[str, int] = {}
+    values: dict[str, int] = {}
     for layer in layers:
         for name, text in layer.items():
-            if name == CONNECTION_RATE.name or rated_listener(name):
+            if (listener := limited_listener(limit, name)) or name == limit.name:
                 with suppress(ConfigError):
-                    rates[rated_listener(name)] = cast(int, read(CONNECTION_RATE, text))
-    return {listener: rate for listener, rate in rates.items() if rate < INT_MAX}
+                    values[listener] = cast(int, read(limit, text))
+    return {listener: value for listener, value in values.items() if value < INT_MAX}
 
 
 def check_access(properties: Mapping[str, str]) -> None:

@@ -9,7 +9,7 @@ address (CVE-2025-27817).
 from collections.abc import Mapping
 from typing import Any, Final
 
-from odradek.core.config.access import CONNECTION_RATE, rated_listener
+from odradek.core.config.access import CONNECTION_RATE, MAX_CONNECTIONS, limited_listener
 from odradek.core.config.setting import (
     ConfigError,
     ConfigType,
@@ -190,9 +190,12 @@ def unprefixed(name: str) -> str:
 
 
 def definition_of(name: str) -> Setting | None:
-    """The definition of an authentication setting, with or without a listener prefix, or of a listener's connection
-    rate; None for any other name."""
-    setting = CONNECTION_RATE if rated_listener(name) else LISTENER_SETTINGS.get(unprefixed(name))
+    """The definition of an authentication setting, with or without a listener prefix, or of a listener's limit on
+    connections; None for any other name."""
+    for limit in (CONNECTION_RATE, MAX_CONNECTIONS):
+        if limited_listener(limit, name):
+            return limit._replace(name=name)
+    setting = LISTENER_SETTINGS.get(unprefixed(name))
     return AUTHENTICATION.get(name) if setting is None else setting._replace(name=name)
 
 

@@ -5,7 +5,7 @@ A default is Kafka's unless the help text says otherwise.
 Invariant: every setting in the table is implemented; Kafka's other settings are in `config.kafka`.
 """
 
-from odradek.core.config.access import ACCESS
+from odradek.core.config.access import ACCESS, MAX_CONNECTIONS
 from odradek.core.config.authentication import AUTHENTICATION
 from odradek.core.config.cleaner import CLEANER
 from odradek.core.config.connections import OVERRIDES
@@ -270,18 +270,11 @@ _REPLICAS = (
 
 _NETWORK = (
     _int("socket.request.max.bytes", 104_857_600, "Largest request in bytes; a larger one closes the connection.", 1),
-    _int(
-        "max.connections",
-        INT_MAX,
-        "Maximum open connections of this broker; further ones are closed at once. More than 12,000 are possible "
-        "only if the node's file sets this.",
-        1,
-        dynamic=True,
-    ),
+    MAX_CONNECTIONS,
     _int(
         "max.connections.per.ip",
         INT_MAX,
-        "Maximum open connections from one address; further ones are closed at once. 0 needs overrides.",
+        "Maximum open connections of clients from one address; further ones are closed. 0 needs overrides.",
         dynamic=True,
     )._replace(value_level=lambda text: 3 if int(text) == 0 else 1),
     OVERRIDES,

@@ -109,8 +109,6 @@ def verdict(name: str, properties: Mapping[str, str]) -> SettingVerdict:
         return SettingVerdict()
     if name in REMOVED:
         return SettingVerdict(REMOVED[name])
-    if name.startswith(PREFIX) and unprefixed(name) == "max.connections":
-        return SettingVerdict("a limit for a single listener is not supported", True)
     unknown = _unknown(name, text, properties)
     return unknown._replace(why=_lost_underscore(name, properties) or unknown.why)
 

@@ -1,4 +1,4 @@
-"""This module accepts connections, enforces the limits on their number, and closes those that are idle for too long.
+"""This module accepts connections, and closes those that are idle for too long. `reserve.py` applies the limits.
 
 Invariant: every connection that a client or another node opened has a session until it closes, and its parked calls end
 with it.
@@ -8,75 +8,44 @@ from __future__ import annotations
 
 from odradek.core import events as ev
 from odradek.core.base.machine import Out
-from odradek.core.config.connections import limits_by_address
 from odradek.core.connections.ports import AcceptorServices
-from odradek.core.connections.rate import ConnectionRate
+from odradek.core.connections.reserve import Receive, Reserve
 from odradek.core.connections.session import Handlers, Session
-from odradek.core.effects import Close
 from odradek.core.types import MS, Instant, Now
 
 
 class Acceptor:
     """Creates and removes the sessions of the connections that clients and other nodes open."""
 
-    __slots__ = ("_broker", "_for_clients", "_for_nodes", "_idle_check_set", "_rate")
+    __slots__ = ("_broker", "_for_clients", "_for_nodes", "_idle_check_set", "_reserve")
 
-    def __init__(self, broker: AcceptorServices, for_clients: Handlers, for_nodes: Handlers) -> None:
+    def __init__(self, broker: AcceptorServices, for_clients: Handlers, for_nodes: Handlers, receive: Receive) -> None:
         self._broker = broker
         self._for_clients = for_clients
         self._for_nodes = for_nodes
-        self._rate = ConnectionRate(broker, self._is_between_nodes, self._admit)
+        self._reserve = Reserve(broker, receive)
         self._idle_check_set = False
         """Whether a timer for the next check for idle connections is set."""
 
     def opened(self, event: ev.Opened, now: Now, out: Out) -> None:
-        """Create the session for a new connection according to its listener, or close the connection at once if a
-        connection limit is reached."""
+        """Create the session for a new connection according to its listener, unless a limit closes it at once."""
         broker = self._broker
-        host = event.peer[0]
-        if self._is_at_limit(host):
-            out.note("connection refused, too many are open", level="warning", peer=host)
-            out.do(Close(event.conn))
+        listener, is_controller_listener = broker.listener_at(event.local, event.listener)
+        if self._reserve.refuses(event.conn, listener, event.peer[0], out):
             return
         limits = broker.limits
         session = Session(event.conn, event.peer, event.local, limits.requests_in_flight_per_conn, broker.backlog)
         session.opened = session.last_seen = now.mono
-        session.listener, is_controller_listener = broker.listener_at(event.local, event.listener)
+        session.listener = listener
         session.handlers = self._for_nodes if is_controller_listener else self._for_clients
         session.is_from_node = is_controller_listener
         broker.sessions[event.conn] = session
         if broker.authenticator is not None:
             broker.authenticator.opened(session, event.subject, now, out)
-        broker.hosts[host] = broker.hosts.get(host, 0) + 1
         broker.accepted[session.listener] = broker.accepted.get(session.listener, 0) + 1
-        self._rate.opened(session, now, out)
+        self._reserve.opened(session, now, out)
         if not self._idle_check_set:
             self._check_idle_at(now.mono + limits.idle_ms_max * MS)
-
-    def _admit(self, session: Session, now: Now, out: Out) -> None:
-        if self._broker.access.quotas and not self._is_between_nodes(session):
-            self._broker.throttler.opened(session, now.mono, out)
-
-    def _is_between_nodes(self, session: Session) -> bool:
-        """Whether the connection came through a controller listener, or through the inter-broker listener of a cluster
-        that has another listener for clients."""
-        if session.handlers is self._for_nodes:
-            return True
-        config, others = self._broker.config, len(self._broker.metadata.image.brokers) > 1
-        return others and len(config.listeners) > 1 and session.listener == config.inter_broker_listener_name
-
-    def _is_at_limit(self, host: str) -> bool:
-        """Return whether the limit on all connections, or on those from `host`, is reached. The limits may change while
-        the broker runs."""
-        broker = self._broker
-        limits, config = broker.limits, broker.config
-        max_total = config.max_connections
-        max_per_host = limits_by_address(config.max_connections_per_ip_overrides).get(
-            host, config.max_connections_per_ip
-        )
-        return len(broker.sessions) >= min(limits.connections_max, max_total) or broker.hosts.get(host, 0) >= min(
-            limits.connections_per_host, max_per_host
-        )
 
     def transferring(self, event: ev.Transferring, now: Now, out: Out) -> None:
         """Restart the idle time of connections that move the bytes of a long request or response."""
@@ -109,12 +78,8 @@ class Acceptor:
             return
         if session.handlers is self._for_nodes:
             broker.node_disconnected(event.conn, now, out)
-        self._rate.closed(session)
+        self._reserve.closed(session)
         broker.closed[session.listener] = broker.closed.get(session.listener, 0) + 1
-        host = session.peer[0]
-        broker.hosts[host] -= 1
-        if not broker.hosts[host]:
-            del broker.hosts[host]
         for call in session.calls:
             parked = broker.parked.get(call)
             if parked is not None:

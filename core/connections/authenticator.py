@@ -67,6 +67,10 @@ class SaslListener:
             self.web_tokens = WebTokens(settings.of(OAUTHBEARER))
             self.shared[OAUTHBEARER] = BearerVerifier(self.web_tokens.check)
 
+    def login_to_displace(self) -> Login:
+        """Return the oldest connection that has not logged in. Those that claim to be nodes come last."""
+        return next((login for login in self.waiting if not login.may_be_node), next(iter(self.waiting)))
+
 
 class Authenticator:
     """The authentication of one node.  `secret` is the key from which all nonces are derived."""
@@ -93,7 +97,7 @@ class Authenticator:
         listener = self.listeners.get(session.listener)
         if listener is not None:
             if len(listener.waiting) >= self.broker.limits.logins_max:
-                next(iter(listener.waiting)).end("too many connections have not logged in", now, out)
+                listener.login_to_displace().end("too many connections have not logged in", now, out)
             Login(self, listener, session, now)
         elif not session.listener and self.broker.config.secured:
             session.close(out)

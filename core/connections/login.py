@@ -79,6 +79,11 @@ class Login:
         listener.waiting[self] = None
         self._broker.timers.set(self, now.mono + self._broker.limits.login_ms_max * MS)
 
+    @property
+    def may_be_node(self) -> bool:
+        """Whether the connection is in the reserve, with the claim to be a node's."""
+        return self._session.may_be_node
+
     def admits(self, frame: memoryview, now: Now, out: Out) -> bool:
         """Return whether the node may decode and serve this frame, which arrived while the connection is not logged in.
 

@@ -23,7 +23,7 @@ class AcceptorServices(ImageServices, Protocol):
 
     sessions: dict[ConnId, Session]
     hosts: dict[str, int]
-    """The number of open connections from each peer address."""
+    """The number of open connections of clients from each peer address."""
     accepted: dict[str, int]
     """The number of connections that each listener has accepted."""
     closed: dict[str, int]

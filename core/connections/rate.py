@@ -1,7 +1,7 @@
 """This module delays new connections while more open per second than `max.connection.creation.rate` allows (KIP-612).
 
-It enforces the rates of the node and of its listeners.  The rates of single addresses are quotas, and are enforced with
-those.
+It enforces the rates of the node and of its listeners, and after them the quota `connection_creation_rate` of the
+connection's address.
 
 Invariant: the connections of a listener are served in the order in which they opened.
 """
@@ -11,34 +11,44 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Callable
 from math import floor
-from typing import Final
+from typing import Final, NamedTuple
 
 from odradek.core.base.machine import Out
-from odradek.core.config.access import connection_rates
+from odradek.core.config.access import CONNECTION_RATE, limits_by_listener
 from odradek.core.configs import BrokerConfig
+from odradek.core.connections.ports import AcceptorServices
 from odradek.core.connections.session import Session
 from odradek.core.connections.throttling import SECOND, Allowance
 from odradek.core.quorum.image import BROKER_RESOURCE
-from odradek.core.quorum.ports import ImageServices
-from odradek.core.types import Instant, Now
+from odradek.core.types import MS, Instant, Now
 
 NODE: Final = ""
 """The key of the rate of the whole node, in place of the name of a listener."""
 
-UNTIL_ADMITTED: Final = 2**63 - 1
-"""The value of `Session.muted_until` for a new connection that waits because of the connection rate limit. It means no
-deadline: the node reads from the connection only once the limit admits it."""
+ADMITTED_PER_STEP: Final = 100
+"""The most connections that are admitted at once, for example when a rate is lifted. Each may bring a request."""
+
+
+class AddressDelay(NamedTuple):
+    """The timer that ends a connection's wait for the quota of its address."""
+
+    rate: ConnectionRate
+    session: Session
+
+    def expire(self, now: Now, out: Out) -> None:
+        """Admit or close the connection."""
+        self.rate.end_delay(self.session, now, out)
 
 
 class ConnectionRate:
     """The queue of connections that wait to be admitted.
 
-    If `is_exempt(session)` is true, only the rate of its listener applies to the connection, not that of the node.
+    If `is_exempt(listener)` is true, only the rate of that listener applies to its connections.
     `admit` is called once for each connection, when it may be served.
     """
 
     def __init__(
-        self, broker: ImageServices, is_exempt: Callable[[Session], bool], admit: Callable[[Session, Now, Out], None]
+        self, broker: AcceptorServices, is_exempt: Callable[[str], bool], admit: Callable[[Session, Now, Out], None]
     ) -> None:
         self._broker = broker
         self._is_exempt = is_exempt
@@ -49,21 +59,34 @@ class ConnectionRate:
         self._waiting: dict[str, OrderedDict[Session, None]] = {}
         """The new connections that wait to be admitted, by listener. The listener whose connection was admitted most
         recently is at the end, so that listeners take turns."""
+        self._delayed: dict[Session, bool] = {}
+        """The connections that wait for the quota of their address, each with whether it is admitted afterwards."""
+        self._charged: dict[Session, list[Allowance]] = {}
+        """The allowances to which each connection was charged, for `refund`."""
 
     def opened(self, session: Session, now: Now, out: Out) -> None:
         """Admit a new connection, or let it wait."""
         self._apply_settings(now.mono)
         if not self._allowances and not self._waiting:
-            self._admit(session, now, out)
+            self._charge_address(session, now, out)
             return
         self._waiting.setdefault(session.listener, OrderedDict())[session] = None
         self.expire(now, out)
-        if session in self._waiting.get(session.listener, ()):
-            out.note("connection waits for max.connection.creation.rate", listener=session.listener)
-            session.mute(UNTIL_ADMITTED, out)
 
-    def closed(self, session: Session) -> None:
-        """Remove a connection from the queue, if it waits there."""
+    def refund(self, session: Session) -> None:
+        """Forget a connection that is no client's, and give back what it was charged."""
+        for allowance in self._charged.get(session, ()):
+            allowance.paid_until -= floor(allowance.price)
+        self.forget(session)
+
+    def forget(self, session: Session) -> None:
+        """Forget a connection, whether it waits or not."""
+        self._dequeue(session)
+        self._charged.pop(session, None)
+        if self._delayed.pop(session, None) is not None:
+            self._broker.timers.cancel(AddressDelay(self, session))
+
+    def _dequeue(self, session: Session) -> None:
         waiting = self._waiting.get(session.listener)
         if waiting is not None:
             waiting.pop(session, None)
@@ -74,7 +97,9 @@ class ConnectionRate:
         """Admit the connections that the rates now allow; listeners alternate.  A changed rate applies within a
         second."""
         self._apply_settings(now.mono)
-        while self._waiting:
+        for _ in range(ADMITTED_PER_STEP):
+            if not self._waiting:
+                return
             session = min(
                 (next(iter(queue)) for queue in self._waiting.values()), key=lambda head: self._admit_at(head, now)
             )
@@ -82,13 +107,39 @@ class ConnectionRate:
                 self._broker.timers.set(self, min(admit_at, now.mono + SECOND))
                 return
             for allowance in self._allowances_of(session):
-                allowance.charge(1, now.mono)
+                self._charge(session, allowance, now)
             self._waiting[session.listener] = self._waiting.pop(session.listener)
-            self.closed(session)
-            session.muted_until, session.last_seen = 0, now.mono
+            self._dequeue(session)
+            self._charge_address(session, now, out)
+        self._broker.timers.set(self, now.mono + MS)
+
+    def _charge(self, session: Session, allowance: Allowance, now: Now) -> Instant:
+        self._charged.setdefault(session, []).append(allowance)
+        return allowance.charge(1, now.mono)
+
+    def _charge_address(self, session: Session, now: Now, out: Out) -> None:
+        """Admit a connection when the quota of its address allows it. If a delay of a second is not enough, the
+        connection is closed after that second."""
+        broker = self._broker
+        has_quota = broker.access.quotas and not self._is_exempt(session.listener)
+        allowance = broker.throttler.allowance_of_address(session.peer[0], now.mono) if has_quota else None
+        if allowance is not None and allowance.paid_until + allowance.price > now.mono + SECOND:
+            self._delayed[session] = False
+            broker.timers.set(AddressDelay(self, session), now.mono + SECOND)
+        elif allowance is not None and self._charge(session, allowance, now) > now.mono:
+            self._delayed[session] = True
+            broker.throttler.delayed_ms += (allowance.paid_until - now.mono) // MS
+            broker.timers.set(AddressDelay(self, session), allowance.paid_until)
+        else:
             self._admit(session, now, out)
-            if not session.closing:
-                session.resume_if_drained(out)
+
+    def end_delay(self, session: Session, now: Now, out: Out) -> None:
+        """Admit or close a connection that has waited for the quota of its address."""
+        if self._delayed.pop(session):
+            self._admit(session, now, out)
+        else:
+            out.note("connection over the rate of its address", peer=session.peer[0])
+            session.close(out)
 
     def _admit_at(self, session: Session, now: Now) -> Instant:
         return max(
@@ -96,7 +147,7 @@ class ConnectionRate:
         )
 
     def _allowances_of(self, session: Session) -> list[Allowance]:
-        names = (session.listener,) if self._is_exempt(session) else (session.listener, NODE)
+        names = (session.listener,) if self._is_exempt(session.listener) else (session.listener, NODE)
         return [self._allowances[name] for name in dict.fromkeys(names) if name in self._allowances]
 
     def _apply_settings(self, now: Instant) -> None:
@@ -111,7 +162,7 @@ class ConnectionRate:
         layers = (config.properties, settings(BROKER_RESOURCE, ""), settings(BROKER_RESOURCE, str(config.node_id)))
         burst = max(1, config.quota_window_num - 1) * config.quota_window_size_seconds * SECOND
         self._allowances = {}
-        for name, rate in connection_rates(layers).items():
+        for name, rate in limits_by_listener(CONNECTION_RATE, layers).items():
             new = Allowance(max(1, rate), burst if rate else SECOND, now)
             old = before.get(name, new)
             self._allowances[name] = old if (old.price, old.burst) == (new.price, new.burst) else new

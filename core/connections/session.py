@@ -17,6 +17,7 @@ from odradek.core.types import ConnId, Instant, Now, made
 
 if TYPE_CHECKING:
     from odradek.core.connections.login import Login
+    from odradek.core.connections.reserve import Newcomer
 
 
 NO_RESPONSE: Chunks = ()
@@ -125,7 +126,9 @@ class Session:
         "listener",
         "local",
         "login",
+        "may_be_node",
         "muted_until",
+        "newcomer",
         "opened",
         "paused",
         "peer",
@@ -170,6 +173,10 @@ class Session:
         self.is_from_node = False
         """Whether the connection uses a controller listener, or has carried node traffic (`Call.is_node_traffic`).
         It may have one request in progress even if the backlog is full: the writes that fill it wait for these."""
+        self.newcomer: Newcomer | None = None
+        """While it is set, it sees each request first, to find out which limits apply to the connection."""
+        self.may_be_node = False
+        """Whether the connection claims to be a node's, and has sent nothing but its greeting and its login so far."""
         self.handlers: Handlers = {}
         """The APIs that are served on that listener."""
         self.expected: object = None
@@ -318,7 +325,7 @@ class Session:
             return
         if not self.paused or self.muted_until or len(self.calls) * 2 > self.in_flight_max:
             return
-        if self.backlog.full and (self.calls or not self.is_from_node):
+        if self.backlog.full and (self.calls or not (self.is_from_node or self.may_be_node)):
             self.backlog.starved[self.conn] = self
         else:
             self.paused = False

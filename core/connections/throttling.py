@@ -119,17 +119,6 @@ class Muted(NamedTuple):
         self.throttler.review(self.session, now.mono, out)
 
 
-class OverRate(NamedTuple):
-    """The timer that closes a connection, without serving it, because its address has exceeded its connection creation
-    rate."""
-
-    session: Session
-
-    def expire(self, now: Now, out: Out) -> None:
-        """Close the connection."""
-        self.session.close(out)
-
-
 class Throttler:
     """This class holds the allowances on one node, and mutes connections. It need not be called while `rules` has no
     quotas."""
@@ -216,18 +205,9 @@ class Throttler:
         elif session is not None and session.account is not None and (time := session.account.allowances[2]):
             time.charge(nanoseconds, now)
 
-    def opened(self, session: Session, now: Instant, out: Out) -> None:
-        """Charge a new connection to its address. A connection over the rate is muted; if a delay of a second is not
-        enough, it is closed after that second."""
-        allowance = self._allowance(quota.CONNECTION_RATE, quota.of_host(self._rules.quotas, session.peer[0]), now)
-        if allowance is None:
-            return
-        if allowance.paid_until + allowance.price > now + SECOND:
-            out.note("connection over the rate of its address", peer=session.peer[0])
-            session.mute(now + SECOND, out)
-            self._timers.set(OverRate(session), now + SECOND)
-        elif allowance.charge(1, now) > now:
-            self._mute(session, allowance.paid_until, now, out)
+    def allowance_of_address(self, host: str, now: Instant) -> Allowance | None:
+        """The allowance of an address for new connections; None if it has no limit."""
+        return self._allowance(quota.CONNECTION_RATE, quota.of_host(self._rules.quotas, host), now)
 
     def allowance_of(self, key: str, session: Session, client_id: str | None, now: Instant) -> Allowance | None:
         """The allowance of a client for one quota; None if it has no limit."""

@@ -195,7 +195,7 @@ class Broker:
         """The machine that authenticates connections; None on a node without TLS, SASL and delegation tokens."""
         self.sessions: dict[ConnId, Session] = {}
         self.hosts: dict[str, int] = {}
-        """The number of open connections from each peer address."""
+        """The number of open connections of clients from each peer address."""
         self.accepted: dict[str, int] = {}
         """The number of connections that each listener has accepted since the start."""
         self.closed: dict[str, int] = {}

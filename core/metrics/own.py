@@ -73,7 +73,7 @@ MEMORY = Table(
 def of_broker(broker: Broker) -> Iterator[Total]:
     """Yield the usage of each limit on shared resources that a broker enforces."""
     connections_max = min(broker.limits.connections_max, broker.config.max_connections)
-    yield Total("max.connections", len(broker.sessions), connections_max)
+    yield Total("max.connections", sum(broker.hosts.values()), connections_max)
     for feature in broker.features.hooks:
         yield from feature.totals(broker)
 

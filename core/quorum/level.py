@@ -113,6 +113,9 @@ replaces the reports of `STALLED_LEADERS`."""
 RESUME_POINTS: Final = 7
 """The level that allows files with snapshots of producers, and the progress of a compacted copy in a log's state."""
 
+LISTENER_CONNECTIONS: Final = 8
+"""The level that allows a dynamic `max.connections` for one listener."""
+
 
 def current(image: Image) -> int:
     """Return the cluster's level of the feature `odradek.version`, or `FIRST` if it has none. `FIRST` is never written

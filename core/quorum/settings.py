@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Final, NamedTuple, Protocol
 
-from odradek.core.config.access import rated_listener
+from odradek.core.config.access import CONNECTION_RATE, MAX_CONNECTIONS, limited_listener
 from odradek.core.config.groups import GROUP
 from odradek.core.config.setting import ConfigError, ConfigType, Setting, shown
 from odradek.core.config.topic import ACCEPTED
@@ -283,8 +283,9 @@ def _check_overrides(view: View, kind: int, name: str, overrides: dict[str, str]
     stored = view.image.settings(kind, name)
     level.require_for_settings(view.image, BROKER, overrides, stored)
     for setting, text in overrides.items():
-        if rated_listener(setting) and stored.get(setting) != text:
-            level.require(view.image, level.LISTENER_RATES, f"{setting}={shown(text)}")
+        for limit, needed in ((CONNECTION_RATE, level.LISTENER_RATES), (MAX_CONNECTIONS, level.LISTENER_CONNECTIONS)):
+            if limited_listener(limit, setting) and stored.get(setting) != text:
+                level.require(view.image, needed, f"{setting}={shown(text)}")
 
 
 def _difference(view: View, kind: int, name: str, overrides: Mapping[str, str]) -> list[r.Metadata]:

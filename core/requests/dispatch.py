@@ -62,6 +62,8 @@ def receive(broker: Broker, session: Session, frame: memoryview, now: Now, out: 
     call = Call(session, key, version, correlation_id, client_id, body, size, now.mono)
     if served.has_node_form is not None:
         node_traffic.classify(broker, call, served.has_node_form)
+    if session.newcomer is not None and not session.newcomer.admits(call, frame, now, out):
+        return
     session.begin(call, out)
     if broker.access.quotas and served.quota is not None:
         broker.throttler.charge(call, served.quota, len(frame), out)

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 
 import trio
 
-from odradek.core.base.notes import JOINING_QUORUM, READY
+from odradek.core.base.notes import JOINING_QUORUM, NODE_CONNECTED, READY
 from odradek.core.connections.throttling import MEASURE
 from odradek.core.effects import Clean, Effect, Halt, Note, StopCleaning, Taken
 from odradek.core.events import AllDone, Event, Offered, Received, SpaceMeasured, Started, Stopping, Woke
@@ -476,6 +476,8 @@ class Hub:
                 self.net.listeners.join()
             elif note.text == FULL:
                 self._report_missing_inodes()
+            elif note.text == NODE_CONNECTED:
+                self.net.admit_node(note.fields["conn"])
             elif note.text == MEASURE:
                 self.request_time = RequestTime() if note.fields["wanted"] else None
             elif note.text == READY and not self.ready:

@@ -80,6 +80,7 @@ class Connection:
         "id",
         "inbox",
         "interest",
+        "is_between_nodes",
         "listener",
         "outbox",
         "paused",
@@ -99,6 +100,7 @@ class Connection:
         self.peer = peer
         self.listener = ""
         """The name of the listener that has accepted the connection."""
+        self.is_between_nodes = conn < 0
         self.receiver = receiver
         self.full = full
         """The limit on unsent response bytes: while the outbox holds more than this, no further requests are read from
@@ -139,6 +141,9 @@ class Network:
         response_limits = attrs.evolve(limits, frame_bytes_max=limits.answer_bytes_max)
         self.answers = Receiver(response_limits, ANSWER_BYTES_MIN, self.receiver.shared)
         """The receiver for responses, on the connections that this node opened."""
+        node_limits = attrs.evolve(limits, partial_bytes_total=limits.partial_bytes_total // 4)
+        self.node_receiver = Receiver(node_limits, shared=self.receiver.shared)
+        """The receiver for the requests of other nodes. It has a memory budget that clients cannot use up."""
         self.dialler = Dialler(self.poller, limits.dial_ms_max, ring, self._dialled, self._dial_failed)
         self.events: list[Event] = []
         self.listeners = Listeners(self.poller)
@@ -149,6 +154,9 @@ class Network:
         """The TLS connections for which OpenSSL holds received bytes that have not been read yet."""
         self.by_fd: dict[int, Connection] = {}
         self.by_id: dict[ConnId, Connection] = {}
+        self.headroom = 0
+        """How many connections are accepted beyond the limits for clients, because only the node can find out whose
+        they are (see `core/connections/reserve.py`)."""
         self.clients = 0
         self.hosts: dict[str, int] = {}
         """The number of accepted connections from each host."""
@@ -175,7 +183,7 @@ class Network:
 
     def accept(self, listener: socket.socket, now: Instant) -> None:
         """Accept waiting clients, at most `limits.accepts_per_round` in one call. A connection that exceeds the limits
-        on the number of connections is closed at once."""
+        on the number of connections by more than `headroom` is closed at once."""
         limits = self.limits
         name, receiver = self.entrances.get(listener.getsockname()[1], ("", self.receiver))
         for _ in range(limits.accepts_per_round):
@@ -199,7 +207,8 @@ class Network:
                 sock.close()
                 continue
             host, port = str(peer[0]), int(peer[1])
-            if self.clients >= limits.connections_max or self.hosts.get(host, 0) >= limits.connections_per_host:
+            excess = max(self.clients - limits.connections_max, self.hosts.get(host, 0) - limits.connections_per_host)
+            if excess >= self.headroom:
                 sock.close()
                 self.tell("connection refused: too many", level="warning", peer=host, open=self.clients)
                 continue
@@ -244,9 +253,19 @@ class Network:
         """Allow frames of the full size on a connection whose client has authenticated."""
         conn = self.by_id.get(conn_id)
         if conn is not None:
-            conn.receiver.hand_over(conn.inbox, self.receiver)
-            conn.receiver = self.receiver
-            self._resume_starved()
+            self._change_receiver(conn, self.receiver)
+
+    def admit_node(self, conn_id: ConnId) -> None:
+        """Take a connection that has proved to be another node's out of the competition of clients for memory."""
+        conn = self.by_id.get(conn_id)
+        if conn is not None:
+            conn.is_between_nodes = True
+            self._change_receiver(conn, self.node_receiver)
+
+    def _change_receiver(self, conn: Connection, receiver: Receiver) -> None:
+        conn.receiver.hand_over(conn.inbox, receiver)
+        conn.receiver = receiver
+        self._resume_starved()
 
     def _opened(self, conn: Connection, subject: str | None) -> None:
         sock = conn.sock
@@ -504,7 +523,7 @@ class Network:
         stalled, transferring = self.progress.check(now)
         if transferring:
             self.events.append(Transferring(transferring))
-        if traffic := self.progress.traffic(self.receiver, self.answers):
+        if traffic := self.progress.traffic(self.receiver, self.node_receiver, self.answers):
             self.events.append(traffic)
         for conn, why in stalled:
             self.drop(conn, why, level="info")

@@ -182,12 +182,13 @@ class ProgressWatch:
 
     def slowest_readers(self) -> list["Connection"]:
         """Return the connections that have unsent responses in memory, in the order in which to close them: those that
-        were silent for longest, then those that have been behind for longest, then the largest."""
+        were silent for longest, then those that have been behind for longest, then the largest. Connections
+        between nodes come after all those of clients."""
         unchecked = Progress()
 
-        def slowness(conn: "Connection") -> tuple[int, int, int]:
+        def slowness(conn: "Connection") -> tuple[bool, int, int, int]:
             progress = self.watched.get(conn, unchecked)
-            return progress.silent_checks, progress.sending_checks, conn.counted
+            return not conn.is_between_nodes, progress.silent_checks, progress.sending_checks, conn.counted
 
         return sorted((conn for conn in self.watched | self.moved if conn.counted), key=slowness, reverse=True)
 

@@ -195,6 +195,8 @@ class Secured:
             from odradek.io.broker.tls.handshakes import Handshakes  # noqa: PLC0415 - costs time and memory
 
             net.handshakes = Handshakes(net.poller, hub.limits, hub.ring, self._log, self._certificates)
+            if not config.alone:
+                net.handshakes.expect_nodes((config.inter_broker_listener_name, *config.controller_listener_names))
             if config.audit_log_enable:
                 net.handshakes.on_failure = self._feed
         hub.on_note[LOGGED_IN] = lambda fields: net.admit(fields["conn"])

@@ -373,6 +373,8 @@ class _NodeRunner:
             notes.tell("setting is ignored", level="warning", name=name, why=why)
         node = Node(config, limits, Random(os.urandom(32)), claim.identity, os.urandom(32))
         self.hub = Hub(node, claim.path, limits, tell=notes.tell, on_ready=self._ready, busy_poll_us=busy_poll_us)
+        # The reserve counts twice, because the node does not know the connections that are in their TLS handshakes.
+        self.hub.net.headroom = limits.node_connections_max + 2 * limits.reserved_connections
         self.tasks: list[Callable[[], Awaitable[None]]] = []
         """The background tasks that run in trio beside the node's event loop."""
         self.report: Callable[[], None] = lambda: None
@@ -579,7 +581,20 @@ def _limits(config: BrokerConfig) -> Limits:
     connections = min(max(base.connections_max, wanted), files * 3 // 4)
     per_host = connections if "max.connections.per.ip" in config.properties else connections * 5 // 6
     base = attrs.evolve(base, connections_max=connections, connections_per_host=per_host)
-    return bounded_by(attrs.evolve(base, open_files=files, links_max=links), config)
+    return bounded_by(_with_reserve(attrs.evolve(base, open_files=files, links_max=links), config), config)
+
+
+def _with_reserve(limits: Limits, config: BrokerConfig) -> Limits:
+    """Fit the connections beyond those of clients into an eighth of the descriptors. Neither TLS handshakes nor the
+    clients that are accepted together may crowd out a node before its first request is read."""
+    reserved = min(limits.reserved_connections, limits.open_files // 32)
+    return attrs.evolve(
+        limits,
+        reserved_connections=reserved,
+        node_connections_max=min(limits.node_connections_max, limits.open_files // 16),
+        accepts_per_round=min(limits.accepts_per_round, max(1, reserved // 4)),
+        handshakes_max=limits.handshakes_max if config.alone else min(limits.handshakes_max, reserved),
+    )
 
 
 def _bind_http(address: str, others: Sequence[socket.socket]) -> socket.socket:

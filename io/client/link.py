@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Generic, NamedTuple, TypeVar, cast, overload
 from odradek.core.config.address import Address as Address  # noqa: PLC0414 - the client exports it
 from odradek.core.config.address import parse_address, without_protocol
 from odradek.core.errors import ErrorCode
-from odradek.core.types import VERSION
+from odradek.core.types import CLI_SOFTWARE, VERSION
 from odradek.core.wire.compile import decoder
 from odradek.core.wire.frames import API_VERSIONS, RESPONSE_LIMITS, encode_request
 from odradek.core.wire.primitives import EncodeError, WireError, budget_of
@@ -52,7 +52,7 @@ JOIN_GROUP, TXN_OFFSET_COMMIT = 11, 28
 
 CONNECT_TIMEOUT_S = 10.0
 REQUEST_TIMEOUT_S = 30.0
-SOFTWARE = ("odradek-cli", VERSION)
+SOFTWARE = (CLI_SOFTWARE, VERSION)
 
 
 def addresses(text: str) -> tuple[Address, ...]:

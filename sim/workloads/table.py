@@ -29,6 +29,7 @@ from odradek.sim.workloads import (
     erasure,
     error_responses,
     fast_ending,
+    full_nodes,
     index_files,
     insync,
     least_rights,
@@ -102,6 +103,7 @@ SHARES_IF_DENSE: Final = {
     **{"compaction": 0.1, "tiering": 0.1, "crowd": 0.05, "mixed": 0.05, "shares": 0.05, "walkthroughs": 0.0},
     "least-rights": 0.15,
     **{"erasure": 0.05, "error-responses": 0.3, "reactions": 0.3, "index-files": 0.3, "portions": 0.1},
+    "full-nodes": 0.15,
     **{"lost-disks": 0.3, "wrong-clocks": 0.2, "bandwidth": 0.15, "defaults": 0.2},
 }
 """The workloads that fit a dense plan, each with the share of the dense seeds that draw it. The others take most of
@@ -132,6 +134,7 @@ WORKLOADS: Final[dict[str, Workload]] = {
     "erasure": Workload(erasure.extend, erasure.attach, share=0.1, fits=erasure.fits),
     "error-responses": Workload(error_responses.extend, share=0.3, fits=error_responses.fits),
     "fast-ending": Workload(fast_ending.extend, fast_ending.attach, share=0.85),
+    "full-nodes": Workload(full_nodes.extend, full_nodes.attach, share=0.25, fits=full_nodes.fits, is_last=True),
     "index-files": Workload(index_files.extend, share=0.3),
     "insync": Workload(insync.extend, insync.attach, share=0.25, fits=insync.fits),
     "least-rights": Workload(least_rights.extend, least_rights.attach, share=0.7, fits=least_rights.fits, is_last=True),

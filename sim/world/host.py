@@ -104,6 +104,7 @@ class Host:
         "on_halt",
         "on_note",
         "paused_until",
+        "peer_addresses",
         "plan",
         "ports",
         "progress",
@@ -139,6 +140,8 @@ class Host:
         """The object store, which a node with `remote.storage.url` needs. The machines of a cluster share one."""
         self.error_responses: ErrorResponses | None = None
         """The fault that lets some of the node's requests to other nodes fail; None until the first such fault."""
+        self.peer_addresses: dict[str, str] = {}
+        """The address that the node sees for a client or another node, by name, where it is not that name."""
         self.certificate_subjects: dict[str, str] = {}
         """The subject of each client's certificate, by the client's name. TLS itself is not simulated."""
         self.gather_ns = 0
@@ -582,7 +585,8 @@ class Host:
         number = ConnId(conn.number)
         self.sockets[number] = socket = Socket(self, number, conn, self.node.limits.frame_bytes_max)
         subject = self.certificate_subjects.get(conn.client)
-        self.post(ev.Opened(number, (conn.client, 40_000 + conn.number % 20_000), (self.name, conn.port), subject))
+        address = self.peer_addresses.get(conn.client, conn.client)
+        self.post(ev.Opened(number, (address, 40_000 + conn.number % 20_000), (self.name, conn.port), subject))
         return socket
 
     def _dial(self, dial: ef.Dial) -> None:

@@ -34,6 +34,7 @@ from odradek.core.wire.topics import (
     CreateTopicsRequest,
     DeleteTopicsRequest,
 )
+from odradek.core.wire.versions import ApiVersionsRequest
 from odradek.sim.clients import messages
 from odradek.sim.clients.messages import produced
 from odradek.sim.clients.operators import alteration
@@ -50,6 +51,12 @@ def batch(*values: bytes | None, ts: int | Iterable[int] = TS, key: bytes | None
     """One record batch."""
     times = [ts] * len(values) if isinstance(ts, int) else list(ts)
     return bytes(build([Record(i, times[i], key, value) for i, value in enumerate(values)], **more))
+
+
+def greeting(client):
+    """Send the first request of an ordinary client without waiting for its response, and return the client."""
+    client.send(ApiVersionsRequest(), 0)
+    return client
 
 
 def booted(**more: Any) -> tuple[Lab, Client]:

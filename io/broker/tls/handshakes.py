@@ -8,7 +8,7 @@ Invariant: each handshake ends once, within its time.  The hub does not touch a 
 import errno
 import socket
 from collections import deque
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -94,14 +94,22 @@ class Handshakes:
         self.by_fd: dict[int, Handshake] = {}
         """The handshakes by descriptor, the oldest first."""
         self._accepted: dict[str, dict[Handshake, None]] = {}
+        """The handshakes of accepted connections by listener, the oldest first, except those in `_silent`."""
+        self._silent: dict[str, dict[Handshake, None]] = {}
+        """For each listener that nodes use, the handshakes whose clients have sent nothing yet, the oldest first."""
         self._thread = ThreadPoolExecutor(1, "tls")
         self._computed: deque[tuple[Handshake, Future[bool]]] = deque()
 
+    def expect_nodes(self, listeners: Iterable[str]) -> None:
+        """Count silent clients apart on these listeners. They cost only a descriptor, and a node that waited behind
+        them in the kernel's queue would time out. A node sends its first bytes at once."""
+        self._silent = {listener: {} for listener in listeners}
+
     def make_way(self, listener: str, now: Instant) -> bool:
         """Return whether a listener may accept another client; at its limit, this ends its oldest handshake if that has
-        had `FAIR_MS`. Each listener has its own limit, so clients cannot keep nodes out."""
+        had `FAIR_MS`. Each listener has its own limit."""
         accepted = self._accepted.setdefault(listener, {})
-        if len(accepted) >= self.limits.handshakes_max:
+        while len(accepted) >= self.limits.handshakes_max:
             oldest = next(iter(accepted))
             if now - oldest.began < FAIR_MS * MS or not oldest.interest:
                 return False
@@ -113,7 +121,10 @@ class Handshakes:
         accepted connection."""
         handshake = self.by_fd[conn.sock.fileno()] = Handshake(conn, listener, host, ended, now)
         if handshake.host is None:
-            self._accepted[handshake.listener][handshake] = None
+            silent = self._silent.get(listener)
+            if silent and len(silent) >= self.limits.reserved_connections:
+                self._end(next(iter(silent)), None, now)
+            (self._accepted[listener] if silent is None else silent)[handshake] = None
             self._wait(handshake, system.READ)
         else:
             self._guarded(handshake, now, self._compute, b"")
@@ -156,6 +167,9 @@ class Handshakes:
         handshake.received += len(data)
         if not data:
             raise ConnectionError
+        if handshake in self._silent.get(handshake.listener, ()):
+            del self._silent[handshake.listener][handshake]
+            self._accepted[handshake.listener][handshake] = None
         if handshake.received > RECEIVED_BYTES_MAX:
             raise OSError(errno.EPROTO, "the handshake is too long")
         if handshake.engine is None and data[0] != HANDSHAKE_RECORD:
@@ -215,7 +229,8 @@ class Handshakes:
         self._wait(handshake, 0)
         del self.by_fd[handshake.sock.fileno()]
         if handshake.host is None:
-            del self._accepted[handshake.listener][handshake]
+            self._accepted[handshake.listener].pop(handshake, None)
+            self._silent.get(handshake.listener, {}).pop(handshake, None)
         handshake.engine = None
         handshake.ended(result, now)
 

@@ -155,7 +155,8 @@ config.providers=env & broker.rack=${env:RACK} => refuses not resolved
 metadata.log.dir=/m => ignores metadata.log.dir
 metadata.log.dir=/m,/n => refuses exactly one
 metadata.log.dir=/m & log.dirs=/data => warns beside the topics
-listener.name.a.max.connections=3 => refuses a single listener
+listener.name.a.max.connections=3 => accepts
+listener.name.a.max.connections=0 => refuses at least 1
 listener.name.a.num.partitions=3 => warns cannot be set for a single listener
 listener.name.a.max.connection.creation.rate=3 => accepts
 own.setting=1 & own.auth=1 => warns knows it$

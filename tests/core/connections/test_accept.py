@@ -2,7 +2,7 @@
 
 from odradek.core.errors import ErrorCode
 from odradek.core.events import InputEnded, Transferring
-from tests.support.exchanges import alter, booted, create, fetching
+from tests.support.exchanges import alter, booted, create, fetching, greeting
 
 
 def test_a_setting_cannot_forbid_all_connections():
@@ -15,7 +15,7 @@ def test_an_address_can_have_a_bound_of_its_own():
     lab, client = booted()
     bounds = {"max.connections.per.ip": "0", "max.connections.per.ip.overrides": "127.0.0.7:2"}
     assert alter(client, 4, "", **bounds).error_code == 0
-    closed = [lab.connect(host).is_closed for host in ("127.0.0.7", "127.0.0.7", "127.0.0.7", "127.0.0.8")]
+    closed = [greeting(lab.connect(host)).is_closed for host in ("127.0.0.7", "127.0.0.7", "127.0.0.7", "127.0.0.8")]
     assert closed == [False, False, True, True]
 
 

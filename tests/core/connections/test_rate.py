@@ -6,7 +6,7 @@ from odradek.core.configs import ConfigError, parse_broker
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.wire.configs import DescribeConfigsRequest, DescribeConfigsResource
-from tests.support.exchanges import alter, booted, request_metadata
+from tests.support.exchanges import alter, booted, greeting, request_metadata
 from tests.support.lab_cluster import LabCluster
 from tests.support.secured import limit
 
@@ -30,7 +30,7 @@ def test_connections_beyond_the_rate_are_served_late_and_in_order(name):
 def test_the_rate_changes_while_connections_wait(name):
     lab, admin = booted()
     assert alter(admin, 4, "0", **{name: "0"}).error_code == 0
-    clients = [lab.connect() for _ in range(50)]
+    clients = [greeting(lab.connect()) for _ in range(50)]
     clients[1].close()
     lab.sleep(1_000)
     assert lab.paused - {clients[1].conn} == {client.conn for client in clients[3:]}
@@ -57,7 +57,7 @@ def test_the_quota_of_an_address_counts_after_the_wait():
     alter(admin, 4, "", **{RATE: "1"})
     for _ in range(9):
         lab.connect()
-    conns = [lab.connect("127.0.0.2").conn for _ in range(3)]
+    conns = [greeting(lab.connect("127.0.0.2")).conn for _ in range(3)]
     assert lab.paused == set(conns[1:])
     lab.sleep(2_000)
     assert not lab.paused | lab.closed
@@ -67,8 +67,8 @@ def test_the_quorum_does_not_wait_for_the_rate_of_the_node():
     cluster = LabCluster(3, max_connection_creation_rate="0")
     assert cluster.run(20_000, lambda: cluster.ready)
     lab = cluster.labs[1]
-    assert not {cluster.client(1, True).conn for _ in range(20)} & lab.paused
-    assert {cluster.client(1).conn for _ in range(20)} & lab.paused
+    assert not {greeting(cluster.client(1, True)).conn for _ in range(20)} & lab.paused
+    assert {greeting(cluster.client(1)).conn for _ in range(20)} & lab.paused
 
 
 @pytest.mark.parametrize("name", [RATE, OWN])

@@ -15,6 +15,7 @@ from tests.support.exchanges import (
     deletion,
     fetched,
     fetching,
+    greeting,
     produce,
     production,
     request_metadata,
@@ -88,8 +89,8 @@ def test_request_time_is_measured_only_under_a_quota_and_delays_a_second_at_most
 
 def test_connections_over_the_rate_of_an_address_wait_or_are_closed():
     lab, _, _ = limited({"ip": "127.0.0.2"}, connection_creation_rate=1)
-    conns = [lab.connect("127.0.0.2").conn for _ in range(13)]
-    lab.connect("127.0.0.3")
+    conns = [greeting(lab.connect("127.0.0.2")).conn for _ in range(13)]
+    greeting(lab.connect("127.0.0.3"))
     assert lab.paused == set(conns[10:])
     lab.sleep(1_000)
     assert lab.closed == lab.paused == set(conns[11:])

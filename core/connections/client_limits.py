@@ -1,0 +1,121 @@
+"""This module counts the connections of clients, and compares them with `max.connections` and its relatives.
+
+As in Kafka, a listener that is meant for nodes is *protected*: `max.connections` does not apply to it. Its connections
+are also counted apart for `max.connections.per.ip`. The limit of the listener itself, and the built-in limits, apply
+everywhere.
+
+Invariant: a connection is uncounted exactly as it was counted, even if the settings have changed since.
+"""
+
+from collections.abc import Mapping
+from typing import Final, TypeVar
+
+from odradek.core.config.access import CONNECTION_RATE, MAX_CONNECTIONS, limits_by_listener
+from odradek.core.config.connections import limits_by_address
+from odradek.core.config.setting import INT_MAX
+from odradek.core.configs import BrokerConfig
+from odradek.core.connections.ports import AcceptorServices
+from odradek.core.connections.session import Session
+from odradek.core.quorum.image import BROKER_RESOURCE
+
+UNPROTECTED: Final = ""
+"""The pool in which the connections of all unprotected listeners are counted. A protected listener is its own pool."""
+
+Key = TypeVar("Key")
+
+
+class ClientLimits:
+    """The limits on the number of client connections of one node. They may change while the node runs."""
+
+    def __init__(self, broker: AcceptorServices) -> None:
+        self._broker = broker
+        self._pools: dict[Session, str] = {}
+        """The pool of each counted connection."""
+        self._by_pool: dict[str, int] = {}
+        self._by_pool_and_host: dict[tuple[str, str], int] = {}
+        self._by_listener: dict[str, int] = {}
+        self._config: BrokerConfig | None = None
+        """The settings from which the next two fields were computed."""
+        self._max_by_listener: Mapping[str, int] = {}
+        self._has_dynamic_limit = False
+
+    @property
+    def has_peers(self) -> bool:
+        """Whether the cluster has other nodes."""
+        return not self._broker.config.alone or len(self._broker.metadata.image.brokers) > 1
+
+    @property
+    def has_dynamic_limit(self) -> bool:
+        """Whether the metadata limits the number or the rate of connections. No change of a file can undo that."""
+        self._apply_settings()
+        return self._has_dynamic_limit
+
+    def is_used_by_nodes(self, listener: str) -> bool:
+        """Whether other nodes connect to this listener."""
+        config = self._broker.config
+        is_between_brokers = listener == config.inter_broker_listener_name and self.has_peers
+        return is_between_brokers or listener in config.controller_listener_names
+
+    def is_protected(self, listener: str) -> bool:
+        """Whether this is a controller listener, or the inter-broker listener of a node that has another listener for
+        clients."""
+        config = self._broker.config
+        has_alternative = len(config.listeners) > 1 or listener in config.controller_listener_names
+        return has_alternative and self.is_used_by_nodes(listener)
+
+    def reached(self, listener: str, host: str) -> str:
+        """Return the name of a limit that a further client would exceed; empty if there is none."""
+        self._apply_settings()
+        config = self._broker.config
+        limits = self._broker.limits
+        pool = self._pool_of(listener)
+        overrides = limits_by_address(config.max_connections_per_ip_overrides)
+        if pool == UNPROTECTED and self._by_pool.get(pool, 0) >= config.max_connections:
+            return MAX_CONNECTIONS.name
+        if self._by_listener.get(listener, 0) >= self._max_by_listener.get(listener, INT_MAX):
+            return f"listener.name.{listener.lower()}.{MAX_CONNECTIONS.name}"
+        if self._by_pool_and_host.get((pool, host), 0) >= overrides.get(host, config.max_connections_per_ip):
+            return "max.connections.per.ip"
+        if len(self._pools) >= limits.connections_max:
+            return "the built-in limit of the node"
+        if self._broker.hosts.get(host, 0) >= limits.connections_per_host:
+            return "the built-in limit of one address"
+        return ""
+
+    def add(self, session: Session) -> None:
+        """Count a connection as a client's."""
+        assert session not in self._pools
+        self._pools[session] = self._pool_of(session.listener)
+        self._count(session, 1)
+
+    def discard(self, session: Session) -> None:
+        """Stop counting a connection, if it is counted."""
+        if session in self._pools:
+            self._count(session, -1)
+            del self._pools[session]
+
+    def _pool_of(self, listener: str) -> str:
+        return listener if self.is_protected(listener) else UNPROTECTED
+
+    def _count(self, session: Session, change: int) -> None:
+        pool = self._pools[session]
+        _change(self._by_pool, pool, change)
+        _change(self._by_pool_and_host, (pool, session.peer[0]), change)
+        _change(self._by_listener, session.listener, change)
+        _change(self._broker.hosts, session.peer[0], change)
+
+    def _apply_settings(self) -> None:
+        config = self._broker.config
+        if config is self._config:
+            return
+        settings = self._broker.metadata.image.settings
+        dynamic = {**settings(BROKER_RESOURCE, ""), **settings(BROKER_RESOURCE, str(config.node_id))}
+        self._config = config
+        self._max_by_listener = limits_by_listener(MAX_CONNECTIONS, (config.properties, dynamic))
+        self._has_dynamic_limit = any(MAX_CONNECTIONS.name in name or CONNECTION_RATE.name in name for name in dynamic)
+
+
+def _change(counts: dict[Key, int], key: Key, change: int) -> None:
+    counts[key] = counts.get(key, 0) + change
+    if not counts[key]:
+        del counts[key]
