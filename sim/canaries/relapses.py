@@ -350,6 +350,12 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "if False:",
         "NoDoubleOwnership",
     ),
+    "clients-lock-out-nodes": _without(
+        "core.connections.reserve",
+        "if clients.has_peers or clients.is_used_by_nodes(listener) or",
+        "if",
+        "NodesAreAdmitted",
+    ),
     "default-that-admits-no-client": _without("core.configs", " if name not in _ADDRESS_LIMITS", "", "ConfigError"),
     "deleted-and-quarantined": _without(
         "core.log.commit", "log.generation = next(self.generations)", "pass", "OvertakenReadsDoNoHarm"

@@ -1,4 +1,4 @@
-"""This module lists planted bugs by which a cluster deposes healthy leaders. Release 0.6.0 had both."""
+"""This module lists planted bugs by which a cluster deposes healthy leaders. Release 0.6.0 had them all."""
 
 from collections.abc import Sequence
 from typing import Any, Final
@@ -48,6 +48,17 @@ def _any_two_reporters() -> list[Patch]:
 
 
 SELF_HARM_CANARIES: Final = (
+    Canary(
+        "lock-out",
+        "the limits on the connections of clients also apply to other nodes",
+        ("NodesAreAdmitted",),
+        list,
+        nodes=3,
+        workloads=("dense", "fast-ending", "full-nodes"),
+        edit=Edit(
+            "odradek.core.connections.reserve", "if clients.has_peers or clients.is_used_by_nodes(listener) or", "if"
+        ),
+    ),
     Canary(
         "busy-leader",
         "a leader counts as stalled although the bytes of its response keep arriving",

@@ -248,6 +248,35 @@ def test_unread_responses_give_their_memory_to_those_of_a_working_client(start):
     assert CLOSED_FOR_MEMORY in bench.notes
 
 
+def test_the_request_of_a_node_does_not_wait_for_the_memory_of_clients(start):
+    bench = start(partial_bytes_total=100_000)
+    Peer(bench).send(framed("note", MIB)[:600_000])
+    client, node = Peer(bench), Peer(bench)
+    bench.hub.net.admit_node(node.conn)
+
+    assert [peer.send(framed("note", 100_000)).frames for peer in (client, node)] == [[], [100_000]]
+
+
+def test_a_node_is_closed_for_unread_responses_only_after_all_clients(start):
+    bench = start(send_bytes_total=30 * MIB)
+    node = Peer(bench).send(b"\0\0\0\x0aflood   28")
+    bench.hub.net.admit_node(node.conn)
+    bench.wait(3)
+
+    client = Peer(bench).send(b"\0\0\0\x0aflood   20")
+
+    assert (node.is_open, client.is_open) == (True, False)
+
+
+def test_connections_beyond_the_limit_reach_the_node_up_to_the_headroom(start):
+    bench = start(connections_max=2)
+    bench.hub.net.headroom = 3
+    for _ in range(9):
+        Peer(bench)
+
+    assert len(bench.hub.net.by_id) == 5
+
+
 @pytest.fixture
 def slow_steps(monkeypatch):
     """Let each look at the hub's clock take a millisecond, so that a connection's share is a few frames."""
