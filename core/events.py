@@ -112,6 +112,9 @@ class Closed(NamedTuple):
     each `Dial`, even if the connection was never made."""
 
     conn: ConnId
+    was_refused: bool = False
+    """For a `Dial`: whether the host's addresses were freshly resolved, and refused the connection. That shows that no
+    process listens there. A time-out, a failed look-up and a failed TLS handshake are no refusals."""
 
 
 class Done(NamedTuple):

@@ -97,6 +97,7 @@ class Connection:
         """What is read and written: the socket, or TLS over it."""
         with contextlib.suppress(OSError):  # macOS refuses this when the peer has closed; the next read shows that.
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)  # As in Kafka, with the system's intervals.
         self.peer = peer
         self.listener = ""
         """The name of the listener that has accepted the connection."""
@@ -144,7 +145,7 @@ class Network:
         node_limits = attrs.evolve(limits, partial_bytes_total=limits.partial_bytes_total // 4)
         self.node_receiver = Receiver(node_limits, shared=self.receiver.shared)
         """The receiver for the requests of other nodes. It has a memory budget that clients cannot use up."""
-        self.dialler = Dialler(self.poller, limits.dial_ms_max, ring, self._dialled, self._dial_failed)
+        self.dialler = Dialler(self.poller, limits, ring, self._dialled, self._dial_failed, self.tell)
         self.events: list[Event] = []
         self.listeners = Listeners(self.poller)
         self.entrances: dict[int, Entrance] = {}
@@ -297,8 +298,8 @@ class Network:
     def _dialled(self, dial: Dial, sock: socket.socket, peer: Address, now: Instant) -> None:
         self._connected(Connection(dial.conn, sock, peer, self.answers, NEVER), dial.listener, dial.host, now)
 
-    def _dial_failed(self, dial: Dial, why: str) -> None:
-        self.events.append(Closed(dial.conn))
+    def _dial_failed(self, dial: Dial, why: str, was_refused: bool) -> None:
+        self.events.append(Closed(dial.conn, was_refused))
         self.tell("cannot connect", level="debug", conn=dial.conn, peer=f"{dial.host}:{dial.port}", why=why)
 
     # Reading -----------------------------------------------------------------------------------------------------

@@ -117,11 +117,11 @@ def test_frames_go_both_ways_and_the_end_is_told_once(serve):
 def test_a_refused_dial_is_closed_without_having_been_open(serve):
     dialled = Dialled(serve, port=refusing())
     dialled.wait(ev.Closed)
-    assert dialled.seen() == [ev.Closed(-1)]
+    assert dialled.seen() == [ev.Closed(-1, was_refused=True)]
 
 
 @pytest.mark.parametrize(("host", "port"), [("127.0.0.1", 0), ("127.0.0.1", 70_000), ("127.0.0.1", -1), ("a" * 70, 1)])
-def test_an_address_that_is_none_is_a_refused_dial(serve, host, port):
+def test_an_address_that_is_invalid_fails_without_a_refusal(serve, host, port):
     dialled = Dialled(serve, host, port)
     dialled.wait(ev.Closed)
     assert dialled.seen() == [ev.Closed(-1)]
@@ -169,7 +169,7 @@ def test_while_a_name_is_looked_up_others_are_served_and_in_the_end_it_is_given_
         found.set()
 
 
-def test_a_name_that_nobody_knows_is_a_refused_dial(serve, names):
+def test_an_unknown_name_fails_without_a_refusal(serve, names):
     def unknown(host, port):
         raise socket.gaierror(socket.EAI_NONAME, "unknown")
 
@@ -243,3 +243,40 @@ def test_a_socket_that_met_itself_is_not_connected():
         sock.connect(sock.getsockname())
         with pytest.raises(ConnectionRefusedError, match="connected to itself"):
             dialling._peer(sock)
+
+
+def test_the_last_address_is_used_while_the_resolver_fails_but_its_refusal_proves_nothing(serve, names):
+    def fail(host, port):
+        raise socket.gaierror(socket.EAI_AGAIN, "the resolver fails")
+
+    def dial_again(port):
+        dialled.hub.inside(dialled.hub.node.seen.clear)
+        dialled.client.send(f"dial    somewhere {port}".encode())
+        return dialled.wait(ev.Opened, ev.Closed)
+
+    names(lambda host, port: [(socket.AF_INET, 0, 0, "", ("127.0.0.1", port))])
+    dialled = Dialled(serve, "somewhere", refusing())
+    assert dialled.wait(ev.Closed).was_refused
+
+    names(fail)
+    assert dial_again(refusing()) == ev.Closed(-2, was_refused=False)
+    with listening() as (_, port):
+        assert dial_again(port).peer == ("127.0.0.1", port)
+    assert sum("DNS" in text for text, _ in dialled.hub.notes) == 1
+
+
+def test_a_refusal_proves_nothing_if_another_address_of_the_name_is_silent(serve, names):
+    with deaf() as silent:
+        ports = (silent, refusing())
+        names(lambda host, _: [(socket.AF_INET, 0, 0, "", ("127.0.0.1", port)) for port in ports])
+
+        assert not Dialled(serve, "somewhere", 1, dial_ms_max=400).wait(ev.Closed).was_refused
+
+
+def test_accepted_and_dialled_sockets_have_tcp_keepalive(serve):
+    with listening() as (_, port):
+        dialled = Dialled(serve, port=port)
+        dialled.wait(ev.Opened)
+        sockets = [conn.sock for conn in dialled.hub.hub.net.by_id.values()]
+
+        assert [bool(sock.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE)) for sock in sockets] == [True, True]
