@@ -1,8 +1,8 @@
-"""The workload `bad-links` adds two faults of the network that small requests on open connections do not show: a
-machine loses its large messages, or accepts no new connections.
+"""The workload `bad-links` adds further faults of the network: a machine loses its large messages, accepts no new
+connections, has a proxy that restarts, or has a resolver that is slow or fails.
 
-They overlap with the other faults of the plan, so only the general checkers apply. The workload `bad-machine` has each
-of them alone, and checks that leadership moves in time.
+They overlap with the other faults of the plan, so only the general checkers apply. The workload `bad-machine` has the
+first two alone, and checks that leadership moves in time. `network-day` has the other two, after which none may move.
 """
 
 from random import Random
@@ -12,10 +12,10 @@ import attrs
 
 from odradek.sim.plans.plan import FaultPlan, Plan
 from odradek.sim.world.faults import KINDS
-from odradek.sim.world.net import ACCEPT_NONE, LOSE_LARGE
+from odradek.sim.world.net import ACCEPT_NONE, LOSE_LARGE, PROXY_RESTART, RESOLVER
 from odradek.sim.world.randomness import between, chosen
 
-FAULTS: Final = (LOSE_LARGE, ACCEPT_NONE)
+FAULTS: Final = (LOSE_LARGE, ACCEPT_NONE, PROXY_RESTART, RESOLVER)
 FIRST_FAULT_MS: Final = 2000
 
 

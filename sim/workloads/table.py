@@ -26,6 +26,7 @@ from odradek.sim.workloads import (
     crowd,
     defaults,
     dense,
+    distance,
     erasure,
     error_responses,
     fast_ending,
@@ -39,6 +40,7 @@ from odradek.sim.workloads import (
     mirror,
     misconfigured,
     mixed,
+    network_day,
     oauth,
     operator,
     ordinary_day,
@@ -131,6 +133,7 @@ WORKLOADS: Final[dict[str, Workload]] = {
     "dense": Workload(
         dense.extend, share=0.8, is_first=True, others=lambda plan, wanted: wanted & SHARES_IF_DENSE.keys()
     ),
+    "distance": Workload(distance.extend, share=0.15, fits=distance.fits),
     "erasure": Workload(erasure.extend, erasure.attach, share=0.1, fits=erasure.fits),
     "error-responses": Workload(error_responses.extend, share=0.3, fits=error_responses.fits),
     "fast-ending": Workload(fast_ending.extend, fast_ending.attach, share=0.85),
@@ -143,6 +146,9 @@ WORKLOADS: Final[dict[str, Workload]] = {
     "lost-disks": Workload(lost_disks.extend, fits=lost_disks.fits, needs=("dense",)),
     "mirror": Workload(mirror.extend, mirror.attach, share=0.2, fits=mirror.fits),
     "mixed": Workload(mixed.extend, mixed.attach, share=0.25, fits=mixed.fits),
+    "network-day": Workload(
+        network_day.extend, share=0.15, fits=network_day.fits, is_first=True, others=network_day.others
+    ),
     "oauth": Workload(oauth.extend, oauth.attach, share=0.5, fits=oauth.fits, needs=("logins",)),
     "operator": Workload(
         operator.extend, operator.attach, share=0.2, fits=operator.fits, is_first=True, others=operator.others

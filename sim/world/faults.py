@@ -20,7 +20,7 @@ from odradek.sim.world.bucket import BUCKET_FAULTS
 from odradek.sim.world.disturbances import Part
 from odradek.sim.world.error_responses import ErrorResponses
 from odradek.sim.world.host import Host
-from odradek.sim.world.net import ACCEPT_NONE, LOSE_LARGE, Net
+from odradek.sim.world.net import ACCEPT_NONE, LOSE_LARGE, PROXY_RESTART, RESOLVER, Net, ResolverFault
 from odradek.sim.world.randomness import between, chosen
 from odradek.sim.world.settled import is_fully_replicated, quorum_survives_wipe, unsettled
 from odradek.sim.world.socket import ERROR_RESPONSES
@@ -489,6 +489,20 @@ def _accept_none(faults: Faults, host: Host, options: Options) -> None:
     faults.net.accept_none(host.plan.machine, int(options["ms"]))
 
 
+def _restart_proxy(faults: Faults, host: Host, options: Options) -> None:
+    faults.net.restart_proxy(host.plan.machine, int(options["ms"]))
+
+
+def _draw_resolver_fault(rng: Random) -> Options:
+    delay_ms, fails = chosen(rng, ((1, True), (5000, True), (500, False), (7000, False)))
+    return {"ms": between(rng, 1000, 50_000), "delay_ms": delay_ms, "fails": fails}
+
+
+def _break_resolver(faults: Faults, host: Host, options: Options) -> None:
+    until = min(faults.world.now + int(options["ms"]) * MS, faults.plan.safety_ms * MS)
+    faults.net.break_resolver(host.plan.machine, ResolverFault(until, int(options["delay_ms"]), bool(options["fails"])))
+
+
 def _draw_error_responses(rng: Random) -> Options:
     return {"ms": between(rng, 1000, 10_000), "percent": chosen(rng, (15, 40)), "selection": between(rng, 0, 10**6)}
 
@@ -582,6 +596,8 @@ KINDS: Final[dict[str, Kind]] = {
     "refuse": Kind(2, False, _during(100, 3000), lambda f, host, options: f.net.refuse(host.name, int(options["ms"]))),
     LOSE_LARGE: Kind(0, False, _draw_large_loss, _lose_large),
     ACCEPT_NONE: Kind(0, False, _during(1000, 30_000), _accept_none),
+    PROXY_RESTART: Kind(0, False, _during(100, 2500), _restart_proxy),
+    RESOLVER: Kind(0, False, _draw_resolver_fault, _break_resolver),
     ERROR_RESPONSES: Kind(0, False, _draw_error_responses, _error_responses),
     TAKE_SNAPSHOT: Kind(0, False, _none, lambda f, host, options: f.take_snapshot(host)),
     RESTORE_SNAPSHOT: Kind(0, False, _draw_downtime, lambda f, host, options: f.restore_snapshot(host, options)),

@@ -8,8 +8,9 @@ Invariant: a node gets input only through `step`. Events for a dead process neve
 """
 
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 from typing import Any, Protocol, TypeGuard, get_args
 
 import attrs
@@ -36,6 +37,7 @@ from odradek.sim.world.error_responses import ErrorResponses
 from odradek.sim.world.known_limits import KnownLimit
 from odradek.sim.world.net import Conn, End, Net
 from odradek.sim.world.progress import ProgressWatch
+from odradek.sim.world.resolver import Resolver
 from odradek.sim.world.socket import Sent, Socket, frame_size
 from odradek.sim.world.worker import SimulatedWorker
 
@@ -78,6 +80,7 @@ class Host:
         "_deadline",
         "_due",
         "_rate",
+        "_resolver",
         "armed",
         "boot_at",
         "boot_mono",
@@ -156,6 +159,8 @@ class Host:
         self.lives = 0
         """The number of processes that have been started on this machine."""
         self.sockets: dict[ConnId, Socket] = {}
+        self._resolver: Resolver | None = None
+        """The resolver of the latest process."""
         self.sent: Sent | None = None
         """While the node handles a frame from another node: the sender, and the step in which it sent the frame."""
         self.ports: dict[int, bool] = {}
@@ -251,6 +256,7 @@ class Host:
         quorum = {listener.port: False for listener in config.controller_listeners}
         self._listen({listener.port: True for listener in config.listeners} | quorum)
         self.node = Node(config, limits, rng, self.identity)
+        self._resolver = Resolver(self.net, self.name, limits, partial(self._connect, self.lives))
         self.halted = None
         self.armed = None
         self._deadline = None
@@ -591,8 +597,18 @@ class Host:
 
     def _dial(self, dial: ef.Dial) -> None:
         assert self.node is not None
-        limits = self.node.limits
-        self.sockets[dial.conn] = socket = Socket(self, dial.conn, None, limits.answer_bytes_max)
+        assert self._resolver is not None
+        self.sockets[dial.conn] = Socket(self, dial.conn, None, self.node.limits.answer_bytes_max)
+        self._resolver.resolve(dial)
+
+    def _connect(self, life: int, dial: ef.Dial, addresses: Sequence[str], is_fresh: bool, now: Instant) -> None:
+        """Continue an attempt to connect whose name has been looked up, if its process still runs and wants it."""
+        socket = self.sockets.get(dial.conn)
+        if self.node is None or life != self.lives or socket is None or socket.gone:
+            return
+        if not addresses:
+            self.socket_gone(socket)
+            return
 
         def dialled(conn: Conn | None) -> None:
             if self.sockets.get(dial.conn) is not socket or socket.gone:  # The process died, or cancelled the attempt.
@@ -604,7 +620,8 @@ class Host:
                 socket.conn = conn
                 self.post(ev.Opened(dial.conn, (dial.host, dial.port), (self.name, 40_000 + conn.number % 20_000)))
 
-        self.net.dial(self.name, dial.host, dial.port, socket, dialled, limits.dial_ms_max)
+        refused = partial(self.socket_gone, socket, was_refused=is_fresh)
+        self.net.dial(self.name, addresses[0], dial.port, socket, dialled, self.node.limits.dial_ms_max, refused)
 
     def _close(self, conn: ConnId) -> None:
         socket = self.sockets.get(conn)
@@ -620,11 +637,11 @@ class Host:
     def size_refused(self, socket: Socket) -> None:
         self.world.count("frame refused by its size")
 
-    def socket_gone(self, socket: Socket) -> None:
+    def socket_gone(self, socket: Socket, was_refused: bool = False) -> None:
         """Post `Closed` for the socket, behind the frames that arrived before it closed."""
         if self.sockets.get(socket.id) is socket and not socket.gone:
             socket.gone = True
-            self.post(ev.Closed(socket.id))
+            self.post(ev.Closed(socket.id, was_refused))
 
     def _resume(self, conn: ConnId) -> None:
         socket = self.sockets.get(conn)

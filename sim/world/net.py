@@ -19,7 +19,7 @@ What happens to the bytes in flight when an endpoint goes away:
 from collections import deque
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Final, Protocol
+from typing import Any, Final, NamedTuple, Protocol
 
 from odradek.core.types import MS, Instant
 from odradek.sim.world import World
@@ -43,6 +43,17 @@ SEND_BUFFER_BYTES: Final = 1 << 17
 SLOW_LINK: Final = "slow_link"
 LOSE_LARGE: Final = "lose_large"
 ACCEPT_NONE: Final = "accept_none"
+PROXY_RESTART: Final = "proxy_restart"
+RESOLVER: Final = "resolver"
+
+
+class ResolverFault(NamedTuple):
+    """A fault of the resolver of a machine (see `resolver.py`)."""
+
+    until: Instant
+    delay_ms: int
+    """How long each look-up takes."""
+    fails: bool
 
 
 class End(Protocol):
@@ -360,6 +371,10 @@ class Net:
         self.may_block = False
         """Whether any path may be blocked."""
         self._refusing: dict[str, Instant] = {}
+        self._proxy_down_until: dict[str, Instant] = {}
+        """By machine: until when its proxy closes every new connection, in both directions."""
+        self.resolver_faults: dict[str, ResolverFault] = {}
+        """By node: the latest fault of its resolver."""
         self._firewall_rules: list[tuple[str, str]] = []
         """The paths, from a client to a server, on which no connection can be opened; "*" is any end."""
         self._stalled: list[Conn] = []
@@ -374,8 +389,10 @@ class Net:
         end: End,
         then: Callable[[Conn | None], None],
         patience_ms: int = CONNECT_TIMEOUT_MS,
+        on_refusal: Callable[[], None] | None = None,
     ) -> None:
-        """Try to connect; `then` gets the connection, or None when it was refused or timed out."""
+        """Try to connect; `then` gets the connection, or None if that has failed. If the server's machine refuses the
+        connection, `on_refusal` is called instead, if it is given."""
         rng = self.world.stream("dial", client, server, str(self.dialled.get((client, server), 0)))
         self.dialled[client, server] = self.dialled.get((client, server), 0) + 1
         delay = skewed(rng, *self.delay_us) * US * 2
@@ -390,13 +407,20 @@ class Net:
                 self.world.disturbances.record_link((client, server), DELAYED, self.world.now + patience_ms * MS)
                 self.world.after(patience_ms * MS, client, lambda: then(None))
                 return
+            restarting = [machine for machine, until in self._proxy_down_until.items() if until > self.world.now]
+            if any(self._crosses(machine, client, server) for machine in restarting):
+                then(None)
+                return
             listener = self.listeners.get((server, port))
             refused = any(self._refusing.get(target, 0) > self.world.now for target in targets)
             if listener is None or not listener.accepts(port) or refused:
                 if refused:
                     self.world.took_effect("refuse")
                 self.world.count("connect refused")
-                then(None)
+                if on_refusal is None:
+                    then(None)
+                else:
+                    on_refusal()
                 return
             self._numbers += 1
             conn = self.conns[self._numbers] = Conn(self, self._numbers, client, server, port)
@@ -471,6 +495,25 @@ class Net:
         self._not_accepting[server] = max(self.world.now + ms * MS, self._not_accepting.get(server, 0))
         self._record((server, EVERY_MACHINE), ACCEPT_NONE, self._not_accepting[server])
 
+    def restart_proxy(self, machine: str, ms: int) -> None:
+        """Reset all connections of a machine, and close its new ones at once for a while, as a sidecar does that
+        restarts. Unlike a refusal, this does not look like the death of a process."""
+        until = self._proxy_down_until[machine] = max(self.world.now + ms * MS, self._proxy_down_until.get(machine, 0))
+        self._record((machine, EVERY_MACHINE), PROXY_RESTART, until)
+        self.world.took_effect(PROXY_RESTART)
+        for conn in [conn for conn in self.conns.values() if self._crosses(machine, conn.client, conn.server)]:
+            conn.reset(0)
+
+    def _crosses(self, machine: str, client: str, server: str) -> bool:
+        """Return whether exactly one of two endpoints is on this machine."""
+        nodes = self.machines.nodes_of(machine)
+        return (client in nodes) != (server in nodes)
+
+    def break_resolver(self, machine: str, fault: ResolverFault) -> None:
+        """Make the look-ups of a machine slow, or let them fail."""
+        self.resolver_faults |= dict.fromkeys(self.machines.nodes_of(machine), fault)
+        self._record((machine, EVERY_MACHINE), RESOLVER, fault.until)
+
     def add_firewall_rule(self, path: tuple[str, str], resets: bool) -> None:
         """Until `heal`, let no connection be opened along `path`. Those that were opened along it are reset, or without
         `resets` carry no more bytes. Connections that are opened in the other direction work."""
@@ -527,6 +570,8 @@ class Net:
         self._size_limits.clear()
         self._not_accepting.clear()
         self._refusing.clear()
+        self._proxy_down_until.clear()
+        self.resolver_faults.clear()
         self._firewall_rules.clear()
         for conn in self._stalled:
             for pipe in conn.pipes.values():
