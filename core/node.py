@@ -253,7 +253,7 @@ class Node:
 
     def _closed(self, event: ev.Closed, now: Now, out: Out) -> None:
         if event.conn < 0:
-            self.broker.links.closed(event.conn, now, out)
+            self.broker.links.closed(event.conn, now, out, event.was_refused)
         else:
             self._acceptor.closed(event, now, out)
 

@@ -49,6 +49,9 @@ versions of the API add nothing that nodes need."""
 
 SOFTWARE: Final = NODE_SOFTWARE
 
+CONNECT_ONLY_LANE: Final = "probe"
+"""The lane of `Links.try_connect`, whose connections carry no bytes."""
+
 NODE_CLIENT_ID: Final = re.compile(r"node-[0-9]{1,10}")
 """Matches the client id that a node uses in its requests."""
 
@@ -57,6 +60,8 @@ class RequestFailure(Enum):
     """These are the reasons for which a request can end without a response."""
 
     UNREACHABLE = "the other node cannot be reached"
+    REFUSED = "the address of the other node refuses connections"
+    LOGIN_REFUSED = "the other node refuses the login of this one"
     CROWDED = "too many requests wait before it"
     UNSUPPORTED = "the nodes have no version of it in common"
     LATE = "no response arrived in time"
@@ -67,6 +72,14 @@ class RequestFailure(Enum):
     def sent(self) -> bool:
         """Whether the other node may have received the request and carried it out."""
         return self in (RequestFailure.LATE, RequestFailure.BROKEN, RequestFailure.GARBLED)
+
+    @property
+    def is_disconnection(self) -> bool:
+        """Whether the connection closed, or could not be opened."""
+        return self in (RequestFailure.BROKEN, RequestFailure.UNREACHABLE, *REFUSALS)
+
+
+REFUSALS: Final = (RequestFailure.REFUSED, RequestFailure.LOGIN_REFUSED)
 
 
 class Requester(Protocol):
@@ -155,6 +168,7 @@ class Link:
         "greeted_generation",
         "listener",
         "login_at",
+        "login_refused_since",
         "queued",
         "ranges",
         "retry_at",
@@ -171,6 +185,8 @@ class Link:
         self.login_at: Instant | None = None
         """From this time on, queued requests wait for a SASL login. None without SASL, or if the session never
         expires."""
+        self.login_refused_since: Instant | None = None
+        """Since when every connection of this link has ended with a refused login; None if the last one has not."""
         self.stage = LinkStage.AWAY
         self.conn = ConnId(0)
         self.queued: deque[LinkRequest] = deque()
@@ -306,11 +322,33 @@ class Links:
         out.effects.append(made(Send, (link.conn, (frame,))))
         return True
 
+    def try_connect(self, host: str, port: int, timeout_ms: int, requester: Requester, now: Now, out: Out) -> None:
+        """Open a new connection, and close it again. That needs neither TLS nor a login. The requester gets the
+        response None if the connection was accepted."""
+        self.disconnect(CONNECT_ONLY_LANE, host, port, out)
+        self.send_request(CONNECT_ONLY_LANE, host, port, ApiVersionsRequest(), timeout_ms, requester, now, out)
+
     def ranges(self, lane: str, host: str, port: int) -> Mapping[int, tuple[int, int]]:
         """Return the lowest and highest version of each API, as the other node last reported them on this lane. The
         result is empty before its first ApiVersions response."""
         link = self.links.get(LinkKey(lane, host, port))
         return {} if link is None else link.ranges
+
+    def is_connected(self, host: str, port: int) -> bool:
+        """Return whether any lane has a connection to this address on which the other node has responded."""
+        return any(
+            link.stage is LinkStage.READY and link.address.port == port and link.address.host == host
+            for link in self._by_conn.values()
+        )
+
+    def refusing_logins(self, duration_ms: int, now: Instant) -> list[LinkKey]:
+        """Return the links on which all logins were refused for `duration_ms`, the last one at most that long ago."""
+        return [
+            key
+            for key, link in self.links.items()
+            if link.login_refused_since is not None
+            and now - link.used_at <= duration_ms * MS <= link.used_at - link.login_refused_since
+        ]
 
     def _link_to(self, address: LinkKey, listener: str, out: Out) -> Link | None:
         link = self.links.get(address)
@@ -318,7 +356,8 @@ class Links:
             if len(self.links) >= self.limits.links_max:
                 out.note("too many lanes to other nodes", level="warning", host=address.host, port=address.port)
                 return None
-            link = self.links[address] = Link(address, listener if listener in self._secured else "")
+            is_secured = listener in self._secured and address.lane != CONNECT_ONLY_LANE
+            link = self.links[address] = Link(address, listener if is_secured else "")
         return link
 
     def _refuse(self, request: LinkRequest, why: RequestFailure, now: Now) -> None:
@@ -385,11 +424,12 @@ class Links:
         except LoginFailed as failure:
             about = {"peer": f"{link.address.host}:{link.address.port}", "listener": link.listener, "why": failure.why}
             out.note(NODE_LOGIN_FAILED, level="warning", **about)
-            self._drop(link, None, RequestFailure.BROKEN, now, out)
+            self._drop(link, None, RequestFailure.LOGIN_REFUSED, now, out)
             return
         if attempt.request is not None:
             self._log_in(login, now, out)
         else:
+            link.login_refused_since = None
             link.login_at = now.mono + attempt.renew_ms * MS if attempt.renew_ms else None
             self._transmit(link, link.queued, now, out)
 
@@ -398,8 +438,16 @@ class Links:
     def opened(self, conn: ConnId, now: Now, out: Out) -> None:
         """A connection is open: request the API versions of the other node, in the newest form (KIP-511)."""
         link = self._by_conn.get(conn)
-        if link is not None:
-            assert link.stage is LinkStage.DIALLING, link.stage
+        if link is None:
+            return
+        assert link.stage is LinkStage.DIALLING, link.stage
+        if link.address.lane == CONNECT_ONLY_LANE:
+            requests, link.queued = link.queued, deque()
+            self.forget(*link.address, out)
+            for request in requests:
+                self._cancel(request)
+                request.requester.on_response(None, now, out)
+        else:
             link.login_at = now.mono if link.listener in self._credentials else None
             self._greet(link, now, out)
 
@@ -497,12 +545,12 @@ class Links:
                 self._send(link, now, out)
         request.requester.on_response(body, now, out)
 
-    def closed(self, conn: ConnId, now: Now, out: Out) -> None:
+    def closed(self, conn: ConnId, now: Now, out: Out, was_refused: bool = False) -> None:
         """Handle a connection that closed or could not be opened. A connection that this node closed itself is
         ignored."""
         link = self._by_conn.get(conn)
         if link is not None:
-            self._lost(link, None, RequestFailure.BROKEN, now, out)
+            self._lost(link, None, RequestFailure.REFUSED if was_refused else RequestFailure.BROKEN, now, out)
 
     # Giving up ---------------------------------------------------------------------------------------------------
 
@@ -561,6 +609,10 @@ class Links:
         if link.failures == 0:
             out.note("connection to another node lost", host=link.address.host, port=link.address.port)
         link.failures += 1
+        if why is not RequestFailure.LOGIN_REFUSED:
+            link.login_refused_since = None
+        elif link.login_refused_since is None:
+            link.login_refused_since = now.mono
         link.retry_at = now.mono + self._backoff_ns(link.failures)
         link.used_at = now.mono
         self._wake_at(link, now.mono + self.limits.link_idle_ms_max * MS)
@@ -571,7 +623,7 @@ class Links:
         for request in sent:
             self._end(request, why if request is cause else RequestFailure.BROKEN, now, out)
         for request in queued:
-            self._end(request, RequestFailure.UNREACHABLE, now, out)
+            self._end(request, why if why in REFUSALS else RequestFailure.UNREACHABLE, now, out)
 
     def _leave(self, link: Link) -> None:
         del self._by_conn[link.conn]

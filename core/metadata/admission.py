@@ -34,6 +34,7 @@ from odradek.core.metadata.addresses import address_of, address_text
 from odradek.core.metadata.ports import MetadataServices
 from odradek.core.quorum import records as r
 from odradek.core.quorum.era import Era, EraRecord, era_in, era_record
+from odradek.core.quorum.image import ListenerAddress
 from odradek.core.raft.voters import Endpoint
 from odradek.core.types import Buffer, ConnId, NodeId, Now
 from odradek.core.wire.structs import encode_struct
@@ -84,6 +85,7 @@ class NodeAdmission:
         "_broker",
         "_foreign_voters",
         "_host",
+        "_last_addresses",
         "_metadata",
         "_own",
         "_probes_sent",
@@ -99,6 +101,8 @@ class NodeAdmission:
         self._host = host
         self._admitted: dict[ConnId, Introduction] = {}
         """The process at the other end of each admitted connection."""
+        self._last_addresses: dict[int, tuple[str, ...]] = {}
+        """By registered broker: the addresses in the introduction on its last connection that has closed."""
         self._foreign_voters: set[int] = set()
         """The voters whose latest response came from another history."""
         self._probes_sent = 0
@@ -293,9 +297,30 @@ class NodeAdmission:
             del self._admitted[conn]
             self._broker.sessions[conn].close(out)
 
+    def incarnations_of(self, node: NodeId) -> dict[ConnId, bytes]:
+        """Return the admitted connections of a node, each with the incarnation id of the process that has opened it."""
+        return {conn: peer.incarnation_id for conn, peer in self._admitted.items() if peer.node_id == node}
+
+    def inter_broker_address(self, node: NodeId) -> ListenerAddress | None:
+        """Return the registered address at which other nodes reach a broker, if this node knows which one that is.
+
+        The settings of a dedicated controller need not name the inter-broker listener. It then takes the broker's only
+        listener, or the one that the broker has named in its introductions.
+        """
+        registration = self._metadata.image.brokers.get(node)
+        listeners = () if registration is None else registration.endpoints
+        for listener in listeners:
+            text = address_text(Endpoint(listener.name, listener.host, listener.port))
+            if len(listeners) == 1 or text in self._last_addresses.get(node, ()):
+                return listener
+        return Neighbour(self._broker, node, PROBE_LANE).address
+
     def closed(self, conn: ConnId) -> None:
         """Forget a connection that has closed."""
-        self._admitted.pop(conn, None)
+        peer = self._admitted.pop(conn, None)
+        registration = None if peer is None else self._metadata.image.brokers.get(NodeId(peer.node_id))
+        if peer is not None and registration is not None and registration.incarnation == peer.incarnation_id:
+            self._last_addresses[peer.node_id] = peer.addresses
 
 
 def _is_history(era: Era) -> bool:

@@ -1,7 +1,7 @@
 """This module runs the background tasks of the active controller.
 
-* It fences brokers whose sessions expire.  A killed broker is detected sooner: its connections close, and it either
-  does not fetch metadata again in time, or its address refuses connections (`process_probe`).
+* It fences brokers whose sessions expire.  Only evidence that a process has died ends its session sooner
+  (`process_probe`).
 * It compares the logs that brokers report, for the partitions without an ISR (`log_comparison`).
 * It replaces the leaders from which other brokers cannot replicate (`leader_reports`).
 * It periodically moves leadership back to the preferred replicas (`elections`).
@@ -16,7 +16,7 @@ from __future__ import annotations
 
 from collections import deque
 from functools import partial
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from odradek.core.base.disk_faults import HEALED_FAULT_MS
 from odradek.core.base.machine import Out
@@ -27,7 +27,8 @@ from odradek.core.metadata.elections import Elections
 from odradek.core.metadata.leader_reports import LeaderReports
 from odradek.core.metadata.log_comparison import LogComparison
 from odradek.core.metadata.ports import MetadataServices
-from odradek.core.metadata.process_probe import ProcessProbe
+from odradek.core.metadata.process_probe import PAUSE_MS, ProcessProbe
+from odradek.core.quorum.image import ListenerAddress
 from odradek.core.quorum.leaders import Reporters
 from odradek.core.quorum.liveness import Liveness
 from odradek.core.quorum.view import Decision
@@ -40,10 +41,6 @@ from odradek.core.wire.brokers import BrokerHeartbeatRequest, BrokerHeartbeatRes
 if TYPE_CHECKING:
     from odradek.core.metadata.metadata_log import MetadataLog
     from odradek.core.metadata.waiting import DecisionWaiter
-
-REFETCH_DIVISOR: Final = 2
-"""After its connection has closed, a node must fetch metadata again within the heartbeat interval divided by this
-number."""
 
 
 class PropagationWait(NamedTuple):
@@ -64,13 +61,13 @@ class ControllerTasks:
         "_balance_at",
         "_broker",
         "_conns",
-        "_fetch_deadlines",
         "_heartbeat_conns",
         "_leader_reports",
         "_leaving",
         "_liveness",
         "_metadata",
         "_offsets_at_risk",
+        "_probes",
         "_propagation_waits",
         "_term_start_offset",
         "elections",
@@ -99,21 +96,17 @@ class ControllerTasks:
         """The end of the metadata log when this term began."""
         self.elections = Elections(broker, metadata)
         self.elections.elect_missing_leaders(now)
-        self._fetch_deadlines: dict[NodeId, Instant] = {}
-        """The time by which each node must fetch metadata again, if its connection has closed or was not opened yet.
-        This detects a killed process early: the kernel closes its connections at once, and no fetch follows."""
+        self._probes: dict[NodeId, ProcessProbe] = {}
+        """The probes of the brokers that have a session, but no connection on which they fetch metadata."""
         self._leader_reports = LeaderReports(metadata, self.elections)
         self.log_comparison = LogComparison(metadata, has_served=broker.ready)
-        for node in metadata.image.live_brokers():
-            if node != config.node_id:
-                self._miss(node, config.broker_heartbeat_interval_ms, now)
         self.start_sessions(now)
 
     def _schedule(self) -> None:
         """Set the timer to the next time at which something is due."""
-        dues = [self._balance_at, *(wait.due for wait in self._propagation_waits), *self._fetch_deadlines.values()]
+        dues = [self._balance_at, *(wait.due for wait in self._propagation_waits)]
         if self._liveness.deadline is not None:
-            dues.append(self._liveness.deadline)
+            dues += (self._liveness.deadline, self._liveness.wake_by)
         self._broker.timers.set(self, min(dues))
 
     def expire(self, now: Now, out: Out) -> None:
@@ -134,7 +127,8 @@ class ControllerTasks:
         The decisions that still wait to reach all brokers are committed, so their waiters are notified of success.
         """
         self._broker.timers.cancel(self)
-        self._fetch_deadlines.clear()
+        for node in list(self._probes):
+            self._cancel_probe(node)
         self.elections.close(now, out)
         waits, self._propagation_waits = self._propagation_waits, deque()
         for wait in waits:
@@ -145,6 +139,7 @@ class ControllerTasks:
     def start_sessions(self, now: Now) -> None:
         """Give a session to every other broker that is not fenced: at the beginning of the term, and after a decision
         was lost that may have fenced one."""
+        self._liveness.discount_pause(now.mono)
         for registration in self._metadata.image.brokers.values():
             if (
                 registration.node_id != self._broker.config.node_id
@@ -152,6 +147,7 @@ class ControllerTasks:
                 and not self.alive(registration.node_id)
             ):
                 self._liveness.renew(registration.node_id, registration.epoch, now.mono)
+                self._probe(registration.node_id, now.mono)
         self._schedule()
 
     def alive(self, node: NodeId) -> bool:
@@ -159,9 +155,11 @@ class ControllerTasks:
         return self._liveness.alive(node)
 
     def renew_session(self, node: NodeId, broker_epoch: int, conn: ConnId, now: Now) -> None:
-        """A broker registered or sent a heartbeat: restart its session."""
+        """A broker registered or sent a heartbeat: restart its session, and discard any evidence of its death."""
         if node != self._broker.config.node_id:
+            self._liveness.discount_pause(now.mono)
             self._liveness.renew(node, broker_epoch, now.mono)
+            self._probe(node, now.mono + PAUSE_MS * MS)
             self._heartbeat_conns[node] = max(conn, self._heartbeat_conns.get(node, conn))
             self._schedule()
 
@@ -181,31 +179,56 @@ class ControllerTasks:
         self._heartbeat_conns.pop(node, None)
 
     def closed(self, conn: ConnId, now: Now) -> None:
-        """Handle a closed connection. If it was a node's last one for metadata fetches, the node must fetch again
-        soon."""
+        """Handle a closed connection. If a broker has fetched metadata on it, its process may have died."""
         node = self._conns.pop(conn, None)
-        if node is not None and node not in self._conns.values():
-            self._miss(node, self._broker.config.broker_heartbeat_interval_ms // REFETCH_DIVISOR, now)
+        if node is not None:
+            self._probe(node, now.mono)
 
-    def _miss(self, node: NodeId, ms: int, now: Now) -> None:
-        """Give a node that has no connection `ms` to fetch metadata again, after which it counts as dead. Also try to
-        connect to it: if its address refuses connections, it counts as dead at once."""
-        self._fetch_deadlines[node] = now.mono + ms * MS
-        self._broker.timers.set(ProcessProbe(self._broker, node, self._gone), now.mono)
+    def _probe(self, node: NodeId, at: Instant) -> None:
+        """Begin a new probe of a broker at this time, if it has a session and does not fetch metadata."""
+        self._cancel_probe(node)
+        if self.alive(node) and node not in self._conns.values():
+            self._probes[node] = ProcessProbe(self._broker, node, self)
+            self._broker.timers.set(self._probes[node], at)
+
+    def _cancel_probe(self, node: NodeId) -> None:
+        if (probe := self._probes.pop(node, None)) is not None:
+            probe.cancel()
+
+    def address_of(self, node: NodeId) -> ListenerAddress | None:
+        """Return the address at which a broker is probed, or None if none is known."""
+        assert self._metadata.admission is not None
+        return self._metadata.admission.inter_broker_address(node)
+
+    def is_connected(self, node: NodeId) -> bool:
+        """Return whether the registered process of a broker has a connection to this node, on any listener. A process
+        of an early release does not introduce itself, so only the connection of its heartbeats is known."""
+        assert self._metadata.admission is not None
+        registration = self.elections.controller.image.brokers.get(node)
+        conns = [
+            conn
+            for conn, incarnation in self._metadata.admission.incarnations_of(node).items()
+            if registration is not None and incarnation == registration.incarnation
+        ]
+        if node in self._heartbeat_conns:
+            conns.append(self._heartbeat_conns[node])
+        sessions = self._broker.sessions
+        return any(conn in sessions and not sessions[conn].has_input_ended for conn in conns)
+
+    def process_died(self, node: NodeId, now: Now, out: Out) -> None:
+        """End the session of a broker whose probe has found that it is dead."""
+        out.note(NODE_GONE, level="warning", node=node)
+        self._liveness.discount_pause(now.mono)
+        self._liveness.end(node, now.mono)
         self._schedule()
-
-    def _gone(self, node: NodeId, now: Now, out: Out) -> None:
-        if node in self._fetch_deadlines:
-            self._fetch_deadlines[node] = now.mono
-            self._schedule()
 
     def _fence(self, now: Now, out: Out) -> None:
         """Fence brokers whose sessions have expired: they lose the leadership of their partitions."""
-        for node in [node for node, due in self._fetch_deadlines.items() if due <= now.mono]:
-            del self._fetch_deadlines[node]
-            out.note(NODE_GONE, level="warning", node=node)
-            self._liveness.end(node, now.mono)
-        for node, epoch in self._liveness.overdue(now.mono):
+        self._liveness.discount_pause(now.mono)
+        expired = self._liveness.overdue(now.mono)
+        for node, _ in expired:
+            self._cancel_probe(node)
+        for node, epoch in expired:
             try:
                 self._fence_broker(node, epoch, now, out)
             except WithdrawalNeeded as needed:
@@ -318,7 +341,7 @@ class ControllerTasks:
         """Handle a metadata fetch from a node: record that the node is alive, and notify the waiters whose metadata has
         now reached every live broker."""
         self._conns[conn] = node
-        self._fetch_deadlines.pop(node, None)
+        self._cancel_probe(node)
         while self._propagation_waits and self._all_know(self._propagation_waits[0].upto):
             self._propagation_waits.popleft().waiter.committed(now, out)
 

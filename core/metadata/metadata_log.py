@@ -135,7 +135,7 @@ class QuorumRequest:
 
     def on_no_response(self, why: RequestFailure, now: Now, out: Out) -> None:
         """Report that no response will come, and whether the reason is a failed connection."""
-        self._raft.on_no_response(self._token, now, out, why in (RequestFailure.BROKEN, RequestFailure.UNREACHABLE))
+        self._raft.on_no_response(self._token, now, out, why.is_disconnection)
         self._leaderless.on_no_response(self._to, now, out)
 
 

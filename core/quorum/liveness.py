@@ -3,12 +3,18 @@
 Sessions are not in the metadata log.  A new active controller gives every broker that is not fenced a full session,
 because it cannot know when they last sent a heartbeat.
 
+A controller whose own process stands still reads no heartbeats. That time must not count against the brokers, so the
+controller is woken several times in each session, and postpones all sessions by as much as a wake-up comes late.
+
 Invariant: sessions are in the order in which they expire, so the first one determines when to check again.
 """
 
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from odradek.core.types import MS, Instant, NodeId
+
+WAKE_UPS_PER_SESSION: Final = 3
+"""So a pause of the controller uses up at most a third of a session."""
 
 
 class BrokerSession(NamedTuple):
@@ -22,11 +28,22 @@ class Liveness:
     """The table of broker sessions. A session expires `timeout_ms` (`broker.session.timeout.ms`) after the last
     heartbeat."""
 
-    __slots__ = ("_sessions", "_timeout")
+    __slots__ = ("_sessions", "_timeout", "wake_by")
 
     def __init__(self, timeout_ms: int) -> None:
         self._timeout = timeout_ms * MS
         self._sessions: dict[NodeId, BrokerSession] = {}
+        self.wake_by: Instant = 0
+        """While there are sessions, `discount_pause` must be called again by this time."""
+
+    def discount_pause(self, now: Instant) -> None:
+        """Record that the controller runs, and give the sessions back the time for which it evidently did not. Call
+        this before `renew` and `overdue`."""
+        if (late := now - self.wake_by) > 0:
+            self._sessions = {
+                node_id: session._replace(ends=session.ends + late) for node_id, session in self._sessions.items()
+            }
+        self.wake_by = now + self._timeout // WAKE_UPS_PER_SESSION
 
     def renew(self, node_id: NodeId, epoch: int, now: Instant) -> None:
         """Restart the session of a broker that registered with `epoch`, or sent a heartbeat that was accepted."""

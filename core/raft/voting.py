@@ -33,6 +33,9 @@ REFUSES_STATIC_QUORUM: Final = (
 
 WITHOUT_ALL_VOTERS: Final = "the election goes on although not every voter has compared its log with this one"
 
+SAME_LEADER_BACKOFFS: Final = 5
+"""If a node names the leader that an observer cannot reach, the next fetch to it waits this many retry backoffs."""
+
 Due = tuple[Instant | None, ...]
 """The `act` function of each role returns these times, at which more work will be due. None entries are ignored."""
 
@@ -132,23 +135,17 @@ def act_resigned(raft: Raft, role: Resigned, now: Now, out: Out) -> Due:
 
 
 def look_for_leader(raft: Raft, now: Now, out: Out) -> None:
-    """Send a fetch to find the leader: to one node at a time, a voter or a bootstrap server."""
-    if any(waiting.expires > now.mono for waiting in raft.peers.in_flight.values()):
+    """Send a fetch to all other voters and bootstrap servers together, so that one that hangs delays nothing."""
+    if raft.log.durable != raft.log.end:
         return
     nodes = [(node, raft.voters.endpoints_of(node)) for node in raft.voters.ids if node != raft.key.id]
     nodes += [(NodeId(-2 - number), (endpoint,)) for number, endpoint in enumerate(raft.bootstrap)]
-    idle = [pair for pair in nodes if raft.peers.idle(pair[0], now.mono)]
-    if idle and raft.log.durable == raft.log.end:
-        to, endpoints = idle[raft.rng.randrange(len(idle))]
-        at = (raft.log.end, raft.log.last_epoch)
-        size = raft.config.fetch_bytes_max
-        raft.send_request(
-            to,
-            endpoints,
-            m.fetch_request(raft.cluster, raft.key, raft.epoch, at, raft.high_watermark, 0, size),
-            now,
-            out,
-        )
+    for to, endpoints in nodes:
+        if raft.peers.idle(to, now.mono):
+            at = (raft.log.end, raft.log.last_epoch)
+            size = raft.config.fetch_bytes_max
+            fetch = m.fetch_request(raft.cluster, raft.key, raft.epoch, at, raft.high_watermark, 0, size)
+            raft.send_request(to, endpoints, fetch, now, out)
 
 
 def _request_votes(raft: Raft, poll: Poll, pre: bool, now: Now, out: Out) -> None:
@@ -383,7 +380,11 @@ def apply_leader_info(
     if epoch > raft.epoch or (code in _STALE):
         known = leader not in (NO_NODE, raft.key.id) and (epoch, leader) == (raft.epoch, raft.leader)
         if known and isinstance(raft.role, Unattached) and not raft.may_campaign:
-            # An observer had given up its leader, and learns that it still leads.
+            # An observer has given up its leader, and another node names that leader again. The observer returns to it
+            # only for a new address. Otherwise it would wait at a leader that hangs, and miss the successor.
+            if _addresses(endpoints) <= _addresses(raft.voters.endpoints_of(leader)):
+                raft.peers.back_off_until(token.to, now.mono + SAME_LEADER_BACKOFFS * raft.config.retry_backoff_ms * MS)
+                return True
             raft.follow(leader, epoch, endpoints, now, out)
         raft.observe_leader(leader, epoch, endpoints, now, out)
         raft.back_off(token, now)
@@ -394,6 +395,10 @@ def apply_leader_info(
         raft.back_off(token, now)
         return code not in (ErrorCode.SNAPSHOT_NOT_FOUND, ErrorCode.POSITION_OUT_OF_RANGE)
     return False
+
+
+def _addresses(endpoints: Endpoints) -> set[tuple[str, int]]:
+    return {(endpoint.host, endpoint.port) for endpoint in endpoints}
 
 
 # Checks of requests ---------------------------------------------------------------------------------------------------

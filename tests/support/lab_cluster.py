@@ -165,8 +165,9 @@ class LabCluster:
     def _connect(self, node: int, lab: Lab, dial: ef.Dial) -> None:
         to = dial.port % 100 % 90
         there = self.labs.get(to)
-        if there is None or (node, to) in self.cut or (to, node) in self.cut:
-            lab.feed(ev.Closed(dial.conn))
+        is_cut = (node, to) in self.cut or (to, node) in self.cut
+        if there is None or is_cut:
+            lab.feed(ev.Closed(dial.conn, was_refused=not is_cut))
             return
         there.conns += 1
         conn = ConnId(there.conns)

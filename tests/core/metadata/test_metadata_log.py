@@ -314,6 +314,7 @@ def test_a_log_that_is_disowned_while_the_node_stops_is_cut_by_the_next_process(
     others = [node for node in cluster.labs if node != old]
     cluster.cut |= {pair for one in others for pair in ((old, one), (one, old))}
     cluster.disconnect(old)
+    cluster.client(old).send(creation("uncommitted"))
     log = cluster.labs[old].node.broker.metadata.log
     assert cluster.run(10_000, lambda: any(cluster.labs[one].node.broker.metadata.controller for one in others))
     assert log.end > cluster.labs[old].node.broker.metadata.raft.high_watermark
