@@ -105,6 +105,7 @@ class Broker:
         "commit_priority",
         "compaction_enabled",
         "config",
+        "connections_turned_away",
         "controllers",
         "coordinators",
         "copied",
@@ -200,6 +201,8 @@ class Broker:
         """The number of connections that each listener has accepted since the start."""
         self.closed: dict[str, int] = {}
         """The number of accepted connections that have been closed, by listener."""
+        self.connections_turned_away = 0
+        """How many connections that may have been those of other nodes a limit has closed or delayed."""
         self.backlog = Backlog(limits.queued_request_bytes)
         self.links = Links(limits, Random(config.node_id), f"node-{config.node_id}")
         """Connections to other nodes.  Their randomness only spreads actions in time, so the node's id seeds it."""

@@ -8,7 +8,8 @@ A *machine* is here a computer (`broker.machine`). A *failure domain* is a rack 
 and otherwise a machine.
 
 Invariant: a node is blamed only if two failure domains have failed links to the suspected node, machine or rack, and
-each of the two has since passed a test with another domain. A test between these two counts.
+each of the two has since passed a test with another domain. A test between these two counts. In addition, the fault
+must do harm: replication fails too, or clients are shut out. A failed test alone is only reported.
 """
 
 from collections import Counter
@@ -30,26 +31,38 @@ BUSY_FAILED_CHECKS: Final = 8
 
 
 class LinkState(IntEnum):
-    """What the source of a link has observed of its target. The numbers are sent between nodes."""
+    """What the source of a link has observed of its target. The numbers are sent between nodes, and a node takes a
+    number that its release does not know for `PENDING`."""
 
     PASSED = 0
     """A new connection has carried a large message in each direction."""
     PENDING = 1
-    """A test or a fetch takes long, and may still succeed."""
+    """A test takes long, and may still succeed."""
     SLOW_FETCH = 2
     """The response to a fetch takes long, and its bytes keep arriving."""
     NO_CONNECTION = 3
+    """A test could not open its connection."""
     NO_RESPONSE = 4
     """A test has opened its connection, and then received an error or nothing."""
     STALLED_FETCH = 5
     """The tests pass, but fetches receive only errors or nothing, also on a new connection."""
     TOO_SLOW = 6
     """The target has failed a test of its speed, and a third node has passed a much harder one."""
+    SILENT_FETCH = 7
+    """Fetches have received only errors or nothing for some seconds."""
+    DENIED = 8
+    """The target has refused the login of a test, or its right to send it."""
+    NO_CONTROLLER_CONNECTION = 9
+    """A test could not connect to the controller listener of a broker, which the broker's clients do not use."""
+    TARGET_FULL = 10
+    """A test could not connect to a node that reports that it turns connections away, because it is at a limit."""
 
 
 FAULTS_OF_TARGET: Final = (LinkState.STALLED_FETCH, LinkState.TOO_SLOW)
 """These failures are evidence only against the target. An ordinary test does not show them."""
-FAILURES: Final = (LinkState.NO_CONNECTION, LinkState.NO_RESPONSE, *FAULTS_OF_TARGET)
+NOT_CONNECTED: Final = (LinkState.NO_CONNECTION, LinkState.NO_CONTROLLER_CONNECTION)
+FAILURES: Final = (*NOT_CONNECTED, LinkState.NO_RESPONSE, LinkState.DENIED, LinkState.TARGET_FULL, *FAULTS_OF_TARGET)
+REPLICATION_FAILURES: Final = (LinkState.SILENT_FETCH, *FAULTS_OF_TARGET)
 
 
 class ObservedLink(NamedTuple):
@@ -75,7 +88,7 @@ class ObservedLink(NamedTuple):
     @property
     def is_in_doubt(self) -> bool:
         """Whether the link has failed, or may be about to."""
-        return self.state is LinkState.PENDING or self.state in FAILURES
+        return self.state in (LinkState.PENDING, LinkState.SILENT_FETCH) or self.state in FAILURES
 
 
 class LinkVerdict(NamedTuple):
@@ -97,7 +110,8 @@ def judge(
     bytes_per_s: Mapping[NodeId, int],
     blamed: Collection[NodeId],
 ) -> LinkVerdict:
-    """Blame the smallest node, machine or rack that is an end of every failed link, if two witnesses agree.
+    """Blame the smallest node, machine or rack that is an end of every failed link, if two witnesses agree, and if the
+    fault does harm (`_Evidence.shows_harm`).
 
     `links` connect running nodes, `bytes_per_s` is the traffic of each node, and `blamed` are the nodes that earlier
     verdicts have blamed. A *witness* is a failure domain (`quorum.sites`) with a node whose link to the suspect has
@@ -111,6 +125,8 @@ def judge(
         A-B, A-C                                A           B and C work with each other
         A-B, A-C, of only one node of A         that node   it is the smallest explanation
         of all machines in one rack of three    those       they are the smallest explanation
+        A cannot connect; its fetches go on     none        it serves its clients, and replicates
+        A is full, or refuses logins            none        the same holds, unless fetches fail too
         A-B                                     none        either end may be faulty
         A-B, of several nodes of B              none        B is one witness
         A-B, A-C; B and C share a rack of three none        that rack is one witness
@@ -128,7 +144,7 @@ def judge(
     cleared = [node for node in sorted(blamed) if evidence.clears(node)]
     slow_leaders = sorted({link.target for link in links if link.state is LinkState.SLOW_FETCH} - evidence.busy)
     for suspects in evidence.explanations():
-        if len(evidence.witnesses_against(suspects)) >= WITNESSES_MIN:
+        if len(evidence.witnesses_against(suspects)) >= WITNESSES_MIN and evidence.shows_harm(suspects):
             failures = {node: evidence.failures_of_machine(node) for node in sorted(suspects)}
             return LinkVerdict({node: failed for node, failed in failures.items() if failed}, cleared, [], slow_leaders)
     return LinkVerdict({}, cleared, evidence.failed, slow_leaders)
@@ -192,6 +208,20 @@ class _Evidence:
             and self.domains[peer] != self.domains[node]
             for peer, link in others
         )
+
+    def shows_harm(self, suspects: frozenset[NodeId]) -> bool:
+        """Return whether replication from or to a suspect fails, or a suspect shuts clients out.
+
+        It shuts them out if it accepts no connections, or if it loses large messages. In both cases the records of
+        producers never arrive, so replication has nothing at which it could fail.
+        """
+        for suspect in sorted(suspects):
+            for _, link in self.links_of[suspect]:
+                accepts_none = link.state is LinkState.NO_CONNECTION and link.target == suspect
+                shuts_clients_out = link.has_failed and (accepts_none or link.state is LinkState.NO_RESPONSE)
+                if shuts_clients_out or link.state in REPLICATION_FAILURES:
+                    return True
+        return False
 
     def failures_of_machine(self, node: NodeId) -> list[ObservedLink]:
         machines = self.machines

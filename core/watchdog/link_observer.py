@@ -81,7 +81,10 @@ class LinkObserver:
             if is_outdated or target not in (self._broker_target(target.node), self._voter_target(target.node)):
                 del self._tests[target]
             elif test.state is not None:
-                links.append(ObservedLink(self._id, target.node, test.state, self._check - test.since))
+                state = test.state
+                if state is LinkState.NO_CONNECTION and not target.listener and target.node in members.brokers:
+                    state = LinkState.NO_CONTROLLER_CONNECTION
+                links.append(ObservedLink(self._id, target.node, state, self._check - test.since))
         links += self._fetch_links(now, out)
         for node, speed_test in self._speed_tests.items():
             if speed_test.is_too_slow:
@@ -104,9 +107,8 @@ class LinkObserver:
                 self._reconnected_at[leader] = self._check
                 self._broker.links.abandon(REPLICATION_LANE, target.host, target.port, now, out)
             has_failed = self._check - self._reconnected_at.get(leader, self._check) >= RECONNECT_CHECKS
-            yield ObservedLink(
-                self._id, leader, LinkState.STALLED_FETCH if has_failed else LinkState.PENDING, BUSY_FAILED_CHECKS
-            )
+            state = LinkState.STALLED_FETCH if has_failed else LinkState.SILENT_FETCH
+            yield ObservedLink(self._id, leader, state, BUSY_FAILED_CHECKS)
         for leader, bytes_per_s in following.slow_leaders(SLOW_FETCH_MS, now.mono).items():
             yield ObservedLink(self._id, leader, LinkState.SLOW_FETCH, bytes_per_s=bytes_per_s)
 

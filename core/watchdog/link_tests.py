@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.cluster.links import Links, RequestFailure
+from odradek.core.errors import ErrorCode
 from odradek.core.limits import KIB
 from odradek.core.types import Now
 from odradek.core.watchdog.blame import FLOOR_BYTES_PER_S, LinkState
@@ -56,11 +57,17 @@ class Exchange:
         self._links.send_request(self._lane, host, port, request, timeout_ms, self, now, out, listener)
 
     def on_response(self, body: CheckPeerResponse, now: Now, out: Out) -> None:
-        self.state = LinkState.NO_RESPONSE if body.error_code else LinkState.PASSED
+        if body.error_code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
+            self.state = LinkState.DENIED
+        else:
+            self.state = LinkState.NO_RESPONSE if body.error_code else LinkState.PASSED
         self._links.disconnect(self._lane, self._target.host, self._target.port, out)
 
     def on_no_response(self, why: RequestFailure, now: Now, out: Out) -> None:
-        self.state = LinkState.NO_RESPONSE if why.sent else LinkState.NO_CONNECTION
+        if why is RequestFailure.LOGIN_REFUSED:
+            self.state = LinkState.DENIED
+        else:
+            self.state = LinkState.NO_RESPONSE if why.sent else LinkState.NO_CONNECTION
 
 
 class PatientExchange(Exchange):

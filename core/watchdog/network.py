@@ -24,6 +24,7 @@ from odradek.core.types import MS, Instant, NodeId, Now
 from odradek.core.watchdog.blame import (
     BUSY_FAILED_CHECKS,
     FAULTS_OF_TARGET,
+    NOT_CONNECTED,
     LinkState,
     LinkVerdict,
     ObservedLink,
@@ -31,7 +32,15 @@ from odradek.core.watchdog.blame import (
 )
 from odradek.core.watchdog.link_observer import REPORTED_MAX, LinkObserver, Members
 from odradek.core.watchdog.link_tests import LANE
-from odradek.core.watchdog.network_faults import BROKEN_LINK, CUT_OFF, UNREACHABLE, Fault, named_nodes
+from odradek.core.watchdog.network_faults import (
+    BROKEN_LINK,
+    CONNECTIONS_FULL,
+    CUT_OFF,
+    LOGIN_REFUSED,
+    UNREACHABLE,
+    Fault,
+    named_nodes,
+)
 from odradek.core.watchdog.peers import PeerChecks
 from odradek.core.wire.peers import LinkReport, ReportedLink
 
@@ -41,6 +50,9 @@ SETTLED_CHECKS: Final = 9
 """In this time, a test that began while its target did not run has timed out, and the next one is reported."""
 TRAFFIC_CHECKS: Final = 5
 """A node's traffic is averaged over this many checks."""
+FULL_CHECKS: Final = 7
+"""A node reports that it is full for this many checks after it has turned a connection away. That is longer than the
+timeout of a test."""
 BLAMED_MS_MIN: Final = 30_000
 DOUBLINGS_MAX: Final = 5
 """If a node is blamed although it passes the link tests, those cannot show that its fault is over. Each such blame of
@@ -57,7 +69,12 @@ SYMPTOMS: Final = {
     LinkState.NO_RESPONSE: "no large messages",
     LinkState.STALLED_FETCH: "fetches stall",
     LinkState.TOO_SLOW: "too slow",
+    LinkState.DENIED: "the login or a right is refused",
+    LinkState.NO_CONTROLLER_CONNECTION: "no new connection to the controller listener",
+    LinkState.TARGET_FULL: "a limit on connections is reached",
 }
+NOT_OF_THE_NETWORK: Final = {LinkState.DENIED: LOGIN_REFUSED, LinkState.TARGET_FULL: CONNECTIONS_FULL}
+"""The failures in which a running peer refuses, each with the kind of fault as which it is reported."""
 
 
 class Blame(NamedTuple):
@@ -80,6 +97,8 @@ class NetworkWatch:
         """What the last check has observed; None while this node starts or stops."""
         self._traffic: deque[tuple[Instant, int]] = deque(maxlen=TRAFFIC_CHECKS + 1)
         """The times of the recent checks, each with the bytes that this node had moved by then."""
+        self._turned_away: deque[int] = deque(maxlen=FULL_CHECKS + 1)
+        """For each recent check, how many connections this node had turned away by then."""
         self._running_checks: dict[tuple[NodeId, int], int] = {}
         """By node id and broker epoch: for how many checks that process has reported without a gap."""
         self._sites: dict[NodeId, Site] = {}
@@ -99,6 +118,7 @@ class NetworkWatch:
     def check(self, is_serving: bool, now: Now, out: Out) -> None:
         """Observe this node's links, judge all links, and begin the next tests."""
         self._traffic.append((now.mono, self._broker.links.moved_bytes))
+        self._turned_away.append(self._broker.connections_turned_away)
         if not is_serving:
             self._own_links = None
             self.settled = frozenset()
@@ -107,7 +127,7 @@ class NetworkWatch:
         reports = self._fresh_reports()
         self._count_running(reports)
         self._own_links = self._observer.observe(self._members(reports), now, out)
-        links = [*self._own_links, *self._reported_links(reports)]
+        links = self._mark_full_targets([*self._own_links, *self._reported_links(reports)], reports)
         if self._id in self._peers.voters:
             self._judge(links, reports, now)
         else:
@@ -145,7 +165,23 @@ class NetworkWatch:
             suspects=tuple(self._suspects[:NAMED_MAX]) if self._id in self._peers.voters else (),
             slow_leaders=tuple(self._verdict.slow_leaders[:NAMED_MAX]),
             receiver_fault="" if blame is None else blame.kind.name,
+            is_full=self._is_full,
         )
+
+    @property
+    def _is_full(self) -> bool:
+        return self._turned_away[0] < self._turned_away[-1]
+
+    def _mark_full_targets(self, links: list[ObservedLink], reports: Mapping[NodeId, LinkReport]) -> list[ObservedLink]:
+        """Return the links, with the state `TARGET_FULL` where that explains a missing connection. The source of a link
+        cannot know this, because a proxy whose server is cut off closes new connections just as a full node does."""
+        is_full = {node: report.is_full for node, report in reports.items()} | {self._id: self._is_full}
+        return [
+            link._replace(state=LinkState.TARGET_FULL)
+            if link.state in NOT_CONNECTED and is_full.get(link.target)
+            else link
+            for link in links
+        ]
 
     def _bytes_per_s(self) -> int:
         (first_at, first_bytes), (last_at, last_bytes) = self._traffic[0], self._traffic[-1]
@@ -213,8 +249,10 @@ class NetworkWatch:
         """Return the kind and the description of the fault of a node that the current verdict blames."""
         blamed = self._verdict.blamed
         peers = named_nodes(end for link in failed for end in link.ends if end not in blamed)
-        if any(link.state is not LinkState.NO_CONNECTION for link in failed):
-            return STALLED_LEADER, f"runs, but its links with {peers} fail: {_symptoms(failed)}"
+        if any(link.state not in NOT_CONNECTED for link in failed):
+            causes = (NOT_OF_THE_NETWORK[link.state] for link in failed if link.state in NOT_OF_THE_NETWORK)
+            kind = FaultKind(STALLED_LEADER.name, next(causes, STALLED_LEADER).advice)
+            return kind, f"runs, but its links with {peers} fail: {_symptoms(failed)}"
         if any(link.target not in blamed for link in failed):
             return CUT_OFF, f"cannot connect to {peers}, although they run"
         address = Neighbour(self._broker, node, LANE).address
@@ -236,13 +274,20 @@ class NetworkWatch:
         unexplained = self._verdict.unexplained
         if self.settled.isdisjoint(self._peers.voters):  # No voter gets this node's report.
             unexplained = [link for link in self._own_links or () if link.has_failed and link.ends <= self.settled]
-        by_source: dict[NodeId, list[ObservedLink]] = {}
+        by_fault: dict[tuple[NodeId, FaultKind], list[ObservedLink]] = {}
         for link in sorted(link for link in unexplained if link.age_checks >= BUSY_FAILED_CHECKS)[:BROKEN_LINKS_MAX]:
-            by_source.setdefault(link.source, []).append(link)
-        for source, failed in by_source.items():
-            targets = named_nodes(link.target for link in failed)
-            yield source, BROKEN_LINK, f"has no working link to {targets}: {_symptoms(failed)}"
+            kind = NOT_OF_THE_NETWORK.get(link.state, BROKEN_LINK)
+            by_fault.setdefault((link.target if kind is CONNECTIONS_FULL else link.source, kind), []).append(link)
+        for (node, kind), failed in by_fault.items():
+            peers = named_nodes(end for link in failed for end in link.ends if end != node)
+            if kind is CONNECTIONS_FULL:
+                yield node, kind, f"is at a limit on connections, and accepts no new one from {peers}"
+            else:
+                yield node, kind, f"has no working link to {peers}: {_symptoms(failed)}"
 
 
 def _symptoms(failed: list[ObservedLink]) -> str:
-    return ", ".join(SYMPTOMS[state] for state in sorted({link.state for link in failed}))
+    states = {link.state for link in failed}
+    if LinkState.NO_CONNECTION in states:
+        states.discard(LinkState.NO_CONTROLLER_CONNECTION)
+    return ", ".join(SYMPTOMS[state] for state in sorted(states))

@@ -12,7 +12,17 @@ CUT_OFF: Final = FaultKind("cut-off", "Check the firewall, the routes and the na
 BROKEN_LINK: Final = FaultKind(
     "broken-link",
     "Check the firewalls, the routes and the MTU between these nodes, and their advertised.listeners. "
-    "No single machine or rack is clearly at fault, so no leader moves.",
+    "No leader moves, unless one machine or rack is clearly at fault and that stops replication or shuts clients out.",
+)
+LOGIN_REFUSED: Final = FaultKind(
+    "login-refused",
+    "Check that the nodes agree on the user and password with which they log in to each other, and that this user has "
+    "the right ClusterAction. The logs of both nodes have the reason.",
+)
+CONNECTIONS_FULL: Final = FaultKind(
+    "connections-full",
+    "Find the clients that open so many connections, or raise the limit that the node's log names, such as "
+    "max.connections. A listener that only nodes use keeps their connections apart from those of clients.",
 )
 
 Fault = tuple[int, FaultKind, str]

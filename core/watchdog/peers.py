@@ -129,6 +129,8 @@ class PeerProbe:
         if why is RequestFailure.UNSUPPORTED:
             self.misses = 0
             self.is_older = True
+        elif why is RequestFailure.LOGIN_REFUSED:
+            self.misses = 0  # The network works.
         self._peers.on_result(now, out)
 
     def _reset(self) -> None:

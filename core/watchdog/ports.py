@@ -13,6 +13,7 @@ class WatchdogServices(ClusterServices, Protocol):
     """What is needed to check a node and its peers, and to end its roles."""
 
     sessions: dict[ConnId, Session]
+    connections_turned_away: int
     coordinators: dict[str, ShardHosts[Any]]
 
     @property

@@ -22,13 +22,14 @@ from typing import TYPE_CHECKING, Final
 from odradek.core.base.machine import Out
 from odradek.core.base.observations import FaultKind, Observed
 from odradek.core.cluster.registration import BrokerRegistration, RegistrationState
+from odradek.core.config.address import Address
 from odradek.core.quorum import level
 from odradek.core.replica.context import NO_BROKER_EPOCH
 from odradek.core.types import MS, Instant, NodeId, Now, Offset
 from odradek.core.watchdog import reachability, superseded
 from odradek.core.watchdog.clock import ClockState, WallClock
 from odradek.core.watchdog.disk import SLOW_MS, DiskWatch
-from odradek.core.watchdog.network_faults import CUT_OFF, UNREACHABLE, Fault
+from odradek.core.watchdog.network_faults import CUT_OFF, LOGIN_REFUSED, UNREACHABLE, Fault
 from odradek.core.watchdog.peers import PATIENCE_CHECKS, PeerChecks, PeerProbe
 from odradek.core.watchdog.ports import WatchdogServices
 from odradek.core.wire.keys import ApiKey
@@ -162,7 +163,7 @@ class Watchdog:
         self._compare_clocks(now)
 
         own_network_fault, network_faults = self._check_network(now.mono - self._due >= PAUSE_MS * MS, now, out)
-        self._report_faults(network_faults, out)
+        self._report_faults(network_faults + self._refused_logins(now), out)
         self._judge(own_network_fault, now, out)
         self._give_way(now, out)
         self._send_clients_on(now, out)
@@ -263,6 +264,13 @@ class Watchdog:
         is_serving = registration is None or (broker.ready and registration.state is RegistrationState.IN)
         self.network.check(is_serving, now, out)
         return self.network.own_fault(), list(self.network.faults())
+
+    def _refused_logins(self, now: Now) -> list[Fault]:
+        """Return a fault if other nodes keep refusing the logins of this one. It may then exchange no reports with
+        them, so the judgement over all links would not show it."""
+        links = self._broker.links.refusing_logins(PATIENCE_CHECKS * self._interval_ms, now.mono)
+        addresses = ", ".join(sorted({str(Address(link.host, link.port)) for link in links}))
+        return [(self._broker.config.node_id, LOGIN_REFUSED, f"has its login refused at {addresses}")] if links else []
 
     def _is_slower_than_most(self) -> bool:
         """Return whether this node's disk is slow, and that of most witnesses is clearly faster."""

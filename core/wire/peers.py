@@ -32,6 +32,8 @@ class LinkReport:
     """From a voter: the nodes whose speed should be tested."""
     receiver_fault: str = string()
     """From the active controller: the name of the fault for which it blames the receiver, if it does."""
+    is_full: bool = boolean(tag=0)
+    """Whether a limit of the sender has recently turned away a connection that may have been a node's."""
 
 
 @struct

@@ -102,6 +102,28 @@ def test_stalled_fetches_count_only_against_the_leader(stalled, blamed):
     assert list(judge(observed(THREE, stalled, LinkState.STALLED_FETCH), THREE, {}, ()).blamed) == blamed
 
 
+@pytest.mark.parametrize(
+    ("state", "failed"),
+    [
+        (LinkState.NO_CONNECTION, "12 13"),
+        (LinkState.NO_CONTROLLER_CONNECTION, "21 31"),
+        (LinkState.TARGET_FULL, "21 31"),
+        (LinkState.DENIED, "12 13 21 31"),
+    ],
+)
+def test_failed_tests_that_shut_no_client_out_blame_a_node_only_if_replication_fails_too(state, failed):
+    tests = observed(THREE, failed, state)
+    fetch = ObservedLink(int(failed[0]), int(failed[1]), LinkState.SILENT_FETCH)
+
+    assert not judge(tests, THREE, {}, ()).blamed
+    assert len(judge(tests, THREE, {}, ()).unexplained) == len(failed.split())
+    assert list(judge([*tests, fetch], THREE, {}, ()).blamed) == [1]
+
+
+def test_a_node_that_accepts_no_connections_is_blamed_although_it_replicates():
+    assert list(judge(observed(THREE, "21 31", LinkState.NO_CONNECTION), THREE, {}, ()).blamed) == [1]
+
+
 def test_a_second_bad_machine_is_found_while_the_first_is_still_blamed():
     verdict = judge(observed(FOUR, "14 24 34 21 31"), FOUR, {}, [4])
 

@@ -56,6 +56,43 @@ def test_an_idle_leader_with_bad_links_stays_aside_until_it_passes_its_test(stri
     assert cluster.run(PROMISED_MS, lambda: cluster.partition("led").leader == bad)
 
 
+@pytest.mark.parametrize("is_controller", [False, True])
+def test_a_node_that_opens_no_new_connections_but_replicates_is_only_reported(is_controller):
+    cluster = BadMachines()
+    bad, *others = sorted(cluster.labs, key=lambda node: (node == cluster.controller) != is_controller)
+    cluster.create("led", [bad, *others])
+    cluster.create("followed", [*others, bad])
+    cluster.run(1000)
+    cluster.firewall(bad, inbound=False, resets=False)
+    cluster.run(PROMISED_MS)
+
+    assert not has_blamed(cluster)
+    assert all(cluster.write(topic) for topic in ("led", "followed"))
+    assert cluster.faults(*cluster.labs) == {(bad, "broken-link")}
+
+
+@pytest.mark.parametrize("stops_replication", [False, True])
+def test_a_full_node_is_reported_as_full_and_gives_way_only_if_no_follower_can_replicate(stops_replication):
+    cluster = BadMachines()
+    full, *others = sorted(cluster.labs, key=lambda node: node == cluster.controller)
+    cluster.create("led", [full, *others])
+    cluster.run(1000)
+
+    def turn_away(source, target, port):
+        cluster.labs[full].node.broker.connections_turned_away += target == full
+        return target == full
+
+    cluster.firewall(full, inbound=True, resets=stops_replication)
+    cluster.is_blocked = turn_away
+    cluster.run(PROMISED_MS)
+
+    assert (cluster.partition("led").leader != full) == stops_replication
+    (seen,) = state_of(cluster.client(cluster.controller)).observations
+    assert (seen.node, seen.kind) == (full, "stalled-leader" if stops_replication else "connections-full")
+    assert "max.connections" in seen.advice
+    assert "firewall" not in seen.advice
+
+
 def test_a_blamed_node_is_elected_last_but_still_elected():
     cluster = BadMachines(4, roles=brokers_only(4), min_insync_replicas="3")
     cluster.create("triple", [4, 1, 2])

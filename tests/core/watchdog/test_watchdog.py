@@ -43,7 +43,7 @@ def with_topic(is_controller=False, **settings):
 # Each fault occurs, and each kind of fault strikes both the controller and another node.
 @pytest.mark.parametrize(
     ("fault", "is_controller", "level_max"),
-    [(fault, True, level.NEWEST) for fault in ("hung writes", "slow syncs", "inbound", "new outbound", "clock")]
+    [(fault, True, level.NEWEST) for fault in ("hung writes", "slow syncs", "inbound", "outbound", "clock")]
     + [(fault, False, level.NEWEST) for fault in ("hung syncs", "new inbound", "outbound", "clock")]
     + [(fault, "new" in fault, level.STALLED_LEADERS) for fault in FAULTS if "bound" in fault],
 )
@@ -212,7 +212,7 @@ def test_a_request_of_another_process_cannot_speak_for_a_broker():
 def test_a_replaced_leader_that_cannot_read_the_metadata_sends_its_clients_on(fault):
     cluster, bad, _ = with_topic()
     FAULTS[fault][1](cluster, bad)
-    cluster.run(3000)
+    cluster.run(10_000 if fault == "outbound" else 3000)  # Followers replicate from it until its session has expired.
     client = cluster.client(bad)
     client.send(production("led", batch(b"x"), timeout_ms=60_000), 12)
 
