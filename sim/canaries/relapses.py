@@ -17,6 +17,7 @@ import attrs
 
 from odradek.sim.canaries.edits import Edit, edited
 from odradek.sim.canaries.scenes import SCENES
+from odradek.sim.canaries.self_harm import FENCES_WITHOUT_A_REFUSAL
 from odradek.sim.plans.plan import Plan, about_from_json, from_json, to_json
 from odradek.sim.run import OK, WRONG, Outcome, perform
 
@@ -589,6 +590,13 @@ RELAPSES: Final[dict[str, Relapse]] = {
     ),
     "partition-that-the-quorum-forgot": _without(
         "core.kernel.catalog", "while len(topic.leaders) > count:", "while False:", "IndexError"
+    ),
+    "fenced-during-a-proxy-restart": Relapse(FENCES_WITHOUT_A_REFUSAL, ("FencedInTime", "HealthyLeaderStays")),
+    "fenced-while-its-resolver-fails": _without(
+        "core.cluster.host_names", "name.fresh_until = 0", "name.addresses = ()", "FencedByAFault", "HealthyLeaderStays"
+    ),
+    "fenced-after-a-pause-of-the-controller": _without(
+        "core.quorum.liveness", "session.ends + late", "session.ends", "HealthyLeaderStays"
     ),
     "woken-again-and-again": _without(
         "core.log.commit",

@@ -1,4 +1,4 @@
-"""This module lists planted bugs by which a cluster deposes healthy leaders. Release 0.6.0 had them all."""
+"""This module lists planted bugs by which a cluster deposes healthy leaders. Each was in a release."""
 
 from collections.abc import Sequence
 from typing import Any, Final
@@ -13,7 +13,7 @@ from odradek.sim.canaries.planted import Canary, Patch
 from odradek.sim.canaries.scene_builder import Scene
 from odradek.sim.plans.draw import draw_plan
 from odradek.sim.plans.plan import Plan
-from odradek.sim.workloads import bad_machine, ordinary_day
+from odradek.sim.workloads import bad_machine, network_day, ordinary_day
 from odradek.sim.workloads.table import extended
 from odradek.sim.world.randomness import stream
 
@@ -35,6 +35,11 @@ def _wrong_mtu(plan: Plan) -> Plan:
     return attrs.evolve(plan, clients=(attrs.evolve(injector, options=options),))
 
 
+def _network_day(plan: Plan) -> Plan:
+    """Return the plan that this seed draws for the workload `network-day`, at its usual length."""
+    return draw_plan(plan.seed, within=True, nodes=3, workloads=(network_day.NAME, "fast-ending"))
+
+
 def _any_two_reporters() -> list[Patch]:
     def count_reporters(links: Sequence[ObservedLink], *others: Any) -> LinkVerdict:
         reports: dict[NodeId, dict[NodeId, ObservedLink]] = {}
@@ -47,6 +52,10 @@ def _any_two_reporters() -> list[Patch]:
     return [Patch(network, "judge", count_reporters)]
 
 
+FENCES_WITHOUT_A_REFUSAL: Final = Edit(
+    "odradek.core.metadata.process_probe", "if why is not RequestFailure.REFUSED:", "if False:"
+)
+
 SELF_HARM_CANARIES: Final = (
     Canary(
         "lock-out",
@@ -58,6 +67,14 @@ SELF_HARM_CANARIES: Final = (
         edit=Edit(
             "odradek.core.connections.reserve", "if clients.has_peers or clients.is_used_by_nodes(listener) or", "if"
         ),
+    ),
+    Canary(
+        "early-fencing",
+        "a broker whose connections have closed counts as dead although its address refuses nothing",
+        ("FencedInTime", "HealthyLeaderStays"),
+        list,
+        _network_day,
+        edit=FENCES_WITHOUT_A_REFUSAL,
     ),
     Canary(
         "busy-leader",

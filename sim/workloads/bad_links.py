@@ -11,8 +11,9 @@ from typing import Final
 import attrs
 
 from odradek.sim.plans.plan import FaultPlan, Plan
+from odradek.sim.world.disturbances import RESOLVER
 from odradek.sim.world.faults import KINDS
-from odradek.sim.world.net import ACCEPT_NONE, LOSE_LARGE, PROXY_RESTART, RESOLVER
+from odradek.sim.world.net import ACCEPT_NONE, LOSE_LARGE, PROXY_RESTART
 from odradek.sim.world.randomness import between, chosen
 
 FAULTS: Final = (LOSE_LARGE, ACCEPT_NONE, PROXY_RESTART, RESOLVER)

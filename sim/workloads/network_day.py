@@ -13,11 +13,13 @@ from typing import Final
 import attrs
 
 from odradek.sim.plans.plan import FaultPlan, Plan
+from odradek.sim.simulation import Simulation
 from odradek.sim.workloads import controllers, defaults, distance
-from odradek.sim.workloads.ordinary_day import DRAWN_TIMEOUTS, STANDARD_CLIENTS
+from odradek.sim.workloads.ordinary_day import DRAWN_TIMEOUTS, STANDARD_CLIENTS, expect_no_harm
 from odradek.sim.world import aiming, roles
+from odradek.sim.world.disturbances import RESOLVER
 from odradek.sim.world.faults import KINDS
-from odradek.sim.world.net import PROXY_RESTART, RESOLVER
+from odradek.sim.world.net import PROXY_RESTART
 from odradek.sim.world.randomness import between, chosen
 
 NAME: Final = "network-day"
@@ -63,6 +65,11 @@ def extend(plan: Plan, rng: Random) -> Plan:
         off=tuple(sorted({*plan.off, *KINDS} - {fault.kind for fault in faults})),
         clients=tuple(client for client in plan.clients if client.kind in STANDARD_CLIENTS),
     )
+
+
+def attach(run: Simulation) -> None:
+    """Let the checkers accept no change of a leader, and no loss of a record with `acks=1`."""
+    expect_no_harm(run)
 
 
 def _mishap(plan: Plan, kind: str, at_ms: int, rng: Random) -> FaultPlan:

@@ -126,12 +126,18 @@ def _bulk_clients(load: str, capacity_bytes: int, rng: Random) -> list[ClientPla
     ]
 
 
-def attach(run: Simulation) -> None:
-    """Give the run its programs, and let the checkers accept no harm."""
+def expect_no_harm(run: Simulation) -> Harmless:
+    """Add the checker `Harmless` to a run, and return it."""
     checker = Harmless(run.ledger.evidence, is_overloaded=any(client.kind == PRODUCER for client in run.plan.clients))
     run.watch.others.append(checker)
     for ledger in run.ledgers:
         ledger.may_be_cut = checker.may_be_cut
+    return checker
+
+
+def attach(run: Simulation) -> None:
+    """Give the run its programs, and let the checkers accept no harm."""
+    checker = expect_no_harm(run)
     run.programs |= {
         NAME: partial(_operate, run.operator, checker),
         PRODUCER: bulk.bulk_producer,

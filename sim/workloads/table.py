@@ -147,7 +147,12 @@ WORKLOADS: Final[dict[str, Workload]] = {
     "mirror": Workload(mirror.extend, mirror.attach, share=0.2, fits=mirror.fits),
     "mixed": Workload(mixed.extend, mixed.attach, share=0.25, fits=mixed.fits),
     "network-day": Workload(
-        network_day.extend, share=0.15, fits=network_day.fits, is_first=True, others=network_day.others
+        network_day.extend,
+        network_day.attach,
+        share=0.15,
+        fits=network_day.fits,
+        is_first=True,
+        others=network_day.others,
     ),
     "oauth": Workload(oauth.extend, oauth.attach, share=0.5, fits=oauth.fits, needs=("logins",)),
     "operator": Workload(

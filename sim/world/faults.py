@@ -17,10 +17,10 @@ from odradek.sim.plans.plan import FaultPlan, Options, Plan
 from odradek.sim.world import World, damage
 from odradek.sim.world.aiming import AFTER_US, HOLD, TARGET, Aiming
 from odradek.sim.world.bucket import BUCKET_FAULTS
-from odradek.sim.world.disturbances import Part
+from odradek.sim.world.disturbances import RESOLVER, Part
 from odradek.sim.world.error_responses import ErrorResponses
 from odradek.sim.world.host import Host
-from odradek.sim.world.net import ACCEPT_NONE, LOSE_LARGE, PROXY_RESTART, RESOLVER, Net, ResolverFault
+from odradek.sim.world.net import ACCEPT_NONE, LOSE_LARGE, PROXY_RESTART, Net, ResolverFault
 from odradek.sim.world.randomness import between, chosen
 from odradek.sim.world.settled import is_fully_replicated, quorum_survives_wipe, unsettled
 from odradek.sim.world.socket import ERROR_RESPONSES

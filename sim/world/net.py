@@ -23,7 +23,7 @@ from typing import Any, Final, NamedTuple, Protocol
 
 from odradek.core.types import MS, Instant
 from odradek.sim.world import World
-from odradek.sim.world.disturbances import DELAYED, EVERY_MACHINE, UNTIL_ENDED, Part
+from odradek.sim.world.disturbances import DELAYED, EVERY_MACHINE, REFUSING, RESOLVER, UNTIL_ENDED, Part
 from odradek.sim.world.machines import Machines, Path
 from odradek.sim.world.randomness import between, skewed
 
@@ -44,7 +44,6 @@ SLOW_LINK: Final = "slow_link"
 LOSE_LARGE: Final = "lose_large"
 ACCEPT_NONE: Final = "accept_none"
 PROXY_RESTART: Final = "proxy_restart"
-RESOLVER: Final = "resolver"
 
 
 class ResolverFault(NamedTuple):
@@ -488,7 +487,7 @@ class Net:
     def refuse(self, server: str, ms: int) -> None:
         """Refuse new connections to `server` for `ms` milliseconds."""
         self._refusing[server] = self.world.now + ms * MS
-        self._record((server, EVERY_MACHINE), "refuse", self._refusing[server])
+        self._record((server, EVERY_MACHINE), REFUSING, self._refusing[server])
 
     def accept_none(self, server: str, ms: int) -> None:
         """For a while, let new connections to `server` time out, as a full backlog does. The open ones work."""

@@ -12,7 +12,8 @@ from odradek.core.cluster.host_names import HostNames
 from odradek.core.effects import Dial
 from odradek.core.limits import Limits
 from odradek.core.types import MS, Instant
-from odradek.sim.world.net import RESOLVER, Net
+from odradek.sim.world.disturbances import RESOLVER
+from odradek.sim.world.net import Net
 
 UNRESOLVED: Final = "unresolved"
 """The disturbance of a link whose source waits for the first address of its target, and so cannot connect."""
