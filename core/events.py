@@ -205,6 +205,18 @@ class SpaceMeasured(NamedTuple):
     """The bytes that the node may still use."""
 
 
+class DiskMeasured(NamedTuple):
+    """The driver reports the oldest disk operation that it is performing in the background. It does so about once a
+    second while that is at least a second old, and then once with the defaults. The event is optional, but without it
+    the node does not notice a read that hangs."""
+
+    waited_ms: int = 0
+    """The time since the operation began. Its time in a queue of the driver does not count."""
+    operation: str = ""
+    """A noun for the operator, such as "read"."""
+    file: FileName = ""
+
+
 class HandshakeFailed(NamedTuple):
     """The TLS handshake of a client at the address `host` has failed.  The node never sees that connection."""
 
@@ -252,6 +264,6 @@ class Stopping(NamedTuple):
 
 
 _OnConnections = Opened | Received | Offered | Transferring | InputEnded | Closed | Spent | HandshakeFailed
-_OfTheMachine = Provided | SpaceMeasured | TrafficMeasured | CertificateLoaded | StoresReloaded
+_OfTheMachine = Provided | SpaceMeasured | DiskMeasured | TrafficMeasured | CertificateLoaded | StoresReloaded
 _OfEffects = Done | AllDone | Failed | ObjectDone | ObjectFailed | SchemaLookedUp | Unreadable
 Event = _OnConnections | _OfTheMachine | _OfEffects | Started | Woke | Stopping

@@ -154,6 +154,7 @@ class Node:
             ev.Woke: self._woke,
             ev.Unreadable: self._unreadable,
             ev.SpaceMeasured: self._space_measured,
+            ev.DiskMeasured: self.broker.watchdog.disk_measured,
             ev.CertificateLoaded: self._certificate_loaded,
             ev.Spent: self._spent,
             ev.Failed: self._failed,

@@ -116,7 +116,7 @@ def _stalled(broker: Broker, now: Now) -> Iterator[tuple[Leader, int]]:
     """Yield each leader whose records have waited for `HUNG_MS` to be committed, with the node that they wait for."""
     since = now.mono - HUNG_MS * MS
     commit_round = broker.store.committer.round
-    disk_hangs = broker.watchdog.disk.is_hung or (commit_round is not None and commit_round.began_at < since)
+    disk_hangs = broker.watchdog.disk.writes_hang or (commit_round is not None and commit_round.began_at < since)
     for leader in broker.replicas.by_partition.values():
         if not isinstance(leader, Leader) or not leader.is_committing:
             continue

@@ -5,19 +5,23 @@ write may also block the whole process, and then the check itself comes late. An
 time, a *probe*: it stores its high watermarks again. While its own disk or that of a peer is under suspicion, it probes
 with every check, so that the disks can be compared.
 
+Reads and all other operations in the driver's threads count too. The driver reports the age of the oldest one
+(`DiskMeasured`), because only it can tell a wait for the disk from a wait in its own queue, as during a backfill.
+
 Invariant: one pause of the process, however long, makes at most one check slow.
 """
 
 from collections import deque
-from typing import Final
+from typing import Final, NamedTuple
 
 from odradek.core.base.machine import Out
+from odradek.core.events import DiskMeasured
 from odradek.core.log.log import Log
 from odradek.core.types import MS, Instant, Now, Offset
 from odradek.core.watchdog.ports import WatchdogServices
 
 SLOW_MS: Final = 1000
-"""A check is slow if it finds a write that has waited for this long."""
+"""A check is slow if it finds an operation that has waited for this long."""
 HUNG_MS: Final = 10_000
 RECENT_CHECKS: Final = 10
 SLOW_CHECKS_MIN: Final = 4
@@ -27,6 +31,21 @@ IDLE_CHECKS: Final = 7
 LOGS_PER_CHECK: Final = 5000
 
 
+class DiskCheck(NamedTuple):
+    """What one check has found."""
+
+    write_ms: int
+    """The longest wait for a write."""
+    longest: DiskMeasured
+    """The operation of any kind that has waited longest."""
+
+
+def described(wait: DiskMeasured, is_hung: bool) -> str:
+    """Return the detail of the fault `slow-disk`, for the operator."""
+    operation = f"{wait.operation} of {wait.file}" if wait.file else wait.operation
+    return f"has a disk that {'hangs' if is_hung else 'is slow'}: a {operation} waited {wait.waited_ms // 1000} s"
+
+
 class DiskWatch:
     """The recent checks of one node's disk."""
 
@@ -34,18 +53,20 @@ class DiskWatch:
         "_activity",
         "_appends",
         "_broker",
+        "_checks",
         "_idle_checks",
         "_probed_at",
         "_unvisited",
         "_voted_at",
-        "_waits_ms",
         "is_slow",
+        "measured",
     )
 
     def __init__(self, broker: WatchdogServices) -> None:
         self._broker = broker
-        self._waits_ms: deque[int] = deque(maxlen=RECENT_CHECKS)
-        """The longest wait that each recent check has found."""
+        self._checks: deque[DiskCheck] = deque(maxlen=RECENT_CHECKS)
+        self.measured = DiskMeasured()
+        """The driver's latest report."""
         self._appends: dict[tuple[Log, Offset], Instant] = {}
         """When each log with an append in flight was first seen with this end of its written records."""
         self._unvisited: list[Log] = []
@@ -60,16 +81,24 @@ class DiskWatch:
 
     @property
     def slow_checks(self) -> int:
-        return sum(wait_ms >= SLOW_MS for wait_ms in self._waits_ms)
+        return sum(check.longest.waited_ms >= SLOW_MS for check in self._checks)
 
     @property
-    def longest_wait_ms(self) -> int:
-        return max(self._waits_ms, default=0)
+    def longest_wait(self) -> DiskMeasured:
+        return max((check.longest for check in self._checks), default=DiskMeasured())
 
     @property
     def is_hung(self) -> bool:
-        """Whether a write has recently waited for `HUNG_MS`, and the last checks show no recovery."""
-        return self.is_slow and self.longest_wait_ms >= HUNG_MS and max(list(self._waits_ms)[-3:]) >= SLOW_MS
+        """Whether any operation has recently waited for `HUNG_MS`, and the last checks show no recovery."""
+        return self._show_a_hang([check.longest.waited_ms for check in self._checks])
+
+    @property
+    def writes_hang(self) -> bool:
+        """Whether `is_hung` holds for the writes alone."""
+        return self._show_a_hang([check.write_ms for check in self._checks])
+
+    def _show_a_hang(self, waits_ms: list[int]) -> bool:
+        return self.is_slow and max(waits_ms) >= HUNG_MS and max(waits_ms[-3:]) >= SLOW_MS
 
     def check(self, due: Instant, has_slow_peer: bool, now: Now, out: Out) -> None:
         """Make the check that was due at the time `due`."""
@@ -81,7 +110,8 @@ class DiskWatch:
         self._find_appends(now)
         round_began_at = None if committer.round is None else committer.round.began_at
         starts = (due, round_began_at, self._voted_at, self._probed_at, *self._appends.values())
-        self._waits_ms.append((now.mono - min(start for start in starts if start is not None)) // MS)
+        write_ms = (now.mono - min(start for start in starts if start is not None)) // MS
+        self._checks.append(DiskCheck(write_ms, max(DiskMeasured(write_ms, "write"), self.measured)))
         self.is_slow = self.slow_checks >= (1 if self.is_slow else SLOW_CHECKS_MIN)
         self._probe(has_slow_peer or self.slow_checks > 0, now, out)
 

@@ -23,12 +23,13 @@ from odradek.core.base.machine import Out
 from odradek.core.base.observations import FaultKind, Observed
 from odradek.core.cluster.registration import BrokerRegistration, RegistrationState
 from odradek.core.config.address import Address
+from odradek.core.events import DiskMeasured
 from odradek.core.quorum import level
 from odradek.core.replica.context import NO_BROKER_EPOCH
 from odradek.core.types import MS, Instant, NodeId, Now, Offset
 from odradek.core.watchdog import reachability, superseded
 from odradek.core.watchdog.clock import ClockState, WallClock
-from odradek.core.watchdog.disk import SLOW_MS, DiskWatch
+from odradek.core.watchdog.disk import HUNG_MS, SLOW_MS, DiskWatch, described
 from odradek.core.watchdog.network_faults import CUT_OFF, LOGIN_REFUSED, UNREACHABLE, Fault
 from odradek.core.watchdog.peers import PATIENCE_CHECKS, PeerChecks, PeerProbe
 from odradek.core.watchdog.ports import WatchdogServices
@@ -189,6 +190,13 @@ class Watchdog:
         if status.is_impaired != (status.node_id in self._broker.replicas.context.impaired):
             self._publish_impaired(now, out)
 
+    def disk_measured(self, event: DiskMeasured, now: Now, out: Out) -> None:
+        """Keep the driver's report for the next check. A node without peers makes no checks, so it reports a hung disk
+        here. That takes two reports in a row, because a pause of the process explains one."""
+        if self._due is None and event.waited_ms >= HUNG_MS and self.disk.measured.waited_ms:
+            out.emit(Observed(self._broker.config.node_id, SLOW_DISK, described(event, is_hung=True), HUNG_MS))
+        self.disk.measured = event
+
     def _probe_ended(self, now: Now, out: Out) -> None:
         if self._is_running:
             self._compare_clocks(now)
@@ -312,8 +320,7 @@ class Watchdog:
             out.emit(Observed(node, kind, detail, OBSERVED_MS))
 
         if self.disk.is_slow:
-            state = "hangs" if self.disk.is_hung else "is slow"
-            observe(own_id, SLOW_DISK, f"has a disk that {state}: a write waited {self.disk.longest_wait_ms // 1000} s")
+            observe(own_id, SLOW_DISK, described(self.disk.longest_wait, self.disk.is_hung))
         for fault in network_faults:
             observe(*fault)
         for faulty_node, detail in self.clock.wrong_clocks(peers.clock_offsets_ms()).items():
@@ -374,12 +381,16 @@ class Watchdog:
     def _needs_fencing(self) -> bool:
         """Return whether this impaired broker cannot give way by changing ISRs, so that the controller must fence it.
 
-        With a hung disk it cannot follow the metadata. And if the ISR has shrunk before the fault was known, the
+        With hung writes it cannot follow the metadata. And if the ISR has shrunk before the fault was known, the
         successors are eligible leader replicas, which only the controller can elect. Where it judges the links, it
-        does so without a fencing.
+        does so without a fencing for a fault of the network. A hung read alone is no reason, because a fencing also
+        stops the partitions that have no other replica.
         """
-        if self.network is not None or self.impairment not in (UNREACHABLE.name, CUT_OFF.name):
-            return self.disk.is_hung
+        if self.disk.writes_hang:
+            return True
+        has_unjudged_links = self.network is None and self.impairment in (UNREACHABLE.name, CUT_OFF.name)
+        if not (has_unjudged_links or self.disk.is_hung):
+            return False
         context = self._broker.replicas.context
         return any(
             state.isr == (context.id,)

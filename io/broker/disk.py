@@ -25,6 +25,7 @@ from odradek.core.effects import Append, FileSlice, HardLink, List, Read, Releas
 from odradek.core.events import Done, Event, Failed
 from odradek.core.types import Buffer, FileName, Instant, made
 from odradek.io.base import page_cache
+from odradek.io.broker.disk_operations import DiskOperations
 from odradek.io.broker.failed_sync import forget_last_run, record_failure
 from odradek.io.broker.files import NO_DESCRIPTOR, Files, OpenFile, check, parents
 from odradek.io.broker.presence import Presence
@@ -96,11 +97,12 @@ class Disk:
         self.health = Health(lambda: record_failure(root))
         self.files = Files(root, descriptors)
         self.presence = Presence(root, self.files.root)
-        self.commit = Syncer("commit", self.files, self.health, wake)
+        self.operations = DiskOperations()
+        self.commit = Syncer("commit", self.files, self.health, self.operations, wake)
         """The thread for all syncs and replacements of files, except those that are requested in the background."""
-        self.behind = Syncer("behind", self.files, self.health, wake, paced=True)
+        self.behind = Syncer("behind", self.files, self.health, self.operations, wake, paced=True)
         """The thread for background syncs and replacements, and for closing removed files."""
-        self.readers = Readers(wake, self._unpin_in_background)
+        self.readers = Readers(wake, self._unpin_in_background, self.operations)
         self.round_read_bytes = 0
         """The cached bytes that the present round has read. The hub resets the count."""
         self.now_s = 0

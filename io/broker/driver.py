@@ -59,7 +59,7 @@ thousands of small requests. The reads of files that did not complete at once ge
 
 SPACE_MEASURED_MS: Final = 1_000
 """Maximum age of the node's information about free disk space when a request arrives. The hub
-checks as often that the node's files are still there."""
+checks as often that the node's files are still there, and for how long its threads have waited for the disk."""
 
 IDLE_CHECK_MS: Final = 5_000
 """The interval at which an idle hub checks that the node's files are still there."""
@@ -290,7 +290,11 @@ class Hub:
             self._feed(SpaceMeasured(space.f_frsize * space.f_blocks, space.f_frsize * space.f_bavail))
 
     def _check_files(self, mono: Instant) -> None:
-        self.check_files_by = mono + IDLE_CHECK_MS * MS
+        """Report a slow disk operation to the node, and halt if the node's files are gone."""
+        measured = self.disk.operations.measure(mono)
+        self.check_files_by = mono + (IDLE_CHECK_MS if measured is None else SPACE_MEASURED_MS) * MS
+        if measured is not None:
+            self._feed(measured)
         self.disk.set_time(mono // (1000 * MS))
         if not self.disk.check_files():
             self._halt(Halt("the data directory failed: EIO"))

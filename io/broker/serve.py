@@ -491,7 +491,7 @@ def _attach_bucket(hub: Hub, config: BrokerConfig) -> None:
         store = open_store(config.properties, timeout_ms, hub.disk.root)
     except ConfigError as error:
         raise CannotStart(f"{error.name}: {error.message}") from None
-    hub.transfers = Transfers(store, hub.disk.root, timeout_ms, hub.ring)
+    hub.transfers = Transfers(store, hub.disk.root, timeout_ms, hub.ring, hub.disk.operations)
     hub.transfers.join(hub.acts)
 
 

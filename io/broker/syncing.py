@@ -24,6 +24,7 @@ from odradek.core.metrics.durations import Durations
 from odradek.core.types import FileName, Instant
 from odradek.io.base.private_files import FILE_MODE
 from odradek.io.base.system import system
+from odradek.io.broker.disk_operations import DiskOperations
 from odradek.io.broker.files import NO_DESCRIPTOR, Files, OpenFile, temporary
 
 SYNCS_IN_TURN = 4
@@ -123,11 +124,20 @@ class Health:
 class Syncer:
     """A `Syncer` is one thread with a queue of jobs. The thread calls `wake` once after each group of jobs."""
 
-    def __init__(self, name: str, files: Files, health: Health, wake: Callable[[], None], paced: bool = False) -> None:
+    def __init__(
+        self,
+        name: str,
+        files: Files,
+        health: Health,
+        operations: DiskOperations,
+        wake: Callable[[], None],
+        paced: bool = False,
+    ) -> None:
         self.paced = paced
         """Whether large files are written back in pieces before their sync (see `PIECE_BYTES`)."""
         self.files = files
         self.health = health
+        self._timed = operations.timed
         self.wake = wake
         self.submitted: list[Job] = []
         """The jobs that the thread has not got yet."""
@@ -216,7 +226,8 @@ class Syncer:
                 self.finished.append((sync, why))
         for job in group:
             if isinstance(job, ReplaceJob):
-                self.finished.append((job, self._replace(job)))
+                with self._timed("replacement", job.name):
+                    self.finished.append((job, self._replace(job)))
             elif isinstance(job, CloseJob):
                 self._close(job.file)
                 self.finished.append((job, ""))
@@ -248,7 +259,7 @@ class Syncer:
         """Write a file back in pieces. A failure counts as a failed sync (see `_sync_fd`), and the sync that follows
         reports it."""
         for at in range(file.written_back, file.size - PIECE_BYTES, PIECE_BYTES):
-            with file.lock:
+            with file.lock, self._timed("write", file.name):
                 if self.health.dead:
                     return
                 try:
@@ -260,7 +271,7 @@ class Syncer:
     def _start_write_back(self, file: OpenFile) -> None:
         """Let the disk begin to write a file whose sync follows. A failure counts as in `_write_back`."""
         if file.size - file.written_back >= EARLY_START_BYTES:
-            with file.lock:
+            with file.lock, self._timed("write", file.name):
                 try:
                     system.start_write_back(file.fd)
                 except OSError:
@@ -268,7 +279,8 @@ class Syncer:
 
     def _sync_file(self, file: OpenFile) -> str:
         file.written_back = file.size
-        return self._sync_fd(file.fd, file.lock, system.sync_file)
+        with self._timed("sync", file.name):
+            return self._sync_fd(file.fd, file.lock, system.sync_file)
 
     def _sync_fd(self, fd: int, lock: Lock, sync: Callable[[int], None]) -> str:
         """Sync a descriptor, and return '' on success or "EIO" on failure. After a failure nothing is synced again,
@@ -297,14 +309,16 @@ class Syncer:
 
     def _sync_directory(self, path: str) -> str:
         try:
-            fd = self.files.open_directory(path)
+            with self._timed("look-up", path):
+                fd = self.files.open_directory(path)
         except (FileNotFoundError, NotADirectoryError):
             return ""  # It was removed meanwhile; the directory above shows that.
         except OSError as error:
             self.health.fail(error)
             return "EIO"
         try:
-            return self._sync_fd(fd, Lock(), system.sync_directory)
+            with self._timed("sync", path):
+                return self._sync_fd(fd, Lock(), system.sync_directory)
         finally:
             os.close(fd)
 
@@ -354,7 +368,8 @@ class Syncer:
         count of open files is left unchanged here, because only the event loop's thread may change it."""
         if file.size > FREED_BYTES and JOURNAL_NAME.fullmatch(file.name):
             self._free_in_pieces(file)
-        os.close(file.fd)
+        with self._timed("removal", file.name):
+            os.close(file.fd)
         file.fd = -1
 
     def _free_in_pieces(self, journal: OpenFile) -> None:
@@ -368,4 +383,5 @@ class Syncer:
         with contextlib.suppress(OSError):  # Closing the file frees whatever is left.
             if os.fstat(journal.fd).st_nlink == 0:
                 for size in reversed(range(FREED_BYTES, journal.size, FREED_BYTES)):
-                    os.ftruncate(journal.fd, size)
+                    with self._timed("removal", journal.name):
+                        os.ftruncate(journal.fd, size)

@@ -110,6 +110,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "leader-that-loses-large-messages": _without(
         "core.watchdog.blame", "len(evidence.witnesses_against(suspects)) >= WITNESSES_MIN", "False", "WorkingLeader"
     ),
+    "leader-whose-reads-hang": _without(
+        "core.watchdog.watchdog", "self.disk.measured = event", "pass", "WorkingLeader"
+    ),
     "added-again-after-a-recovery": _without(
         "core.quorum.topics", "if not era.number or epoch < 0:", "if True:", "OneLeaderPerEpoch"
     ),

@@ -23,6 +23,7 @@ from odradek.sim.operating.acts import Operator, wait_until
 from odradek.sim.world import Violation
 from odradek.sim.world.faults import MTU_BYTES
 from odradek.sim.world.host import WRONG_CLOCK_MS, Host
+from odradek.sim.world.hung_reads import NEXT_FILE
 from odradek.sim.world.randomness import between, chosen
 from odradek.sim.world.settled import is_fully_replicated
 
@@ -39,9 +40,10 @@ YEAR_MS: Final = 365 * 86_400_000
 class Endure(Protocol):
     """Returns a program that checks for some seconds that the cluster serves its clients."""
 
-    def __call__(self, padding_bytes: int = 0, must_move: bool = False) -> Program:
+    def __call__(self, padding_bytes: int = 0, must_move: bool = False, consumes: bool = False) -> Program:
         """The check pads its records with `padding_bytes`. With `must_move`, the faulty machine cannot serve such a
-        client, so it must also lose the leadership of the partitions."""
+        client, so it must also lose the leadership of the partitions. With `consumes`, the check also fetches the
+        oldest records."""
 
 
 class Episode(NamedTuple):
@@ -84,6 +86,15 @@ def disk_hangs(episode: Episode) -> Program:
     yield from episode.endure()
     for host in episode.hosts:
         host.timed_disk.resume()
+
+
+def reads_hang(episode: Episode, files: str) -> Program:
+    """Let no read of these files return (see `HungReads.files`), while writes work."""
+    for host in episode.hosts:
+        host.timed_disk.hung_reads.files = files
+    yield from episode.endure(consumes=True)
+    for host in episode.hosts:
+        host.timed_disk.hung_reads.heal()
 
 
 def loses_disk(episode: Episode) -> Program:
@@ -241,6 +252,12 @@ LINK_FAULTS: Final[dict[str, Callable[[Episode], Program]]] = {
 }
 """The faults after which a leader only looks idle or busy. A plan draws them separately, as its first episode."""
 
+READ_FAULTS: Final[dict[str, Callable[[Episode], Program]]] = {
+    "hung reads": partial(reads_hang, files="*"),
+    "hung reads of one file": partial(reads_hang, files=NEXT_FILE),
+}
+"""The faults that no producer notices. A plan draws them separately too."""
+
 FAULTS: Final[dict[str, Callable[[Episode], Program]]] = {
     "death": dies,
     "hung process": hangs,
@@ -257,6 +274,7 @@ FAULTS: Final[dict[str, Callable[[Episode], Program]]] = {
     "large messages lost": partial(loses_large_messages, is_outbound=True, is_inbound=False),
     "no new connections": accepts_no_connections,
     **LINK_FAULTS,
+    **READ_FAULTS,
 }
 
 

@@ -8,7 +8,8 @@ Invariants: no checker accepts the loss of a committed record or offset, whateve
 every partition of a topic of this workload acknowledges a record, and a group commits an offset, within
 `PROMISED_MS` (WorkingLeader). If the fault keeps its machine from serving, the committed metadata names other leaders
 by then (LeadershipMoves). No controller deposes a machine that no fault has struck (HealthyLeaderStays). After the
-fault, all replicas get in sync without an operator's decision (NothingHeld).
+fault, all replicas get in sync without an operator's decision (NothingHeld). While reads hang, a working leader must
+also return its oldest records.
 """
 
 from collections.abc import Generator
@@ -19,13 +20,13 @@ from typing import Any, Final
 import attrs
 
 from odradek.core.quorum.names import OFFSETS_TOPIC
-from odradek.core.types import MS
+from odradek.core.types import MS, Instant
 from odradek.sim.checkers.model import NamedPartition, Payload
 from odradek.sim.clients import messages
 from odradek.sim.clients.admins import setup
 from odradek.sim.clients.client import Client, ClientOperation, Program, Sleep
 from odradek.sim.operating.acts import REQUEST_MS, Operator, wait_until
-from odradek.sim.operating.machine_faults import CLOCK_JUMP_WAIT_MS, FAULTS, LINK_FAULTS, Episode
+from odradek.sim.operating.machine_faults import CLOCK_JUMP_WAIT_MS, FAULTS, LINK_FAULTS, READ_FAULTS, Episode
 from odradek.sim.plans.plan import ClientPlan, Plan, TopicPlan
 from odradek.sim.simulation import Simulation
 from odradek.sim.world import TOOK_EFFECT, Violation
@@ -44,6 +45,10 @@ SETTLING_MS: Final = 120_000
 EPISODES_MAX: Final = 8
 LINK_FAULT_SHARE: Final = 0.4
 """The share of plans that begin with one of `LINK_FAULTS`."""
+READ_FAULT_SHARE: Final = 0.2
+"""The share of plans that have one of `READ_FAULTS` as their first or second episode."""
+COOLING_MS: Final = 1500
+"""After this time, a leader must read records from its disk before it sends them (`Limits.fetch_trust_ms`)."""
 SLOW_NETWORK_US: Final = 200_000
 
 COMPATIBLE: Final = frozenset(
@@ -60,10 +65,12 @@ def fits(plan: Plan) -> bool:
 
 def extend(plan: Plan, rng: Random) -> Plan:
     """Draw the episodes, and give the plan what the promise requires: three voters and replicas, and `sync`."""
-    faults = rng.sample([fault for fault in FAULTS if fault not in LINK_FAULTS], EPISODES_MAX)
+    faults = rng.sample([fault for fault in FAULTS if fault not in LINK_FAULTS | READ_FAULTS], EPISODES_MAX)
     episodes = [[fault, chosen(rng, ROLES)] for fault in faults]
     if rng.random() < LINK_FAULT_SHARE:
         episodes.insert(0, [chosen(rng, list(LINK_FAULTS)), chosen(rng, ROLES)])
+    if rng.random() < READ_FAULT_SHARE:
+        episodes.insert(between(rng, 0, 1), [chosen(rng, list(READ_FAULTS)), chosen(rng, ROLES)])
     injector = ClientPlan(name=NAME, kind=NAME, start_ms=3000, ops=1, gap_ms=500, options={"episodes": episodes})
     clients = [client for client in plan.clients if client.kind not in ("mover", "registrar")]
     settings = {"clock.jump.wait.ms": str(CLOCK_JUMP_WAIT_MS)}
@@ -157,6 +164,7 @@ def _endure(
     description: str,
     padding_bytes: int = 0,
     must_move: bool = False,
+    consumes: bool = False,
 ) -> Program:
     """Write to each partition and commit an offset, again and again for some seconds (see `Endure`). `struck` are the
     nodes of all episodes so far."""
@@ -182,6 +190,8 @@ def _endure(
                 yield Sleep(300)
         yield client.gap()
         _check_deposed(operator, struck, description)
+    if consumes:
+        yield from _consume(client, operator, began, description)
 
     def has_moved() -> bool:
         _check_deposed(operator, struck, description)
@@ -189,6 +199,17 @@ def _endure(
 
     if must_move and not (yield from wait_until(has_moved, PROMISED_MS - (world.now - began) // MS)):
         raise Violation("LeadershipMoves", f"the machine still leads {PROMISED_MS} ms after {description}")
+
+
+def _consume(client: Client, operator: Operator, began: Instant, description: str) -> Program:
+    """Fetch the oldest records of each partition, within `PROMISED_MS` of the time at which the fault `began`."""
+    yield Sleep(COOLING_MS)
+    for index in range(len(operator.brokers)):
+        while not (yield from _read(client, operator, (NAME, index))):
+            waited_ms = (client.world.now - began) // MS
+            if waited_ms > PROMISED_MS:
+                raise Violation("WorkingLeader", f"{NAME}-{index} returns no record {waited_ms} ms after {description}")
+            yield Sleep(300)
 
 
 def _check_deposed(operator: Operator, struck: list[Host], description: str) -> None:
@@ -202,13 +223,30 @@ def _check_deposed(operator: Operator, struck: list[Host], description: str) -> 
             raise Violation("HealthyLeaderStays", f"{host.name} deposes the nodes {sorted(healthy)} in {description}")
 
 
+def _leader_of(partition: NamedPartition, operator: Operator) -> str | None:
+    """Return the host that leads a partition according to the newest committed metadata."""
+    topic, index = partition
+    leader_id = operator.evidence.image.topics[topic].partitions[index].leader
+    return next((host.name for host in operator.hosts if host.plan.node_id == leader_id), None)
+
+
+def _read(client: Client, operator: Operator, partition: NamedPartition) -> Generator[ClientOperation, Any, bool]:
+    """Send one fetch for offset 0 to the leader, and return whether it got records."""
+    leader = _leader_of(partition, operator)
+    if leader is None or not (yield from client.reached(leader)):
+        return False
+    limits = messages.FetchLimits(max_wait_ms=0, min_bytes=1, max_bytes=1000, part_bytes=1000)
+    fetch = messages.fetch([(partition, messages.FetchPosition(0))], limits)
+    response = yield from client.request(fetch, REQUEST_MS, version=messages.BY_NAME, at=leader)
+    return response is not None and any(part.records for topic in response.responses for part in topic.partitions)
+
+
 def _write(
     client: Client, operator: Operator, partition: NamedPartition, padding_bytes: int, timeout_ms: int = REQUEST_MS
 ) -> Generator[ClientOperation, Any, bool]:
     """Send one write to the leader that the newest committed metadata names, and return whether it was acknowledged."""
-    topic, index = partition
-    leader_id = operator.evidence.image.topics[topic].partitions[index].leader
-    leader = next((host.name for host in operator.hosts if host.plan.node_id == leader_id), None)
+    topic, _ = partition
+    leader = _leader_of(partition, operator)
     if leader is None or not (yield from client.reached(leader)):
         return False
     if topic == OFFSETS_TOPIC:

@@ -20,6 +20,7 @@ from odradek.core.types import FileName, Instant, made
 from odradek.sim.world import World
 from odradek.sim.world.disk import MISREAD, Disk
 from odradek.sim.world.disturbances import DELAYED, UNTIL_ENDED, Part
+from odradek.sim.world.hung_reads import HungReads
 from odradek.sim.world.randomness import between, skewed
 
 DiskEffect = Append | Sync | Read | Truncate | Replace | Remove | HardLink | List
@@ -107,6 +108,7 @@ class TimedDisk:
         self.slow_until: Instant = 0
         self.slow_factor = 1
         self.hung_until: Instant = 0
+        self.hung_reads = HungReads(world, name, deliver)
         self._suspended: list[Job] | None = None
         """While the disk hangs until `resume`: the jobs that are overdue, in their order."""
         self._suspends_only_syncs = False
@@ -191,7 +193,8 @@ class TimedDisk:
     @property
     def pending(self) -> int:
         """The number of effects that were submitted and have not completed."""
-        return sum(len({*lane.moving, *lane.cold_reads}) + len(lane.syncing) for lane in self.lanes.values())
+        in_lanes = sum(len({*lane.moving, *lane.cold_reads}) + len(lane.syncing) for lane in self.lanes.values())
+        return in_lanes + len(self.hung_reads.reads)
 
     def _latency(self, effect: DiskEffect) -> int:
         slow = type(effect) is Sync or type(effect) is Replace
@@ -229,6 +232,8 @@ class TimedDisk:
 
     def complete(self, job: Job) -> None:
         """Perform an effect, and deliver its completion to the node."""
+        if self.hung_reads.reads and self.hung_reads.postpones(job.effect, job.end):
+            return
         if self._suspended is not None and (type(job.effect) is Sync or not self._suspends_only_syncs):
             self._suspended.append(job)
             self.world.disturbances.record(self.name, Part.DISK_SPEED, HUNG, UNTIL_ENDED)
@@ -249,6 +254,9 @@ class TimedDisk:
             self.after_effect(job.effect)
         if lane.syncing:
             self._cover(lane, job)
+        if self.hung_reads.files and self._hangs(job, event):
+            lane.cold_reads.pop(job, None)
+            return
         if job in lane.cold_reads:
             due = max(self.world.now, lane.cold_reads[job])
             self.world.at(due, self.name, partial(self._complete_cold_read, job, event))
@@ -258,6 +266,16 @@ class TimedDisk:
             self.world.count("append done with the next")
             return  # The completion of that effect, success or failure, also stands for this one.
         self.deliver(event)
+
+    def _hangs(self, job: Job, event: Event) -> bool:
+        """Return whether the job is a read that hangs. Its completion `event` is then delivered after the fault."""
+
+        def complete() -> None:
+            if job.life == self.life:
+                self.slowest = max(self.slowest, self.world.now - job.due)
+                self.deliver(event)
+
+        return type(job.effect) is Read and self.hung_reads.holds(job.effect, complete)
 
     def _complete_cold_read(self, job: Job, event: Event) -> None:
         if job.life == self.life:
@@ -413,6 +431,7 @@ class TimedDisk:
         if pending:
             self.world.count("crash with effects pending")
         self.lanes.clear()
+        self.hung_reads.forget()
         self.stuck.clear()
         self.fatal_error = self.halt_reason = ""
         self.world.disturbances.end(self.name, Part.DISK_SPEED, FAILING)

@@ -10,6 +10,7 @@ import os
 import time
 from collections import deque
 from collections.abc import Callable, Iterator
+from contextlib import ExitStack
 from threading import Condition, RLock, Thread
 from typing import Any
 
@@ -18,6 +19,7 @@ from crc32c import crc32c
 from odradek.core import effects as ef
 from odradek.core.events import DAMAGED, LOCAL, MISSING, TIMED_OUT, UNAVAILABLE, Event, ObjectDone, ObjectFailed
 from odradek.core.types import Buffer, FileName
+from odradek.io.broker.disk_operations import DiskOperations
 from odradek.io.broker.objects.pacing import Pacing
 from odradek.io.broker.objects.store import ObjectStore, StoreFailure
 
@@ -63,9 +65,17 @@ class Crew:
 
 class Transfers:
     """`Transfers` runs all transfers of a node whose data directory is `root`. `wake` is called from another thread
-    when `collect` has completions."""
+    when `collect` has completions. The reads of local files are timed in `operations`."""
 
-    def __init__(self, store: ObjectStore, root: str, timeout_ms: int, wake: Callable[[], None]) -> None:
+    def __init__(
+        self,
+        store: ObjectStore,
+        root: str,
+        timeout_ms: int,
+        wake: Callable[[], None],
+        operations: DiskOperations | None = None,
+    ) -> None:
+        self._operations = operations or DiskOperations()
         self._store = store
         self._root = os.path.abspath(root)
         self._timeout_s = timeout_ms / 1000
@@ -228,11 +238,15 @@ class Transfers:
                 yield piece
 
     def _read(self, part: ef.FileSlice) -> Iterator[bytes]:
+        reading = self._operations.timed("read", part.file)
         try:
-            with open(os.path.join(self._root, part.file), "rb", buffering=0) as file:
+            with ExitStack() as stack:
+                with reading:
+                    file = stack.enter_context(open(os.path.join(self._root, part.file), "rb", buffering=0))
                 at, end = part.at, part.at + part.size
                 while at < end:
-                    piece = os.pread(file.fileno(), min(PIECE_BYTES, end - at), at)
+                    with reading:
+                        piece = os.pread(file.fileno(), min(PIECE_BYTES, end - at), at)
                     if not piece:
                         raise StoreFailure(LOCAL, f"{part.file} ends at byte {at}")
                     at += len(piece)

@@ -3,6 +3,7 @@
 import errno
 import os
 import threading
+import time
 from random import Random
 
 import pytest
@@ -11,7 +12,9 @@ from odradek.core import effects as do
 from odradek.core import events as ev
 from odradek.io.base import page_cache
 from odradek.io.base.system import system
-from odradek.io.broker.reading import THREADS_MAX
+from odradek.io.broker import disk_operations
+from odradek.io.broker.disk import Disk
+from odradek.io.broker.reading import THREADS_MAX, THREADS_PER_FILE
 from tests.io.broker.toy_node import ToyNode, reply
 from tests.support.scraping import wait_until
 
@@ -26,13 +29,15 @@ class SlowDisk:
         self.threads = []
         """The name of the thread of each read so far."""
         self.bad_from = 1 << 40
+        self.sound_inode = None
+        """The inode of a file whose reads do not wait."""
         self.pread = os.pread
         monkeypatch.setattr(os, "pread", self.read)
         monkeypatch.setattr(page_cache, "is_cached", lambda fd, at, size: False)
 
     def read(self, fd, size, at):
         self.threads.append(threading.current_thread().name)
-        assert self.proceed.wait(60)
+        assert os.fstat(fd).st_ino == self.sound_inode or self.proceed.wait(60)
         if at >= self.bad_from:
             raise OSError(errno.EIO, "bad block")
         return self.pread(fd, min(size, self.bad_from - at), at)
@@ -152,12 +157,93 @@ def test_more_reads_than_threads_all_complete_and_release_their_file(serve, slow
     client = hub.client()
     client.send(*[b"read    "] * 3 * THREADS_MAX)
     assert client.request("echo") == b"echo    "
-    wait_until(lambda: len(slow.threads) == THREADS_MAX, "a read in each thread")
+    wait_until(lambda: len(slow.threads) == THREADS_PER_FILE, "a read in each thread of the file")
 
     slow.proceed.set()
 
     assert [client.answer() for _ in range(3 * THREADS_MAX)] == [b"old"] * 3 * THREADS_MAX
     assert hub.inside(lambda: hub.hub.disk.files.table["toy/log"].idle)
+
+
+@pytest.fixture
+def cold_disk(tmp_path, slow):
+    """A `Disk` with numbered files whose reads wait, and the file "sound"."""
+    for name in ("sound", *range(2 * THREADS_MAX)):
+        (tmp_path / str(name)).write_bytes(b"old")
+    slow.sound_inode = (tmp_path / "sound").stat().st_ino
+    disk = Disk(str(tmp_path), lambda: None, 100)
+    yield disk
+    disk.close()
+
+
+def completions(disk, count):
+    wait_until(lambda: disk.flush() or len(disk.events) >= count, f"{count} completions")
+    return disk.events
+
+
+@pytest.mark.parametrize(
+    ("hung_files", "effect"),
+    [(9, do.Read("sound", 0, 3, "other")), (2 * THREADS_MAX, do.Append("sound", (b"new",), "other"))],
+)
+def test_repeated_reads_of_hung_files_leave_threads_for_another_file(cold_disk, slow, hung_files, effect):
+    for file in sorted([*range(hung_files)] * 20):
+        cold_disk.read(do.Read(str(file), 0, 3, "hung"))
+
+    cold_disk.acts[type(effect)](effect)
+
+    assert [(type(event), event.then) for event in completions(cold_disk, 1)] == [(ev.Done, "other")]
+    slow.proceed.set()
+    assert completions(cold_disk, 1 + 20 * hung_files)[1:] == [ev.Done("hung", b"old")] * 20 * hung_files
+
+
+@pytest.mark.parametrize("frame", [b"read    ", b"slice   3", b"append  new"])
+def test_the_node_learns_of_a_hung_read_and_of_its_end(serve, slow, frame, monkeypatch):
+    monkeypatch.setattr(disk_operations, "SLOW_MS", 0)
+    hub = with_old_file(serve(), b"old")
+    slow.begin(hub, frame)
+
+    def last_report():
+        hub.inside(lambda: setattr(hub.hub, "measure_from", 0))
+        other.request("echo")
+        return [(event.operation, event.file) for event in hub.node.seen if isinstance(event, ev.DiskMeasured)][-1:]
+
+    other = hub.client()
+    wait_until(lambda: last_report() == [("read", "toy/log")], "a report of the read")
+    slow.proceed.set()
+    wait_until(lambda: last_report() == [("", "")], "a report of its end")
+
+
+def test_the_time_in_the_queue_is_no_wait_for_the_disk(cold_disk, slow, monkeypatch):
+    minute = 60 * 10**9
+    monkeypatch.setattr(disk_operations, "monotonic_ns", lambda: 0)
+    slow.proceed.set()
+    for _ in range(3 * THREADS_PER_FILE):
+        cold_disk.read(do.Read("0", 0, 3, None))
+    wait_until(lambda: len(cold_disk.readers.finished) == THREADS_PER_FILE, "the first reads")
+    slow.proceed.clear()
+
+    monkeypatch.setattr(disk_operations, "monotonic_ns", lambda: minute)
+    cold_disk.flush()
+    wait_until(lambda: len(slow.threads) == 2 * THREADS_PER_FILE, "the next reads")
+
+    assert cold_disk.operations.measure(minute) is None
+    assert cold_disk.operations.measure(2 * minute) == ev.DiskMeasured(60_000, "read", "0")
+
+
+@pytest.mark.parametrize(
+    "effect", [do.Sync("0", None, behind=True), do.Replace("0", b"new", None, behind=True), do.Remove("0", None)]
+)
+def test_the_work_of_the_background_thread_has_an_age_too(cold_disk, slow, monkeypatch, effect):
+    for name in ("sync_file", "sync_directory"):
+        monkeypatch.setattr(system, name, lambda fd: slow.threads.append("sync") or slow.proceed.wait(60))
+    cold_disk.acts[type(effect)](effect)
+    cold_disk.flush()
+    wait_until(lambda: slow.threads, "a sync")
+
+    measured = cold_disk.operations.measure(time.monotonic_ns() + 60 * 10**9)
+    slow.proceed.set()
+
+    assert measured.waited_ms >= 60_000
 
 
 def test_a_stop_does_not_wait_for_a_read(serve, slow):

@@ -3,10 +3,12 @@
 import pytest
 
 from odradek.core.effects import Append, Read, Remove, Replace, Sync, Truncate
-from odradek.core.events import Done, Failed
+from odradek.core.events import DiskMeasured, Done, Failed
 from odradek.sim.world import World
 from odradek.sim.world.disk import Disk
 from odradek.sim.world.disk_timing import TimedDisk
+from odradek.sim.world.disturbances import Part
+from odradek.sim.world.hung_reads import NEXT_FILE
 
 QUICK = {"append_us_max": 50, "sync_us_max": 2000}
 
@@ -178,3 +180,15 @@ def test_what_was_asked_before_the_node_could_know_of_a_full_disk_fails_too_thou
 
     assert bench.run() == [Failed(1, "ENOSPC"), Failed(2, "ENOSPC"), Done(3)]
     assert bench.disk.read("f", 0, 9) == b"new"
+
+
+def test_a_hung_read_holds_up_only_a_truncation_of_its_bytes_and_what_follows_that():
+    bench = Bench()
+    bench.timed_disk.hung_reads.files = NEXT_FILE
+    bench.ask(Append("f", (b"a",), 1), Read("f", 0, 1, 2), Append("f", (b"b",), 3), Truncate("f", 0, 4), Sync("f", 5))
+    bench.world.after(500_000_000, "test", lambda: bench.ask(Read("g", 0, 1, 6)))
+    bench.world.after(1_500_000_000, "test", bench.timed_disk.hung_reads.heal)
+
+    during = [Done(1), Done(3), Done(6, b""), DiskMeasured(1000, "read", "f")]
+    assert bench.run() == [*during, DiskMeasured(), Done(2, b"a"), Done(4), Done(5)]
+    assert bench.world.disturbances.disturbed_until("n1", [Part.DISK_SPEED]) == 1_500_000_001
