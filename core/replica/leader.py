@@ -222,6 +222,8 @@ class Leader:
             self.configure(min_isr, out)
 
     def _assigned(self, now: Now, out: Out) -> None:
+        if self.predecessor is not None and self.predecessor[0] not in self.replicas:
+            self.predecessor = None  # A reassignment has removed its log, so it may return without records.
         if self.followers is None and self.replicas != (self.context.id,):
             self.followers = Followers(self.partition, self.context, self.log.end, self.log.written)
             if self.high_watermark > self.log.start:

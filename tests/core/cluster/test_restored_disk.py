@@ -13,7 +13,12 @@ from odradek.core.quorum.leaders import UNCLEAN
 from odradek.core.raft.voting import WITHOUT_ALL_VOTERS
 from odradek.core.replica.follower import LEADER_LACKS_COMMITTED
 from odradek.core.types import TopicPartition
-from odradek.core.wire.placement import ElectLeadersRequest
+from odradek.core.wire.placement import (
+    AlterPartitionReassignmentsRequest,
+    ElectLeadersRequest,
+    ReassignablePartition,
+    ReassignableTopic,
+)
 from odradek.sim.walkthroughs.replication.scripted_brokers import assigned_topic
 from tests.support.exchanges import batch, production
 from tests.support.lab_cluster import LabCluster
@@ -65,6 +70,12 @@ class Cluster(LabCluster):
 
     def settle(self):
         assert self.run(30_000, lambda: self.ready and self.controller and len(self.state.isr) == 3)
+
+    def reassign(self, *replicas):
+        topic = ReassignableTopic(name="t", partitions=(ReassignablePartition(partition_index=0, replicas=replicas),))
+        self.request(self.controller, AlterPartitionReassignmentsRequest(topics=(topic,), timeout_ms=5_000))
+        self.run(3_000)
+        assert self.state.replicas == replicas
 
     def noted(self, text):
         return any(lab.noted(text) for lab in self.labs.values())
@@ -248,3 +259,28 @@ def test_a_restored_voter_and_one_that_lags_wait_a_while_for_the_third(late_ms, 
 
     assert ("new" in cluster.image.topics) == survives
     assert ((2, "lost-metadata") in cluster.faults()) == cluster.noted(WITHOUT_ALL_VOTERS) == (not survives)
+
+
+@pytest.mark.parametrize("away", [(2, 3), (3,), (1, 2)])
+def test_a_replica_that_moves_away_and_back_has_lost_nothing(away):
+    cluster = Cluster()
+    cluster.run(1_000)
+
+    cluster.reassign(*away)
+    cluster.reassign(1, 2, 3)
+
+    assert cluster.ends() == [1, 1, 1]
+    assert not cluster.faults()
+
+
+def test_a_former_leader_that_has_lost_records_is_reported_if_a_reassignment_has_kept_its_replica():
+    cluster = Cluster(SEPARATE_CONTROLLER, min_isr=1)
+    snapshot = cluster.snapshot_and_write(1)
+    cluster.crash(1)
+    assert cluster.run(20_000, lambda: cluster.state.leader == 2)
+    cluster.reassign(2, 1, 3)
+
+    cluster.files[1] = snapshot
+    cluster.start(1, gap_ms=5_000)
+
+    assert (1, WENT_BACK) in cluster.labs[2].node.broker.observations.current
