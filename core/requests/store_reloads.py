@@ -3,7 +3,8 @@ to the path that it already has (KIP-226).
 
 The core cannot read files itself. So it emits the note `RELOAD_REQUESTED`, to which the driver subscribes. The driver
 reads the files, and passes the event `StoresReloaded` to the node. Only then does the node respond: with success if the
-new certificate is in use, and otherwise with the reason.
+new certificate is in use, and otherwise with the reason. With `validate_only`, the driver makes the same checks, and
+keeps the present certificate.
 
 Invariant: no setting changes, and no request makes a node read a file that its own settings do not name.
 """
@@ -57,10 +58,14 @@ class StoreReload:
         call = self._call
         if refusal := self._refusal():
             self.respond(ErrorCode.INVALID_REQUEST, refusal, out)
-        elif call.body.validate_only:
-            self.respond(ErrorCode.NONE, None, out)
         elif self._broker.park(call, self, now.mono + RELOAD_MS_MAX * MS):
-            out.note(RELOAD_REQUESTED, listeners=self._listeners(), conn=call.session.conn, request=call.correlation_id)
+            out.note(
+                RELOAD_REQUESTED,
+                listeners=self._listeners(),
+                conn=call.session.conn,
+                request=call.correlation_id,
+                validate_only=call.body.validate_only,
+            )
         else:
             self.expire(now, out)
 

@@ -225,8 +225,10 @@ class Secured:
         async for fields in self._reloads:
             failure = None
             for listener in filter(self._certificates.__contains__, fields["listeners"]):
+                certificates = self._certificates[listener]
+                read = certificates.validate if fields["validate_only"] else certificates.load
                 try:
-                    await trio.to_thread.run_sync(self._certificates[listener].load, abandon_on_cancel=True)
+                    await trio.to_thread.run_sync(read, abandon_on_cancel=True)
                 except ConfigError as error:
                     failure = f"{error.name}: {error.message}; the last version stays"
                 if validity := self._validity(listener):

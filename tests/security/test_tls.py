@@ -194,13 +194,14 @@ def test_kafkas_request_to_reload_a_store_responds_with_the_outcome_and_names_no
         Client(node.bootstrap_servers, security=ca.settings("admin")) as client,
     ):
 
-        def reload(location, listener="ssl"):
+        def reload(location, listener="ssl", **options):
             prefix = f"listener.name.{listener}.ssl.keystore"
-            change_configs(client, BROKER, "1", {f"{prefix}.location": location, f"{prefix}.type": "PEM"})
+            change_configs(client, BROKER, "1", {f"{prefix}.location": location, f"{prefix}.type": "PEM"}, **options)
 
         old = connect(node, ca).sock.getpeercert()
         reload(ca.issue("reloaded"))
         assert connect(node, ca).sock.getpeercert() != old
+        reload(path, dry=True)
 
         with pytest.raises(ClientError, match="read-only; replace the content"):
             reload(ca.issue("another"))
@@ -208,6 +209,8 @@ def test_kafkas_request_to_reload_a_store_responds_with_the_outcome_and_names_no
             reload(path, "other")
         with pytest.raises(ClientError, match=r"expired.*the last version stays"):
             reload(ca.issue("reloaded", days=-1))
+        with pytest.raises(ClientError, match="expired"):
+            reload(path, dry=True)
 
 
 def test_a_broker_does_not_start_with_an_expired_certificate(ca):

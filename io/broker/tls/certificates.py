@@ -53,8 +53,13 @@ class Certificates:
         with self._loading:
             self._load()
 
-    def _load(self) -> None:
-        self._stamps, self._retry_at = self._file_stamps(), monotonic() + RETRY_S
+    def validate(self) -> None:
+        """Raise the `ConfigError` that `load` would raise, and change nothing."""
+        with self._loading:
+            self._read()
+
+    def _read(self) -> tuple[KeyPair | None, ssl.SSLContext | None, ssl.SSLContext | None]:
+        """Read and check the files. Returns the node's key pair, and the values for `server` and `client`."""
         settings, own = self._settings, key_pair(self._settings)
         if own is not None and self._own is not None:
             _check_renewal(settings, self._own.chain[0], own)
@@ -62,7 +67,11 @@ class Certificates:
         client = client_context(settings, own) if self._dials else None
         if server is not None and client is not None and not self._alone:
             _check_trust(settings, server, client)
+        return own, server, client
 
+    def _load(self) -> None:
+        self._stamps, self._retry_at = self._file_stamps(), monotonic() + RETRY_S
+        own, server, client = self._read()
         self._own, self._retry_at = own, float("inf")
         if server is not None:
             self.server = server
