@@ -381,7 +381,8 @@ class Links:
         elif link.login_at is None or now.mono < link.login_at:
             self._transmit(link, link.queued, now, out)
         elif link.queued and not link.sent:
-            self._log_in(LinkLogin(self, link, self._credentials[link.listener].attempt(now.wall)), now, out)
+            attempt = self._credentials[link.listener].attempt(now.wall, link.address)
+            self._log_in(LinkLogin(self, link, attempt), now, out)
 
     def _transmit(self, link: Link, queued: deque[LinkRequest], now: Now, out: Out) -> None:
         sent = link.sent
@@ -422,6 +423,7 @@ class Links:
         try:
             attempt.on_response(body)
         except LoginFailed as failure:
+            self._credentials[link.listener].refused(attempt, link.address)
             about = {"peer": f"{link.address.host}:{link.address.port}", "listener": link.listener, "why": failure.why}
             out.note(NODE_LOGIN_FAILED, level="warning", **about)
             self._drop(link, None, RequestFailure.LOGIN_REFUSED, now, out)

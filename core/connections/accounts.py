@@ -10,12 +10,14 @@ import hmac
 from base64 import b64encode
 from functools import lru_cache
 
+import attrs
+
 from odradek.core.connections.ports import LoginServices
 from odradek.core.quorum.records import RegisterBrokerRecord
 from odradek.core.quorum.tokens import TokenRules
 from odradek.core.security.sasl.exchange import AuthenticatedIdentity
 from odradek.core.security.sasl.records import UserRecord, UserScramCredentialRecord
-from odradek.core.security.sasl.scram import ITERATIONS_MIN, SCRAMS, Account, Scram, ScramKeys
+from odradek.core.security.sasl.scram import ITERATIONS_MIN, SCRAMS, Account, ChangedKeys, Scram, ScramKeys
 
 
 class Accounts:
@@ -28,11 +30,15 @@ class Accounts:
         self.own_passwords: dict[str, str] = {}
         """The password in `sasl.password.file`, by its user. It takes precedence over the metadata, which cannot be
         changed while the nodes cannot log in to one another."""
-        self._own_keys = lru_cache(len(SCRAMS))(_keys_of)
+        self.previous_password = ""
+        """The password that this file had before, while other nodes may still use it; otherwise empty."""
+        self._own_keys = lru_cache(2 * len(SCRAMS))(_keys_of)
 
-    def find(self, scram: Scram, is_controller_listener: bool, name: str, is_token: bool, wall: int) -> Account:
+    def find(
+        self, scram: Scram, is_controller_listener: bool, serves_nodes: bool, name: str, is_token: bool, wall: int
+    ) -> Account:
         """Return the keys of a user or token, and the identity that they prove. An unknown name gets made-up keys and
-        None."""
+        None. `serves_nodes` is whether other nodes log in on the listener."""
         known, salt = self._broker.metadata.image.credentials, self._salt(scram, name)
         if is_token:
             token = known.tokens.get(name)
@@ -41,7 +47,10 @@ class Accounts:
                     token.owner, token.expiration_timestamp, True
                 )
         elif name in self.own_passwords:
-            return self._own_keys(scram, self.own_passwords[name], salt), AuthenticatedIdentity(f"User:{name}")
+            keys = self._own_keys(scram, self.own_passwords[name], salt)
+            if self.previous_password and serves_nodes:
+                keys = ChangedKeys(**attrs.asdict(keys), previous=self._own_keys(scram, self.previous_password, salt))
+            return keys, AuthenticatedIdentity(f"User:{name}")
         elif (
             user := self._newest((name, scram.code)) if is_controller_listener else known.users.get((name, scram.code))
         ):

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from odradek.core import events as ev
 from odradek.core.base.machine import Out
@@ -29,7 +29,11 @@ from odradek.core.security.sasl.exchange import LoginFailed, Verifier
 from odradek.core.security.sasl.plain import PlainVerifier
 from odradek.core.security.sasl.proving import OwnCredentials
 from odradek.core.security.sasl.scram import SCRAMS, ScramVerifier
-from odradek.core.types import Now
+from odradek.core.types import MS, Now
+
+PREVIOUS_PASSWORD_MS: Final = 300_000
+"""For this long after `sasl.password.file` has changed, the previous password still works between nodes, whose files
+change at different moments."""
 
 
 class FailedLogin(NamedTuple):
@@ -49,6 +53,7 @@ class SaslListener:
     def __init__(self, settings: ListenerSettings, is_controller_listener: bool) -> None:
         self.is_controller_listener = is_controller_listener
         """Whether this is a controller listener."""
+        self.name = settings.listener
         self.mechanisms = mechanisms(settings)
         self.session_ms: dict[str, int] = {
             mechanism: settings.of(mechanism)["connections.max.reauth.ms"] for mechanism in self.mechanisms
@@ -114,9 +119,9 @@ class Authenticator:
         scram = SCRAMS.get(mechanism)
         if scram is None:
             return listener.shared[mechanism]
-        return ScramVerifier(
-            scram, self._entropy.nonce(), partial(self._accounts.find, scram, listener.is_controller_listener)
-        )
+        serves_nodes = listener.is_controller_listener or listener.name == self.broker.config.inter_broker_listener_name
+        find = partial(self._accounts.find, scram, listener.is_controller_listener, serves_nodes)
+        return ScramVerifier(scram, self._entropy.nonce(), find)
 
     def failed(self, session: Session, failure: LoginFailed, now: Now, out: Out) -> None:
         """Log a failed login with its user, address and reason."""
@@ -141,8 +146,24 @@ class Authenticator:
         if event.token:
             self.own[event.listener].token = event.token
         if event.password:
-            user = ListenerSettings(self.broker.config.properties).user_of_password_file
-            self._accounts.own_passwords[user] = event.password
-            for credentials in self.own.values():
-                if credentials.user == user:
-                    credentials.use_password(event.password)
+            self._change_password(event.password, now)
+
+    def _change_password(self, password: str, now: Now) -> None:
+        broker = self.broker
+        user = ListenerSettings(broker.config.properties).user_of_password_file
+        previous = self._accounts.own_passwords.get(user, "")
+        if previous and broker.config.alone and broker.metadata.image.brokers.keys() <= {broker.config.node_id}:
+            previous = ""  # No other node needs it.
+        self._accounts.own_passwords[user] = password
+        self._accounts.previous_password = previous
+        for credentials in self.own.values():
+            if credentials.user == user:
+                credentials.use_password(password, previous)
+        if previous:
+            broker.timers.set(self, now.mono + PREVIOUS_PASSWORD_MS * MS)
+
+    def expire(self, now: Now, out: Out) -> None:
+        """End the use of the previous password."""
+        self._accounts.previous_password = ""
+        for credentials in self.own.values():
+            credentials.previous_password = ""

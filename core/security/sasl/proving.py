@@ -7,6 +7,7 @@ Invariant: a login is complete only when the mechanism is; with SCRAM, only afte
 too.
 """
 
+from collections.abc import Hashable
 from functools import lru_cache, partial
 from typing import Any, Final
 
@@ -28,9 +29,10 @@ RENEW_PERCENT: Final = 80
 class LoginAttempt:
     """This is one login in progress."""
 
-    __slots__ = ("_prover", "renew_ms", "request")
+    __slots__ = ("_prover", "renew_ms", "request", "uses_previous_password")
 
-    def __init__(self, mechanism: str, prover: Prover) -> None:
+    def __init__(self, mechanism: str, prover: Prover, uses_previous_password: bool = False) -> None:
+        self.uses_previous_password = uses_previous_password
         self._prover = prover
         self.request: Any = SaslHandshakeRequest(mechanism=mechanism)
         """The request to send next, or None when the login is complete."""
@@ -73,21 +75,35 @@ class OwnCredentials:
         self.user = self._options.get("username", "")
         self.use_password(self._options.get("password", ""))
 
-    def use_password(self, password: str) -> None:
+    def use_password(self, password: str, previous: str = "") -> None:
         """Use this password for the logins that begin from now on."""
+        self.previous_password = previous
+        """The password to try at a server that refuses the present one; empty if there is none."""
+        self._outdated_servers: set[Hashable] = set()
+        """The servers at which the next login uses `previous_password`. They are other nodes of the cluster."""
         self._options["password"] = password
         if self.mechanism in SCRAMS:
-            self._salted = lru_cache(4)(partial(SCRAMS[self.mechanism].salted, password))
+            self._salted = lru_cache(8)(SCRAMS[self.mechanism].salted)
 
-    def attempt(self, wall: int) -> LoginAttempt:
-        """Begin a login."""
-        return LoginAttempt(self.mechanism, self._prover(wall))
+    def attempt(self, wall: int, server: Hashable = None) -> LoginAttempt:
+        """Begin a login. `server` is the same value as for `refused`."""
+        uses_previous = bool(self.previous_password) and server in self._outdated_servers
+        password = self.previous_password if uses_previous else self._options["password"]
+        return LoginAttempt(self.mechanism, self._prover(password, wall), uses_previous)
 
-    def _prover(self, wall: int) -> Prover:
+    def refused(self, attempt: LoginAttempt, server: Hashable) -> None:
+        """Record that a login has failed. While there are two passwords, the next login there uses the other one."""
+        if attempt.uses_previous_password:
+            self._outdated_servers.discard(server)
+        elif self.previous_password:
+            self._outdated_servers.add(server)
+
+    def _prover(self, password: str, wall: int) -> Prover:
         given = self._options
         if self.mechanism == OAUTHBEARER:
             return BearerProver(self.token or unsigned_token(given.get(UNSIGNED_USER, ""), wall), self.extensions)
         if self.mechanism == PLAIN:
-            return PlainProver(given["username"], given["password"])
+            return PlainProver(given["username"], password)
         is_token = given.get("tokenauth", "").lower() == "true"
-        return ScramProver(SCRAMS[self.mechanism], self._entropy.nonce(), given["username"], self._salted, is_token)
+        salted = partial(self._salted, password)
+        return ScramProver(SCRAMS[self.mechanism], self._entropy.nonce(), given["username"], salted, is_token)

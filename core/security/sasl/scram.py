@@ -51,6 +51,14 @@ class ScramKeys:
     iterations: int
 
 
+@attrs.frozen(repr=False)
+class ChangedKeys(ScramKeys):
+    """The keys of a password that has just changed."""
+
+    previous: ScramKeys
+    """The keys of the previous password, which is still accepted. They have the same salt and iterations."""
+
+
 class Scram(NamedTuple):
     """One SCRAM mechanism: its name, its code in the Kafka protocol, its hash function, and the size of a hash in
     bytes."""
@@ -126,6 +134,9 @@ class ScramVerifier:
             raise LoginFailed("the last SCRAM message has another nonce", user=user)
         auth_message = f"{bare},{self._challenge},{final[1]}"
         client_key = _xor(_decoded(final[5]), scram.signed(keys.stored_key, auth_message))
+        if isinstance(keys, ChangedKeys) and not hmac.compare_digest(scram.hashed(client_key), keys.stored_key):
+            keys = keys.previous
+            client_key = _xor(_decoded(final[5]), scram.signed(keys.stored_key, auth_message))
         if not hmac.compare_digest(scram.hashed(client_key), keys.stored_key) or identity is None:
             why = "wrong password" if identity else "no such user or token for this mechanism"
             raise LoginFailed(f"invalid user name or password for {scram.name}", why, user)
