@@ -28,6 +28,8 @@ class AcceptorServices(ImageServices, Protocol):
     """The number of connections that each listener has accepted."""
     closed: dict[str, int]
     """The number of accepted connections that have been closed since, by listener."""
+    connections_turned_away: int
+    """How many connections that may have been those of other nodes a limit has closed."""
     backlog: Backlog
     parked: dict[Call, Parked]
     access: AccessRules

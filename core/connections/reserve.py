@@ -168,13 +168,20 @@ class Reserve:
     def _reserve(self, newcomer: Newcomer, claim: Claim, now: Now, out: Out) -> None:
         self._uncount(newcomer)
         if sum(map(len, self._groups.values())) >= self._broker.limits.reserved_connections:
-            largest = max(self._groups.values(), key=len)
-            self.treat_as_client(next(iter(largest)), now, out)
+            self._displace(now, out)
         newcomer.state = NewcomerState.RESERVED
         newcomer.claim = claim
         newcomer.session.may_be_node = claim is Claim.NODE
         self._groups.setdefault((newcomer.session.listener, claim), {})[newcomer] = None
         self._broker.timers.set(newcomer, now.mono + (CLAIM_MS if claim is Claim.NONE else PROOF_MS) * MS)
+
+    def _displace(self, now: Now, out: Out) -> None:
+        """Make room in the full reserve. Only here can a limit for clients close a node's working connection."""
+        oldest = next(iter(max(self._groups.values(), key=len)))
+        self.treat_as_client(oldest, now, out)
+        may_be_node = oldest.claim is not Claim.OPERATOR and self._clients.is_used_by_nodes(oldest.session.listener)
+        if may_be_node and oldest.session.closing:
+            self._broker.connections_turned_away += 1
 
     def treat_as_client(self, newcomer: Newcomer, now: Now, out: Out) -> None:
         """Take a connection out of the reserve, and apply the limits for clients to it."""
@@ -204,6 +211,7 @@ class Reserve:
             del self._nodes[unused]
             out.note("connection of a node closed, too many are open", level="warning", peer=unused.peer[0])
             unused.close(out)
+            self._broker.connections_turned_away += 1
         self._nodes[session] = None
 
     def _uncount(self, newcomer: Newcomer) -> None:

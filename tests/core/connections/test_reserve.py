@@ -142,6 +142,16 @@ def test_a_flood_stays_within_the_reserve_and_displaces_no_node(full):
     assert is_served(node, LINK_TEST)
 
 
+def test_a_node_counts_as_full_only_when_it_closes_connections_that_it_has_not_read(full):
+    broker = full.labs[1].node.broker
+    before = broker.connections_turned_away
+    fill(full)
+    assert broker.connections_turned_away == before
+    for _ in range(9):
+        full.client(1)
+    assert broker.connections_turned_away > before
+
+
 def test_the_connections_of_nodes_are_bounded(full):
     assert all(proves_node(full.client(1)) for _ in range(60))
     assert len(full.labs[1].node.broker.sessions) <= 2 + 8 + 40
