@@ -20,6 +20,7 @@ from odradek.sim.checkers.amnesia import LastFrame
 from odradek.sim.checkers.clocks import ClockFaults
 from odradek.sim.checkers.cluster import ClusterChecks
 from odradek.sim.checkers.early import Early
+from odradek.sim.checkers.excused_time import ExcusedTime
 from odradek.sim.checkers.fencing import Fencings
 from odradek.sim.checkers.impairments import Impairments
 from odradek.sim.checkers.leaders import LeaderChecks
@@ -107,7 +108,8 @@ class Simulation:
         self.obligations = self._add_obligations(clocks)
         self.fencings = Fencings(world, self.hosts)
         self.impairments = Impairments(world, self.hosts, clocks)
-        self.watch.others += [self.fencings, self.impairments]
+        excused_time = ExcusedTime(self.hosts, self.fencings, self.impairments, self.obligations)
+        self.watch.others += [self.fencings, self.impairments, excused_time]
         self.trials = TrialRecoveries(self.watch)
         self.watch.others.append(self.trials)
         self._watch_windows()
@@ -139,7 +141,7 @@ class Simulation:
     def _add_obligations(self, clocks: ClockFaults) -> Obligations:
         """Add the checkers of what must happen, and return the one that measures the deadlines."""
         leaders, restarts = LeaderChecks(self.watch), Restarts()
-        obligations = Obligations(self.watch, self.hosts, clocks, leaders, self.ties)
+        obligations = Obligations(self.watch, self.hosts, clocks, leaders, self.ties, self.risks)
         self.faults.quorum_recovered.append(restarts.quorum_recovered)
         self.watch.others += [leaders, restarts, Discards(self.watch.marks), obligations]
         return obligations
@@ -179,6 +181,8 @@ class Simulation:
         risks = self.risks
         self.faults.on_risk.append(risks.operator_took_risk)
         self.model.is_at_risk = risks.affect_partition
+        self.watch.is_at_risk = risks.affect
+        self.watch.is_metadata_at_risk = risks.affect_metadata
         self.model.may_forget_topic = risks.may_forget_topic
         self.model.has_outage = lambda: risks.has_outage
         exposed = self.watch.exposed = self.exposure.after_power_cut

@@ -217,15 +217,16 @@ class Agreement:
     def _committed(self, log_name: str) -> int:
         """Return the largest high watermark that any replica of a log has had. For a log whose durability lets a power
         cut lose committed records, only the values in `self.high_watermarks` count, and after such a loss the result is
-        0."""
-        if log_name in self.lost_up_to:
+        0. For another log it is 0 until the high watermark has passed the lost offsets."""
+        if log_name in self.lost_up_to and log_name in self.lossy_logs:
             return 0
         high_watermarks = (
             []
             if log_name in self.lossy_logs
             else [marks.high_watermarks.get(log_name, 0) for marks in self.marks.values()]
         )
-        return max(self.high_watermarks.get(log_name, 0), *high_watermarks, 0)
+        committed = max(self.high_watermarks.get(log_name, 0), *high_watermarks, 0)
+        return committed if committed > self.lost_up_to.get(log_name, 0) else 0
 
     def compare(self, host: Host, node: Node) -> None:
         """Compare what a node has committed since the last call with what the others have."""

@@ -34,7 +34,7 @@ from odradek.core.node import Node
 from odradek.core.quorum.names import TRANSACTIONS_TOPIC
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, Instant
-from odradek.sim.checkers.excuses import may_be_impaired, was_damaged
+from odradek.sim.checkers.excuses import IMPAIRED_MS_MAX, damaged_at, has_damage, may_be_impaired
 from odradek.sim.checkers.id_changes import IdChanges
 from odradek.sim.checkers.invariants import Marks
 from odradek.sim.plans.plan import Plan
@@ -250,7 +250,8 @@ class Early:
 
     def _may_refuse_records(self, node_id: int) -> bool:
         follower = self.hosts[node_id]
-        return may_be_impaired(self.world, follower.name) or was_damaged(follower)
+        was_just_damaged = self.world.now - damaged_at(follower) <= IMPAIRED_MS_MAX * MS
+        return may_be_impaired(self.world, follower.name) or was_just_damaged or has_damage(follower)
 
 
 def _swap(segments: list[Segment], log: str, result: CleaningResult) -> None:

@@ -1,18 +1,22 @@
-"""The excuses that several checkers share. Each follows from `World.disturbances`, and none from a node's state."""
+"""The excuses that several checkers share. `README.md` lists all excuses.
+
+Invariant: each follows from `World.disturbances`. The state of a node may end an excuse, but never gives one.
+"""
 
 from collections.abc import Collection
 from typing import Final
 
+from odradek.core.log.trash_names import TRASH_FOLDER
 from odradek.core.types import MS, Instant
 from odradek.sim.world import World
-from odradek.sim.world.disk import DAMAGE, MISREAD
+from odradek.sim.world.disk import DAMAGE, MISREAD, WIPE
 from odradek.sim.world.disk_timing import FAILING
 from odradek.sim.world.disturbances import NEVER_DISTURBED, PAUSED, Part
-from odradek.sim.world.host import Host
+from odradek.sim.world.host import AMONG_NODES, Host
 from odradek.sim.world.spans import Span, covered_ns, overlaps
 
 NOTICE_MS: Final = 10_000
-"""How long a node may take to notice that its disk has free space again."""
+"""How long a node may take to notice that its disk has free space again, or that a read has failed."""
 
 IMPAIRED_MS_MAX: Final = 45_000
 """For how long a fault can explain that an impairment begins. It is the time in which the manual promises a working
@@ -29,21 +33,50 @@ STALLED_MS_MIN: Final = 10_000
 half of the time that the manual names."""
 
 
+def damaged_at(host: Host) -> Instant:
+    """Return when the world last damaged a disk of a machine, or falsified a read of it."""
+    last_end = host.world.disturbances.last_end
+    return max(last_end(host.name, Part.DISK_CONTENTS, DAMAGE), last_end(host.name, Part.DISK_CONTENTS, MISREAD))
+
+
 def was_damaged(host: Host) -> bool:
-    """Return whether the world has ever damaged a machine's disk, or has falsified a read of it."""
-    disturbed_until = host.world.disturbances.disturbed_until
-    return any(disturbed_until(host.name, [Part.DISK_CONTENTS], kind) != NEVER_DISTURBED for kind in (DAMAGE, MISREAD))
+    """Return whether the world has damaged the disk that a machine has now, or has falsified a read of it."""
+    return damaged_at(host) > host.world.disturbances.last_end(host.name, Part.DISK_CONTENTS, WIPE)
+
+
+def has_damage(host: Host) -> bool:
+    """Return whether damage may still hinder a node. It has healed once the damaged bytes are gone, and the node has
+    opened its logs and keeps none in quarantine. The obligation DamagedIsCopied limits that time."""
+    if not was_damaged(host):
+        return False
+    node, disk = host.node, host.disk
+    if node is None or node.stage not in AMONG_NODES or _may_be_unnoticed(host, damaged_at(host), host.world.now):
+        return True
+    return any(log.quarantined for log in node.store.logs.values()) or any(
+        not name.startswith(TRASH_FOLDER)
+        for name, file in disk.files.items()
+        if file.corruptions or disk.unreadable.get(name)
+    )
+
+
+def _may_be_unnoticed(host: Host, changed_at: Instant, time: Instant) -> bool:
+    """Return whether a node may not know at `time` what has happened to its disk at `changed_at`. It notices nothing
+    while it or its disk is held up."""
+    if changed_at == NEVER_DISTURBED:
+        return False
+    held_up = host.world.disturbances.spans(host.name, [Part.PROCESS, Part.DISK_SPEED], changed_at)
+    return time <= changed_at + NOTICE_MS * MS + covered_ns(held_up, changed_at, time)
 
 
 def may_be_unable_to_save(host: Host, since: Instant) -> bool:
     """Return whether a machine's disk may have refused a copy of records at some time from `since` on: it was full or
-    failed a read shortly before, or it fails now. A node notices no free space while it or its disk is held up."""
+    failed a read shortly before, or it fails now."""
     disturbances = host.world.disturbances
     if disturbances.disturbed_until(host.name, [Part.DISK_SPEED], FAILING) > host.world.now:
         return True
     full_until = disturbances.disturbed_until(host.name, [Part.DISK_SPACE])
     misread_at = disturbances.disturbed_until(host.name, [Part.DISK_CONTENTS], MISREAD)
-    return since <= max(full_until, misread_at) + NOTICE_MS * MS + host.longest_pause + host.timed_disk.slowest
+    return _may_be_unnoticed(host, max(full_until, misread_at), since)
 
 
 def _lasting_fault(world: World, spans: list[Span], ms_min: int, tail_ms: int = 0) -> str:
@@ -81,7 +114,7 @@ def may_be_impaired(world: World, machine: str) -> bool:
 def stalling_fault(host: Host) -> str:
     """Return the fault of its own storage for which a leader may serve no fetches, or ""."""
     world = host.world
-    if was_damaged(host):
+    if has_damage(host) or damaged_at(host) >= _recently(world):
         return DAMAGE
     waits = world.disturbances.spans(host.name, [Part.BUCKET, Part.OPERATOR], _recently(world))
     return _lasting_fault(world, waits + _disk_waits(world, host.name), STALLED_MS_MIN, CHECK_MS)

@@ -155,7 +155,7 @@ class LeaderChecks:
         node, leaders, marks = host.node, self.processes[host.name], self._watch.marks[host.name]
         assert node is not None
         serves = node.life.stage is Stage.SERVING and not node.store.committer.refusal
-        is_judged = serves and not self._watch.beyond
+        is_judged = serves and not self._watch.distrusts_disk(host)
         if marks.last_note_step == marks.steps:
             _check_notes(host, node, leaders, effects, is_judged)
         for replica in marks.changes.replicas:

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple, Protocol
 import attrs
 
 from odradek.core.records.batch import Header
-from odradek.core.types import made
+from odradek.core.types import NO_OFFSET, made
 from odradek.sim.world import Violation, World
 
 NamedPartition = tuple[str, int]
@@ -145,8 +145,8 @@ class Model:
         self.partitions: dict[NamedPartition, PartitionKnowledge] = {}
         self.deletions: dict[NamedPartition, int] = {}
         """By partition, the offset below which clients requested deletion, whatever the response."""
-        self.is_at_risk: Callable[[NamedPartition], bool] = lambda partition: True
-        """Returns whether the faults beyond the budget have touched a partition."""
+        self.is_at_risk: Callable[[NamedPartition, int], bool] = lambda partition, offset: True
+        """Returns whether the faults beyond the budget have touched an offset of a partition; `NO_OFFSET` is any."""
         self.is_exposed: Callable[[NamedPartition], bool] = lambda partition: True
         """Returns whether the latest power cut can have changed the log of a partition."""
         self.has_outage: Callable[[], bool] = lambda: False
@@ -165,10 +165,10 @@ class Model:
         """Register a partition that clients will use."""
         self.partitions[partition] = PartitionKnowledge(judged, survives_power, shrinks)
 
-    def may_lose(self, partition: NamedPartition) -> bool:
-        """Return whether a client may find records of this partition missing, after damage or an operator's act.
-        `account` decides at the end whether each such loss was justified."""
-        return self.beyond and self.is_at_risk(partition)
+    def may_lose(self, partition: NamedPartition, offset: int = NO_OFFSET) -> bool:
+        """Return whether a client may find the record at this offset missing, or without an offset any record, after
+        damage or an operator's act. `account` decides at the end whether each such loss was justified."""
+        return self.beyond and self.is_at_risk(partition, offset)
 
     def may_be_unreadable(self, partition: NamedPartition) -> bool:
         """Return whether the final reader may fail to read this partition. The account has then read it before."""
@@ -244,7 +244,7 @@ class Model:
             return
         for known in (kept.acked.get(offset), kept.seen.get(offset), kept.written.get(offset)):
             # Beyond the budget a rotten tail may be cut off, and its offsets used again.
-            if known is not None and known != text and not self.may_lose(partition):
+            if known is not None and known != text and not self.may_lose(partition, offset):
                 raise Violation("LogEqualsModel", f"{partition} at {offset}: {known} was there, {text} was {how}")
 
     def check_high_watermark(
@@ -257,7 +257,11 @@ class Model:
         may.
         """
         kept = self.partitions[partition]
-        if high_watermark < known_at_request and not self.may_lose(partition) and (listed or self.alone):
+        if (
+            high_watermark < known_at_request
+            and not self.may_lose(partition, high_watermark)
+            and (listed or self.alone)
+        ):
             raise Violation(
                 "HwMonotone", f"high watermark of {partition} went from {known_at_request} back to {high_watermark}"
             )

@@ -19,7 +19,9 @@ from odradek.core.wire.frames import decode_request, decode_response, payload, p
 from odradek.core.wire.quorum import VoteRequest, VoteResponse
 from odradek.sim.checkers.refinement.quorum.members import vote_of
 from odradek.sim.world import Violation, World
+from odradek.sim.world.disturbances import Part
 from odradek.sim.world.host import AMONG_NODES, Host
+from odradek.sim.world.spans import covered_ns
 
 RESIGN_WITHIN_TIMEOUTS: Final = 3
 """The number of fetch timeouts after which a leader without followers must have resigned. It may need one and a
@@ -147,8 +149,11 @@ class Quorum:
         if node.broker.metadata.controller is not None and node.broker.metadata.applied <= role.start:
             raise Violation("ActiveOnlyAtLeo", f"{host.name} decides, and has not applied its own first record")
         if raft.epoch < self.newest:
-            allowed = RESIGN_WITHIN_TIMEOUTS * raft.config.fetch_timeout_ms * MS + host.longest_pause
             since = self.elected[self.newest].time
+            paused_ns = covered_ns(
+                self.world.disturbances.spans(host.name, [Part.PROCESS], since), since, self.world.now
+            )
+            allowed = RESIGN_WITHIN_TIMEOUTS * raft.config.fetch_timeout_ms * MS + paused_ns
             if self.world.now - since > allowed:
                 raise Violation("StaleLeaderResigns", f"{host.name} leads epoch {raft.epoch}, {self.newest} has begun")
 

@@ -6,7 +6,7 @@ Invariant: a recovered log is a prefix of the requested appends. After a kill it
 power cut everything durable. Its epochs and producers match its batches.
 """
 
-from collections.abc import Container
+from collections.abc import Callable, Container
 from typing import NamedTuple
 
 from odradek.core.log.config import Durability
@@ -35,11 +35,13 @@ class LogAtDeath(NamedTuple):
 
 
 class Recovery:
-    """This class remembers one host's logs across its crashes, to check what recovery has kept. If the run has faults
-    beyond those that the broker must tolerate, no record has to survive."""
+    """This class remembers one host's logs across its crashes, to check what recovery has kept. While `beyond` is set,
+    a fault that the broker need not tolerate has struck this disk, and no record has to survive."""
 
     def __init__(self, beyond: bool, alone: bool) -> None:
         self.beyond = beyond
+        self.is_at_risk: Callable[[str], bool] = lambda log: False
+        """Returns whether such a fault has touched a log on another machine, whose replica may lead this one."""
         self.alone = alone
         """Whether this is a single node, so that no other node can lead these logs."""
         self.at_death: dict[str, LogAtDeath] = {}
@@ -101,19 +103,19 @@ class Recovery:
         for leader in node.broker.replicas.by_log.values():
             if not leader.log.quarantined:
                 self._compare(leader.name, leader.log, disk)
-            elif not self.beyond:
+            elif not (self.beyond or self.is_at_risk(leader.log.name)):
                 raise Violation("RecoveredIsPrefix", f"{leader.name} is quarantined: {leader.log.quarantined}")
 
     def opened(self, node: Node, disk: Disk) -> None:
         """Compare as `serves` does, but for a process that has only opened its logs, and has no replicas yet."""
         for name, log in node.store.logs.items():
-            if log.quarantined:
+            if log.quarantined and not self.is_at_risk(name):
                 raise Violation("RecoveredIsPrefix", f"{name} is quarantined: {log.quarantined}")
             if name in self.at_death:
                 self._compare("the log", log, disk)
 
     def _compare(self, topic: str, log: Log, disk: Disk) -> None:
-        if self.beyond:
+        if self.beyond or self.is_at_risk(log.name):
             return
         found = headers(log, disk, log.end)
         end = found[-1].next_offset if found else log.start

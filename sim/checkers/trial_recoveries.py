@@ -91,7 +91,9 @@ class TrialRecoveries:
 
     def _performed(self, host: Host, effect: DiskEffect) -> None:
         """Decide whether a trial follows an effect that has just reached the disk."""
-        if isinstance(effect, ef.Read | ef.List) or self.failure or self._watch.beyond or host.timed_disk.fatal_error:
+        if isinstance(effect, ef.Read | ef.List) or self.failure or host.timed_disk.fatal_error:
+            return
+        if self._watch.distrusts_disk(host):
             return
         name = (type(effect), type(effect.then), _suffix(effect.file))
         quiet_ns = self._world.now - self._last_performed.get(name, -RARE_MS * MS)
@@ -122,7 +124,7 @@ class TrialRecoveries:
         """Cut the power of a copy of the disk, recover it, and check its logs. Raises `Violation`."""
         running = host.node
         assert running is not None
-        expected: Recovery = copy(self._watch.recoveries[host.name])
+        expected: Recovery = copy(self._watch.recovery_of(host))
         expected.at_death = dict(expected.at_death)
         expected.died(running, host.disk, power=True)
 

@@ -20,6 +20,7 @@ from odradek.core.log.tokens import Appended
 from odradek.core.node import Node
 from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.core.types import MS
+from odradek.sim.checkers.excuses import was_damaged
 from odradek.sim.checkers.invariants import Marks, check_step
 from odradek.sim.checkers.recovery import Recovery, check_derived
 from odradek.sim.checkers.replay import Replays
@@ -52,10 +53,26 @@ class Watch:
         """The logs that the latest power cut can have changed."""
         self.must_wait: Callable[[Host], bool] = lambda host: False
         """Returns whether a node must let nothing expire, because the world has made its clock jump."""
+        self.is_at_risk: Callable[[str], bool] = lambda log: True
+        """Returns whether faults beyond the budget have touched a log on any machine."""
+        self.is_metadata_at_risk: Callable[[], bool] = lambda: True
+        """Returns whether they may have changed the metadata, on which every log depends."""
         self.others: list[Watcher] = []
         self.on_death: list[Callable[[], None]] = []
         self.on_groups_loaded: list[Callable[[], None]] = []
         self.on_group_removed: list[Callable[[str], None]] = []
+
+    def distrusts_disk(self, host: Host) -> bool:
+        """Return whether a fault beyond the budget explains that a node's disk differs from what the node wrote."""
+        return self.beyond and (was_damaged(host) or self.is_metadata_at_risk())
+
+    def recovery_of(self, host: Host) -> Recovery:
+        """Return the checker of a node's recoveries, without the expectations that faults have voided by now."""
+        recovery = self.recoveries[host.name]
+        recovery.beyond = self.distrusts_disk(host)
+        if self.beyond:
+            recovery.is_at_risk = self.is_at_risk
+        return recovery
 
     def began(self, host: Host) -> None:
         self.marks[host.name] = Marks()
@@ -82,7 +99,7 @@ class Watch:
         if node.broker.ready:
             if not marks.served and node.stage is Stage.SERVING:
                 marks.served = True
-                self.recoveries[host.name].serves(node, host.disk)
+                self.recovery_of(host).serves(node, host.disk)
                 self.world.count(RECOVERIES)
             if type(event) is ev.Woke and not self.must_wait(host):  # Only a timer lets producers expire.
                 recovery = self.recoveries[host.name]
@@ -90,10 +107,10 @@ class Watch:
             check_step(node, marks, effects, self.beyond, self.lossy)
             self._loads(node, marks)
             marks.lags.stepped(host, node.store, marks.changes)
-            if marks.steps % REPLAY_EVERY == 0 and not self.beyond:
+            if marks.steps % REPLAY_EVERY == 0 and not self.distrusts_disk(host):
                 self.world.count("machines replayed", self.replays[host.name].check(node, host.disk))
                 for leader in node.broker.replicas.by_log.values():
-                    if not leader.log.quarantined:
+                    if not leader.log.quarantined and not (self.beyond and self.is_at_risk(leader.log.name)):
                         check_derived(leader.name, leader.log, host.disk, self.recoveries[host.name].latest_wall)
         # ENOSPC comes from before the fatal error, of which the node has not been notified yet.
         if type(event) is ev.Failed and event.why != "ENOSPC" and host.timed_disk.fatal_error:
@@ -125,9 +142,9 @@ class Watch:
             self.marks[host.name].logs.pop(note.fields["log"], None)
         elif note.text == FRAME_REFUSED:
             self.marks[host.name].rate_checked_at = 0  # It tries again after `certificate_ms`, which may be 1.
-        elif not self.beyond and (
+        elif (
             note.text == JOURNAL_DAMAGED or (note.text == JOURNAL_SUSPECT and not host.hides_cache_loss)
-        ):
+        ) and not self.distrusts_disk(host):
             raise Violation(
                 "DamageIsReal", f"{host.name} takes {note.fields['file']} for damaged, but only crashes struck"
             )
@@ -146,8 +163,6 @@ class Watch:
         """Notify the checkers that a fault has occurred that the broker need not tolerate (one beyond the fault
         budget)."""
         self.beyond = True
-        for recovery in self.recoveries.values():
-            recovery.beyond = True
 
     def wiped(self, host: Host) -> None:
         """Notify the checkers that a node has lost its disk."""
@@ -157,8 +172,8 @@ class Watch:
         for callback in self.on_death:
             callback()
         if host.name in self.recoveries:
-            self.recoveries[host.name].died(host.node, host.disk, power)
-            if host.node is not None and host.halted and not self.beyond and not host.timed_disk.halt_reason:
+            self.recovery_of(host).died(host.node, host.disk, power)
+            if host.node is not None and host.halted and not (host.timed_disk.halt_reason or self.distrusts_disk(host)):
                 raise Violation("HaltsForAReason", f"{host.name} halted by itself: {host.halted}")
         for other in self.others:
             other.dies(host, power)

@@ -191,7 +191,7 @@ class Admin:
             client.history.add("info" if value is None else "ok", process, "end-offsets", value)
         if end is not None and forgiven == expected.forgiven:
             self.model.check_high_watermark(partition, end, known.high_watermark, listed=True)
-            if end <= max(known.offsets, default=-1) and not self.model.may_lose(partition):
+            if end <= max(known.offsets, default=-1) and not self.model.may_lose(partition, end):
                 raise Violation("LsoReachesHw", f"{partition} ends at {end}, {max(known.offsets)} was already seen")
 
     def delete_records(self) -> Operation:

@@ -261,7 +261,7 @@ class Consuming:
             return
         at, start, read = self.positions[partition], self.before[partition].start, self.read[partition]
         for offset, time_ms, epoch, text in records:
-            if offset != at and not model.may_lose(partition):
+            if offset != at and not model.may_lose(partition, min(offset, at)):
                 raise Violation("NoHole", f"{partition}: {self.client.name} was given {offset} where {at} is next")
             if offset < at:
                 continue  # The disk wrote this batch over another one.  Clients skip offsets that they have read.
@@ -270,7 +270,7 @@ class Consuming:
                     self.client.world.count("damage seen by a client")  # No checksum covers a batch's base offset.
                     return
                 raise Violation("ConsistentRead", f"{partition}: {offset} read, the high is {part.high_watermark}")
-            if offset < start and not model.may_lose(partition):
+            if offset < start and not model.may_lose(partition, offset):
                 raise Violation(
                     "DeletedStaysDeleted", f"{partition} at {offset}: deleted up to {self.before[partition]}"
                 )

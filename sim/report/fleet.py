@@ -11,6 +11,7 @@ from concurrent.futures import ProcessPoolExecutor
 from itertools import repeat, tee
 from typing import NamedTuple
 
+from odradek.sim.checkers.excused_time import excused_shares
 from odradek.sim.checkers.refinement import compared_time
 from odradek.sim.checkers.refinement.backlog import BrokenEarlier
 from odradek.sim.checkers.refinement.coverage import shares
@@ -171,6 +172,7 @@ def table(results: list[SeedResult], jobs: int, nodes: int, wall_s: float) -> li
         ),
         ("spent", f"{cpu_h * 3600:,.0f} CPU s in {wall_s:,.0f} s with {jobs} processes"),
         ("specifications", tie(results)),
+        ("time excused", excused_shares(tallies)),
         ("terms", f"{terms(nodes)}, full wire codec on both sides, all checkers on"),
     ]
     lines = [f"{name:<22} {text}" for name, text in rows]

@@ -47,8 +47,8 @@ def unchecked(tallies: Mapping[str, int]) -> list[str]:
     sentences = [text for counter, text in PHASES_CUT_SHORT.items() if tallies.get(counter)]
     if BEYOND_FROM in tallies:
         sentences.append(
-            f"from {tallies[BEYOND_FROM] / 1000:.1f} s on, when the faults exceeded the budget: that recoveries lose"
-            " nothing, that nothing happens too late, and that the cluster settles by itself"
+            f"from {tallies[BEYOND_FROM] / 1000:.1f} s on, when the faults exceeded the budget: that the cluster"
+            " settles by itself, and what damage or the operator's acts excuse of recoveries and late work"
         )
     if not tallies.get(TRIALS):
         sentences.append("recoveries on copies of the disks")

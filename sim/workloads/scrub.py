@@ -17,6 +17,7 @@ from odradek.core import events as ev
 from odradek.core.base.notes import LOG_QUARANTINED
 from odradek.core.maintenance.scrub import FINISHED
 from odradek.core.types import FileName, Instant
+from odradek.sim.checkers.excuses import was_damaged
 from odradek.sim.plans.plan import FaultPlan, Life, Plan
 from odradek.sim.simulation import Simulation
 from odradek.sim.world import Violation, World
@@ -47,7 +48,7 @@ def _life(life: Life, rng: Random) -> Life:
 
 def attach(run: Simulation) -> None:
     """Add the watcher that checks every pass of the scrub."""
-    run.watch.others.append(ScrubbedLogs(run.world, run.plan.beyond))
+    run.watch.others.append(ScrubbedLogs(run.world))
 
 
 class ScrubbedLogs:
@@ -55,9 +56,8 @@ class ScrubbedLogs:
     checked, because an earlier process may have done a part of it. A file that compaction adds to a log during a pass
     is checked after the next one."""
 
-    def __init__(self, world: World, beyond: bool) -> None:
+    def __init__(self, world: World) -> None:
         self.world = world
-        self.beyond = beyond
         self.finished: dict[str, Instant] = {}
         self.files: dict[str, set[FileName]] = {}
         """By node, the segment files that its logs had at the end of its previous pass."""
@@ -79,7 +79,7 @@ class ScrubbedLogs:
                 assert host.node is not None
                 logs = host.node.store.logs.values()
                 self.files[host.name] = {segment.file for log in logs for segment in log.segments}
-            elif effect.text == LOG_QUARANTINED and not self.beyond and "is damaged" in effect.fields["why"]:
+            elif effect.text == LOG_QUARANTINED and not was_damaged(host) and "is damaged" in effect.fields["why"]:
                 raise Violation("ScrubSparesIntactLogs", f"{host.name}: {effect.fields['why']}")
 
     def _judge(self, host: Host, before: Instant) -> None:

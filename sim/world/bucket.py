@@ -180,7 +180,6 @@ class SimulatedBucket:
             if sent is not None:
                 if isinstance(effect, PutObject) and _is_corrupt(effect, disk, self.world.now):
                     self.corrupt.add(effect.name)
-                    self.world.disturbances.record(EVERY_MACHINE, Part.DISK_CONTENTS, DAMAGE_SENT, UNTIL_ENDED)
                 self.world.after((request_ms - 1) * MS, machine, lambda: arrive(sent))
             elif not why:
                 complete_after(ObjectFailed(effect.then, LOCAL), 0)
@@ -191,6 +190,8 @@ class SimulatedBucket:
                 return
             event = self._perform(sent, disk)
             if isinstance(sent, GetObject) and isinstance(event, ObjectDone) and not why:
+                if sent.name in self.corrupt and disk.life == life:  # The process may serve it from its cache.
+                    self.world.disturbances.record(machine, Part.DISK_CONTENTS, DAMAGE_SENT, UNTIL_ENDED)
                 self.served.add((machine, sent.name, sent.at))
                 gets.first_served_at.setdefault((sent.name, sent.at), self.world.now)
             elif isinstance(sent, GetObject) and sent.name in self._deleted:

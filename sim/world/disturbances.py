@@ -125,6 +125,7 @@ class Disturbances:
     def process_ended(self, machine: str) -> None:
         """Record that a machine has no process from now on."""
         self.end(machine, Part.PROCESS)
+        self.end(machine, Part.DISK_CONTENTS, DAMAGE_SENT)
         self.record(machine, Part.PROCESS, DOWN, UNTIL_ENDED)
         self._down_since.setdefault(machine, self._now())
 
@@ -167,6 +168,11 @@ class Disturbances:
                 if machine in pair or pair == (EVERY_MACHINE, EVERY_MACHINE):
                     until = max([until, *(spans[-1].until for name, spans in faults.items() if fault in ("", name))])
         return until
+
+    def last_end(self, machine: str, part: Part, fault: str) -> Instant:
+        """Return when the latest such fault ends that `record` has noted for this machine. It takes one look-up."""
+        spans = self._spans[part].get((machine, EVERY_MACHINE), {}).get(fault)
+        return spans[-1].until if spans else NEVER_DISTURBED
 
     def spans(self, machine: str, parts: Iterable[Part], since: Instant) -> list[Span]:
         """Return the disturbances of these parts of one machine that end at `since` or later."""

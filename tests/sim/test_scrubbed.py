@@ -56,7 +56,7 @@ def test_damage_in_a_file_that_compaction_adds_during_a_pass_must_be_found_by_th
     host.node.store.logs = {"t": log}
     host.node.broker.replicas.by_log = {"t": Mock(log=log)}
     host.disk.first_corrupt_byte.return_value = 7
-    checker = ScrubbedLogs(Mock(), beyond=True)
+    checker = ScrubbedLogs(Mock())
     end_of_pass = [Note(FINISHED, {})]
     checker.stepped(host, None, end_of_pass)
     log.segments.append(Mock(base=0, file="compacted"))

@@ -26,6 +26,7 @@ from odradek.sim.checkers.account.copies import Cause, Copies
 from odradek.sim.checkers.account.deletions import Deletions
 from odradek.sim.checkers.account.risks import Risks
 from odradek.sim.checkers.account.stored import Records, StoredRecord, intact, is_damaged, log_of
+from odradek.sim.checkers.excuses import has_damage
 from odradek.sim.checkers.invariants import Marks
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.plans.plan import TopicPlan
@@ -36,6 +37,8 @@ from odradek.sim.world.host import EPOCH_WALL_MS, WRONG_CLOCK_MS, Host
 
 JOURNAL: Final = "journal"
 """The folder of a node's commit journals."""
+RISKS_REVIEWED_MS: Final = 500
+"""The interval at which the logs at risk are examined for the end of their risk."""
 
 
 class Election(NamedTuple):
@@ -111,6 +114,9 @@ class Evidence:
         """The offset up to which `image` has the metadata log."""
         self._high_watermarks: dict[str, int] = {}
         """The highest high watermark of each log's leaders, also for internal topics."""
+        self._log_ends: dict[str, int] = {}
+        """The highest log end offset of each log's leaders."""
+        self._next_review: Instant = 0
         self._has_damaged_twins = False
         self._bad_journals: set[str] = set()
         """The nodes whose next or current recovery cannot read all that its commit journal has made durable."""
@@ -191,6 +197,34 @@ class Evidence:
         for log, high_watermark in self._high_watermarks.items():
             if all(stored.end_offset(host.disk, log) < high_watermark for host in self.hosts.values()):
                 self.risks.last_copy_lost(log)
+
+    def _end_risks(self) -> None:
+        """End the risk of each log that has healed, if all nodes have the newest metadata and no damage."""
+        at_risk = (self.risks.damaged.names | self.risks.incomplete.names) & self._log_ends.keys()
+        if not at_risk or any(
+            host.node is None or not host.ready or host.node.broker.metadata.applied != self.applied or has_damage(host)
+            for host in self.hosts.values()
+            if host.plan.is_broker
+        ):
+            return
+        for log in filter(self._has_healed, sorted(at_risk)):
+            self.risks.end(log, self._log_ends[log])
+            self.world.count("risks of logs that ended")
+
+    def _has_healed(self, log: str) -> bool:
+        """Return whether all replicas of a log are in sync, and have committed as many offsets as any leader ever."""
+        key = partition_of(log)
+        state = None if key is None else self.image.partition(key)
+        if state is None or state.leader < 0 or len(state.isr) < len(state.replicas):
+            return False
+        for node_id in state.replicas:
+            host = self.hosts[self._names[node_id]]
+            replica = host.node.broker.replicas.by_log.get(log) if host.node is not None and host.ready else None
+            if replica is None or replica.high_watermark != self._high_watermarks[log]:
+                return False
+            if replica.epoch != state.leader_epoch or (node_id == state.leader and type(replica) is not Leader):
+                return False
+        return True
 
     def _follow_damaged_twins(self, host: Host) -> None:
         """Record the destruction of each record of which a node has kept only the damaged one of two copies."""
@@ -289,6 +323,9 @@ class Evidence:
             return
         node, changes = host.node, self.marks[host.name].changes
         assert node is not None
+        if self.world.now >= self._next_review and not changes.node_changed:
+            self._next_review = self.world.now + RISKS_REVIEWED_MS * MS
+            self._end_risks()
         if self._has_damaged_twins:
             self._follow_damaged_twins(host)
         if host.skew_ms < WRONG_CLOCK_MS or len(self.hosts) == 1:
@@ -301,6 +338,7 @@ class Evidence:
                 continue
             log = replica.log.name
             self._high_watermarks[log] = max(replica.high_watermark, self._high_watermarks.get(log, 0))
+            self._log_ends[log] = max(replica.log.end, self._log_ends.get(log, 0))
             if partition := self.by_log.get(log):
                 self._leads(host, partition, replica, effects)
 

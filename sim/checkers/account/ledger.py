@@ -174,7 +174,7 @@ class Ledger:
     def _fate(self, partition: Partition, record: StoredRecord) -> tuple[str, tuple[Cause, ...]]:
         """Return what became of a record that was not read back, and the faults that lost it."""
         if rule := partition.deletions.rule_for(
-            record, self.evidence.wall_ms, self.evidence.risks.affect(partition.log)
+            record, self.evidence.wall_ms, self.evidence.risks.affect(partition.log, record.offset)
         ):
             return f"deleted by {rule}", ()
         entries = self.entries[partition.name]

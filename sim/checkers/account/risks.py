@@ -1,7 +1,8 @@
 """This module names the logs that a fault beyond the budget, or an act of the operator, has put at risk.
 
 The checks of single steps and of the clients' history cannot wait for the account at the end of the run. They accept a
-loss in these logs, and in no others.
+loss in these logs, and in no others. The risk ends when all replicas of the log agree again. From then on, it excuses
+only the offsets that the log has had until then.
 
 Invariant: a log is named for damage on a disk, for the loss of its last copy, for an election in the committed
 metadata, or for a difference between that metadata and the one of a recovered quorum.
@@ -16,7 +17,7 @@ from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.quorum.image import Image, PartitionImage
 from odradek.core.quorum.jumps import EPOCH_JUMP
 from odradek.core.quorum.names import OFFSETS_TOPIC
-from odradek.core.types import TopicPartition
+from odradek.core.types import NO_OFFSET, TopicPartition
 from odradek.sim.checkers.model import NamedPartition
 
 
@@ -41,6 +42,8 @@ class Risks:
         """The logs that depend on a damaged file. Clients may miss their records, at least until a repair."""
         self.incomplete = LogSet()
         """The logs of which a replica may lead although it lacks committed records."""
+        self._lost_below: dict[str, int] = {}
+        """For each log whose risk has ended, the end of the offsets that it may have lost."""
         self.damaged_tails: set[tuple[str, int]] = set()
         """The replicas, by log and node id, that a recovery may have truncated at damaged bytes."""
         self.nodes_with_bad_journals: set[int] = set()
@@ -65,13 +68,24 @@ class Risks:
         self._offsets_logs: list[str] = []
         """The logs of `__consumer_offsets`, in the order of its partitions."""
 
-    def affect(self, log: str) -> bool:
-        """Return whether clients may miss records of this log."""
-        return self.are_accepted and (log in self.damaged or log in self.incomplete)
+    def affect(self, log: str, offset: int = NO_OFFSET) -> bool:
+        """Return whether clients may miss the record at this offset of a log, or without an offset any record."""
+        is_at_risk = log in self.damaged or log in self.incomplete
+        return self.are_accepted and (is_at_risk or offset < self._lost_below.get(log, NO_OFFSET))
 
-    def affect_partition(self, name: NamedPartition) -> bool:
-        """Return whether clients may miss records of this partition."""
-        return self.damaged.has_all or any(map(self.affect, self.logs[name]))
+    def affect_partition(self, name: NamedPartition, offset: int = NO_OFFSET) -> bool:
+        """Return the same as `affect`, for any log that a partition has had."""
+        return self.damaged.has_all or any(self.affect(log, offset) for log in self.logs[name])
+
+    def affect_metadata(self) -> bool:
+        """Return whether the metadata was damaged, or the operator has done what may replace it."""
+        return self.damaged.has_all or METADATA_LOG in self.incomplete or self._operator_takes_risks
+
+    def end(self, log: str, end_offset: int) -> None:
+        """End the risk of a log whose replicas agree again, and that has never reached beyond `end_offset`."""
+        self.damaged.names.discard(log)
+        self.incomplete.names.discard(log)
+        self._lost_below[log] = end_offset
 
     def may_forget_topic(self, name: str) -> bool:
         """Return whether the cluster may have lost the creation of this topic."""

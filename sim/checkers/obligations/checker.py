@@ -11,21 +11,25 @@ from typing import Final
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.kernel.lifecycle import Stage
+from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, Instant
 from odradek.core.wire.keys import ApiKey
+from odradek.sim.checkers.account.risks import Risks
 from odradek.sim.checkers.clocks import ClockFaults
+from odradek.sim.checkers.excuses import damaged_at, has_damage
 from odradek.sim.checkers.leaders import LeaderChecks
 from odradek.sim.checkers.obligations.deadlines import Deadline, Deadlines, Pending, Scope, count_fulfilled
 from odradek.sim.checkers.obligations.replication import why_not_serving
-from odradek.sim.checkers.obligations.subject import Subject, disk_ms
+from odradek.sim.checkers.obligations.subject import CLUSTER_PARTS, Subject, disk_ms
 from odradek.sim.checkers.obligations.table import OBLIGATIONS, Obligation
 from odradek.sim.checkers.refinement.fairness import enabled_actions, times_taken
 from odradek.sim.checkers.refinement.tie import Tie
 from odradek.sim.checkers.refinement.walk import Walk
 from odradek.sim.checkers.watch import Watch
-from odradek.sim.world.disturbances import ALL_PARTS, DISK, NEVER_DISTURBED, Part
+from odradek.sim.world.disturbances import DISK, NEVER_DISTURBED, Part
 from odradek.sim.world.host import Host
+from odradek.sim.world.settled import unsettled
 
 LOOK_MS: Final = 500
 """The interval between two looks."""
@@ -34,7 +38,7 @@ MESSAGES_MAX: Final = 20
 RESOLVING_MS_MAX: Final = 120_000
 """The longest that the end of a run is delayed. It is longer than every slack."""
 
-CLUSTER_PARTS: Final = tuple(part for part in ALL_PARTS if part is not Part.WORKER)
+AMONG_SEVERAL: Final = (Scope.PEERS, Scope.CLUSTER, Scope.SERVICE)
 
 GROUP_APIS: Final = frozenset(
     key.to_bytes(2, "big")
@@ -53,7 +57,13 @@ class Obligations:
     """This `Watcher` enforces the table of obligations, and those that the specifications of `ties` declare."""
 
     def __init__(
-        self, watch: Watch, hosts: Mapping[str, Host], clocks: ClockFaults, leaders: LeaderChecks, ties: Iterable[Tie]
+        self,
+        watch: Watch,
+        hosts: Mapping[str, Host],
+        clocks: ClockFaults,
+        leaders: LeaderChecks,
+        ties: Iterable[Tie],
+        risks: Risks,
     ) -> None:
         self._world = watch.world
         self._watch = watch
@@ -62,6 +72,11 @@ class Obligations:
         self._clocks = clocks
         self._leaders = leaders
         self._ties = ties
+        self._risks = risks
+        self._healed_at: dict[str, Instant] = dict.fromkeys(hosts, NEVER_DISTURBED)
+        """Beyond the fault budget: the last look at which each machine had no damage."""
+        self._whole_at: Instant = NEVER_DISTURBED
+        """The last look at which that was true of all machines, and all replicas were in sync."""
         self._deadlines = Deadlines(watch.world)
         self._subjects: dict[str, Subject] = {}
         """The latest process of each machine."""
@@ -84,7 +99,7 @@ class Obligations:
         requests = self._group_requests[host.name] = []
         isr_requested_at = self._leaders.processes[host.name].isr_requested_at
         self._subjects[host.name] = Subject(
-            host, host.node, self._hosts_by_id, self._clocks, requests, isr_requested_at
+            host, host.node, self._hosts_by_id, self._clocks, requests, isr_requested_at, {}
         )
 
     def dies(self, host: Host, power: bool) -> None:
@@ -124,6 +139,8 @@ class Obligations:
         are_nodes_serving = not any(why_not_serving(subject.host) for subject in subjects)
         if not are_nodes_serving or not all(map(_can_commit, subjects)):
             self._serving_from = now + 1
+        if self._watch.beyond:
+            self._look_for_healing()
         self._clocks.look(are_nodes_serving)
         for subject in subjects:
             for obligation in EACH_LOOK:
@@ -135,7 +152,7 @@ class Obligations:
         host = subject.host
         owner = (obligation.find, host.name)
         is_in_stage = obligation.any_stage or subject.node.life.stage is Stage.SERVING
-        if not is_in_stage or (self._watch.beyond and not obligation.after_damage):
+        if not is_in_stage or (not obligation.after_damage and self._awaits_healing(obligation.scope, host)):
             self._deadlines.running.pop(owner, None)
             return
         found = list(obligation.find(subject))
@@ -147,7 +164,7 @@ class Obligations:
 
     def _review_specifications(self) -> None:
         """Review the actions that the specifications do not allow to stay enabled. Their scope is SERVICE."""
-        calm_from = self._world.now + 1 if self._watch.beyond else self._cluster_calm_from(Scope.SERVICE)
+        calm_from = self._world.now + 1 if self._may_need_operator() else self._cluster_calm_from(Scope.SERVICE)
         found: dict[str, list[Pending]] = {}
         if calm_from <= self._world.now:
             walks = [walk for tie in self._ties if not tie.stopped for walk in tie.live_walks()]
@@ -171,15 +188,42 @@ class Obligations:
 
     # Scopes ------------------------------------------------------------------------------------------------------
 
+    def is_excused(self, scope: Scope, host: Host) -> bool:
+        """Return whether the deadlines of a scope stand still now, for a running node."""
+        return self._awaits_healing(scope, host) or self._calm_from(scope, host) > self._world.now
+
+    def _look_for_healing(self) -> None:
+        healed = [name for name, host in self._hosts.items() if not has_damage(host)]
+        self._healed_at.update(dict.fromkeys(healed, self._world.now))
+        if len(healed) == len(self._hosts) and not unsettled(self._hosts.values(), ()):
+            self._whole_at = self._world.now
+
+    def _awaits_healing(self, scope: Scope, host: Host) -> bool:
+        """Return whether a fault beyond the budget has struck a scope, and has not healed."""
+        if not self._watch.beyond:
+            return False
+        if scope in AMONG_SEVERAL or self._risks.affect_metadata():
+            return self._may_need_operator()
+        return damaged_at(host) > self._healed_at[host.name]
+
+    def _may_need_operator(self) -> bool:
+        """Return whether the cluster has not been whole since its last damage, or the last act of its operator. Nodes
+        that have lost metadata without noticing may never agree again."""
+        if not self._watch.beyond:
+            return False
+        acted_at = self._world.disturbances.left_alone_since(self._hosts, [Part.OPERATOR])
+        struck_at = max(acted_at, *map(damaged_at, self._hosts.values()))
+        return struck_at >= self._whole_at or METADATA_LOG in self._risks.incomplete
+
     def _usual_delays_ms(self, scope: Scope) -> int:
-        if scope not in (Scope.CLUSTER, Scope.SERVICE):
+        if scope not in AMONG_SEVERAL:
             return 0
         return MESSAGES_MAX * self._message_ms + sum(map(disk_ms, self._hosts.values()))
 
     def _calm_from(self, scope: Scope, host: Host) -> Instant:
         """Return since when the world has left a scope alone, as far as the node on `host` is concerned."""
         disturbances = self._world.disturbances
-        if scope is Scope.PROCESS:
+        if scope in (Scope.PROCESS, Scope.PEERS):
             return disturbances.left_alone_since([host.name], [Part.PROCESS])
         if scope is Scope.DISK_SPEED:
             return disturbances.left_alone_since([host.name], [Part.PROCESS, Part.DISK_SPEED])

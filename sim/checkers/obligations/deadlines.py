@@ -31,19 +31,21 @@ SUSPICIOUS_MS: Final = 3000
 
 
 class Scope(Enum):
-    """What the world must leave alone for the time of an obligation to run. Each includes the ones before it."""
+    """What the world must leave alone for the time of an obligation to run."""
 
     PROCESS = auto()
     """The node's process runs."""
     DISK_SPEED = auto()
-    """Its disk works at the usual speed."""
+    """Its disk also works at the usual speed."""
     STORAGE = auto()
-    """Its disk has free space, and the node has had the time to notice that."""
+    """Its disk also has free space, and the node has had the time to notice that."""
+    PEERS = auto()
+    """The process runs, and the other nodes that the work needs are left alone: `Pending.excused_until` names them."""
     CLUSTER = auto()
     """No machine, link or bucket is disturbed. Only machines that are gone for good may be down."""
     SERVICE = auto()
-    """Every node serves, and every partition can commit. This depends on the state of the brokers. A broken one
-    cannot use it as a lasting excuse, because obligations of the scope CLUSTER limit how long it may fail to serve."""
+    """As CLUSTER; every node serves, and every partition can commit. This depends on the state of the brokers. A
+    broken one cannot use it as a lasting excuse, because other obligations limit how long it may fail to serve."""
 
 
 class Pending(NamedTuple):

@@ -9,6 +9,8 @@ from typing import Final
 
 from odradek.core.log import watermarks
 from odradek.core.metadata.leader_reports import STALLED_LEADER
+from odradek.core.types import Instant
+from odradek.core.watchdog.watchdog import FULL_DISK, SLOW_DISK, WRONG_CLOCK
 from odradek.sim.checkers.obligations.deadlines import Pending
 from odradek.sim.checkers.obligations.storage import trusts_its_clock
 from odradek.sim.checkers.obligations.subject import Subject
@@ -88,9 +90,31 @@ def _has_quorum_without(subject: Subject, faulty: Host) -> bool:
 
 def impairments(subject: Subject) -> Iterator[Pending]:
     """A node that has given way takes its roles back when the fault is over. A wrong clock is a fault that lasts."""
-    impairment = subject.node.broker.watchdog.impairment
-    if impairment and subject.has_right_clock:
-        yield Pending(None, f"is still impaired ({impairment})", BLAMED_MS if impairment == STALLED_LEADER.name else 0)
+    host, broker = subject.host, subject.node.broker
+    impairment = broker.watchdog.impairment
+    what = f"is still impaired ({impairment})"
+    if impairment in (SLOW_DISK.name, FULL_DISK):
+        parts = (Part.DISK_SPEED, Part.DISK_SPACE)
+        yield Pending(impairment, what, 0, partial(host.world.disturbances.disturbed_until, host.name, parts))
+    elif impairment and (impairment != WRONG_CLOCK.name or subject.has_right_clock):
+        assert broker.metadata.raft is not None
+        controller = broker.metadata.raft.leader
+        due_ms = BLAMED_MS if impairment == STALLED_LEADER.name else 0
+        yield Pending((impairment, controller), what, due_ms, partial(_has_witnesses_since, subject, controller))
+
+
+def _has_witnesses_since(subject: Subject, controller: int | None) -> Instant:
+    """Return since when a node can show that its network or its clock works. That takes its own machine, the active
+    controller, and all other machines but one."""
+    hosts = subject.hosts.values()
+    if controller is None or controller not in subject.hosts:
+        return subject.steady_since(hosts)
+    needed = {subject.host.plan.machine, subject.hosts[controller].plan.machine}
+    down = {host.plan.machine for host in hosts if host.node is None}
+    machines = {host.plan.machine for host in hosts}
+    spares = (down or machines) - needed if len(machines) > 2 else set()
+    without_one = [subject.steady_since(host for host in hosts if host.plan.machine != spare) for spare in spares]
+    return min([subject.steady_since(hosts), *without_one])
 
 
 def doubted_clocks(subject: Subject) -> Iterator[Pending]:

@@ -14,7 +14,7 @@ from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, Instant, NodeId
 from odradek.sim.checkers.obligations.bucket_waits import after_reading_back
 from odradek.sim.checkers.obligations.deadlines import Pending
-from odradek.sim.checkers.obligations.subject import Subject
+from odradek.sim.checkers.obligations.subject import PassedOver, Subject
 from odradek.sim.world.host import Host
 
 LASTING_CONNECTION_MS: Final = 35_000
@@ -100,20 +100,39 @@ def _followers(subject: Subject) -> Iterator[tuple[Follower, Leader]]:
 
 
 def missing_records(subject: Subject) -> Iterator[Pending]:
-    """A follower that lacks records of its leader copies some. A long response counts while its bytes arrive."""
-    for follower, leader in _followers(subject):
+    """A follower that lacks records of its leader copies some. A third node matters only while one of the two lacks
+    metadata. Long responses count while their bytes arrive, until each partition could have had two turns in them."""
+    pairs = list(_followers(subject))
+    earlier = dict(subject.passed_over)
+    subject.passed_over.clear()
+    for follower, leader in pairs:
         log = follower.log
-        if log.end < leader.log.written:
-            what = f"has not copied offset {log.end} of {log.name}"
-            received_at = partial(_last_slice_at, subject.host, subject.hosts[leader.context.id])
-            yield Pending((log, log.generation, log.end), what, excused_until=received_at)
+        if log.end >= leader.log.written:
+            continue
+        ends = [other.log.end for other, its_leader in pairs if its_leader.context is leader.context]
+        last = earlier.get(log.name)
+        looks = last.looks + (last.all_ends != sum(ends)) if last is not None and last.end == log.end else 0
+        subject.passed_over[log.name] = PassedOver(log.end, sum(ends), looks)
+
+        source = subject.hosts[leader.context.id]
+        are_informed = follower.epoch == leader.epoch and not (why_not_serving(subject.host) or why_not_serving(source))
+        needed = [source] if are_informed else list(subject.hosts.values())
+        excused_until = partial(_copying_excused_until, subject, source, needed, looks <= 2 * len(ends))
+        what = f"has not copied offset {log.end} of {log.name}"
+        yield Pending((log, log.generation, log.end, source, are_informed), what, excused_until=excused_until)
+
+
+def _copying_excused_until(subject: Subject, leader: Host, needed: list[Host], awaits_its_turn: bool) -> Instant:
+    return max(subject.steady_since(needed), _last_slice_at(subject.host, leader) if awaits_its_turn else 0)
 
 
 def _last_slice_at(follower: Host, leader: Host) -> Instant:
-    """Return when the links last carried a part of a long response to a follower. Only lasting connections count: a
-    follower that gives up each response and requests it again makes no progress."""
+    """Return when the links last carried a part of a long response to a follower. Only lasting connections to a
+    broker's port count: a follower that gives up each response and requests it again makes no progress."""
     opened_before = follower.world.now - LASTING_CONNECTION_MS * MS
-    lasting = [conn for conn in follower.net.conns.values() if conn.opened_at <= opened_before]
+    lasting = [
+        conn for conn in follower.net.conns.values() if conn.opened_at <= opened_before and leader.ports.get(conn.port)
+    ]
     responses = [conn.pipes[False] for conn in lasting if (conn.client, conn.server) == (follower.name, leader.name)]
     return max([pipe.sliced_at for pipe in responses], default=0)
 

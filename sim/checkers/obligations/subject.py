@@ -1,15 +1,29 @@
 """What the function of an obligation gets to look at: one node, and what the world knows about its surroundings."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from odradek.core.node import Node
 from odradek.core.types import MS, Instant
 from odradek.sim.checkers.clocks import ClockFaults
+from odradek.sim.world.disturbances import ALL_PARTS, Part
 from odradek.sim.world.host import Host
 
 DISK_WAITS: Final = 4
 """The greatest number of consecutive disk effects that one background task needs."""
+
+CLUSTER_PARTS: Final = tuple(part for part in ALL_PARTS if part is not Part.WORKER)
+"""The parts of a machine on which the work of other nodes depends."""
+
+
+class PassedOver(NamedTuple):
+    """How often a follower that lacks records has got none, while other followers of its node and its leader did."""
+
+    end: int
+    """The end offset of its log."""
+    all_ends: int
+    """The sum of the end offsets of all those followers at the last look."""
+    looks: int
 
 
 class Subject(NamedTuple):
@@ -24,6 +38,12 @@ class Subject(NamedTuple):
     """The requests of members of groups that the node has read since the last look."""
     isr_requested_at: Mapping[tuple[str, int], Instant]
     """By topic and partition, when this process last requested another ISR, or got a refusal."""
+    passed_over: dict[str, PassedOver]
+    """The followers that lacked records at the last look, by the name of their log."""
+
+    def steady_since(self, hosts: Iterable[Host]) -> Instant:
+        """Return since when the world has left this node, these others, and the links among them alone."""
+        return self.host.world.disturbances.steady_since({host.name for host in (self.host, *hosts)}, CLUSTER_PARTS)
 
     @property
     def must_expire(self) -> bool:

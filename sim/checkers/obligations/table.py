@@ -25,7 +25,7 @@ class Obligation(NamedTuple):
     """Yields what is pending. Its docstring states the promise."""
     scope: Scope
     slack_ms: int
-    """The time that is allowed beyond the one that the settings give. In the scopes CLUSTER and SERVICE, the usual
+    """The time that is allowed beyond the one that the settings give. In the scopes of several nodes, the usual
     delays of the network and the disks are added."""
     is_timeout: bool = False
     """See `Deadline.is_timeout`."""
@@ -34,10 +34,10 @@ class Obligation(NamedTuple):
     any_stage: bool = False
     """Whether it also applies to a node that does not serve."""
     after_damage: bool = False
-    """Whether it still applies after silent damage, which may stop any log."""
+    """Whether it still applies while silent damage has not healed, which may stop any log of its disk."""
 
 
-PROCESS, DISK_SPEED, STORAGE, CLUSTER, SERVICE = Scope
+PROCESS, DISK_SPEED, STORAGE, PEERS, CLUSTER, SERVICE = Scope
 
 OBLIGATIONS: Final = (
     # Storage and tiering
@@ -55,7 +55,7 @@ OBLIGATIONS: Final = (
     Obligation("FencedAtLast", replication.unfenced_brokers, STORAGE, 3000),
     Obligation("PartitionIsLed", replication.leaderless_partitions, CLUSTER, PROMISED_MS),
     Obligation("ElectedReplicaLeads", replication.elected_followers, CLUSTER, PROMISED_MS),
-    Obligation("FollowerCopies", replication.missing_records, CLUSTER, PROMISED_MS),
+    Obligation("FollowerCopies", replication.missing_records, PEERS, PROMISED_MS),
     Obligation("FollowerRejoins", replication.absent_from_isr, CLUSTER, 70_000),
     Obligation("ShrunkAtLast", replication.lagging_members, PROCESS, AT_ONCE_MS),
     Obligation("IsrChangeEnds", replication.isr_requests, CLUSTER, PROMISED_MS),
@@ -73,8 +73,8 @@ OBLIGATIONS: Final = (
     Obligation("WaitsEnd", coordinators.decided_leadership_checks, PROCESS, 1000),
     # The five rules
     Obligation("CommitIsRemembered", five_rules.unstored_watermarks, STORAGE, 1000),
-    Obligation("LeaderGivesWay", five_rules.stalled_leaders, PROCESS, 30_000, is_timeout=True),
-    Obligation("ImpairmentEnds", five_rules.impairments, CLUSTER, 60_000),
+    Obligation("LeaderGivesWay", five_rules.stalled_leaders, PEERS, 30_000, is_timeout=True),
+    Obligation("ImpairmentEnds", five_rules.impairments, PEERS, 60_000),
     Obligation("ClockIsTrusted", five_rules.doubted_clocks, CLUSTER, 10_000),
 )
 

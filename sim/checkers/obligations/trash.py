@@ -16,7 +16,7 @@ from odradek.core.log.store import partition_of
 from odradek.core.log.trash_names import TRASH_FOLDER
 from odradek.core.types import FileName, Offset
 from odradek.sim.checkers.account.stored import batches
-from odradek.sim.checkers.excuses import may_be_unable_to_save, was_damaged
+from odradek.sim.checkers.excuses import has_damage, may_be_unable_to_save, was_damaged
 from odradek.sim.checkers.invariants import Marks
 from odradek.sim.checkers.obligations.deadlines import count_fulfilled
 from odradek.sim.world import Violation
@@ -33,6 +33,7 @@ class Extent(NamedTuple):
     start: Offset
     end: Offset
     files: list[FileName]
+    is_quarantined: bool
 
 
 class Discards:
@@ -63,7 +64,7 @@ class Discards:
             log = replica.log
             before = extents.get(log.name)
             files = [segment.file for segment in log.segments]
-            extents[log.name] = Extent(log, log.generation, log.start, log.end, files)
+            extents[log.name] = Extent(log, log.generation, log.start, log.end, files, bool(log.quarantined))
             if before is None or before.generation == log.generation or not host.node.broker.config.log_set_aside_ms:
                 continue
             if log.start >= before.end:
@@ -74,7 +75,9 @@ class Discards:
 
 def _check(host: Host, before: Extent, discarded: range) -> None:
     """Check that the trash has each record of `before` at the offsets `discarded` that the disk has."""
-    if not discarded or may_be_unable_to_save(host, host.world.now) or was_damaged(host):
+    if not discarded or may_be_unable_to_save(host, host.world.now) or has_damage(host):
+        return
+    if before.is_quarantined and was_damaged(host):
         return
     files, name = host.disk.files, before.log.name
     segments = [files[file] for file in before.files if file in files and files[file].cache]

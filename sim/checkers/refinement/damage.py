@@ -3,22 +3,22 @@
 The specifications allow a replica to lose durable records only by actions of their own. A tie may take such an action
 only for a log that this module names.
 
-Invariant: it reads the plan and the simulated disks, never the state of a node.
+Invariant: it reads the simulated disks, never the state of a node.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from functools import partial
 from typing import Final
 
-from odradek.core.types import MS
-from odradek.sim.plans.plan import FaultPlan
+from odradek.core.log.store import partition_of
+from odradek.core.metadata.metadata_log import METADATA_LOG
+from odradek.core.types import FileName
 from odradek.sim.world import World
 from odradek.sim.world.disk import DAMAGE, MISREAD, POWER_CUT, File
 from odradek.sim.world.disturbances import NEVER_DISTURBED, Part
-from odradek.sim.world.faults import ON_NOTER, RESTORED
+from odradek.sim.world.faults import RESTORED
 from odradek.sim.world.host import Host
-
-READ_FAULTS: Final = ("read_eio", "flip_read", "stale_read")
-"""The faults that strike the next read of a machine, and leave no trace in a file."""
 
 JOURNAL: Final = "journal"
 """The folder of the commit journal. Damage there can affect every log of the disk."""
@@ -27,11 +27,21 @@ JOURNAL: Final = "journal"
 class Damage:
     """This class tracks the damage on each disk of one run."""
 
-    def __init__(self, world: World, faults: Iterable[FaultPlan] = ()) -> None:
+    def __init__(self, world: World, hosts: Iterable[Host] = ()) -> None:
         self._world = world
-        self._read_faults = [fault for fault in faults if fault.kind in READ_FAULTS]
         self._folders: dict[str, set[str]] = {}
         """By machine: the folders that have had a damaged file. The folder of a log has the name of the log."""
+        for host in hosts:
+            host.disk.fault_observers.append(partial(self._around_fault, host))
+
+    @contextmanager
+    def _around_fault(self, host: Host, kind: str, file: FileName) -> Iterator[None]:
+        """Record a faulty read, which leaves no trace in its file. Outside of the partitions, it concerns all logs."""
+        if kind == MISREAD:
+            folder = file.partition("/")[0]
+            is_shared = folder == METADATA_LOG or partition_of(folder) is None
+            self._folders.setdefault(host.name, set()).add(JOURNAL if is_shared else folder)
+        yield
 
     def inspect(self, host: Host) -> set[str]:
         """Record the damage that a disk has now, before a recovery or a repair removes it. Returns all folders so
@@ -65,10 +75,7 @@ class Damage:
 
     def affects(self, host: Host, log: str) -> bool:
         """Return whether a silent fault may have affected this log on this machine."""
-        if not self.inspect(host).isdisjoint((log, JOURNAL)):
-            return True
-        struck = [fault for fault in self._read_faults if fault.at_ms * MS <= self._world.now]
-        return any(fault.on == host.name or fault.options.get(ON_NOTER) for fault in struck)
+        return not self.inspect(host).isdisjoint((log, JOURNAL))
 
 
 def intact(file: File) -> File:

@@ -38,7 +38,7 @@ class Ties:
         self.world = faults.world
         self.faults = faults
         self.all: list[Tie] = []
-        self.damage = Damage(self.world, faults.plan.faults)
+        self.damage = Damage(self.world, faults.hosts.values())
         self._counted_ms = min([fault.at_ms for fault in faults.plan.faults], default=faults.plan.safety_ms)
         """The simulated time up to which the compared time has been counted."""
         self._is_restoring = False
