@@ -106,10 +106,7 @@ class Simulation:
         self.watch.must_wait = clocks.must_wait
         self.watch.others += [clocks, Early(world, plan, self.watch.marks, self.model.deletions, clocks.must_wait)]
         self.obligations = self._add_obligations(clocks)
-        self.fencings = Fencings(world, self.hosts)
-        self.impairments = Impairments(world, self.hosts, clocks)
-        excused_time = ExcusedTime(self.hosts, self.fencings, self.impairments, self.obligations)
-        self.watch.others += [self.fencings, self.impairments, excused_time]
+        self._add_verdict_checks(clocks)
         self.trials = TrialRecoveries(self.watch)
         self.watch.others.append(self.trials)
         self._watch_windows()
@@ -137,6 +134,13 @@ class Simulation:
         """The functions that are called when the cluster has settled, before the final programs."""
         self.unjudged_processes: list[Callable[[], Collection[int]]] = []
         """Each of these functions returns processes of the history whose operations cannot be judged in this run."""
+
+    def _add_verdict_checks(self, clocks: ClockFaults) -> None:
+        """Demand an excuse for each node that is fenced, impaired or blamed, and measure the excused time."""
+        self.fencings = Fencings(self.world, self.hosts)
+        self.impairments = Impairments(self.world, self.hosts, clocks)
+        excused_time = ExcusedTime(self.hosts, self.fencings, self.impairments, self.obligations)
+        self.watch.others += [self.fencings, self.impairments, excused_time]
 
     def _add_obligations(self, clocks: ClockFaults) -> Obligations:
         """Add the checkers of what must happen, and return the one that measures the deadlines."""

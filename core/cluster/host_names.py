@@ -77,7 +77,8 @@ class HostNames(Generic[AddressT]):
 
     def resolve(self, dial: Dial, now: Instant) -> None:
         """Begin to find the addresses for an attempt to connect. `resolved` is never called from within this call."""
-        name = self._names[dial.host] = self._names.pop(dial.host, None) or HostName()
+        name = self._names.pop(dial.host, HostName())
+        self._names[dial.host] = name
         if name.look_up_began is None:
             name.look_up_began = now
             self._look_up(dial.host)

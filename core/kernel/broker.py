@@ -197,12 +197,6 @@ class Broker:
         self.sessions: dict[ConnId, Session] = {}
         self.hosts: dict[str, int] = {}
         """The number of open connections of clients from each peer address."""
-        self.accepted: dict[str, int] = {}
-        """The number of connections that each listener has accepted since the start."""
-        self.closed: dict[str, int] = {}
-        """The number of accepted connections that have been closed, by listener."""
-        self.connections_turned_away = 0
-        """How many connections that may have been those of other nodes a limit has closed or delayed."""
         self.backlog = Backlog(limits.queued_request_bytes)
         self.links = Links(limits, Random(config.node_id), f"node-{config.node_id}")
         """Connections to other nodes.  Their randomness only spreads actions in time, so the node's id seeds it."""
@@ -226,12 +220,6 @@ class Broker:
         self.position_budget = PositionBudget(limits.fetch_session_partitions)
         self.commit_priority = CommitPriority(self)
         self.read_ahead = ReadAhead(self)
-        self.deleted_traffic = Traffic()
-        """The client traffic of deleted topics, kept so that the node's totals never fall."""
-        self.copied = Traffic()
-        """The replication traffic of deleted topics."""
-        self.replica_fetches: dict[int, int] = {}
-        """Number of fetches by replicas so far, by the version of the API."""
         self.served: tuple[Handlers, ...] = ()
         """The request handlers for the listeners of clients, and those for the listeners of controllers."""
         self.log_level = ""
@@ -239,6 +227,22 @@ class Broker:
         self.parked: dict[Call, Parked] = {}
         self._readers: dict[int, FileReader] = {}
         self._tickets = 0
+        self._create_counters()
+
+    def _create_counters(self) -> None:
+        """Create the totals since the start of this process, which the metrics and the watchdog read."""
+        self.accepted: dict[str, int] = {}
+        """The number of connections that each listener has accepted since the start."""
+        self.closed: dict[str, int] = {}
+        """The number of accepted connections that have been closed, by listener."""
+        self.connections_turned_away = 0
+        """How many connections that may have been those of other nodes a limit has closed or delayed."""
+        self.deleted_traffic = Traffic()
+        """The client traffic of deleted topics, kept so that the node's totals never fall."""
+        self.copied = Traffic()
+        """The replication traffic of deleted topics."""
+        self.replica_fetches: dict[int, int] = {}
+        """Number of fetches by replicas so far, by the version of the API."""
 
     # Finding things ----------------------------------------------------------------------------------------------
 

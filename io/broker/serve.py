@@ -365,12 +365,7 @@ class _NodeRunner:
         line is printed."""
         self._serving = trio.Event()
         self._failure = ""
-        warned = dict(config.warnings)
-        for name in config.without_effect:
-            if name not in warned:
-                notes.tell("setting has no effect here", name=name)
-        for name, why in config.warnings:
-            notes.tell("setting is ignored", level="warning", name=name, why=why)
+        _log_unused_settings(config, notes)
         node = Node(config, limits, Random(os.urandom(32)), claim.identity, os.urandom(32))
         self.hub = Hub(node, claim.path, limits, tell=notes.tell, on_ready=self._ready, busy_poll_us=busy_poll_us)
         # The reserve counts twice, because the node does not know the connections that are in their TLS handshakes.
@@ -480,6 +475,15 @@ class _NodeRunner:
                 await trio.sleep(PARENT_LOOK_S)
         self.orphaned = True
         self.hub.stop()
+
+
+def _log_unused_settings(config: BrokerConfig, notes: Notes) -> None:
+    warned = dict(config.warnings)
+    for name in config.without_effect:
+        if name not in warned:
+            notes.tell("setting has no effect here", name=name)
+    for name, why in config.warnings:
+        notes.tell("setting is ignored", level="warning", name=name, why=why)
 
 
 def _attach_bucket(hub: Hub, config: BrokerConfig) -> None:

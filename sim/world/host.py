@@ -178,24 +178,27 @@ class Host:
         """The node's deadline after its last step."""
         self._due: Instant = 0
         """`_deadline` converted to true time."""
-        self._rate = MILLION + plan.drift_ppm
-        self.mono: Instant = 0
-        """The monotonic clock at the node's last step."""
-        self.boot_mono = 1_000_000_000
-        self.boot_at: Instant = 0
+        self._create_clocks()
         self.boots = 1
         """Identifies the boot that the page cache belongs to (see `events.Started`)."""
         self.hides_cache_loss = False
         """Whether the last loss of the page cache has left the boot id unchanged."""
         self.recovered_damaged_journal = False
         """Whether a process has started on this disk while a commit journal was damaged."""
-        self.skew_ms = plan.skew_ms
         self.halted: str | None = None
         self.on_halt: Callable[[str], None] | None = None
         self.on_note: Callable[[str], None] | None = None
         self.notes: dict[str, int] = {}
         self.spins = 0
         """The number of consecutive wake-ups after which the node was due again at once."""
+
+    def _create_clocks(self) -> None:
+        self._rate = MILLION + self.plan.drift_ppm
+        self.mono: Instant = 0
+        """The monotonic clock at the node's last step."""
+        self.boot_mono = 1_000_000_000
+        self.boot_at: Instant = 0
+        self.skew_ms = self.plan.skew_ms
 
     @contextmanager
     def _around_disk_fault(self, kind: str, file: FileName) -> Iterator[None]:

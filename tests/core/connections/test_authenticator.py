@@ -85,6 +85,25 @@ def test_with_scram_a_whole_cluster_starts_again_from_its_logs():
     assert town.run(20_000, lambda: town.ready)
 
 
+def test_a_node_whose_new_logins_are_refused_is_reported_for_that_and_keeps_its_roles():
+    cluster = LabCluster(**AMONG_NODES | {"connections.max.reauth.ms": "0"})
+    assert cluster.run(20_000, lambda: cluster.ready)
+    cluster.run(3000)
+    controller = cluster.controller
+    credentials = cluster.labs[controller].node.broker.links._credentials
+
+    def faults():
+        return {key for lab in cluster.labs.values() for key in lab.node.broker.observations.current}
+
+    stranger = LabCluster(**AMONG_NODES | {"sasl.password": "wrong"}).labs[1].node.broker.links
+    cluster.labs[controller].node.broker.links._credentials = stranger._credentials
+    cluster.run(35_000)
+    assert (cluster.controller, faults()) == (controller, {(controller, "login-refused")})
+
+    cluster.labs[controller].node.broker.links._credentials = credentials
+    assert cluster.run(15_000, lambda: not faults())
+
+
 def test_nodes_with_a_wrong_password_elect_no_controller_and_are_reported_once():
     town = LabCluster(**AMONG_NODES | {"sasl.password": "wrong"})
     assert not town.run(10_000, lambda: town.controller)
