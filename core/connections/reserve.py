@@ -177,7 +177,8 @@ class Reserve:
 
     def _displace(self, now: Now, out: Out) -> None:
         """Make room in the full reserve. Only here can a limit for clients close a node's working connection."""
-        oldest = next(iter(max(self._groups.values(), key=len)))
+        largest_group: dict[Newcomer, None] = max(self._groups.values(), key=len)
+        oldest = next(iter(largest_group))
         self.treat_as_client(oldest, now, out)
         may_be_node = oldest.claim is not Claim.OPERATOR and self._clients.is_used_by_nodes(oldest.session.listener)
         if may_be_node and oldest.session.closing:

@@ -14,7 +14,7 @@ from odradek.sim.workloads.table import DRAWN
 from odradek.sim.world import TOOK_EFFECT, aiming, roles, windows
 from odradek.sim.world.faults import RESTORE_SNAPSHOT
 
-SHORT = draw_plan("1", 15_000, nodes=3, workloads=("dense",))
+SHORT = draw_plan("1", 30_000, nodes=3, workloads=("dense",))
 
 
 def run_until_it_strikes(kind, window, target):
@@ -27,7 +27,7 @@ def run_until_it_strikes(kind, window, target):
         if step.text.startswith("fault ") and f"('window', '{window}" in step.text:
             raise Enough(step.subject)
 
-    run = Run(attrs.evolve(SHORT, faults=faults, tied=False), stop_at_the_fault)
+    run = Run(attrs.evolve(SHORT, faults=faults, tied=False, safety_ms=12_000), stop_at_the_fault)
     with pytest.raises(Enough) as stopped:
         run.all()
     return run, run.hosts[str(stopped.value)]
