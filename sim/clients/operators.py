@@ -15,7 +15,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.quorum.image import BROKER_RESOURCE
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
-from odradek.core.wire import configs, placement, topics
+from odradek.core.wire import configs, placement, quotas, topics
 from odradek.sim.checkers.model import Payload
 from odradek.sim.clients import messages
 from odradek.sim.clients.client import RETRIABLE, Client, ClientOperation, Program, Sleep
@@ -57,6 +57,14 @@ def alteration(kind: int, name: str, settings: Settings) -> configs.IncrementalA
     return configs.IncrementalAlterConfigsRequest(
         resources=(resource(resource_type=kind, resource_name=name, configs=entries),)
     )
+
+
+def quota_change(entity: Mapping[str, str | None], **values: float | None) -> quotas.AlterClientQuotasRequest:
+    """Build the request that sets quotas of an entity. The name None is the default, and the value None removes."""
+    parts = [quotas.AlterClientQuotasRequestEntityData(entity_type=kind, entity_name=entity[kind]) for kind in entity]
+    operations = [quotas.OpData(key=key, value=value or 0, remove=value is None) for key, value in values.items()]
+    entry = quotas.AlterClientQuotasRequestEntryData(entity=tuple(parts), ops=tuple(operations))
+    return quotas.AlterClientQuotasRequest(entries=(entry,))
 
 
 def number_of(node: str) -> int:

@@ -17,14 +17,14 @@ from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.base.notes import CONNECTION_REFUSED, CONNECTION_WAITS
 from odradek.core.config.setting import INT_MAX
+from odradek.core.quorum.image import BROKER_RESOURCE
 from odradek.core.types import CLI_SOFTWARE, MS, VERSION
 from odradek.core.wire.frames import API_VERSIONS, encode_request
 from odradek.core.wire.versions import ApiVersionsRequest
 from odradek.sim.clients.client import Client, Connect, Program, Sleep
+from odradek.sim.clients.operators import alteration, quota_change
 from odradek.sim.plans.plan import PORT, ClientPlan, Life, Plan, configured
 from odradek.sim.simulation import Simulation
-from odradek.sim.walkthroughs.operating.config_requests import CLUSTER, SET, incremental
-from odradek.sim.walkthroughs.security.admin_requests import quota_change
 from odradek.sim.world import Violation
 from odradek.sim.world.host import Host
 from odradek.sim.world.net import Conn
@@ -121,7 +121,7 @@ def _exhaust_and_lift(run: Simulation, client: Client) -> Program:
         client.world.count(LIFTED)
     elif limit not in (*BUILT_IN, LOGINS):
         value = f"{SHARED_ADDRESS}:{INT_MAX}" if limit == OVERRIDES else str(INT_MAX)
-        yield from _as_operator(client, incremental([CLUSTER], (limit, SET, value)), "responses")
+        yield from _as_operator(client, alteration(BROKER_RESOURCE, "", {limit: value}), "responses")
         client.world.count(LIFTED)
     for leak in leaks:
         leak.end()

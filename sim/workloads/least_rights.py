@@ -32,13 +32,13 @@ from odradek.core.security.acl import (
     as_fields,
 )
 from odradek.core.types import MS, ConnId
-from odradek.core.wire import quotas
 from odradek.core.wire.acls import AclCreation, CreateAclsRequest
 from odradek.core.wire.fetch import FetchPartition, FetchRequest, FetchTopic
 from odradek.core.wire.topics import CreatableTopic, CreateTopicsRequest
 from odradek.sim.clients import messages
 from odradek.sim.clients.client import Client, Connect, Program
 from odradek.sim.clients.contents import codes
+from odradek.sim.clients.operators import quota_change
 from odradek.sim.plans.plan import REPLICAS_MAX, ClientPlan, Plan, configured
 from odradek.sim.simulation import Simulation
 from odradek.sim.world import Violation
@@ -132,7 +132,7 @@ class LeastRights:
     def exhaust_quotas(self, client: Client) -> Program:
         """Create the ACLs and the quotas. Then exceed the quotas at each broker in turn, until the faults end."""
         client.ledgers = ()  # It writes no records.
-        for request in (_acl_creation(), _quota_alteration()):
+        for request in (_acl_creation(), quota_change({quota.USER: USER}, **RATES)):
             while (response := (yield from client.request(request, TIMEOUT_MS))) is None or codes(response):
                 if client.final:
                     return
@@ -184,9 +184,3 @@ class LeastRights:
 
 def _acl_creation() -> CreateAclsRequest:
     return CreateAclsRequest(creations=tuple(AclCreation(**as_fields(acl, CREATION)) for acl in (NODE_ACL, GREEDY_ACL)))
-
-
-def _quota_alteration() -> quotas.AlterClientQuotasRequest:
-    entity = (quotas.AlterClientQuotasRequestEntityData(entity_type=quota.USER, entity_name=USER),)
-    ops = tuple(quotas.OpData(key=key, value=rate) for key, rate in RATES.items())
-    return quotas.AlterClientQuotasRequest(entries=(quotas.AlterClientQuotasRequestEntryData(entity=entity, ops=ops),))

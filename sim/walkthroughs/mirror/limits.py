@@ -8,6 +8,7 @@ from odradek.core.records.batch import CONTROL_BIT, GZIP, TRANSACTIONAL_BIT
 from odradek.core.records.build import Record, build
 from odradek.core.security.acl import Operation
 from odradek.core.wire import mirrors as wire
+from odradek.sim.clients.operators import quota_change
 from odradek.sim.walkthroughs.client import SandboxClient
 from odradek.sim.walkthroughs.mirror.batches import PlacedTopic, marker_at, mirror_append, mirror_change, with_header
 from odradek.sim.walkthroughs.mirror.migration import ORDERS, TOPIC, Migration
@@ -20,7 +21,6 @@ from odradek.sim.walkthroughs.security.admin_requests import (
     Acl,
     acl_creation,
     logged_in,
-    quota_change,
 )
 
 DENIED: Final = "TOPIC_AUTHORIZATION_FAILED"

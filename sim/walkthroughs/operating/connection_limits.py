@@ -6,13 +6,14 @@ from odradek.core.events import InputEnded, Transferring
 from odradek.core.types import ConnId
 from odradek.core.wire.fetch import FetchPartition, FetchRequest, FetchTopic
 from odradek.core.wire.metadata import MetadataRequest
+from odradek.sim.clients.operators import quota_change
 from odradek.sim.clients.scripted.requests import topic_creation
 from odradek.sim.plans.plan import PORT, QUORUM_PORT
 from odradek.sim.walkthroughs.cluster import SandboxCluster
 from odradek.sim.walkthroughs.operating.config_requests import CLUSTER, NODE, replacement
 from odradek.sim.walkthroughs.peer import ADDRESS, Peer, nearby_node
 from odradek.sim.walkthroughs.sandbox import Sandbox
-from odradek.sim.walkthroughs.security.admin_requests import SASL_PORT, SECURED, quota_change
+from odradek.sim.walkthroughs.security.admin_requests import SASL_PORT, SECURED
 
 ADMIN_ADDRESS: Final = "10.0.0.9"
 RATE: Final = "max.connection.creation.rate"

@@ -122,9 +122,8 @@ def _registrations_are_checked(sandbox: Sandbox) -> None:
 
 
 def _silent_brokers_are_fenced(sandbox: Sandbox) -> None:
-    """A broker is fenced when its session ends. If its last connection for metadata closes, it is fenced unless it
-    fetches again within half a heartbeat interval, and at once if its address refuses connections. A new controller
-    gives each broker one interval to fetch, and a whole session."""
+    """A broker is fenced when its session ends. Closed connections end it early only if its address refuses new
+    ones. A new controller gives each broker a whole session."""
     node = RealNode(sandbox, SESSIONS)
     broker = ScriptedBroker(node, 0).join()
     other = ScriptedBroker(node, 2).join()
@@ -147,11 +146,13 @@ def _silent_brokers_are_fenced(sandbox: Sandbox) -> None:
         old_connection.close()
         sandbox.sleep(HEARTBEAT_MS)
         sandbox.require(not _is_fenced(broker), "a broker is fenced that fetches on a new connection")
+    broker.heartbeat()
     broker.caller.close()
-    _expect_fencing(broker, "that fetches no more", sandbox.now_ms, HEARTBEAT_MS // 2)
+    _expect_fencing(broker, "whose connection has closed", sandbox.now_ms, SESSION_MS)
     other.heartbeat()
     _fetch_metadata(other)
     other.listener.is_up = False
+    other.listener.disconnect()
     other.caller.close()
     _expect_fencing(other, "whose process has ended", sandbox.now_ms, 100)
 
@@ -164,7 +165,7 @@ def _silent_brokers_are_fenced(sandbox: Sandbox) -> None:
     elected_ms = sandbox.now_ms
     sandbox.sleep(SOON_MS)
     _fetch_metadata(broker)
-    _expect_fencing(other, "that does not fetch from a new controller", elected_ms, HEARTBEAT_MS)
+    _expect_fencing(other, "that does not fetch from a new controller", elected_ms, SESSION_MS)
     _expect_fencing(broker, "that sends a new controller no heartbeat", elected_ms, SESSION_MS)
 
 

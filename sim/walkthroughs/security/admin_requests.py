@@ -1,6 +1,5 @@
 """This module builds the requests that change ACLs, quotas and users, and logs clients in."""
 
-from collections.abc import Mapping
 from functools import lru_cache, partial
 from hashlib import pbkdf2_hmac
 from typing import Any, Final, NamedTuple
@@ -9,7 +8,7 @@ from odradek.core.security.acl import Operation, PatternType, Permission, Resour
 from odradek.core.security.sasl.exchange import LoginFailed
 from odradek.core.security.sasl.proving import LoginAttempt
 from odradek.core.security.sasl.scram import BY_CODE, ScramProver
-from odradek.core.wire import acls, quotas, scram
+from odradek.core.wire import acls, scram
 from odradek.core.wire.sasl import SaslAuthenticateRequest, SaslHandshakeRequest
 from odradek.sim.plans.plan import PORT, QUORUM_PORT
 from odradek.sim.walkthroughs.cluster import SandboxCluster
@@ -71,14 +70,6 @@ def acl_creation(*entries: Acl) -> acls.CreateAclsRequest:
 
 def acl_deletion(*filters: Acl) -> acls.DeleteAclsRequest:
     return acls.DeleteAclsRequest(filters=tuple(acls.DeleteAclsFilter(**wanted.as_filter()) for wanted in filters))
-
-
-def quota_change(entity: Mapping[str, str | None], **values: float | None) -> quotas.AlterClientQuotasRequest:
-    """Build the request that sets quotas of an entity. The name None is the default, and the value None removes."""
-    parts = [quotas.AlterClientQuotasRequestEntityData(entity_type=kind, entity_name=entity[kind]) for kind in entity]
-    operations = [quotas.OpData(key=key, value=value or 0, remove=value is None) for key, value in values.items()]
-    entry = quotas.AlterClientQuotasRequestEntryData(entity=tuple(parts), ops=tuple(operations))
-    return quotas.AlterClientQuotasRequest(entries=(entry,))
 
 
 @lru_cache(maxsize=16)

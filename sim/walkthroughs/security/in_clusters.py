@@ -12,6 +12,7 @@ from odradek.core.wire.placement import ElectLeadersRequest
 from odradek.core.wire.quotas import DescribeClientQuotasRequest
 from odradek.core.wire.topics import CreatableReplicaAssignment, DeleteTopicsRequest
 from odradek.sim.clients.contents import filled
+from odradek.sim.clients.operators import quota_change
 from odradek.sim.clients.scripted.requests import topic_creation
 from odradek.sim.walkthroughs.client import SandboxClient
 from odradek.sim.walkthroughs.cluster import SandboxCluster
@@ -26,7 +27,6 @@ from odradek.sim.walkthroughs.security.admin_requests import (
     acl_creation,
     acl_deletion,
     plain_login,
-    quota_change,
     scram_login,
     upsertion,
     user_changes,

@@ -11,11 +11,11 @@ from odradek.core.types import MS, ConnId
 from odradek.core.wire.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.core.wire.versions import ApiVersionsRequest
 from odradek.sim.clients import messages
+from odradek.sim.clients.operators import quota_change
 from odradek.sim.clients.scripted.requests import topic_creation
 from odradek.sim.walkthroughs.cluster import SandboxCluster
 from odradek.sim.walkthroughs.peer import Peer, nearby_node
 from odradek.sim.walkthroughs.sandbox import Sandbox
-from odradek.sim.walkthroughs.security.admin_requests import quota_change
 
 ORDERS: Final = ("orders", 0)
 SETTINGS: Final = {

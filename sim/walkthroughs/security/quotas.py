@@ -11,11 +11,12 @@ from odradek.core.wire.metadata import MetadataRequest
 from odradek.core.wire.quotas import AlterClientQuotasRequest, ComponentData, DescribeClientQuotasRequest
 from odradek.core.wire.versions import ApiVersionsRequest
 from odradek.sim.clients import messages
+from odradek.sim.clients.operators import quota_change
 from odradek.sim.clients.scripted.requests import topic_creation, topic_growth
 from odradek.sim.walkthroughs.cluster import SandboxCluster
 from odradek.sim.walkthroughs.peer import Peer, error_of, nearby_node
 from odradek.sim.walkthroughs.sandbox import Sandbox
-from odradek.sim.walkthroughs.security.admin_requests import AUTHORIZED, SECURED, logged_in, quota_change
+from odradek.sim.walkthroughs.security.admin_requests import AUTHORIZED, SECURED, logged_in
 
 EXACT, DEFAULT, ANY = range(3)
 """The match types of DescribeClientQuotas."""
