@@ -57,7 +57,8 @@ class ExcusedTime:
             found["blame"] = bool(self._impairments.excuse(host, host, STALLED_LEADER.name))
             found["impairment"] = any(self._impairments.excuse(host, host, diagnosis) for diagnosis in OWN_DIAGNOSES)
             if host.plan.is_broker:
-                found["fencing"] = self._fencings.may_be_fenced(host)
+                found["early fencing"] = self._fencings.may_be_fenced(host, is_early=True)
+                found["expired session"] = self._fencings.may_be_fenced(host, is_early=False)
         return found
 
 

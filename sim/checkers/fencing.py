@@ -87,12 +87,14 @@ class Fencings:
         if term.unexcused is not None and metadata.applied >= term.unexcused[0]:
             raise term.unexcused[1]
 
-    def may_be_fenced(self, broker: Host) -> bool:
-        """Return whether a running broker would have an excuse if its session expired now."""
+    def may_be_fenced(self, broker: Host, is_early: bool) -> bool:
+        """Return whether a running broker would have an excuse if its session expired now, or was ended early."""
         term = max(self._terms.values(), key=lambda term: term.began, default=None)
-        if term is None or self._apparent_death(broker, self._world.now - _session_ns(term)):
+        if term is None:
+            return not is_early
+        if self._apparent_death(broker, self._world.now - _session_ns(term)):
             return True
-        return bool(silencing_fault(broker, term.host, self._hosts, term.began))
+        return not is_early and bool(silencing_fault(broker, term.host, self._hosts, term.began))
 
     def _judge_decisions(self, term: Term, image: Image, effects: list[ef.Effect]) -> None:
         before = term.live
