@@ -310,6 +310,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "if partition is None or name == METADATA_LOG:",
         "if partition is None or partition.topic_id not in names:",
         "AckedSurvives",
+        "CommittedStable",
         "CandidateCompleteness",
     )._replace(later_fixes=(ELECTS_AT_ONCE,)),
     "pause-taken-for-the-cause": _without(

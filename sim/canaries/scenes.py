@@ -562,7 +562,8 @@ def _coordinator_cut_off(plan: Plan, moves: bool) -> Plan:
     for other in ("n2", "n3"):
         scene.fault(2500, "kill", other, down_ms=1500)
         scene.shut_out(7500, other, 1500)
-    scene.fault(3500, "alone", ms=5500, way="both")
+    scene.fault(3500, "refuse", "n4", ms=500)  # So n1 looks dead: it has no connection, and refuses new ones.
+    scene.fault(3950, "alone", ms=5050, way="both")
     scene.fault(3500, "kill", "n4", down_ms=10)
     scene.shut_out(3500, "n1", 4000)
     return scene.plan

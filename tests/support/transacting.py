@@ -133,10 +133,10 @@ def restarted(lab: Lab, *producers: Transactor, clean: bool = False) -> Lab:
     return again
 
 
-def with_remote_leader(v2: bool = False) -> tuple[LabCluster, Transactor]:
+def with_remote_leader(v2: bool = False, **settings: str) -> tuple[LabCluster, Transactor]:
     """Return a cluster of three nodes and a producer. Node 1 is the coordinator, node 2 leads "t", and node 3 is the
     next replica of both."""
-    cluster = LabCluster()
+    cluster = LabCluster(**settings)
     assert cluster.run(20_000, lambda: cluster.ready)
     create_assigned(cluster, {STATE: (1, 3, 2), "t": (2, 3, 1)})
     producer = Transactor(cluster.client(1), "x", v2, cluster)

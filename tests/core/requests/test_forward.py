@@ -166,7 +166,7 @@ def test_a_request_at_a_hung_controller_goes_to_its_successor_at_once(becomes_co
 
     node = cluster.controller if becomes_controller else 4
     assert cluster.run(500, lambda: f"during-{node}" in cluster.labs[node].node.broker.topics)
-    assert cluster.run(5000, clients[node].responses_waiting)
+    assert cluster.run(9000, clients[node].responses_waiting)  # The hung node is a live broker for one more session.
     assert clients[node].take().topics[0].error_code == ErrorCode.NONE
 
 

@@ -97,7 +97,8 @@ def test_a_new_leader_refuses_a_reused_sequence_number(aborts_first: bool) -> No
 
 
 def test_a_deposed_leader_that_has_missed_the_marker_acknowledges_nothing() -> None:
-    cluster, producer = with_remote_leader()
+    # With these settings the old leader responds before its watchdog disconnects the producer.
+    cluster, producer = with_remote_leader(broker_session_timeout_ms="5000", broker_heartbeat_interval_ms="4000")
     producer.write(b"given up", at=cluster.client(2))
     cluster.cut = {(2, 1), (1, 2), (2, 3), (3, 2)}
     await_leader(cluster, 3)
