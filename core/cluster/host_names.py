@@ -8,7 +8,8 @@ or fails must not cut a node off from peers that have not moved. So an attempt w
 addresses from an earlier look-up, and then uses those. A look-up goes on when its attempts have stopped waiting, and
 its result serves the later ones.
 
-Invariant: at most one look-up of each name is in progress, and each attempt that is not cancelled is resolved once.
+Invariant: at most one look-up of each name is in progress, and each attempt that is not cancelled is passed back to
+the driver once, with or without addresses.
 """
 
 from collections.abc import Callable, Sequence
@@ -22,9 +23,11 @@ AddressT = TypeVar("AddressT")
 """An address of a host, in the form that the driver uses."""
 
 WAIT_DIVISOR: Final = 24
-"""If a name has earlier addresses, its look-up gets `Limits.dial_ms_max` divided by this number: 250 ms by default."""
+"""If a name has earlier addresses, attempts wait for its look-up for `Limits.dial_ms_max` divided by this number: 250 ms
+by default. So most of the time for connecting remains, also where that limit is small."""
 FRESH_MS: Final = 1000
-"""For this long after a successful look-up, its addresses count as freshly resolved."""
+"""For this long after a successful look-up, its addresses count as freshly resolved. Only a fresh address that refuses
+a connection is evidence that its node has died: from an older one, the node may have moved away."""
 
 LOOK_UP_FAILS: Final = "the DNS look-up of another node's host name fails or is slow"
 
@@ -52,11 +55,12 @@ class WaitingDial(NamedTuple):
 
 
 class HostNames(Generic[AddressT]):
-    """The host names that one process has dialled, at most `Limits.links_max` of them.
+    """The host names that one process has dialled, at most `Limits.links_max` of them besides those being looked up.
 
     The driver supplies three functions. `look_up(host)` begins a look-up, whose result the driver later passes to
-    `look_up_ended`. `resolved(dial, addresses, is_fresh, now)` continues an attempt; without addresses, the attempt
-    has failed. `log(text, level, **fields)` writes a log line.
+    `look_up_ended`; it must end each look-up within a bounded time. `resolved(dial, addresses, is_fresh, now)`
+    continues that one attempt, which has failed if there are no addresses. `log(text, level, **fields)` writes a log
+    line.
     """
 
     def __init__(

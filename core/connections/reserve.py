@@ -3,14 +3,15 @@
 Only its requests show whose a connection is. So each accepted connection is counted in one of three places:
 
 * Among the *clients*. Their limits apply to it (`client_limits.py`), and it waits for their rates (`rate.py`).
-* In the *reserve*, for a few seconds. It comes here if the clients are at a limit, or by a claim (`claims.py`).
+* In the *reserve*, for a few seconds. It comes here if the clients are at a limit, or by a *claim*: its ApiVersions
+  request names the software of a node or of the `odradek` command. A claim proves nothing (`claims.py`).
 * Among the *nodes*, from its first request that is traffic between nodes (`requests/node_traffic.py`).
 
 A connection that leaves the reserve without such a request is treated as a client that has just connected: it is closed
 at a limit, and waits for the rates. That happens when it sends a request that its claim does not permit, when its time
 is over, or when it is displaced. A full reserve displaces the oldest connection of its largest group, where a group has
-one listener and one claim. A node makes its claim with its first bytes, so from then on clients cannot displace it,
-however fast they reconnect and however long its login takes.
+one listener and one claim. A node makes its claim with its first bytes, so clients that reconnect eagerly displace each
+other, unless nodes alone make up the largest group.
 
 Invariant: a connection beyond a limit is served no request of an ordinary client.
 """
@@ -43,7 +44,7 @@ UNTIL_ADMITTED: Final = 2**63 - 1
 """The value of `Session.muted_until` for a connection that waits for a rate. It means no deadline."""
 
 SMALL_FRAME_BYTES: Final = 4096
-"""Each waiting connection may keep a request of this size. Larger ones share the size of one largest request."""
+"""Each waiting connection may keep a request of this size. All larger ones together may have `frame_bytes_max`."""
 
 Receive = Callable[[Session, memoryview, Now, Out], None]
 """Decodes and serves one request."""
@@ -94,7 +95,8 @@ class Reserve:
         """The total size of the large requests in `Newcomer.frames`."""
 
     def _is_needed(self, listener: str, host: str) -> bool:
-        """Whether a new connection may use the reserve. A single node needs none for the limits in its file."""
+        """Whether a new connection may use the reserve. A node without peers and without dynamic limits needs none:
+        no other node connects to it, and an operator undoes its limits in its file."""
         clients = self._clients
         if clients.has_peers or clients.is_used_by_nodes(listener) or clients.has_dynamic_limit:
             return True
@@ -198,8 +200,8 @@ class Reserve:
             self._rate.opened(session, now, out)
 
     def _treat_as_node(self, newcomer: Newcomer, out: Out) -> None:
-        """Count a connection among the nodes. If those are at their bound, it takes the place of a client. If none is
-        free, it replaces the node's connection that was unused for longest, whose machine may have lost power."""
+        """Count a connection among the nodes. If those are at their bound, count it among the clients. If those are at
+        a limit too, close the node's connection that was unused for longest, whose machine may have lost power."""
         session = newcomer.session
         self._uncount(newcomer)
         session.newcomer = None

@@ -3,7 +3,11 @@
 When a process ends, its kernel closes its connections, and refuses new ones at once. Only both together are evidence.
 A proxy that restarts also closes connections. Silence, a time-out and a failed look-up of the host name may be the
 fault of the network, or of the controller's own machine. In all these cases the broker gets its whole session, as in
-Kafka.
+Kafka. A *refusal* is here the TCP error ECONNREFUSED, which the driver reports only for a freshly resolved address. A
+proxy or firewall that refuses at the broker's address cannot be distinguished from its death.
+
+The active controller probes each broker that has a session, but no connection on which it fetches metadata. A fetch
+cancels the probe, and a heartbeat replaces it with a new one.
 
 Invariant: a broker counts as dead only if it has no connection with this node, and its registered, freshly resolved
 address has refused `REFUSALS_REQUIRED` attempts to connect, with no sign of life since the first of them began.
@@ -43,7 +47,7 @@ class ProbeOwner(Protocol):
 
 class ProcessProbe:
     """A probe connects to one broker again and again, until it has the evidence or is cancelled. The caller sets the
-    timer for the first attempt."""
+    timer for the first attempt. `broker` is this node, the controller, and `node` is the id of the probed broker."""
 
     __slots__ = ("_broker", "_inconclusive", "_is_cancelled", "_node", "_owner", "_refusals")
 
@@ -63,7 +67,7 @@ class ProcessProbe:
         self._broker.timers.cancel(self)
 
     def expire(self, now: Now, out: Out) -> None:
-        """Try to connect to the broker, unless an open connection shows that it may still run."""
+        """Handle the timer: try to connect to the broker, unless an open connection shows that it may still run."""
         address = self._owner.address_of(self._node)
         if address is None or self._has_connection():
             self._begin_again(now)
