@@ -23,8 +23,8 @@ AddressT = TypeVar("AddressT")
 """An address of a host, in the form that the driver uses."""
 
 WAIT_DIVISOR: Final = 24
-"""If a name has earlier addresses, attempts wait for its look-up for `Limits.dial_ms_max` divided by this number: 250 ms
-by default. So most of the time for connecting remains, also where that limit is small."""
+"""If a name has earlier addresses, attempts wait for its look-up for `Limits.dial_ms_max` divided by this number:
+250 ms by default. So most of the time for connecting remains, also where that limit is small."""
 FRESH_MS: Final = 1000
 """For this long after a successful look-up, its addresses count as freshly resolved. Only a fresh address that refuses
 a connection is evidence that its node has died: from an older one, the node may have moved away."""

@@ -178,7 +178,7 @@ class Reserve:
         self._broker.timers.set(newcomer, now.mono + (CLAIM_MS if claim is Claim.NONE else PROOF_MS) * MS)
 
     def _displace(self, now: Now, out: Out) -> None:
-        """Make room in the full reserve. Only here can a limit for clients close a node's working connection."""
+        """Make room in the full reserve."""
         largest_group: dict[Newcomer, None] = max(self._groups.values(), key=len)
         oldest = next(iter(largest_group))
         self.treat_as_client(oldest, now, out)

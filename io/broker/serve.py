@@ -591,7 +591,7 @@ def _limits(config: BrokerConfig) -> Limits:
 def _with_reserve(limits: Limits, config: BrokerConfig) -> Limits:
     """Fit the connections beyond those of clients into an eighth of the descriptors. Neither TLS handshakes nor the
     clients that are accepted together may crowd out a node before its first request is read."""
-    reserved = min(limits.reserved_connections, limits.open_files // 32)
+    reserved = min(limits.reserved_connections, max(1, limits.open_files // 32))
     return attrs.evolve(
         limits,
         reserved_connections=reserved,
