@@ -1,7 +1,8 @@
 """This module writes the committed records of a topic into Parquet files.
 
 Invariant: a file has its name only when it is whole and on disk, and the name has its offsets. So the directory alone
-says where to continue, and each record is in one file, also after a kill.
+says where to continue, and each record is in one file, also after a kill. Before the export continues, it checks that
+the topic still has the history that was exported (`positions.py`).
 
 The directory must give a query the topic's result. When a field changes its type so that the earlier files cannot be
 read together with the new ones, or the newest schema gives old records a default, those files are written again from
@@ -10,7 +11,6 @@ their column `_value`, under the same names and with the same rows (`layouts.py`
 
 import json
 import os
-import re
 from collections.abc import Callable, Generator, Iterator
 from contextlib import closing, contextmanager, suppress
 from functools import partial
@@ -28,9 +28,9 @@ from odradek.io.client.columns import RecordColumns
 from odradek.io.tools.sql.database import connect, interruptible
 from odradek.io.tools.sql.documents import Documents, Origin, RecordDecoder, Typed
 from odradek.io.tools.sql.following import rounds
-from odradek.io.tools.sql.last_records import LastRecord, compare
 from odradek.io.tools.sql.layouts import METADATA_KEY, Layout, conflicts, file_pattern, has_declared_types, layouts
 from odradek.io.tools.sql.pieces import Piece, pieces
+from odradek.io.tools.sql.positions import FILE, POSITIONS, Position, Positions
 from odradek.io.tools.sql.scan import Spans, spans_of
 from odradek.io.tools.sql.table import Problems, TopicTable
 from odradek.io.tools.values.decoders import Decoders
@@ -50,14 +50,11 @@ from odradek.io.tools.values.shapes import (
     merged_all,
 )
 
-FILE = re.compile(r"(\d+)-(\d{20})-(\d{20})\.parquet")
 SOURCE, UNFINISHED = "_topic.json", "_unfinished.tmp"
 """Spark and Hive skip names that begin with `_`."""
 SOURCE_BEGINNING = b'{"topic": '
 
 FILE_BYTES = 64 * 1024 * 1024
-LAST_ROW = """select _offset, coalesce(epoch_ms(_timestamp), -1) from read_parquet($1, hive_partitioning = false)
-order by 1 desc limit 1"""
 UNREADABLE_MAX = 20
 """The maximum number of unreadable Parquet files that the export names in its warnings."""
 NO_TYPE = '"NULL"'
@@ -110,22 +107,23 @@ class Export:
         self._home.mkdir(parents=True, exist_ok=True)
         with interruptible(), _locked(self._home), closing(connect()) as database:
             self._client.forget()
-            self._check_source(partial(self._has_last_records, database))
+            self._check_source(partial(self._has_last_records, Positions(self._client, database, self._home)))
             table = TopicTable(self._topic, database, self._decoder, None, self._decoders, self._known_fields(database))
             for layout in self._layouts.values():
                 for name in layout.event_types:
                     table.add_event_type(name)
-            export_round = partial(self._round, database, table, self._positions())
+            export_round = partial(self._round, database, table, Positions(self._client, database, self._home))
             yield from rounds(export_round, interval_s, self._strict, self._warn)
 
     def _round(
-        self, database: duckdb.DuckDBPyConnection, table: TopicTable, positions: dict[int, int]
+        self, database: duckdb.DuckDBPyConnection, table: TopicTable, positions: Positions
     ) -> Generator[Written, None, Spans]:
         """Export the available records, and advance `positions`. Return the offsets behind open transactions."""
         spans, hidden = self._spans(positions)
         table.look_up_schemas()
         hints_before = table.hints()
-        for partition, span in spans.items():
+        for partition, span in self._remaining(positions, spans).items():
+            number = partition.partition
             for piece in pieces(
                 self._client,
                 table,
@@ -135,14 +133,25 @@ class Export:
                 strict=self._strict,
                 warn=self._skipped,
             ):
+                # The history may have changed during this round, and the new file would hide that from later checks.
+                self._check_history(positions, {partition: spans[partition]})
                 yield self._write(database, table, piece)
-                positions[partition.partition] = piece.offsets.stop
-            positions[partition.partition] = span.stop
+                positions.current[number] = Position(piece.offsets.stop, piece.offsets.stop, piece.last)
+            positions.current[number] = positions.current[number]._replace(read_end=span.stop)
         self._reconcile(database, table)
         self._notes += [f"{hint}, in a new directory" for hint in table.hints() if hint not in hints_before]
+        self._store(positions)
+        return hidden
+
+    def _store(self, positions: Positions) -> None:
+        """Store the positions if they have changed. The pending warnings come first, because no later run reports the
+        deleted records that a stored position has passed."""
         while self._notes:
             self._warn(self._notes.pop(0))
-        return hidden
+        if positions.current != positions.stored:
+            (self._home / UNFINISHED).write_bytes(positions.text().encode())
+            self._publish(POSITIONS)
+            positions.stored = dict(positions.current)
 
     def _skipped(self, warning: str) -> None:
         """Report records that were deleted before they were exported."""
@@ -177,28 +186,43 @@ class Export:
         assert isinstance(fields, dict)
         return fields
 
-    def _positions(self) -> dict[int, int]:
-        positions: dict[int, int] = {}
-        for path in self._home.iterdir():
-            if named := FILE.fullmatch(path.name):
-                positions[int(named[1])] = max(positions.get(int(named[1]), 0), int(named[3]) + 1)
-        return positions
-
-    def _spans(self, positions: dict[int, int]) -> tuple[Spans, Spans]:
-        """The offsets that are to be exported, and those that are behind open transactions."""
+    def _spans(self, positions: Positions) -> tuple[Spans, Spans]:
+        """Return the readable offsets of the topic, and those that are behind open transactions. Raises `Failed` if the
+        topic does not continue the export."""
         self._client.forget()
         spans, hidden = spans_of(self._client, self._topic)
         self._check_source()
-        for partition, span in spans.items():
-            at = positions.get(partition.partition, span.start)
-            if at > span.stop:
-                raise Failed(
-                    f"{self._home} has {partition} up to offset {at}, but it ends at {span.stop}: use a new directory"
-                )
-            if at < span.start:
-                self._skipped(f"offsets {at} to {span.start - 1} of {partition} were deleted before they were exported")
-            spans[partition] = range(max(at, span.start), span.stop)
+        if ends := positions.beyond(spans):
+            number = min(ends)
+            exported = f"{TopicPartition(self._topic, number)} up to offset {positions.current[number].files_end}"
+            raise Failed(f"{self._home} has {exported}, but it ends at {ends[number]}: use a new directory")
+        self._check_history(positions, spans)
+        positions.add_partitions(spans)
+        if not positions.stored:  # Even if the first round fails, the next run must know where the logs began.
+            self._store(positions)
         return spans, hidden
+
+    def _remaining(self, positions: Positions, spans: Spans) -> Spans:
+        """Reduce `spans` to the offsets after the files, and report those that were deleted unread. Offsets in which an
+        earlier round found no record are read again, because they may have been given to records since."""
+        remaining = {}
+        for partition, span in spans.items():
+            position = positions.current[partition.partition]
+            if position.read_end < span.start:
+                offsets = f"offsets {position.read_end} to {span.start - 1} of {partition}"
+                self._skipped(f"{offsets} were deleted before they were exported")
+            remaining[partition] = range(max(position.files_end, span.start), span.stop)
+        return remaining
+
+    def _check_history(self, positions: Positions, spans: Spans) -> None:
+        """Raise `Failed` if a partition of `spans` has given exported offsets to other records."""
+        for partition, is_continued in positions.verify(spans).items():
+            if not is_continued:
+                raise Failed(
+                    f"{partition} has other records before offset {positions.current[partition.partition].files_end} "
+                    f"than {self._home}, so the export would skip them. Offsets were used again, as after a return to "
+                    "a snapshot or an unclean election: use a new directory"
+                )
 
     def _check_source(self, is_copy: Callable[[], bool] = lambda: False) -> None:
         """Record which topic the directory belongs to, or raise `Failed` if it belongs to another. The exported offsets
@@ -214,6 +238,7 @@ class Export:
                 raise Failed(f"{self._home} has the export of another topic, or of a deleted one: use a new directory")
         else:
             self._check_first_use(is_copy)
+            (self._home / POSITIONS).unlink(missing_ok=True)  # Without `SOURCE`, they may be those of another topic.
         (self._home / UNFINISHED).write_bytes(text)
         self._publish(SOURCE)
 
@@ -230,16 +255,11 @@ class Export:
             why = f"has no {SOURCE}, and nothing shows that {min(foreign)} is from this topic"
             raise Failed(f"{self._home} {why}: use a new directory")
 
-    def _has_last_records(self, database: duckdb.DuckDBPyConnection) -> bool:
-        """Whether the last row of each partition is the topic's last record before the offset at which the export
-        continues."""
-        files = {int(path.name.partition("-")[0]): path for path, _ in self._files(database)}
-        last = {
-            partition: LastRecord(*database.execute(LAST_ROW, [file_pattern(path)]).fetchall()[0])
-            for partition, path in files.items()
-        }
-        found = compare(self._client, spans_of(self._client, self._topic)[0], last, self._positions())
-        return bool(found.equal) and not found.different and not found.skipping
+    def _has_last_records(self, positions: Positions) -> bool:
+        """Whether some partition shows that the topic continues the export, and none contradicts that."""
+        spans, _ = spans_of(self._client, self._topic)
+        verdicts = {} if positions.beyond(spans) else positions.verify(spans)
+        return bool(verdicts) and all(verdicts.values())
 
     def _write(self, database: duckdb.DuckDBPyConnection, table: TopicTable, piece: Piece) -> Written:
         self._check_source()

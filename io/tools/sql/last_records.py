@@ -7,7 +7,7 @@ records can give their offsets to others under the old id.
 from typing import NamedTuple
 from zlib import crc32
 
-from odradek.io.client import Client
+from odradek.io.client import Client, TopicPartition
 from odradek.io.tools.sql.arrays import RecordArrays
 from odradek.io.tools.sql.scan import Spans, chunks
 
@@ -52,4 +52,18 @@ def compare(client: Client, spans: Spans, last: dict[int, LastRecord], offsets: 
             (found.equal if is_equal else found.different).add(at.partition)
         if expected is None or records.offsets[-1] > expected.offset:
             found.skipping.add(at.partition)
+    return found
+
+
+def newest_records(client: Client, spans: Spans) -> dict[TopicPartition, LastRecord]:
+    """Return the newest committed record of each span that has one. The search goes back from the end in growing steps,
+    because compaction and transactions leave offsets without a record."""
+    found = {}
+    step = 2  # A record, and the marker of its transaction.
+    while spans:
+        tails = {partition: span[-step:] for partition, span in spans.items()}
+        for partition, records in chunks(client, tails, lambda warning: None):
+            found[partition] = LastRecord.of(records, len(records.offsets) - 1)
+        spans = {at: span[:-step] for at, span in spans.items() if at not in found and len(span) > step}
+        step *= 8
     return found

@@ -10,6 +10,7 @@ from typing import NamedTuple
 from arro3.core import RecordBatch
 
 from odradek.io.client import Client, TopicPartition
+from odradek.io.tools.sql.last_records import LastRecord
 from odradek.io.tools.sql.scan import chunks
 from odradek.io.tools.sql.table import Problems, TopicTable
 
@@ -23,6 +24,8 @@ class Piece(NamedTuple):
     removed it or the offset is a transaction marker."""
     batches: list[RecordBatch]
     problems: Problems
+    last: LastRecord | None = None
+    """The last record of the batches. It is None only while the piece is empty."""
 
     @property
     def records(self) -> int:
@@ -56,6 +59,7 @@ def pieces(
                 piece = Piece(partition, span, [], Problems(strict))
                 size = 0
             piece.batches.append(table.batch(partition, records, piece.problems))
+            piece = piece._replace(last=LastRecord.of(records, len(records.offsets) - 1))
             size += piece.batches[-1].nbytes
         if table.watched == watched:  # Otherwise a late record has changed a type, and the piece is read again.
             if piece.batches:

@@ -13,7 +13,12 @@ class Parquet(Row):
     its type, so the second also rewrites the earlier files."""
 
     line = "export orders lake"
-    changes = ("file lake/?-*-*.parquet", "file lake/_topic.json", "file lake/_unfinished.tmp")
+    changes = (
+        "file lake/?-*-*.parquet",
+        "file lake/_topic.json",
+        "file lake/_positions.json",
+        "file lake/_unfinished.tmp",
+    )
     expected = {"rows": [[number // 2, str(number)] for number in range(6)]}
     is_incremental = True
     reader = "print_parquet"
