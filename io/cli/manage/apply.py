@@ -29,6 +29,7 @@ from odradek.io.tools.apply.last_applied import LastApplied
 from odradek.io.tools.apply.plan import Consent, Options, Plan
 from odradek.io.tools.apply.planning import plan_cluster
 from odradek.io.tools.apply.reading import SCHEMAS, read_cluster
+from odradek.io.tools.apply.scope_warnings import scope_warnings
 from odradek.io.tools.formats.jsonlines import row_line
 
 EXAMPLES = """examples:
@@ -129,6 +130,7 @@ def _apply(args: argparse.Namespace) -> int:
     with client(args) as connected:
         _check_cluster(connected, declared)
         plan = _make_plan(args, connected, declared)
+        warn(map(shown, scope_warnings(declared, plan.state)))
         announce(connected, plan.destructive_step(preview=not args.execute), preview=not args.execute)
         report = Report(plan, args.output, is_strict=args.strict, executes=args.execute)
         for step in plan.execute() if args.execute else plan.steps:

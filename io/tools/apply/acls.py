@@ -51,6 +51,8 @@ def plan_undeclared_acls(plan: Plan, principals: Principals) -> None:
             continue
         if role := principals.role(acl.principal):
             plan.leave([_removal(acl)], role, is_drift=False)
+        elif scope is not None and _is_within(scope, acl) and _is_excluded(scope, acl):
+            plan.leave([_removal(acl)], "the scope excludes its user or its resource", is_drift=False)
         elif not plan.options.prunes or scope is None:
             plan.leave([_removal(acl)], "an ACL is removed only within a scope")
         elif not _is_within(scope, acl):
@@ -65,6 +67,18 @@ def plan_undeclared_acls(plan: Plan, principals: Principals) -> None:
         execute = partial(delete_acls, plan.client, [AclFilter(*acl) for acl in batch])
         change = Change(ORIGIN, list(map(_removal, batch)), execute, plan.require_alter_right, is_removal=True)
         plan.add(change._replace(ended_protections=ended))
+
+
+def scoped_names(acl: Acl) -> list[tuple[str, str]]:
+    """Return the ACL's user and resource, each with its kind in a scope, if a scope can name them."""
+    names = [("users", acl.principal.removeprefix("User:"))] if acl.principal.startswith("User:") else []
+    if acl.resource_type in SCOPE_KIND_OF:
+        names.append((SCOPE_KIND_OF[acl.resource_type], acl.name))
+    return names
+
+
+def _is_excluded(scope: Scope, acl: Acl) -> bool:
+    return any(scope.excludes(kind, name) for kind, name in scoped_names(acl))
 
 
 def _is_compared(declared: Declared, acl: Acl) -> bool:

@@ -6,9 +6,7 @@ Invariant: a secret is read only when it is needed, and no message contains one.
 """
 
 import os
-import re
 from collections.abc import Mapping, Sequence
-from fnmatch import fnmatchcase
 from typing import NamedTuple
 
 import attrs
@@ -18,6 +16,7 @@ from odradek.core.security.quota import Entity
 from odradek.io.base.errors import Failed
 from odradek.io.base.secret_files import read_secret
 from odradek.io.client.admin.configs import BROKER, CLIENT_METRICS, GROUP, TOPIC
+from odradek.io.tools.apply.exclusions import Exclusion
 from odradek.io.tools.formats.jsonlines import Wanted
 
 DEFAULT = -1
@@ -111,18 +110,17 @@ class Scope(NamedTuple):
 
     prefixes: Mapping[str, tuple[str, ...]]
     """The prefixes of names, for some of the `SCOPE_KINDS`. The empty prefix stands for all names."""
-    excluded: tuple[tuple[str, str], ...] = ()
-    """Pairs of a kind and a pattern, in which `*` stands for any text. A matching name is outside the scope."""
+    excluded: tuple[Exclusion, ...] = ()
+    """A name that one of these matches, in any reading, is outside the scope."""
 
     def of(self, kind: str) -> tuple[str, ...]:
         return self.prefixes.get(kind, ())
 
     def contains(self, kind: str, name: str) -> bool:
-        return name.startswith(self.of(kind)) and not any(
-            fnmatchcase(name, re.sub(r"[?\[]", r"[\g<0>]", pattern))
-            for excluded_kind, pattern in self.excluded
-            if excluded_kind == kind
-        )
+        return name.startswith(self.of(kind)) and not self.excludes(kind, name)
+
+    def excludes(self, kind: str, name: str) -> bool:
+        return any(exclusion.reading_for(name) for exclusion in self.excluded if exclusion.kind == kind)
 
 
 @attrs.define

@@ -43,6 +43,7 @@ from odradek.io.tools.apply.declarations import (
     Secret,
     quota_name,
 )
+from odradek.io.tools.apply.exclusions import Exclusion
 from odradek.io.tools.apply.fields import JSON_LITERAL, Fields, Unquoted, is_printable, json_text, quoted
 from odradek.io.tools.formats.jsonlines import BadLine, Wanted, record_of
 
@@ -201,7 +202,7 @@ class EntryParser:
         earlier = self._declared.scope or Scope({})
         exclusions = scope.mapping("exclude") if "exclude" in scope else Fields(scope.line)
         exclusions.check_names('"exclude"', *SCOPE_KINDS)
-        excluded = [(kind, pattern) for kind in exclusions for pattern in exclusions.texts(kind)]
+        excluded = [Exclusion(kind, pattern) for kind in exclusions for pattern in exclusions.texts(kind)]
         prefixes = dict(earlier.prefixes)
         for kind in [kind for kind in scope if kind != "exclude"]:
             added = [prefix.removesuffix(WILDCARD) for prefix in scope.texts(kind)]

@@ -30,7 +30,10 @@ def plan_undeclared_quotas(plan: Plan) -> None:
         if entity in plan.declared.quotas or not _is_compared(plan.declared, entity):
             continue
         change = _change(plan, ORIGIN, entity, present, dict.fromkeys(present))
-        if plan.options.prunes:
+        client_id = dict(entity).get(CLIENT_ID)
+        if client_id and plan.declared.scope is not None and plan.declared.scope.excludes("clients", client_id):
+            plan.leave(change.differences, "the scope excludes its client id", is_drift=False)
+        elif plan.options.prunes:
             plan.add(change._replace(is_removal=True))
         else:
             plan.leave(change.differences)

@@ -74,6 +74,8 @@ class ClusterState:
         """The distinct replication factors of each topic's partitions."""
         self.entries: dict[ConfigResource, dict[str, ConfigEntry]] = {}
         """All settings of each resource that was read, also the inherited ones."""
+        self.configured_groups: list[str] = []
+        """The groups that have settings, also those outside the scope."""
         self.credentials: dict[str, dict[str, int]] = {}
         """The iteration count of each user's SCRAM mechanisms."""
         self.errors: dict[str, ClientError] = {}
@@ -221,9 +223,8 @@ def _read_other_settings(state: ClusterState, wanted: Declared) -> None:
             names[CLIENT_METRICS] += config_resources(state.client, CLIENT_METRICS)
     if wanted.compares_any("groups"):
         with _recording(state, GROUPS):
-            names[GROUP] += [
-                name for name in config_resources(state.client, GROUP) if wanted.is_compared("groups", name)
-            ]
+            state.configured_groups = list(config_resources(state.client, GROUP))
+            names[GROUP] += [name for name in state.configured_groups if wanted.is_compared("groups", name)]
         if isinstance(state.errors.get(GROUPS), Unsupported):  # Kafka 4.0 has such settings, but cannot list them.
             state.skipped.append("the settings of undeclared groups, which these brokers cannot list")
     for kind in kinds:

@@ -1,0 +1,88 @@
+"""This module reports each part of a scope that has no effect, or whose effect depends on how it is read."""
+
+from collections.abc import Iterator
+
+from odradek.core.security.quota import CLIENT_ID, USER, Entity
+from odradek.io.client.admin.configs import GROUP
+from odradek.io.tools.apply.acls import scoped_names
+from odradek.io.tools.apply.declarations import SCOPE_KINDS, Declared, Scope
+from odradek.io.tools.apply.exclusions import Exclusion, Reading
+from odradek.io.tools.apply.reading import ClusterState
+
+NAMED_MAX = 5
+QUOTA_KINDS = {USER: "users", CLIENT_ID: "clients"}
+
+
+def scope_warnings(declared: Declared, state: ClusterState) -> Iterator[str]:
+    """Yield the warnings about the scope of `declared`, judged by the names in the files and in the cluster."""
+    scope = declared.scope
+    if scope is None:
+        return
+    if not any(scope.prefixes.values()):
+        yield 'The scope has no prefixes, so nothing is within it. For all topics, add topics: ["*"].'
+        return
+    in_files = _resource_names(declared)
+    names = {kind: found | in_files[kind] for kind, found in _resource_names(state.declared).items()}
+    names["topics"].update(state.metadata.topics)
+    names["groups"].update(state.configured_groups)
+    names = {kind: {name for name in found if name.startswith(scope.of(kind))} for kind, found in names.items()}
+    # An ACL or a quota can be within the scope by one of its names, and excluded by the other.
+    acls = map(scoped_names, (*declared.acls, *state.declared.acls))
+    for related in (*acls, *map(_quota_names, state.declared.quotas)):
+        if any(name.startswith(scope.of(kind)) for kind, name in related):
+            for kind, name in related:
+                names[kind].add(name)
+    for kind in SCOPE_KINDS:
+        yield from _prefix_warnings(scope, kind, names[kind])
+    for exclusion in dict.fromkeys(scope.excluded):
+        yield from _exclusion_warnings(exclusion, names[exclusion.kind], in_files[exclusion.kind])
+
+
+def _resource_names(declared: Declared) -> dict[str, set[str]]:
+    """The names of each of the `SCOPE_KINDS`, without those that only ACLs have."""
+    names: dict[str, set[str]] = {kind: set() for kind in SCOPE_KINDS}
+    names["topics"].update(declared.topics, (schema.subject for schema in declared.schemas if schema.subject))
+    names["groups"].update(resource.name for resource in declared.settings if resource.kind == GROUP)
+    names["users"].update(declared.users)
+    for entity in declared.quotas:
+        for kind, name in _quota_names(entity):
+            names[kind].add(name)
+    return names
+
+
+def _quota_names(entity: Entity) -> list[tuple[str, str]]:
+    return [(QUOTA_KINDS[entity_type], name or "") for entity_type, name in entity if entity_type in QUOTA_KINDS]
+
+
+def _prefix_warnings(scope: Scope, kind: str, names: set[str]) -> Iterator[str]:
+    for prefix in dict.fromkeys(scope.of(kind)):
+        subject = f'The prefix "{prefix or "*"}" in scope.{kind}'
+        matching = [name for name in names if name.startswith(prefix)]
+        if prefix and not matching:
+            yield f"{subject} matches nothing that the files declare, or that this command compares in the cluster."
+        elif matching and all(scope.excludes(kind, name) for name in matching):
+            yield f"{subject} matches only names that are excluded."
+
+
+def _exclusion_warnings(exclusion: Exclusion, names: set[str], in_files: set[str]) -> Iterator[str]:
+    subject = f'The exclusion "{exclusion.pattern}" in scope.exclude.{exclusion.kind}'
+    matches: dict[Reading, set[str]] = {}
+    for name in sorted(names):
+        if reading := exclusion.reading_for(name):
+            matches.setdefault(reading, set()).add(name)
+    if not matches:
+        yield f"{subject} matches nothing within the scope."
+    for reading, matching in matches.items():
+        if applied := matching & in_files:
+            yield f"{subject} does not apply to what the files declare: {_listed(applied)}."
+        if reading is not Reading.WHOLE_NAME and (protected := matching - in_files):
+            example = f', as in "{exclusion.pattern}*"' if reading is Reading.PREFIX else ""
+            yield (
+                f"{subject} can be read as {reading.value}, so it protects {_listed(protected)} from --prune. "
+                f"If you mean that, write whole names with * for any text{example}."
+            )
+
+
+def _listed(names: set[str]) -> str:
+    more = f" and {len(names) - NAMED_MAX} more" if len(names) > NAMED_MAX else ""
+    return ", ".join(sorted(names)[:NAMED_MAX]) + more
