@@ -12,7 +12,7 @@ from odradek.io.base.text import plural, sized
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_rows
 from odradek.io.cli.shared.places import FORM, partitions_named
-from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client
+from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, warn
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.logs import delete_records, log_dirs, read_log_dirs, replica_sizes
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
@@ -84,10 +84,13 @@ def trim(argv: list[str]) -> int:
     output_option(parser)
     add_cluster_options(parser)
     args = parser.parse_args(argv)
+    now_ms = int(time() * 1000)
     try:
-        target = moment(args.before, int(time() * 1000))
+        target = moment(args.before, now_ms)
     except BadMoment as error:
         raise Usage(f"--before: {error}") from None
+    if target.kind == TIME and target.number > now_ms:
+        warn([f"--before {args.before} is in the future, so it includes the newest records. A week ago is @-7d."])
     with client(args) as connected:
         partitions = partitions_named(connected, args.places)
         first, last = (offsets_at(connected, dict.fromkeys(partitions, when)) for when in (EARLIEST, LATEST))

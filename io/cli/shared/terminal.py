@@ -102,6 +102,9 @@ def _apply_profile(args: argparse.Namespace) -> None:
         if unnamed:
             args.brokers = _DefaultBrokers(args.profile_properties[profile_files.SERVERS])
             args.brokers.profile = name
+    if unnamed and args.profile is None and os.environ.get(BROKERS_VARIABLE) == "":
+        chosen = args.brokers if name is None else f"the profile {name} ({args.brokers})"
+        warn([f"{BROKERS_VARIABLE} is set but empty, so {chosen} applies. Unset it, or name the brokers."])
 
 
 def add_cluster_options(

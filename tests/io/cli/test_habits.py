@@ -53,6 +53,23 @@ def test_the_credentials_of_the_current_profile_go_to_no_other_cluster(odradek, 
     assert profile_files.current() is None
 
 
+def test_an_empty_variable_for_the_brokers_is_reported_if_it_would_have_decided(odradek, prod, monkeypatch):
+    warnings = []
+    odradek.ok("profile", "use", "prod")
+    monkeypatch.setattr("odradek.io.cli.shared.terminal.warn", warnings.extend)
+    reached()
+    monkeypatch.setenv("ODRADEK_BROKERS", "")
+    reached("-b", "127.0.0.1:2")
+    reached("--profile", "prod")
+    assert not warnings
+
+    assert reached()[0] == "127.0.0.1:1"
+    assert "ODRADEK_BROKERS is set but empty, so the profile prod" in warnings.pop()
+    monkeypatch.setenv("ODRADEK_PROFILE", "")
+    reached()
+    assert "so localhost:9092 applies" in warnings.pop()
+
+
 def test_a_secret_is_neither_shown_nor_used_from_a_file_that_others_can_read(odradek, prod):
     assert prod.stat().st_mode & 0o777 == 0o600
     assert "sasl.password=[hidden]" in odradek.ok("profile", "describe", "prod").lines

@@ -26,6 +26,14 @@ def test_records_are_deleted_only_as_far_as_asked(odradek, name):
     assert odradek.ok("consume", name, "-e").lines == ["b", "c"]
 
 
+@pytest.mark.parametrize("options", [(), ("--execute",)])
+@pytest.mark.parametrize(("before", "warns"), [("@2200-01-01T00:00:00Z", True), ("@-1s", False), ("end", False)])
+def test_deleting_records_warns_of_a_time_in_the_future(odradek, name, before, warns, options):
+    odradek.ok("topic", "create", name)
+
+    assert ("in the future" in odradek.ok("topic", "delete-records", name, "--before", before, *options).err) == warns
+
+
 @pytest.mark.parametrize(("which", "source"), [(0, "DYNAMIC_BROKER"), ("--defaults", "DYNAMIC_DEFAULT_BROKER")])
 def test_a_setting_of_brokers_is_set_shown_and_removed(odradek, which, source):
     odradek.ok("broker", "alter", which, "-c", "message.max.bytes=2000000")
