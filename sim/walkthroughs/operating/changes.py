@@ -7,6 +7,7 @@ from odradek.core.requests.declaration import Level, Listeners
 from odradek.core.wire.configs import ListConfigResourcesRequest
 from odradek.core.wire.registry import APIS
 from odradek.sim.clients.contents import filled
+from odradek.sim.clients.operators import quota_change
 from odradek.sim.clients.scripted.requests import topic_creation
 from odradek.sim.plans.plan import QUORUM_PORT
 from odradek.sim.walkthroughs.client import SandboxClient
@@ -214,7 +215,7 @@ def settings_wait_for_the_upgrade(sandbox: Sandbox) -> None:
     needs: list[tuple[Any, int]] = [
         (security.acl_creation(security.Acl()), 2),
         (security.acl_creation(security.Acl(host="10.0.0.0/8")), 3),
-        (security.quota_change({"user": "alice"}, producer_byte_rate=1000), 2),
+        (quota_change({"user": "alice"}, producer_byte_rate=1000), 2),
         (security.user_changes(security.upsertion("alice")), 2),
         (replacement(SHOP, {"metrics": "a"}), 3),
     ]

@@ -8,6 +8,7 @@ from odradek.core.wire import mirrors, scram, tokens, topics
 from odradek.core.wire.registry import NAMES
 from odradek.sim.clients import messages
 from odradek.sim.clients.contents import filled
+from odradek.sim.clients.operators import quota_change
 from odradek.sim.clients.scripted.requests import offset_commit, topic_creation, topic_growth
 from odradek.sim.walkthroughs.client import OFFSETS_BY_NAME, SandboxClient
 from odradek.sim.walkthroughs.cluster import SandboxCluster
@@ -225,7 +226,7 @@ def _check_access(auditor: Auditor) -> None:
         (None, 9, None, None),
     ):
         line = Line("quota client-id=<default>,user=bob", {key: old}, {key: new}, error)
-        check(security.quota_change({"user": "bob", "client-id": None}, **{key: rate}), line)
+        check(quota_change({"user": "bob", "client-id": None}, **{key: rate}), line)
     credential = {"mechanism": "SCRAM-SHA-256", "iterations": 4096}
     lines = (
         Line("user a", None, credential),
