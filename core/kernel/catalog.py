@@ -33,6 +33,7 @@ from odradek.core.quorum.partitions import awaited_successors
 from odradek.core.quorum.records import (
     ConfigRecord,
     EraseTopicRecord,
+    FeatureLevelRecord,
     Metadata,
     PartitionChangeRecord,
     PartitionRecord,
@@ -154,6 +155,7 @@ class Catalog:
             self._apply_topic(self._image.topics[name], None, now, out)
         self.discards.review(now, out)
         self._trash_changed(None, now, out)
+        self._levels_changed(now)
         self._broker.replicas.following.settle(now, out)
 
     def publish(self, records: tuple[Metadata, ...], now: Now, out: Out) -> None:
@@ -185,6 +187,8 @@ class Catalog:
                 brokers_changed = True
                 if isinstance(record, RegisterBrokerRecord):
                     self._abandon_fetches(record, now, out)
+                elif isinstance(record, FeatureLevelRecord):
+                    self._levels_changed(now)
         if (BROKER_RESOURCE, "") in configured:
             self.reconfigure_broker()  # A leader needs the default min.insync.replicas before its new ISR.
         for topic_id, changed in touched.items():
@@ -357,6 +361,10 @@ class Catalog:
     def _trash_changed(self, topic_id: TopicId | None, now: Now, out: Out) -> None:
         for feature in self._broker.features.hooks:
             feature.trash_changed(self._broker, topic_id, now, out)
+
+    def _levels_changed(self, now: Now) -> None:
+        for feature in self._broker.features.hooks:
+            feature.levels_changed(self._broker, now)
 
     def _drop(self, partition: TopicPartition, code: ErrorCode, out: Out) -> None:
         self._broker.replicas.drop(partition, code, out)

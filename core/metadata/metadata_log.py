@@ -161,6 +161,7 @@ class MetadataLog:
         "leaderless",
         "log",
         "me",
+        "names_changed_at",
         "raft",
         "snapshot_at",
         "snapshots",
@@ -202,6 +203,8 @@ class MetadataLog:
         """The offset at which the log must be truncated before Raft starts (see `StoredMetadata.torn_at`)."""
         self.applied: Offset = 0
         """Everything below this offset is in the image."""
+        self.names_changed_at: Offset = 0
+        """The value of `applied` after the last deletion or restore of a topic, or after a later snapshot was read."""
         self.snapshot_at = 0
         """Size of the log when the last snapshot was taken."""
         self.waiting = DecisionQueue(broker)
@@ -230,7 +233,7 @@ class MetadataLog:
         """Build the image and the Raft machine from what was on the disk (see `loading.MetadataWaiter`)."""
         if stored.snapshot is not None and stored.content is not None:
             self.snapshots.found(stored.snapshot, stored.size)
-            self.applied = stored.snapshot.end
+            self.applied = self.names_changed_at = stored.snapshot.end
             for record in stored.content.records:
                 self.image.apply(record)
         if stored.batches:
@@ -400,6 +403,10 @@ class MetadataLog:
                     self._report_level(record, out)
                 elif isinstance(record, r.PartitionChangeRecord) and record.leader_recovery_state == r.RECOVERING:
                     self._report_unclean(record, out)
+                elif type(record) is r.RemoveTopicRecord or (
+                    type(record) is r.TopicRecord and bytes(record.topic_id) in self.image.trash
+                ):
+                    self.names_changed_at = batch.end
                 topic = self.image.apply(record)
                 if isinstance(record, r.PartitionRecord) and record.leader_epoch == record.unclean_epoch > 0:
                     self._report_skipped_epochs(record, topic, out)
@@ -509,7 +516,7 @@ class MetadataLog:
         self.image.clear()
         for record in content.records:
             self.image.apply(record)
-        self.applied = fact.id.end
+        self.applied = self.names_changed_at = fact.id.end
         self.snapshot_at = self.log.size
         self._publisher.replaced(now, out)
         self._publisher.image_changed()

@@ -116,6 +116,10 @@ RESUME_POINTS: Final = 7
 LISTENER_CONNECTIONS: Final = 8
 """The level that allows a dynamic `max.connections` for one listener."""
 
+OFFSET_TOPIC_IDS: Final = 8
+"""The level from which a committed offset has the id of its topic. A node of level 7 keeps the id, but does not check
+it, and loses an expiry time that is stored with it."""
+
 
 def current(image: Image) -> int:
     """Return the cluster's level of the feature `odradek.version`, or `FIRST` if it has none. `FIRST` is never written

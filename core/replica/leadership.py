@@ -20,7 +20,7 @@ from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode
 from odradek.core.replica.fetcher import NodeLink
 from odradek.core.replica.leader import Leader, Waiter
-from odradek.core.types import MS, NO_OFFSET, Instant, NodeId, Now, TopicPartition
+from odradek.core.types import MS, NO_OFFSET, Instant, NodeId, Now, Offset, TopicPartition
 from odradek.core.wire.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
 
 RETRY_MS: Final = 100
@@ -101,7 +101,7 @@ class Witness:
     """This class sends one other node the requests that confirm that the leaders on this node have not been replaced.
     One request is in flight at a time; confirmations that begin meanwhile go into the next request."""
 
-    __slots__ = ("_in_flight", "_leadership", "_link", "_node", "_waiting")
+    __slots__ = ("_in_flight", "_leadership", "_link", "_node", "_waiting", "names_changed_at", "responded_at")
 
     def __init__(self, node: NodeId, link: NodeLink, leadership: "Leadership") -> None:
         self._node = node
@@ -109,6 +109,9 @@ class Witness:
         self._leadership = leadership
         self._waiting: dict[LeadershipCheck, None] = {}
         self._in_flight: tuple[LeadershipCheck, ...] = ()
+        self.responded_at: Instant = 0
+        self.names_changed_at: Offset = 0
+        """From the node's last response: the metadata offset after the last deletion or restore of a topic."""
 
     def send_request(self, check: LeadershipCheck, now: Now, out: Out) -> None:
         """Include this confirmation in the next request, unless the request in flight includes it."""
@@ -129,6 +132,8 @@ class Witness:
 
     def on_response(self, body: FetchResponse, now: Now, out: Out) -> None:
         """Handle the node's response, which has an error code for each partition (see `links.Requester`)."""
+        self.responded_at = now.mono
+        self.names_changed_at = body.names_changed_at
         codes = {
             TopicPartition(bytes(topic.topic_id), data.partition_index): ErrorCode(data.error_code)
             for topic in body.responses
@@ -202,6 +207,13 @@ class Leadership:
         self._send_requests(check, now, out)
         if self.deadline is None and self._open:
             self.deadline = now.mono + RETRY_MS * MS
+
+    def names_changed_at(self, since: Instant) -> Offset:
+        """Return the metadata offset after the last deletion or restore of a topic, as far as the replicas know that
+        have responded from the time `since` on. A node whose metadata ends before it may mistake one topic for
+        another."""
+        recent = [witness.names_changed_at for witness in self._witnesses.values() if witness.responded_at >= since]
+        return max(recent, default=0)
 
     def on_replica_response(
         self, check: LeadershipCheck, node: NodeId, code: ErrorCode | None, now: Now, out: Out

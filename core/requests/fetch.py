@@ -34,6 +34,7 @@ from odradek.core.log.compacted_read import CompactedRead, SelectedBatches, reac
 from odradek.core.log.log import Log, Probe, Slice, Unchecked
 from odradek.core.log.tier import is_out_of_reach
 from odradek.core.replica.leader import Leader
+from odradek.core.replica.leadership import is_confirmation_request
 from odradek.core.replica.view import divergence
 from odradek.core.requests.committing import when_reached
 from odradek.core.requests.fetch_views import READ_COMMITTED, ClientView, FetchView, Replica
@@ -544,6 +545,8 @@ class FetchCall:
         if refused and self.call.version >= NEW_LEADERS_SINCE:
             session = self.call.session
             response.node_endpoints = name_leaders(self.broker, session, refused, LeaderIdAndEpoch, NodeEndpoint)
+        if refused and self.call.is_node_traffic and is_confirmation_request(self.body):
+            response.names_changed_at = self.broker.metadata.names_changed_at
         self.send(response, out)
 
     def send(self, response: FetchResponse, out: Out) -> None:

@@ -137,3 +137,6 @@ class FetchResponse:
     session_id: int = int32(since=7)
     responses: tuple[FetchableTopicResponse, ...] = array(FetchableTopicResponse)
     node_endpoints: tuple[NodeEndpoint, ...] = array(NodeEndpoint, since=16, tag=0)
+    names_changed_at: int = int64(since=12, tag=1000, ignorable=True)
+    """Odradek's own field, for a leader that confirms its leadership: the responding node's
+    `MetadataLog.names_changed_at`."""

@@ -179,7 +179,16 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.features.tiering.lookup", "self._bisect(candidate, found)", "None", "RemoteReadsFollowModel"
     ),
     "offsets-outlive-their-topic": _without(
-        "core.features.groups.shard", "undo is appended.undo", "False", "RefusedRecordsChangeNoGroup"
+        "core.features.groups.shard",
+        "self.misplaced.groups.update(groups)",
+        "self.misplaced = MisplacedOffsets(self.ledger, self.cluster.image)",
+        "RefusedRecordsChangeNoGroup",
+    ),
+    "offsets-of-a-namesake": _without(
+        "core.features.groups.commits", "ctx.cluster.id_to_store(topic.name)", "bytes(16)", "OffsetsBelongToTheirTopic"
+    ),
+    "offsets-from-old-metadata": _without(
+        "core.replica.leadership", "= body.names_changed_at", "= 0", "OffsetsBelongToTheirTopic"
     ),
     "time-lookup-trusts-a-header": _without(
         "core.log.lookup", "if self._is_misplaced(header):", "if False:", "ReadersFindDamage"

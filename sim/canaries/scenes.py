@@ -22,7 +22,7 @@ from odradek.sim.canaries.scene_builder import CLIENT_OPTIONS, CRASH, TOPIC, Sce
 from odradek.sim.clients.tables import TABLE
 from odradek.sim.plans.draw import with_changing_voters
 from odradek.sim.plans.plan import FaultPlan, Options, Plan, TopicPlan
-from odradek.sim.workloads import operator, tiering
+from odradek.sim.workloads import namesakes, operator, tiering
 from odradek.sim.workloads.controllers import dedicated
 from odradek.sim.workloads.rot import JOURNALS
 from odradek.sim.world.randomness import between, chosen, stream
@@ -569,6 +569,24 @@ def _coordinator_cut_off(plan: Plan, moves: bool) -> Plan:
     return scene.plan
 
 
+def _recreated_without_the_coordinator(plan: Plan, hangs: bool) -> Plan:
+    """Return a plan in which a topic is deleted and created again, while a group's coordinator learns nothing of it.
+
+    With `hangs`, the coordinator hangs until another broker has replaced it. Otherwise it stays the coordinator, and
+    only its link to the controller is down.
+    """
+    scene = _controlled_by_n4(plan.seed, 9000)
+    scene.configure({"offsets.topic.num.partitions": "1", "broker.session.timeout.ms": "4000" if hangs else "9000"})
+    scene.client(namesakes.KIND, 500, ops=2, timeout_ms_max=200)
+    scene.change(workloads=(*scene.plan.workloads, "namesakes"), short_ending=True)
+    if hangs:
+        scene.configure({"replica.fetch.wait.max.ms": "100"})  # The first commit is acknowledged before the pause.
+        scene.aimed(0, "receives OffsetCommit", 150_000, "pause", ms=6000)
+    else:
+        scene.aimed(0, "receives OffsetCommit", 1, "part", ms=6000, way="both", other=2)
+    return scene.plan
+
+
 def _elected_again_while_writing(plan: Plan) -> Plan:
     """Return a plan in which n1 is alone in the ISR, and only its last append hangs. Before that append completes, n1
     is fenced and elected again, and the other brokers restart and fetch."""
@@ -869,6 +887,8 @@ SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
     "torn-taken-for-damaged": _torn_and_then_full,
     "fenced-within-its-session": partial(_coordinator_cut_off, moves=False),
     "replaced-by-new-replicas": partial(_coordinator_cut_off, moves=True),
+    "offsets-of-a-namesake": partial(_recreated_without_the_coordinator, hangs=True),
+    "offsets-from-old-metadata": partial(_recreated_without_the_coordinator, hangs=False),
     "undone-and-back": _power_cut_behind_a_full_disk,
     "undone-below-the-start": _full_behind_a_deletion,
     "unfenced-before-it-knew": _unfenced_behind_old_metadata,

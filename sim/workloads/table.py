@@ -41,6 +41,7 @@ from odradek.sim.workloads import (
     mirror,
     misconfigured,
     mixed,
+    namesakes,
     network_day,
     oauth,
     operator,
@@ -107,6 +108,7 @@ SHARES_IF_DENSE: Final = {
     "least-rights": 0.15,
     **{"erasure": 0.05, "error-responses": 0.3, "reactions": 0.3, "index-files": 0.3, "portions": 0.1},
     "full-nodes": 0.15,
+    "namesakes": 0.1,
     **{"lost-disks": 0.3, "wrong-clocks": 0.2, "bandwidth": 0.15, "defaults": 0.2},
 }
 """The workloads that fit a dense plan, each with the share of the dense seeds that draw it. The others take most of
@@ -148,6 +150,7 @@ WORKLOADS: Final[dict[str, Workload]] = {
     "lost-disks": Workload(lost_disks.extend, fits=lost_disks.fits, needs=("dense",)),
     "mirror": Workload(mirror.extend, mirror.attach, share=0.2, fits=mirror.fits),
     "mixed": Workload(mixed.extend, mixed.attach, share=0.25, fits=mixed.fits),
+    "namesakes": Workload(namesakes.extend, namesakes.attach, share=0.15, fits=namesakes.fits),
     "network-day": Workload(
         network_day.extend,
         network_day.attach,

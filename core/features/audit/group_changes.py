@@ -19,7 +19,7 @@ from odradek.core.wire.keys import ApiKey
 def _committed(node: AuditServices, group: str) -> Mapping[tuple[str, int], OffsetCommitValue]:
     """Return the offsets of a group by (topic, partition); none if another node is its coordinator."""
     try:
-        return GROUPS.of(node).host_of(group).shard.ledger.offsets.get(group, {})
+        return GROUPS.of(node).host_of(group).shard.committed_offsets(group)
     except Refused:
         return {}
 

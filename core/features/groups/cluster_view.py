@@ -11,10 +11,11 @@ from typing import Any, Final, NamedTuple
 from odradek.core.config.groups import STANDBY_TAGS
 from odradek.core.configs import BrokerConfig, parse_broker
 from odradek.core.features.groups.settings import GroupSetting
+from odradek.core.quorum import level
 from odradek.core.quorum.image import GROUP_RESOURCE, Image
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.security.authorizer import Authorizer
-from odradek.core.types import NodeId, TopicId
+from odradek.core.types import NO_TOPIC_ID, NodeId, TopicId
 
 Racks = tuple[str, ...]
 """The racks that have a replica of one partition, sorted."""
@@ -73,6 +74,13 @@ class ClusterView:
         """The name of a topic; None if it does not exist."""
         topic = self.image.topics_by_id.get(topic_id)
         return None if topic is None else topic.name
+
+    def id_to_store(self, name: str) -> TopicId:
+        """The id that is stored with a committed offset of a topic; `NO_TOPIC_ID` below the feature level for that."""
+        topic = self.image.topics.get(name)
+        return (
+            topic.topic_id if topic is not None and level.reached(self.image, level.OFFSET_TOPIC_IDS) else NO_TOPIC_ID
+        )
 
     def topic(self, name: str) -> TopicShape | None:
         """The shape of a topic; None if the topic does not exist."""

@@ -17,7 +17,7 @@ from odradek.core.features.groups.ledger import GroupOffsets, TopicAndPartition,
 from odradek.core.features.groups.schema import LedgerChange, OffsetCommitValue, OffsetKey, offset_change
 from odradek.core.features.groups.shard_context import ShardContext
 from odradek.core.features.groups.subscription import CONSUMER
-from odradek.core.types import NO_EPOCH, NO_OFFSET, NO_TIMESTAMP
+from odradek.core.types import NO_EPOCH, NO_OFFSET, NO_TIMESTAMP, TopicId
 from odradek.core.wire.commits import (
     OffsetCommitRequest,
     OffsetCommitRequestPartition,
@@ -45,6 +45,7 @@ GROUPS_SINCE = 8
 
 GROUP_ERROR_SINCE = 2
 
+_commit_value = maker(OffsetCommitValue)
 _group_offsets = maker(OffsetFetchResponseGroup)
 _topic_offsets = maker(OffsetFetchResponseTopics)
 _offset = maker(OffsetFetchResponsePartitions)
@@ -108,8 +109,9 @@ def commit(
     topics = []
     for topic in request.topics:
         parts = []
+        topic_id = ctx.cluster.id_to_store(topic.name)
         for part in topic.partitions:
-            code = _commit_partition(ctx, request, topic.name, part, changes, growth)
+            code = _commit_partition(ctx, request, topic.name, topic_id, part, changes, growth)
             parts.append(OffsetCommitResponsePartition(partition_index=part.partition_index, error_code=code))
         topics.append(OffsetCommitResponseTopic(name=topic.name, topic_id=topic.topic_id, partitions=tuple(parts)))
     body = OffsetCommitResponse(topics=tuple(topics))
@@ -131,6 +133,7 @@ def _commit_partition(
     ctx: ShardContext,
     request: OffsetCommitRequest,
     topic: str,
+    topic_id: TopicId,
     part: OffsetCommitRequestPartition,
     changes: list[LedgerChange],
     growth: Growth,
@@ -148,12 +151,13 @@ def _commit_partition(
     expires = NO_TIMESTAMP
     if request.retention_time_ms >= 0:
         expires = min(ctx.now.wall + request.retention_time_ms, INT64_MAX)  # Clients send 2^63 - 1 for "never".
-    value = OffsetCommitValue(
+    value = _commit_value(
         offset=part.committed_offset,
         leader_epoch=NO_EPOCH if expires != NO_TIMESTAMP else part.committed_leader_epoch,
         metadata=metadata,
         commit_timestamp=ctx.now.wall,
         expire_timestamp=expires,
+        topic_id=topic_id,
     )
     key = OffsetKey(request.group_id, *topic_partition)
     extra_bytes = weight_of(key, value) - weight_of(key, committed.get(topic_partition) if growth.replaces else None)

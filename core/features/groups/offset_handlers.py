@@ -24,7 +24,7 @@ from odradek.core.features.groups.handlers import GatheredCall, ShardRequests, r
 from odradek.core.features.groups.shard import Shard
 from odradek.core.kernel.broker import Broker
 from odradek.core.replica.topic import Topic
-from odradek.core.types import NO_EPOCH, NO_OFFSET, NO_TOPIC_ID, Now
+from odradek.core.types import MS, NO_EPOCH, NO_OFFSET, NO_TOPIC_ID, Instant, Now, Offset
 from odradek.core.wire.commits import (
     OffsetCommitRequest,
     OffsetCommitResponse,
@@ -46,6 +46,11 @@ from odradek.core.wire.schema import maker
 
 TOPIC_IDS_SINCE = 10
 """The first version of OffsetCommit and OffsetFetch that names topics by id (KIP-848)."""
+
+REREAD_MS = 20
+METADATA_WAIT_MS = 1_000
+"""An OffsetFetch whose result rests on outdated metadata is served again every `REREAD_MS`. After this time it gets
+COORDINATOR_LOAD_IN_PROGRESS."""
 
 _committed = maker(OffsetCommitResponse)
 _committed_topic = maker(OffsetCommitResponseTopic)
@@ -157,75 +162,87 @@ def _pending_producers(broker: Broker, call: Call) -> dict[tuple[Shard, int], No
 def _fetch(broker: Broker, call: Call, now: Now, out: Out) -> None:
     body: OffsetFetchRequest = call.body
     groups = list({group.group_id: group for group in requested_groups(body, call.version)}.values())
-    by_id = call.version >= TOPIC_IDS_SINCE
     gathering = GatheredCall(broker, call, len(groups), _fetched)
-    parts = []
-    for index, requested in enumerate(groups):
-        unknown: tuple[OffsetFetchResponseTopics, ...] = ()
-        if by_id and requested.topics is not None:
-            unknown = tuple(
-                _unknown_id(topic) for topic in requested.topics if topic.topic_id not in broker.topics_by_id
-            )
-            requested.topics = tuple(
-                OffsetFetchRequestTopics(
-                    name=broker.topics_by_id[topic.topic_id].name,
-                    topic_id=topic.topic_id,
-                    partition_indexes=topic.partition_indexes,
-                )
-                for topic in requested.topics
-                if topic.topic_id in broker.topics_by_id
-            )
-        ticket = OffsetFetchCall(broker, gathering, index, unknown, by_id)
-        parts.append(partial(_fetch_group, broker, requested, body.require_stable, ticket))
+    parts = [OffsetFetchCall(gathering, index, requested).read for index, requested in enumerate(groups)]
     ShardRequests(call, parts).begin(broker, now, out)
     if not groups:
         gathering.respond_empty(out)
 
 
 class OffsetFetchCall:
-    """This is the ticket for one group of an OffsetFetch request. It puts topic ids back into the shard's response."""
+    """This is the ticket for one group of an OffsetFetch request.
 
-    __slots__ = ("broker", "by_id", "gathering", "index", "unknown")
+    A coordinator that has missed the deletion of a topic would return its offsets for a new topic of the same name. So
+    the replicas that confirm its leadership also report the last deletion or restore that they know of. If the offsets
+    were read with older metadata, they are read again.
+    """
 
-    def __init__(
-        self,
-        broker: Broker,
-        gathering: GatheredCall,
-        index: int,
-        unknown: tuple[OffsetFetchResponseTopics, ...],
-        by_id: bool,
-    ) -> None:
-        self.broker = broker
-        self.gathering = gathering
-        self.index = index
+    __slots__ = ("_applied", "_deadline", "_gathering", "_index", "_read_at", "_requested", "_unknown")
+
+    def __init__(self, gathering: GatheredCall, index: int, requested: OffsetFetchRequestGroup) -> None:
+        self._gathering = gathering
+        self._index = index
         """The position of the group in the response."""
-        self.unknown = unknown
+        self._requested = requested
+        self._unknown: tuple[OffsetFetchResponseTopics, ...] = ()
         """The error entries for requested topic ids that this node does not know."""
-        self.by_id = by_id
+        self._read_at: Instant = 0
+        self._applied: Offset = 0
+        """The end of the metadata that this node had applied at the time `_read_at`."""
+        self._deadline: Instant = 0
+        """The time from which the offsets are not read again; 0 before the first read."""
+
+    def read(self, now: Now, out: Out) -> int:
+        """Pass the request to the group's shard, and return the units of work."""
+        broker, call = self._gathering.broker, self._gathering.call
+        self._read_at = now.mono
+        self._applied = broker.metadata.applied
+        self._deadline = self._deadline or now.mono + METADATA_WAIT_MS * MS
+        group = self._requested
+        if call.version >= TOPIC_IDS_SINCE and (topics := group.topics) is not None:
+            known = broker.topics_by_id
+            self._unknown = tuple(_unknown_id(topic) for topic in topics if topic.topic_id not in known)
+            group = OffsetFetchRequestGroup(
+                group_id=group.group_id, member_id=group.member_id, member_epoch=group.member_epoch
+            )
+            group.topics = tuple(
+                OffsetFetchRequestTopics(
+                    name=known[topic.topic_id].name, topic_id=topic.topic_id, partition_indexes=topic.partition_indexes
+                )
+                for topic in topics
+                if topic.topic_id in known
+            )
+
+        def run_on_shard(shard: Shard, step: ShardOut) -> None:
+            shard.fetch(group, self, step, call.body.require_stable)
+
+        work = run_in_shard(broker, group.group_id, self, self._refusal, run_on_shard, now, out)
+        return work if group.topics is None else 1 + sum([len(topic.partition_indexes) for topic in group.topics])
+
+    def _refusal(self, code: ErrorCode) -> OffsetFetchResponseGroup:
+        return OffsetFetchResponseGroup(group_id=self._requested.group_id, error_code=code)
+
+    def expire(self, now: Now, out: Out) -> None:
+        """Read the offsets again, within the budget of the node's long work, or give up."""
+        if now.mono < self._deadline:
+            self._gathering.broker.pacer.run(ShardRequests(self._gathering.call, [self.read]), now, out)
+        else:
+            self._gathering.put(self._index, self._refusal(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS), out)
 
     def on_shard_response(self, body: OffsetFetchResponseGroup, out: Out) -> None:
-        """Receive the shard's response. If the client names topics by id, offsets of deleted topics are left out,
-        because those topics have no id."""
-        if self.by_id:
+        """Receive the shard's response, and put the topic ids into it if the client names topics by id."""
+        broker = self._gathering.broker
+        reported = broker.replicas.leadership.names_changed_at(self._read_at)
+        if not body.error_code and max(reported, broker.metadata.names_changed_at) > self._applied:
+            broker.timers.set(self, self._read_at + REREAD_MS * MS)
+            return
+        if self._gathering.call.version >= TOPIC_IDS_SINCE:
             for topic in body.topics:
-                if topic.topic_id == NO_TOPIC_ID and topic.name in self.broker.topics:
-                    topic.topic_id = self.broker.topics[topic.name].id
+                if topic.topic_id == NO_TOPIC_ID and topic.name in broker.topics:
+                    topic.topic_id = broker.topics[topic.name].id
             kept = tuple(topic for topic in body.topics if topic.topic_id != NO_TOPIC_ID)
-            body.topics = kept + (self.unknown if not body.error_code else ())
-        self.gathering.put(self.index, body, out)
-
-
-def _fetch_group(
-    broker: Broker, group: OffsetFetchRequestGroup, require_stable: bool, ticket: OffsetFetchCall, now: Now, out: Out
-) -> int:
-    def refusal(code: ErrorCode) -> OffsetFetchResponseGroup:
-        return OffsetFetchResponseGroup(group_id=group.group_id, error_code=code)
-
-    def run_on_shard(shard: Shard, step: ShardOut) -> None:
-        shard.fetch(group, ticket, step, require_stable)
-
-    work = run_in_shard(broker, group.group_id, ticket, refusal, run_on_shard, now, out)
-    return work if group.topics is None else 1 + sum([len(topic.partition_indexes) for topic in group.topics])
+            body.topics = kept + (self._unknown if not body.error_code else ())
+        self._gathering.put(self._index, body, out)
 
 
 def _unknown_id(topic: OffsetFetchRequestTopics) -> OffsetFetchResponseTopics:

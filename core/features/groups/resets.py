@@ -28,7 +28,7 @@ def watch_commit(shard: Shard, call: Call) -> None:
     group = shard.groups.get(call.body.group_id)
     if group is None:
         return
-    committed = shard.ledger.offsets_of(group.id)
+    committed = shard.committed_offsets(group.id)
     is_reset = bool(group.protocol_type) or not call.session.has_moved_offsets
     moves: dict[str, Moves] = {}
     for topic in call.body.topics:

@@ -1,12 +1,14 @@
 """This module encodes and decodes the records of `__consumer_offsets` for committed offsets and classic groups, in
 Kafka's own schema.
 
-Values are written in the version that Kafka 4.x writes: the highest one that is not flexible.  It is also the highest
-version that lag monitors such as Burrow read.
+An offset with a topic id is written in version 4, as Kafka does since 4.1. Other values are written in the highest
+version that is not flexible.
 
 Invariant: a record that was read is written again with the same meaning, so that the log can be restated from memory.
 """
 
+from copy import copy
+from functools import lru_cache
 from typing import NamedTuple, TypeVar
 
 from odradek.core.coordinator.out import Record
@@ -70,6 +72,9 @@ class OffsetCommitValue:
     commit_timestamp: int = int64()
     expire_timestamp: int = int64(since=1, until=1, default=NO_TIMESTAMP, ignorable=True)
     topic_id: bytes = uuid(since=4, tag=0, tagged=4, ignorable=True)
+    tagged_expire_timestamp: int = int64(since=4, tag=1000, tagged=4, default=NO_TIMESTAMP, ignorable=True)
+    """Odradek's own field, which holds `expire_timestamp` in version 4: none of Kafka's versions has both that time and
+    a topic id. It is set only while a value is encoded or decoded."""
 
 
 @struct
@@ -101,10 +106,12 @@ class GroupMetadataValue:
 GROUP_VALUE_VERSION = 3
 OFFSET_VALUE_VERSION = 3
 OFFSET_VALUE_VERSION_EXPIRING = 1
-"""The only version with an expiry time (OffsetCommit 2 to 4 with a retention time)."""
+"""Kafka's only version with an expiry time (OffsetCommit 2 to 4 with a retention time)."""
 
 OFFSET_VALUE_VERSION_WITH_ID = 4
-"""The version with a topic id.  It is not written for new commits; a record that was read with a topic id keeps it."""
+
+SHARED_IDS_MAX = 1024
+"""The number of recently decoded topic ids that are remembered, so that the offsets of a topic share one object."""
 
 
 Value = OffsetCommitValue | GroupMetadataValue | bytes | None
@@ -141,10 +148,13 @@ def offset_record(key: OffsetKey, value: OffsetCommitValue | None) -> Record:
     if value is None:
         return head, None
     version = OFFSET_VALUE_VERSION
-    if value.expire_timestamp != NO_TIMESTAMP:
-        version = OFFSET_VALUE_VERSION_EXPIRING
-    elif value.topic_id != ZERO_UUID:
+    if value.topic_id != ZERO_UUID:
         version = OFFSET_VALUE_VERSION_WITH_ID
+        if value.expire_timestamp != NO_TIMESTAMP:
+            value = copy(value)
+            value.tagged_expire_timestamp = value.expire_timestamp
+    elif value.expire_timestamp != NO_TIMESTAMP:
+        version = OFFSET_VALUE_VERSION_EXPIRING
     return head, version.to_bytes(2, "big") + encode_struct(value, version)
 
 
@@ -176,7 +186,17 @@ def read_key(key: bytes) -> Key:
 
 def read_offset(value: bytes) -> OffsetCommitValue:
     """Decode a committed offset.  Raises `Refused(CORRUPT_MESSAGE)`, also for an unknown version."""
-    return _read(OffsetCommitValue, value, 4)
+    commit = _read(OffsetCommitValue, value, 4)
+    commit.topic_id = _shared(commit.topic_id)
+    if commit.tagged_expire_timestamp != NO_TIMESTAMP:
+        commit.expire_timestamp = commit.tagged_expire_timestamp
+        commit.tagged_expire_timestamp = NO_TIMESTAMP
+    return commit
+
+
+@lru_cache(maxsize=SHARED_IDS_MAX)
+def _shared(topic_id: bytes) -> bytes:
+    return topic_id
 
 
 def read_group(value: bytes) -> GroupMetadataValue:

@@ -13,7 +13,7 @@ the log (`replayed`). A response that depends on the ledger is sent only after t
 """
 
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from enum import Enum
 from functools import partial
 from itertools import filterfalse, islice
@@ -36,12 +36,19 @@ from odradek.core.features.groups.drafts import apply_record
 from odradek.core.features.groups.events import GroupEvent
 from odradek.core.features.groups.explain import explained
 from odradek.core.features.groups.kinds import CLASSIC, AnyGroup, RecordGroup, rules_of
-from odradek.core.features.groups.ledger import GroupLedger, GroupOffsets, OffersKey
+from odradek.core.features.groups.ledger import GroupLedger, OffersKey, TopicAndPartition
 from odradek.core.features.groups.live_records import LedgerRestatement
 from odradek.core.features.groups.memory_budget import CoordinatorMemory
-from odradek.core.features.groups.offset_deletion import TRASH_PREFIX, DeletedTopics, has_only_trash, trash_name
+from odradek.core.features.groups.offset_deletion import TRASH_PREFIX, MisplacedOffsets, has_only_trash, trash_name
 from odradek.core.features.groups.output import GroupAction, refuse
-from odradek.core.features.groups.schema import ForeignKey, Key, LedgerChange, OffsetKey, offset_change
+from odradek.core.features.groups.schema import (
+    ForeignKey,
+    Key,
+    LedgerChange,
+    OffsetCommitValue,
+    OffsetKey,
+    offset_change,
+)
 from odradek.core.features.groups.shard_context import DELETE, ERASE, EXPIRY, ShardContext, Timer
 from odradek.core.features.groups.state_records import RECORD_KINDS, RecordKey
 from odradek.core.features.groups.table import GroupTable
@@ -81,7 +88,7 @@ TIMER_WORK = 5
 """The units of work for handling one timer of a group (see `Budget`)."""
 
 ERASE_RETRY_MS = 1000
-"""The pause after the log has rejected tombstones for the offsets of a deleted topic."""
+"""The pause after the log has rejected records that move or delete the offsets of a deleted topic."""
 
 
 class Shard:
@@ -97,23 +104,22 @@ class Shard:
 
     __slots__ = (
         "_deleted_meanwhile",
-        "_erased_keys",
-        "_erasures",
         "_expiring",
         "_groups_to_build",
         "_has_topic",
         "_high_watermark",
         "_keys_to_apply",
+        "_moves",
         "_replayed",
         "_restating",
         "cluster",
         "config",
-        "deleted_topics",
         "deleting",
         "labels",
         "ledger",
         "limits",
         "memory_budget",
+        "misplaced",
         "partition",
         "rng",
         "serving",
@@ -157,11 +163,10 @@ class Shard:
         self.txn_ids: dict[int, str] = {}
         """The transactional id of each producer with pending offsets. It is missing if the offsets were loaded from the
         log."""
-        self.deleted_topics = DeletedTopics(self.ledger, (cluster or ClusterView()).image)
-        self._erased_keys: frozenset[Key] = frozenset()
-        """The keys of the tombstones in `_erasures`."""
-        self._erasures: list[Undo] = []
-        """The undo values of the latest batches of tombstones for deleted topics, by which `refused` knows them."""
+        self.misplaced = MisplacedOffsets(self.ledger, self.cluster.image)
+        self._moves: list[tuple[Undo, dict[str, dict[str, TopicId]]]] = []
+        """The undo values of the latest batches that move offsets, by which `refused` knows them. Each comes with the
+        entries of `MisplacedOffsets.groups` that are valid again if the log rejects it."""
         self.deleting: dict[str, Ticket] = {}
         """The groups that are too large to be deleted in one step, each with the ticket of its DeleteGroups request."""
         self._high_watermark = high_watermark
@@ -263,10 +268,8 @@ class Shard:
         ctx = self.context(now, out)
         try:
             self.check_writable(request.group_id)
-            if self.deleted_topics.groups:
-                self._erase_topics(
-                    ctx, self.deleted_topics.take_now(request.group_id, [topic.name for topic in request.topics])
-                )
+            if request.group_id in self.misplaced.groups:
+                self._move_now(ctx, request.group_id, {topic.name for topic in request.topics})
             group = self.groups.get(request.group_id)
             if group is None:
                 group = self._group_to_commit_to(ctx, request, version)
@@ -295,6 +298,7 @@ class Shard:
         ctx.label("", "Marker", producer_id, commit)
         self.txn_ids.pop(producer_id, None)
         for group_id in dict.fromkeys([name.group for name in ctx.end_txn(producer_id, commit)]):
+            self._resume_moves(ctx, group_id)
             self.table.drop_if_unused(ctx, group_id)
 
     def fetch(self, request: OffsetFetchRequestGroup, ticket: Ticket, out: ShardOut, stable: bool = False) -> None:
@@ -307,21 +311,23 @@ class Shard:
             body = OffsetFetchResponseGroup(group_id=request.group_id, error_code=refused.code)
             refuse(out, ticket, body, refused.code)
             return
-        body = self._fetched(self.ledger.group_offsets(request.group_id), request, stable)
-        out.show(ticket, body, partial(self._fetched_committed, request, stable))
+        offsets = self.ledger.group_offsets(request.group_id)
+        if request.group_id in self.misplaced.groups or request.topics is None:
+            offsets = self.misplaced.visible_in(request.group_id, offsets)
+        out.show(ticket, commits.fetch(offsets, request, stable), partial(self._fetched_committed, request, stable))
 
-    def _fetched(
-        self, offsets: GroupOffsets, request: OffsetFetchRequestGroup, stable: bool
-    ) -> OffsetFetchResponseGroup:
-        if self.deleted_topics.groups or request.topics is None:
-            offsets = self.deleted_topics.visible_in(request.group_id, offsets)
-        return commits.fetch(offsets, request, stable)
+    def committed_offsets(self, group_id: str) -> Mapping[TopicAndPartition, OffsetCommitValue]:
+        """Return a group's committed offsets, with none under a name that now belongs to another topic."""
+        if group_id in self.misplaced.groups:
+            return self.misplaced.visible_in(group_id, self.ledger.group_offsets(group_id)).held
+        return self.ledger.offsets_of(group_id)
 
     def _fetched_committed(self, request: OffsetFetchRequestGroup, stable: bool) -> OffsetFetchResponseGroup:
         group_id = request.group_id
         if self.unconfirmed is None or group_id in self.unconfirmed:
             return OffsetFetchResponseGroup(group_id=group_id, error_code=ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
-        return self._fetched(self.uncommitted.offsets(self.ledger, group_id), request, stable)
+        offsets = self.misplaced.visible_in(group_id, self.uncommitted.offsets(self.ledger, group_id))
+        return commits.fetch(offsets, request, stable)
 
     def delete_offsets(self, request: OffsetDeleteRequest, ticket: Ticket, now: Now, out: ShardOut) -> None:
         """Handle OffsetDelete, version 0. The caller has already removed unknown topics from the request."""
@@ -330,6 +336,8 @@ class Shard:
             self._check_serving()
             if not request.group_id:
                 raise Refused(ErrorCode.INVALID_GROUP_ID)
+            if request.group_id in self.misplaced.groups:
+                self._move_now(ctx, request.group_id, {topic.name for topic in request.topics})
             group = self._existing(request.group_id)
             if group.kind == "share":  # It has no committed offsets, and an API of its own.
                 raise Refused(ErrorCode.GROUP_ID_NOT_FOUND)
@@ -345,9 +353,21 @@ class Shard:
         if not self.serving:
             self._deleted_meanwhile.setdefault(topic, topic_id)
             return
-        self.deleted_topics.add(topic, topic_id)
-        if self.deleted_topics.groups:
+        self.misplaced.add(topic, topic_id)
+        self._schedule_moves(now)
+
+    def levels_changed(self, now: Now) -> None:
+        """Give the offsets of earlier releases their topics' ids, if the cluster's feature level now allows it."""
+        self.misplaced.follow_level()
+        self._schedule_moves(now)
+
+    def _schedule_moves(self, now: Now) -> None:
+        if self.serving and self.misplaced.queue:
             self.timers.set(Timer(ERASE, ""), now.mono)
+
+    def _resume_moves(self, ctx: ShardContext, group_id: str) -> None:
+        if self.misplaced.resume(group_id):
+            ctx.arm(Timer(ERASE, ""), 1)
 
     def trash_changed(self, topic_id: TopicId | None, now: Now) -> bool:
         """Move or delete the offsets of a topic that may have left the trash, or with None, those of all such topics.
@@ -358,15 +378,22 @@ class Shard:
             self.topic_deleted(name, now)
         return bool(names)
 
-    def _erase_topics(self, ctx: ShardContext, changes: list[LedgerChange]) -> None:
+    def _move_now(self, ctx: ShardContext, group_id: str, topics: set[str]) -> None:
+        """Finish the moves that concern these topics of a group, before a request changes their offsets."""
+        self._resume_moves(ctx, group_id)
+        before = {group_id: self.misplaced.groups[group_id]}
+        self._moves = [(undo, before) for undo in self._move(ctx, self.misplaced.take_leaving(group_id, topics))]
+        self._move(ctx, self.misplaced.take_returning(group_id, topics))
+
+    def _move(self, ctx: ShardContext, changes: list[LedgerChange]) -> list[Undo]:
+        """Write changes of `MisplacedOffsets`, and return the undo values of their batches."""
         for group_id in dict.fromkeys([change.name.group for change in changes]):
             ctx.label(group_id, "TopicDeleted")
         tombstones = [change for change in changes if change.value is None]
         expiry.log_dropped_offsets(ctx, tombstones, "the topic was deleted")
-        self._erased_keys = frozenset(change.name for change in tombstones)
         first = len(ctx.out.acts)
         self._erase(ctx, changes)
-        self._erasures = [act.undo for act in ctx.out.acts[first:] if isinstance(act, ShardAppend)]
+        return [act.undo for act in ctx.out.acts[first:] if isinstance(act, ShardAppend)]
 
     # Administration ----------------------------------------------------------------------------------------------
     def describe(self, group_id: str, version: int, ticket: Ticket, out: ShardOut) -> None:
@@ -471,6 +498,7 @@ class Shard:
             changes = self.ledger.tombstones(group_id)
             ctx.write_split(changes, [(self.deleting.pop(group_id), DeletableGroupResult(group_id=group_id))])
             self.memory_budget.histories.forget(self.table.histories, group_id)
+            self._resume_moves(ctx, group_id)
             self.table.drop_if_unused(ctx, group_id)
         budget.spend(len(changes))
 
@@ -498,8 +526,8 @@ class Shard:
             if timer.kind == EXPIRY:
                 self._expire(ctx, budget)
             elif timer.kind == ERASE:
-                self._erase_topics(ctx, self.deleted_topics.take(budget))
-                if self.deleted_topics.groups:
+                self._moves = [(undo, {}) for undo in self._move(ctx, self.misplaced.take(budget))]
+                if self.misplaced.queue:
                     ctx.arm(timer, 1)
             elif timer.kind == DELETE:
                 self._delete(ctx, timer.group, budget)
@@ -552,16 +580,20 @@ class Shard:
             self._groups_to_build = list(reversed(self.ledger.weights))
         while self._groups_to_build and budget.left > 0:
             if self._build_group(ctx, self._groups_to_build[-1], budget):
-                self._groups_to_build.pop()
+                self.misplaced.review(self._groups_to_build.pop(), budget)
         if self._groups_to_build:
             return False
         self.serving = True
         out.steps.append(None)
         ctx.arm(Timer(EXPIRY, ""), self.config.offsets_retention_check_interval_ms)
-        # The last coordinator may have stopped before it wrote all tombstones for a topic.
-        for topic in [*self._deleted_meanwhile, *filterfalse(self._has_topic, self.ledger.by_topic)]:
-            self.topic_deleted(topic, now, self._deleted_meanwhile.get(topic))
+        # For an offset without a topic id, only a missing name shows that the last coordinator has left it behind.
+        missing = [
+            name for name in filterfalse(self._has_topic, self.ledger.by_topic) if not name.startswith(TRASH_PREFIX)
+        ]
+        for topic in [*self._deleted_meanwhile, *missing]:
+            self.misplaced.add(topic, self._deleted_meanwhile.get(topic))
         self._deleted_meanwhile.clear()
+        self._schedule_moves(now)
         return True
 
     def _build_group(self, ctx: ShardContext, group_id: str, budget: Budget) -> bool:
@@ -624,11 +656,10 @@ class Shard:
                 self.ledger.set_offers(name.name, value)
             else:
                 self.ledger.put(name, value)
-        if any(undo is appended.undo for undo in self._erasures):
-            self.deleted_topics.put_back(
-                name for name, _ in appended.undo if isinstance(name, OffsetKey) and name in self._erased_keys
-            )
-            ctx.arm(Timer(ERASE, ""), ERASE_RETRY_MS)
+        for undo, groups in self._moves:
+            if undo is appended.undo:
+                self.misplaced.groups.update(groups)
+                ctx.arm(Timer(ERASE, ""), ERASE_RETRY_MS)
         for ticket, body in appended.replies:
             out.reply(ticket, responses.failed(body, code))
         out.note("records refused", partition=self.partition, code=code.name, records=len(appended.records))

@@ -72,6 +72,9 @@ class ReaderSearch:
 
 
 def _has_offsets(shard: Shard, group_id: str, topics: list[str]) -> bool:
+    if group_id in shard.misplaced.groups:
+        homes = shard.misplaced.homes(group_id, shard.ledger.group_offsets(group_id))
+        return any(home in topics for home in homes.values())
     return any(group_id in shard.ledger.by_topic.get(topic, ()) for topic in topics)
 
 

@@ -17,11 +17,11 @@ from odradek.core.offline.restore.copied_log import CopyReader
 from odradek.core.offline.restore.damage import PartitionDamage
 from odradek.core.offline.restore.lost_logs import LostLog, LostLogs
 from odradek.core.offline.restore.remains import Remains
-from odradek.core.quorum.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE, is_true
+from odradek.core.quorum.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE, Image, is_true
 from odradek.core.quorum.names import INTERNAL_TOPICS, OFFSETS_TOPIC, SHARE_STATE_TOPIC
 from odradek.core.records.batch import parse
 from odradek.core.records.read import records
-from odradek.core.types import Buffer, WallMs
+from odradek.core.types import NO_TOPIC_ID, Buffer, WallMs
 from odradek.core.types import TopicPartition as ById
 from odradek.io.base.errors import Failed
 from odradek.io.client import TopicPartition, replication_factor
@@ -82,7 +82,7 @@ class LostCluster(LostLogs):
         times: list[WallMs] = []
         try:
             for chunks in self._copies(OFFSETS_TOPIC, times):
-                for key, value in committed_offsets(chunks).items():
+                for key, value in under_present_names(committed_offsets(chunks), self.image).items():
                     self._note(offsets, key.group, key.topic, key.partition, Committed(value.offset, value.metadata))
             for chunks in self._copies(SHARE_STATE_TOPIC, times):
                 for (group, topic_id, number), start in share_starts(chunks).items():
@@ -161,6 +161,22 @@ def committed_offsets(chunks: Iterable[Buffer]) -> dict[schema.OffsetKey, schema
             if isinstance(key := schema.read_key(record.key or b""), schema.OffsetKey):
                 into[key] = record.offset, record.value
     return {key: schema.read_offset(value) for key, (_, value) in latest.items() if value is not None}
+
+
+def under_present_names(
+    offsets: Mapping[schema.OffsetKey, schema.OffsetCommitValue], image: Image
+) -> dict[schema.OffsetKey, schema.OffsetCommitValue]:
+    """Return the offsets under the names that their topics have in `image`, without those of other topics. The bucket's
+    copies of the metadata and of the offsets are not of one instant, so a name may mean two topics in them. An offset
+    without a topic id keeps its name."""
+    named = {}
+    for key, value in offsets.items():
+        topic = image.topics_by_id.get(value.topic_id)
+        if value.topic_id == NO_TOPIC_ID or (topic is not None and topic.name == key.topic):
+            named[key] = value
+        elif topic is not None:
+            named.setdefault(key._replace(topic=topic.name), value)
+    return named
 
 
 def share_starts(chunks: Iterable[Buffer]) -> dict[ShareKey, int]:

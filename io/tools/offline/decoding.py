@@ -96,6 +96,8 @@ def _offsets(record: Record) -> Row:
     key, value = groups.read_key(record.key or b""), record.value
     if isinstance(key, groups.OffsetKey):
         commit = None if value is None else _fields(groups.read_offset(value))
+        if commit is not None:
+            del commit["tagged_expire_timestamp"]  # It is shown as `expire_timestamp`.
         return {"type": "OffsetCommit", "key": key._asdict(), "value": commit}
     if isinstance(key, groups.GroupKey):
         return {"type": "GroupMetadata", "key": key._asdict(), "value": None if value is None else _group(value)}

@@ -100,8 +100,9 @@ def coordinator_loads_what_it_finds(sandbox: Sandbox) -> None:
 
 def _check_other_versions(client: GroupClient) -> None:
     sandbox = client.sandbox
+    (node,) = client.cluster.running.values()
     offset = encode_versioned(
-        OffsetCommitValue(offset=7, commit_timestamp=sandbox.now_ms, topic_id=b"the id of orders"), 4
+        OffsetCommitValue(offset=7, commit_timestamp=sandbox.now_ms, topic_id=node.broker.topics[TOPIC].id), 4
     )
     deleted, kept, replaced = sandbox.rng.sample(UNKNOWN_KEYS, 3)
     live: list[Pair] = [(OFFSET_KEY, offset), (kept, b"kept"), (replaced, b"new")]

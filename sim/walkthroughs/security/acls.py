@@ -210,7 +210,7 @@ def _check_hidden_offsets(sandbox: Sandbox) -> None:
     metadata = cluster.running[coordinator].broker.metadata
     sandbox.eventually("the coordinator knows of the deletion", lambda: "hidden" not in metadata.image.topics)
     sandbox.expect("the responses to an OffsetFetch behind a pending commit", client.responses, [])
-    expect("an OffsetFetch whose topic is deleted meanwhile", "TOPIC_AUTHORIZATION_FAILED", -1)
+    expect("an OffsetFetch whose topic is deleted meanwhile", "UNKNOWN_TOPIC_ID", -1)
 
 
 def acls_decide_each_right(sandbox: Sandbox) -> None:

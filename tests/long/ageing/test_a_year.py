@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.features.groups import offset_deletion, standstills
+from odradek.core.features.groups import standstills
 from odradek.core.features.groups.share.targets import AWAITED_TOPICS_MAX
 from odradek.core.limits import Limits
 from odradek.core.log.index_cache import LANDMARKS_MAX
@@ -16,12 +16,10 @@ pytestmark = pytest.mark.timeout(1800)
 WEEKS = 52
 WEEKS_WITH_LEAK = 8
 NODES = 3
-SHARDS = 50
 LIMITS = Limits()
 HISTORY_ENTRY_BYTES_MIN = 100
 
 DISTANT_BOUNDS = {
-    "DeletedTopics._ids": SHARDS * offset_deletion.FINISHED_NAMES_MAX,
     "GroupHistories._kept": LIMITS.group_histories_bytes // HISTORY_ENTRY_BYTES_MIN,
     "GroupHistory.events": LIMITS.group_histories_bytes // HISTORY_ENTRY_BYTES_MIN,
     "GroupTable.histories": LIMITS.group_histories_bytes // HISTORY_ENTRY_BYTES_MIN,

@@ -6,7 +6,6 @@ import pytest
 
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups import offset_deletion
 from odradek.core.features.groups.feature import GROUPS
 from odradek.core.features.groups.shard import ERASE_RETRY_MS
 from odradek.core.limits import Limits
@@ -110,7 +109,7 @@ def test_a_commit_for_a_restored_topic_is_not_replaced_by_the_offset_from_the_tr
     assert offsets_after_a_restart(lab, "t") == [9, *[1] * (PARTITIONS - 2), 9]
 
 
-def test_a_move_keeps_its_destination_when_the_names_of_finished_moves_are_forgotten(monkeypatch):
+def test_a_move_keeps_its_destination_when_other_topics_are_deleted():
     lab, client = with_offsets()
     for topic in ("finished", "last"):
         create_and_commit(client, topic, 2)
@@ -120,7 +119,6 @@ def test_a_move_keeps_its_destination_when_the_names_of_finished_moves_are_forgo
     with busy(lab):
         client.request(deletion("t"))
         lab.wall += 1  # The trash is listed by the time of deletion.
-        monkeypatch.setattr(offset_deletion, "FINISHED_NAMES_MAX", 0)
         client.request(deletion("last"))
     with busy(lab):
         restore(lab, "t", position=1)

@@ -5,7 +5,7 @@ from typing import Any
 from odradek.core.coordinator.out import Budget
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.feature import GROUPS
-from odradek.core.features.groups.offset_deletion import DeletedTopics
+from odradek.core.features.groups.offset_deletion import MisplacedOffsets
 from odradek.core.features.groups.shard import ERASE_RETRY_MS
 from odradek.core.limits import Limits
 from odradek.core.quorum.image import Image
@@ -17,12 +17,12 @@ WIDE = {("t", index): 1 for index in range(30)}
 
 
 def test_only_groups_with_offsets_of_the_topic_cost_work() -> None:
-    deleted = DeletedTopics(
+    deleted = MisplacedOffsets(
         ledger_with({(f"g{n}", "other", 0): 1 for n in range(500)} | {("g7", "t", 3): 1}), Image("")
     )
     deleted.add("t")
     assert [change.name for change in deleted.take(Budget(5))] == [("g7", "t", 3)]
-    assert not deleted.groups
+    assert list(deleted.groups) == ["g7"]
 
 
 def test_a_step_deletes_a_slice_and_the_rest_is_hidden(make_lab: Any) -> None:

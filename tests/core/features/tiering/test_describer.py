@@ -2,6 +2,7 @@
 
 from odradek.core import effects as ef
 from odradek.core.events import DENIED, UNAVAILABLE
+from odradek.core.quorum.records import RemoveTopicRecord
 from tests.support.compacting import keyed
 from tests.support.described import DESCRIBING, ROUND_MS, lost, names, saved
 from tests.support.exchanges import commit, create, creation, deletion, find, produced, production
@@ -31,6 +32,25 @@ def test_topics_groups_and_ends_are_described_with_their_age():
     assert [log[:4] for log in cluster.logs("t")] == [("tiered", 0, 10, 12)]
     assert [(log.new_start, log.end) for log in cluster.logs("plain")] == [(3, 3), (0, 0)]
     assert lab.wall - ROUND_MS <= cluster.at == cluster.groups_at
+
+
+def test_a_restore_gives_offsets_to_their_own_topic_if_the_metadata_is_newer_than_their_copy():
+    lab, client = filled(12, describing())
+    find(client, "g")
+    assert commit(client, "g", "t", 4) == 0
+    lab.sleep(2 * ROUND_MS)
+    cluster = lost(lab.objects)
+    image = cluster.image
+    image.apply(RemoveTopicRecord(topic_id=image.topics["t"].topic_id, trashed_at=1))
+    (deleted,) = image.trash.values()
+
+    for record in deleted._replace(topic_id=b"a new topic's id").records():
+        image.apply(record)
+    assert cluster.manifest(with_groups=True).groups == {}
+
+    for record in deleted._replace(name="old").records():
+        image.apply(record)
+    assert list(cluster.manifest(with_groups=True).groups["g"]) == [("old", 0)]
 
 
 def test_an_idle_cluster_keeps_one_description_and_renews_only_its_age():

@@ -11,6 +11,7 @@ from odradek.core.limits import Limits
 from odradek.core.wire.transactions import TxnOffsetCommitRequestTopic
 from tests.support.exchanges import commit, committed, coordinating, create, deletion, find, join_alone, offset_fetching
 from tests.support.transacting import Transactor, another, release_appends, restarted, with_producer
+from tests.support.trash import empty
 
 
 def stable(p: Transactor) -> tuple[int, int]:
@@ -63,6 +64,9 @@ def test_a_new_topic_does_not_get_the_open_offsets_of_a_deleted_one() -> None:
     p.client.request(deletion("t"))
     create(p.client, "t")
     p.end()
+    assert stable(p) == (0, -1)
+    empty(lab, "t")
+    lab.sleep(100)
     assert (stable(p), GROUPS.of(lab.node.broker).memory_budget.used) == ((0, -1), 0)
 
 
