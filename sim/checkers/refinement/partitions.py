@@ -163,7 +163,7 @@ class PartitionWalk:
             step = ReplicaStep(self.walk, self.history, node, replica, epochs)
             for label in labels:
                 step.take(label)
-        self.put(node, ObservedReplica())
+        self.put(node, replica.successor())
         return replica
 
     def put(self, node: int, replica: ObservedReplica) -> None:

@@ -206,6 +206,14 @@ class ObservedReplica:
         if self.state.high_watermark:
             self.committed_prefixes.append(self.state.batches[: self.state.high_watermark])
 
+    def successor(self) -> "ObservedReplica":
+        """Return the empty replica that takes the place of this one when it is removed. The node's file of high
+        watermarks outlives the log, and applies again if the partition moves back and has the same records."""
+        self._remember_committed()
+        successor = ObservedReplica()
+        successor.committed_prefixes = list(self.committed_prefixes)
+        return successor
+
     def process_ended(self, is_power_cut: bool) -> None:
         """Record the end of the process. The replica keeps its last state until the next process has read the files."""
         self._remember_committed()
