@@ -1,7 +1,8 @@
 """The workload `audit` turns the audit log on, and compares its lines with what happens during the faults.
 
-`ChangeAuditedOnce`: the creation of a topic has at most one line of success in the whole cluster.  If the client got a
-success, it has exactly one, with that client's id.  An acknowledged change of a setting has a line with its value.
+`ChangeAuditedOnce`: at most one line in the whole cluster reports the creation of a topic that did not exist.  If the
+client got a success, a line of success has that client's id.  An acknowledged change of a setting has a line with its
+value.
 
 `RefusalsAudited`: each denial and each failed login is counted in exactly one line, within ten seconds.
 
@@ -64,6 +65,8 @@ class AuditTrail:
         self.world = world
         self.creators: dict[str, str] = {}
         """The client id in the line that reports the creation of each of the client's topics."""
+        self.created: set[str] = set()
+        """The topics with such a line that has no old value."""
         self.new_values: list[object] = []
         """The field `new` of each other success on these topics."""
         self.uncounted: dict[str, deque[Instant]] = {}
@@ -96,10 +99,13 @@ class AuditTrail:
         elif line["outcome"] == "success" and line["resource"].startswith(KIND):
             if line["action"] != "CreateTopics":
                 self.new_values.append(line["new"])
-            elif line["resource"] in self.creators:
+                return
+            self.creators[line["resource"]] = line["client_id"]
+            if line["old"] is not None:
+                return  # A broker has forwarded the request again, because the first response was lost.
+            if line["resource"] in self.created:
                 raise Violation("ChangeAuditedOnce", f"{node} has a second line for one creation: {line}")
-            else:
-                self.creators[line["resource"]] = line["client_id"]
+            self.created.add(line["resource"])
 
     def make_changes(self, client: Client) -> Program:
         """Create a few topics and change a setting of them, each time through a random node."""

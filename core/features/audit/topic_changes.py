@@ -47,8 +47,11 @@ def _by_name(results: Iterable[Any]) -> Results:
 
 
 def _create_topics(node: AuditServices, request: Any) -> Iterator[Change]:
+    """A creation that a broker forwards a second time succeeds again. Its old value shows that it creates nothing."""
+    image = newest_image(node)
     for entry in request.topics:
-        yield Change("topic", entry.name, None, _requested_topic(entry), key=entry.name)
+        old = _existing_topic(image, image.topics.get(entry.name))
+        yield Change("topic", entry.name, old, _requested_topic(entry), key=entry.name)
 
 
 def _topic_created(change: Change, result: Any) -> Iterator[Change]:

@@ -50,6 +50,21 @@ def test_a_change_has_one_line_with_its_client(cluster, body, forwarded, client_
     ]
 
 
+def test_a_creation_that_is_forwarded_again_shows_that_the_topic_existed(cluster):
+    forwarder = next(node for node in cluster.labs if node != cluster.controller)
+    assert cluster.run(5000, send(cluster, creation("opens-the-connection")).responses_waiting)
+    new_lines(cluster.labs.values(), "old")
+    cluster.cut = {(cluster.controller, forwarder)}
+    client = send(cluster, creation("t"))
+    cluster.run(100)
+    cluster.cut.clear()
+    cluster.disconnect(forwarder)
+
+    assert cluster.run(5000, client.responses_waiting)
+    lines = new_lines(cluster.labs.values(), "outcome old")
+    assert sorted((outcome, old is None) for outcome, old in lines) == [("success", False), ("success", True)]
+
+
 def test_only_the_active_controller_logs_a_request_to_the_listeners_of_the_quorum(cluster):
     for node in cluster.labs:
         cluster.request(node, creation("t"), among_nodes=True)
