@@ -148,7 +148,7 @@ BUGS = (
     Bug("Q10", two_changes_at_once, ("AtMostOneUncommittedConfig",), {"admin": 10.0, "observers": 2}),
     Bug("Q13", non_voter_campaigns, ("OnlyVotersElectOrCount",), {"observers": 2, "crashes": 1.0}),
     Bug("Q14", told_before_caught_up, ("ActiveOnlyAtLeo",), ROUGH),
-    Bug("Q18", longest_log_wins, ("LeaderCompleteness",), STALE_TAILS, 12),
+    Bug("Q18", longest_log_wins, ("LeaderCompleteness",), STALE_TAILS, 60),
     Bug("Q19", doubled_votes_count, ("ElectedByMajority",), {"double": 0.3, "nodes": 5, "crashes": 1.0}),
     Bug("Q20-live", pre_vote_while_following, ("NoDisruptionByIsolatedVoter",), FLAPS),
     Bug("Q20-epoch", pre_vote_begins_an_epoch, ("PreVoteChangesNothing",), ROUGH),
