@@ -124,7 +124,7 @@ def test_nobody_listens_at_another_port() -> None:
     two = Two()
     asked = two.ask(port=9093)
     two.run(100)
-    assert asked.ends == [RequestFailure.UNREACHABLE]
+    assert asked.ends == [RequestFailure.REFUSED]
     assert (two.told(Opened), two.told(Closed)) == (0, 1)
 
 
