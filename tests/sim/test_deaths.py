@@ -24,7 +24,7 @@ def test_after_a_death_every_partition_takes_the_next_record_soon(seed):
 
 
 def test_a_controller_that_waits_for_the_end_of_a_session_is_too_slow(monkeypatch):
-    monkeypatch.setattr(ControllerTasks, "_miss", lambda *_: None)
+    monkeypatch.setattr(ControllerTasks, "_probe", lambda *_: None)
 
     outcome = perform(draw_deaths("1", SHORT_MS))
 
