@@ -70,8 +70,8 @@ OMISSIONS = {
     "FencedAtLast": (
         partial(restarted, 9000),
         "metadata.controller_tasks",
-        "self._liveness.overdue(now.mono):",
-        "list(self._liveness.overdue(now.mono))[:0]:",
+        "self._liveness.overdue(now.mono)",
+        "list(self._liveness.overdue(now.mono))[:0]",
     ),
     "PartitionIsLed": (
         all_restarted,
