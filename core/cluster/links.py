@@ -76,7 +76,7 @@ class RequestFailure(Enum):
     @property
     def is_disconnection(self) -> bool:
         """Whether the connection closed, or could not be opened."""
-        return self in (RequestFailure.BROKEN, RequestFailure.UNREACHABLE, *REFUSALS)
+        return self in (RequestFailure.BROKEN, RequestFailure.UNREACHABLE) or self in REFUSALS
 
 
 REFUSALS: Final = (RequestFailure.REFUSED, RequestFailure.LOGIN_REFUSED)

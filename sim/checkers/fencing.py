@@ -3,7 +3,7 @@
     FencedInTime     a broker gets a whole session from its last heartbeat, and from the election of the controller,
                      unless its process has ended or its address refuses connections
     FencedByAFault   faults have silenced it for much of that session (`silences.py`); a broker that requests its own
-                     fencing was told to stop, or has a fault for which it must give way
+                     fencing is stopping, or has a fault for which it must give way
 
 A fencing is judged in the step that decides it, and fails the run when that controller has committed it. A controller
 that has been replaced without knowing it decides in vain.
