@@ -46,7 +46,8 @@ NOT_TRIED: Final = "not tried"
 MISSED: Final = "missed"
 """The fault was planned, but the service did not reach its moment."""
 UNCHECKED: Final = "unchecked"
-"""The fault has struck and nothing has stalled, but the effects or the recovery could not be checked."""
+"""The fault has struck and nothing has stalled, but it has met too few inputs, or the effects or the recovery could
+not be checked."""
 WEAKEST_FIRST: Final = (NOT_TRIED, MISSED, UNCHECKED, *TOLERATED.values(), SURVIVED)
 
 

@@ -155,11 +155,15 @@ class Sweep:
             self._profile.error_paths[fault.trigger].cause if fault.trigger in self._profile.error_paths else fault
         )
         split = len(share) - self._probes_of(first_fault, len(share))
-        strike = await self._inject(injector, fault, share[:split])
+        met = share[:split]
+        strike = await self._inject(injector, fault, met)
         if not strike.has_struck and share[split:]:  # The moment may need more inputs, as a full batch does.
-            split, strike = len(share), await self._inject(injector, fault, share[split:])
+            met, split = share[split:], len(share)
+            strike = await self._inject(injector, fault, met)
         self._unsent.extendleft(reversed(share[split:]))
         rules = {STILL_RETRYING} if strike.is_still_retrying else set()
+        if len(met) < inputs_needed(first_fault):
+            rules.add(UNCHECKED)  # An unchecked cell of a sweep is repeated in a run of its own, with more inputs.
         if strike.has_struck:
             self.struck[fault.trigger, fault.kind] = rules
         if len(self._faults) == 1 and not self._unsent:

@@ -46,6 +46,20 @@ def test_the_bug_is_found_and_the_correct_twin_survives_only_what_was_tried(kind
     check_twin(kind, has_bug)
 
 
+def test_a_slow_reply_meets_two_inputs_even_if_they_are_usually_far_apart():
+    options = [*SMALL.split(), "--faults", "call-slow", "--count", "6", "--seconds", "20"]
+
+    is_right, output = verdict("slow_call", True, options)
+
+    assert is_right, output
+
+
+def test_a_slow_reply_with_no_input_behind_it_does_not_count_as_survived():
+    _, output = verdict("slow_call", True, [*SMALL.split(), "--faults", "call-slow", "--count", "1"])
+
+    assert re.search(r"HTTP call \(POST payments:80/charges\)( +not tried){4} +unchecked", output), output
+
+
 def test_a_stall_behind_an_input_that_cannot_be_parsed_is_a_warning_that_names_it():
     is_right, output = verdict_after("bad-input", "shutdown", has_bug=False)
 
