@@ -35,8 +35,8 @@ OTHER_CLUSTER = (
 NOT_EXECUTABLE, NOT_FOUND = 126, 127
 
 NO_CLIENT = (
-    "no Kafka client ever connected to {}, so the command has not used Odradek. If its tests start a broker of their "
-    "own, as @EmbeddedKafka and Testcontainers do, make them use the address in KAFKA_BOOTSTRAP_SERVERS instead."
+    "no Kafka client ever connected to {}, so the command has not used those brokers. If its tests start a broker of "
+    "their own, as @EmbeddedKafka and Testcontainers do, make them use the address in KAFKA_BOOTSTRAP_SERVERS instead."
 )
 
 EXAMPLES = f"""The address of the brokers is in {", ".join(BROKER_VARIABLES)}.
