@@ -88,7 +88,10 @@ def test_after_an_upgrade_the_build_is_unused_until_it_is_replaced(own):
 
 
 @pytest.mark.parametrize("is_outdated", [True, False])
-def test_a_node_starts_interpreted_and_warns_only_if_its_installation_has_an_outdated_build(tmp_path, is_outdated):
+def test_a_node_starts_interpreted_and_warns_only_if_its_installation_has_an_outdated_build(
+    tmp_path, monkeypatch, is_outdated
+):
+    monkeypatch.delenv("ODRADEK_INTERPRETED", raising=False)  # With this variable, a node looks for no build.
     if is_outdated:
         (tmp_path / compiled.MANIFEST).write_text("0\nearlier earlier.so\n")
 

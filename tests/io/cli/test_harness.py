@@ -111,7 +111,8 @@ def test_a_stopped_broker_keeps_its_port(library, start):
     cluster, server = start()
     library.ok("kill-node", cluster=cluster, node=1)
 
-    with socket.socket() as stranger, pytest.raises(OSError, match="in use"):
+    # On macOS, a port is reserved with a socket of another type than on Linux.
+    with held_port() as other, socket.socket(type=other.type) as stranger, pytest.raises(OSError, match="in use"):
         stranger.bind(("127.0.0.1", int(server.partition(":")[2])))
 
 
