@@ -419,11 +419,14 @@ for module, names in ((os, "getpid getcwd urandom"), (time, "time time_ns monoto
         setattr(module, name, watched(getattr(module, name)))
 from odradek.io import fork_server
 fork_server.preload()
-print(json.dumps([sorted(variables), sorted(calls), len(os.listdir("/proc/self/task")), os.listdir("/proc/self/fd")]))
+# With the probes of tests/branches, each process keeps their file of flags open.
+files = {fd: os.path.realpath(f"/proc/self/fd/{fd}") for fd in os.listdir("/proc/self/fd")}
+descriptors = [fd for fd, path in files.items() if not path.endswith(".flags")]
+print(json.dumps([sorted(variables), sorted(calls), len(os.listdir("/proc/self/task")), descriptors]))
 """
     output = subprocess.check_output([sys.executable, "-P", "-c", program], timeout=PATIENCE_S)
     variables, calls, threads, descriptors = json.loads(output)
 
     assert "ODRADEK_INTERPRETED" in variables
     assert [name for name in variables if not name.startswith(inheritance.READ_AT_START)] == []
-    assert (calls, threads, sorted(descriptors)) == ([], 1, ["0", "1", "2", "3"])  # The last is that of the listing.
+    assert (calls, threads, len(descriptors)) == ([], 1, 4)  # These are the standard streams, and the listing's own.
