@@ -200,6 +200,7 @@ class HttpEndpoint:
         except ValueError as error:
             if self._policy.proxy is ProxyUse.ALWAYS:
                 raise NoResponse(str(error), sent=False, retriable=False) from None
+            notify("proxy variable", f"{error}: connecting directly.")
             proxy = None
         if proxy is None or self._policy.proxy is ProxyUse.ALWAYS:
             return self._send(server, request, proxy)

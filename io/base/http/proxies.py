@@ -2,6 +2,7 @@
 URL. As for curl and Python, each may also be in upper case.
 
 Invariant: localhost, 127.0.0.1 and ::1 never have a proxy, because they would mean the proxy's own machine.
+Invariant: a proxy is used only if its URL has the scheme `http`, because `exchange.py` does not speak TLS to a proxy.
 """
 
 from contextlib import suppress
@@ -23,7 +24,8 @@ class ProxyUse(Enum):
 
 
 def proxy_for(url: SplitResult, use: ProxyUse) -> SplitResult | None:
-    """The URL of the proxy, or None for a direct connection. Raises ValueError for a variable that is no URL."""
+    """The URL of the proxy, or None for a direct connection. Raises ValueError if the variable for the URL's scheme
+    names no proxy that can be used. The error does not repeat the variable, which may have a password."""
     if use is ProxyUse.NEVER or url.hostname in THIS_MACHINE:
         return None
     import urllib.request  # noqa: PLC0415 - start-up time
@@ -35,9 +37,11 @@ def proxy_for(url: SplitResult, use: ProxyUse) -> SplitResult | None:
         return None
     with suppress(ValueError):
         parts = urlsplit(proxy if "://" in proxy else f"http://{proxy}")
-        if parts.scheme in ("http", "https") and parts.hostname and parts.port != 0:
+        if parts.scheme == "http" and parts.hostname and parts.port != 0:
             return parts
-    raise ValueError(f"the proxy for {url.scheme} in the environment must be http://HOST:PORT")
+    if not variables.get(url.scheme):
+        return None
+    raise ValueError(f"{url.scheme}_proxy must be http://HOST:PORT, because Odradek speaks only plain HTTP to a proxy")
 
 
 def _is_in_network(url: SplitResult, no_proxy: str) -> bool:

@@ -315,6 +315,28 @@ def test_a_proxy_that_cannot_be_used_leaves_the_registry_reachable(serve, monkey
         assert REGISTRY.failure(serve(FAR)) == ""
 
 
+@each_caller(lambda caller: caller.proxy is not ProxyUse.NEVER)
+def test_a_proxy_that_is_named_with_https_gets_nothing_in_plain_text(caller, serve, proxy, reported, monkeypatch):
+    monkeypatch.setenv("http_proxy", f"https://user:{PASSWORD}@{proxy.address}")
+    server = serve(FAR)
+
+    failure = caller.failure(server)
+
+    (message,) = [failure] if caller.proxy is ProxyUse.ALWAYS else reported
+    assert "http_proxy must be http://HOST:PORT" in message
+    assert PASSWORD not in message
+    assert proxy.seen == []
+    assert bool(server.seen) == (caller.proxy is ProxyUse.FIRST)
+
+
+@pytest.mark.parametrize("scheme", ["socks5", "https"])
+def test_an_all_proxy_for_other_programs_is_passed_over_without_a_notice(serve, reported, monkeypatch, scheme):
+    proxy = serve()
+    monkeypatch.setenv("all_proxy", f"{scheme}://user:{PASSWORD}@{proxy.address}")
+
+    assert (REGISTRY.failure(serve(FAR)), proxy.seen, reported) == ("", [], [])
+
+
 def test_a_refusal_of_the_registry_itself_does_not_bypass_the_proxy(serve, proxy):
     server, proxy.usual = serve(FAR), (401, b'{"error_code": 401, "message": "Unauthorized"}', {})
 
