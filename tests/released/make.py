@@ -1,10 +1,11 @@
 """Writes data with the installed release, to be kept for all that follow.
 
-    python -m tests.released.make tests/released/format-8
+    python -m tests.released.make tests/released/format-9
 
 The folder gets the directories of one node that was stopped, of one that was killed, and of three that were stopped,
-each with its bucket, and a backup, all as archives; `expected.json` with what clients must find in them; and the
-release itself with its Helm chart, for tests that upgrade a running cluster of it.
+each with its bucket, a backup, a cluster with held records, and an export, all as archives; `expected.json` with
+what clients must find in the first four; and the release itself with its Helm chart, for tests that upgrade a running
+cluster of it.
 """
 
 import json
@@ -16,11 +17,13 @@ from pathlib import Path
 
 import odradek.core.types
 from odradek.io.testing import Broker, Cluster
+from tests.released import exported, held_records
 from tests.released.contents import Found
 from tests.released.contents_2 import back_up, restored
 from tests.released.contents_3 import BUCKET, restored_from_bucket
 from tests.released.contents_5 import config
-from tests.released.contents_7 import COPYING_NODE, begin_copy, fill, found
+from tests.released.contents_7 import COPYING_NODE, begin_copy
+from tests.released.contents_8 import fill, found
 
 RELEASE, BACKUP, CHART = "release", "backup", "chart"
 
@@ -30,6 +33,8 @@ def make(folder: Path) -> None:
     folder.mkdir()
     with tempfile.TemporaryDirectory() as home:
         expected = keep_single_node(folder, Path(home, "single")) | keep_cluster(folder, Path(home, "cluster"))
+        for sample in (held_records, exported):
+            pack(folder, sample.NAME, Path(home, sample.NAME), *sample.write(Path(home, sample.NAME)))
         shutil.copytree(Path(__file__).parents[2] / "io/deploy/chart", Path(home, CHART))  # This resolves its links.
         pack(folder, CHART, Path(home), CHART)
     packages = Path(odradek.core.types.__file__).parents[1]

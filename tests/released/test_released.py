@@ -17,7 +17,7 @@ from odradek.core.quorum import level
 from odradek.io.client import Client
 from odradek.io.client.admin.cluster import describe_cluster
 from odradek.io.testing import Broker, BrokerFailed, Cluster
-from tests.released import contents, contents_2, contents_3, contents_4, contents_5, contents_6, contents_7
+from tests.released import contents, contents_2, contents_3, contents_4, contents_5, contents_6, contents_7, contents_8
 from tests.released.make import BACKUP, RELEASE, keep_single_node
 from tests.support.releases import earlier, unpack
 from tests.support.scraping import wait_until
@@ -27,7 +27,7 @@ FORMATS = sorted(HERE.glob("format-*"))
 DIRECTORIES = ("cluster-stopped", "single-killed", "single-stopped")
 KEPT = [folder / f"{name}.tar.xz" for folder in FORMATS for name in DIRECTORIES]
 DOWNGRADED = [folder / "cluster-stopped.tar.xz" for folder in FORMATS]
-CONTENTS = (contents, contents_2, contents_3, contents_4, contents_5, contents_6, contents_7)
+CONTENTS = (contents, contents_2, contents_3, contents_4, contents_5, contents_6, contents_7, contents_8)
 """For each format, the module that stores and finds what it has."""
 UNEXPIRING = {"offsets.retention.minutes": str(2**30)}
 """The samples grow old."""

@@ -1,0 +1,66 @@
+"""These tests open the samples of released formats that need steps of their own: held records, and an export."""
+
+import shutil
+import subprocess
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+from confluent_kafka.admin import AdminClient
+
+from odradek.io.testing import Broker
+from tests.released import exported, held_records
+from tests.released.contents_2 import command, records
+from tests.released.contents_7 import first_partition
+from tests.released.held_records import DAMAGED_RECORD, held_topics, segments_with_record, value_of
+from tests.support.releases import unpack
+from tests.support.scraping import wait_until
+
+HERE = Path(__file__).parent
+
+
+def in_each_format(name):
+    archives = sorted(HERE.glob(f"format-*/{name}.tar.xz"))
+    assert archives
+    return pytest.mark.parametrize("archive", archives, ids=lambda archive: archive.parent.name)
+
+
+@in_each_format(held_records.NAME)
+def test_held_records_stay_until_another_copy_is_seen(archive, tmp_path):
+    unpack(archive.read_bytes(), tmp_path)
+    with closing(held_records.cluster_in(tmp_path)) as cluster:
+        first, second, third = cluster.nodes
+        servers = cluster.bootstrap_servers
+        for node in (first, third):
+            node.launch()
+        for node in (first, third):
+            node.wait_until_ready()
+        wait_until(lambda: held_topics(servers) == ["reported", "announced", "moving"], "the holds are not found", 1)
+
+        second.start()
+        wait_until(lambda: held_topics(servers) == ["moving", "left"], "node 2 has not filled the gaps", 1)
+        assert segments_with_record(second, "left", 0)
+
+        shutil.copytree(tmp_path / held_records.OWN_BUCKET, tmp_path / held_records.SHARED_BUCKET, dirs_exist_ok=True)
+        admin = AdminClient({"bootstrap.servers": servers})
+        wait_until(lambda: first_partition(admin, "moving").replicas == [3], "the move has not ended")
+        wait_until(lambda: not held_topics(servers), "records are still held", 1)
+        for topic in held_records.REPAIRED_TOPICS:
+            wait_until(lambda topic=topic: segments_with_record(first, topic, DAMAGED_RECORD), f"{topic} has a gap")
+        for topic, count in held_records.RECORD_COUNTS.items():
+            values = [value for _, _, value in records(servers, topic)]
+            assert values == [value_of(topic, number) for number in range(count)]
+
+
+@in_each_format(exported.NAME)
+def test_an_export_goes_on_at_its_positions_and_notices_deleted_records(archive, tmp_path):
+    unpack(archive.read_bytes(), tmp_path)
+    lake = str(tmp_path / exported.LAKE)
+    with Broker(home=str(tmp_path)) as broker:
+        servers = broker.bootstrap_servers
+        with pytest.raises(subprocess.CalledProcessError):
+            command(servers, "export", exported.TOPIC, lake, "--strict")
+        command(servers, "export", exported.TOPIC, lake)
+        rows = command(servers, "sql", f"select n from read_parquet('{lake}/*.parquet') order by n", "-o", "csv")
+
+    assert list(map(int, rows.split()[1:])) == exported.SURVIVING_NUMBERS
