@@ -33,11 +33,12 @@ if TYPE_CHECKING:
     from odradek.core.log.log import Log
 
 
-def removable_until(log: Log, wanted: Offset, now: Now) -> Offset:
+def removable_until(log: Log, wanted: Offset, now: Now, empties: bool = False) -> Offset:
     """Return the offset, at most `wanted`, before which a tiered log may remove its local records and rely on the
-    bucket. `wanted` is at most the tiered end. This call starts to read the remaining records back."""
+    bucket. `wanted` is at most the tiered end. This call starts to read the remaining records back.
+    `empties` says that the whole log is to be removed, and not only what local retention wants."""
     assert log.remote is not None
-    return log.remote.confirmed_until(log, min(wanted, log.last_copy_from), now)
+    return log.remote.confirmed_until(log, min(wanted, log.last_copy_from), empties, now)
 
 
 def may_empty(log: Log, leader_start: Offset, now: Now) -> bool:
@@ -58,4 +59,4 @@ def may_empty(log: Log, leader_start: Offset, now: Now) -> bool:
     end = min(end, max(leader_start, tier.end))
     if max(first, tier.start) >= end:
         return True
-    return end <= tier.end and removable_until(log, end, now) == end
+    return end <= tier.end and removable_until(log, end, now, empties=True) == end

@@ -101,10 +101,11 @@ class RemoteRecords(Protocol):
     def learn(self, probe: Probe | Unchecked, data: bytes, now: Now, out: Out) -> None:
         """Verify the whole batches that were read from a cache file. `data` is empty if the file could not be read."""
 
-    def confirmed_until(self, log: Log, wanted: Offset, now: Now) -> Offset:
+    def confirmed_until(self, log: Log, wanted: Offset, empties: bool, now: Now) -> Offset:
         """The replica wants to delete its local records before `wanted`, which is at most the tiered end.  Returns the
         offset before which it may, because this broker has read them from its own bucket.  The others are read in the
-        background; the log's retention then runs again."""
+        background; the log's retention then runs again.  `empties` says that the whole log is to be removed, which does
+        not wait for the local retention of other logs."""
 
     def want_producers(self, log: Log) -> None:
         """Request the download of the producer state that a log lacks because those producers' records are only in the

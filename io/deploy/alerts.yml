@@ -142,7 +142,7 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} replicas keep records that they cannot read from the bucket, so disks fill."
+          summary: "{{ $value }} replicas cannot read records back from the bucket, or take long to, so disks fill."
           runbook: docs/operating/tiered-storage.md#when-records-stay-on-the-disks
       - alert: OdradekBucketFailing
         expr: max by (cluster) (odradek_health_findings{finding="bucket-failing"}) > 0

@@ -22,7 +22,7 @@ from odradek.core.base.traffic import TierTraffic
 from odradek.core.base.work import Computation, Sliced
 from odradek.core.effects import Append, Remove
 from odradek.core.features.tiering import names
-from odradek.core.features.tiering.downloads import ChunkDownload, Downloads, Range
+from odradek.core.features.tiering.downloads import ChunkDownload, DownloadQueue, Downloads, Range
 from odradek.core.features.tiering.formats import check_chunk
 from odradek.core.features.tiering.pages import ChunkLocation
 from odradek.core.features.tiering.store_requests import StoreCalls
@@ -86,7 +86,7 @@ class ChunkCache:
 
     def __init__(self, broker: TieringServices, calls: StoreCalls) -> None:
         self._broker = broker
-        self.downloads = Downloads(broker, calls, broker.limits.tier_downloads)
+        self.downloads = Downloads(DownloadQueue(broker, calls, broker.limits.tier_downloads))
         self._run = broker.epoch
         self._files = 0
         self._chunks: dict[Range, CachedChunk] = {}
@@ -128,7 +128,7 @@ class ChunkCache:
 
     def get(self, location: ChunkLocation, traffic: TierTraffic, ahead: int = 1) -> CachedChunk:
         """Return a cached chunk. If it is not cached, request its download and raise `Awaited`."""
-        key = (location.part, location.chunk.at, location.chunk.size)
+        key = location.key
         chunk = self._chunks.pop(key, None)
         if chunk is None:
             raise Awaited(self.downloads.want(key, partial(self._take, location, traffic, ahead)))
@@ -137,7 +137,7 @@ class ChunkCache:
 
     def prefetch(self, location: ChunkLocation, traffic: TierTraffic, ahead: int) -> bool:
         """Request a chunk that is not read yet. Returns False if it is missing, and no download slot is free."""
-        key = (location.part, location.chunk.at, location.chunk.size)
+        key = location.key
         if key not in self._chunks and not self.downloads.is_known_or_can_begin(key):
             return False
         with suppress(Awaited):

@@ -11,7 +11,7 @@ from functools import partial
 from odradek.core.base.machine import Out
 from odradek.core.effects import Read
 from odradek.core.errors import Refused
-from odradek.core.features.tiering.downloads import RETRY_MS, ChunkDownload, Downloads
+from odradek.core.features.tiering.downloads import RETRY_MS, ChunkDownload, DownloadQueue, Downloads
 from odradek.core.features.tiering.formats import ChunkEntry, check_chunk
 from odradek.core.features.tiering.pages import TierPages
 from odradek.core.features.tiering.ports import TieringServices
@@ -36,7 +36,7 @@ class BatchComparison:
 
     def __init__(self, broker: TieringServices, calls: StoreCalls, log: Log, tier: Tier, offset: Offset) -> None:
         self._broker = broker
-        self._downloads = Downloads(broker, calls, 1, for_inspection=True)
+        self._downloads = Downloads(DownloadQueue(broker, calls, 1), for_inspection=True)
         self._log = log
         self.tier = tier
         self.offset = offset

@@ -101,39 +101,89 @@ class RejectedWaiters:
             waiter.arrived(now, out)
 
 
-class Downloads:
+class DownloadQueue:
     """A queue of downloads, of which at most `most`, with `limits.tier_download_bytes`, are in flight or in memory.
+    Reading ahead leaves `reserved` of these slots free."""
+
+    __slots__ = ("_calls", "_most", "_reserved", "_running", "_running_bytes", "_waiting", "broker", "throttle")
+
+    def __init__(self, broker: TieringServices, calls: StoreCalls, most: int, reserved: int = 0) -> None:
+        self.broker = broker
+        self._calls = calls
+        self._most = most
+        self._reserved = reserved
+        self._waiting: dict[ChunkDownload, None] = {}
+        self._running = 0
+        self._running_bytes = 0
+        self.throttle = Throttle()
+
+    @property
+    def has_slot_to_read_ahead(self) -> bool:
+        return self._running + len(self._waiting) < self._most - self._reserved
+
+    def add(self, download: ChunkDownload) -> None:
+        """Queue a download. If a slot is free, it begins at the node's next wake-up, which is due at once."""
+        self._waiting[download] = None
+        self._schedule()
+
+    def remove(self, download: ChunkDownload) -> None:
+        """Remove a download from the queue, unless it has begun."""
+        self._waiting.pop(download, None)
+        self._schedule()
+
+    def free_slot(self, download: ChunkDownload) -> None:
+        """Free the slot of a download that has ended."""
+        self._running -= 1
+        self._running_bytes -= download.key[2]
+        self._schedule()
+
+    @property
+    def _can_begin_next(self) -> bool:
+        if not self._waiting or self._running >= self._most:
+            return False
+        size = next(iter(self._waiting)).key[2]
+        return not self._running or self._running_bytes + size <= self.broker.limits.tier_download_bytes
+
+    def _schedule(self) -> None:
+        if self._can_begin_next:
+            self.broker.timers.set(self, self.throttle.free_at)
+
+    def expire(self, now: Now, out: Out) -> None:
+        """Begin the next downloads."""
+        while self._can_begin_next and not self.throttle.is_over(now.mono):
+            download = next(iter(self._waiting))
+            del self._waiting[download]
+            self._running += 1
+            self._running_bytes += download.key[2]
+            self.throttle.record(download.key[2], now.mono)
+            self._calls.send_request(GetObject(*download.key, None), partial(download.owner.got, download), now, out)
+        self._schedule()
+
+
+class Downloads:
+    """The downloads of one cache or of one check of the bucket. Several of these can share a `DownloadQueue`.
 
     A missing or damaged object is logged, and a check of the bucket is queued for it. That is not done with
     `for_inspection`, which means that the downloads belong to such a check, and it reports its results itself.
     """
 
-    __slots__ = (
-        "_broker", "_calls", "_for_inspection", "_most", "_queue", "_quiet_until", "_rejected", "_running_bytes",
-        "known", "running", "throttle",
-    )  # fmt: skip
+    __slots__ = ("_broker", "_for_inspection", "_quiet_until", "_rejected", "known", "queue")
 
-    def __init__(self, broker: TieringServices, calls: StoreCalls, most: int, for_inspection: bool = False) -> None:
+    def __init__(self, queue: DownloadQueue, for_inspection: bool = False) -> None:
         self._for_inspection = for_inspection
-        self._broker = broker
-        self._calls = calls
-        self._most = most
-        self._queue: dict[ChunkDownload, None] = {}
+        self._broker = queue.broker
+        self.queue = queue
         self._quiet_until = 0
-        self._rejected = RejectedWaiters(broker)
+        self._rejected = RejectedWaiters(queue.broker)
         self.known: dict[Range, ChunkDownload] = {}
         """The downloads that are queued, running, or pausing after a failure."""
-        self.running = 0
-        self._running_bytes = 0
-        self.throttle = Throttle()
 
     def is_known_or_can_begin(self, key: Range) -> bool:
         """Whether a request for this range would delay no other download."""
-        return key in self.known or self.running + len(self._queue) < self._most
+        return key in self.known or self.queue.has_slot_to_read_ahead
 
     def want(self, key: Range, take: Callable[[ChunkDownload, Buffer, Now, Out], None]) -> ChunkDownload:
-        """Return the download of a range, and queue it if it is new. It begins at the node's next wake-up, which is due
-        at once."""
+        """Return the download of a range, and queue it if it is new."""
         download = self.known.get(key)
         if download is None:
             download = ChunkDownload(self, key, take)
@@ -141,33 +191,16 @@ class Downloads:
                 self._rejected.reject(download)
                 return download
             self.known[key] = download
-            self._queue[download] = None
-            self._schedule()
+            self.queue.add(download)
         return download
 
-    @property
-    def _can_begin_next(self) -> bool:
-        if not self._queue or self.running >= self._most:
-            return False
-        size = next(iter(self._queue)).key[2]
-        return not self.running or self._running_bytes + size <= self._broker.limits.tier_download_bytes
+    def abandon(self) -> None:
+        """Give up the downloads that have not begun. This object must not be used afterwards."""
+        for download in self.known.values():
+            self.queue.remove(download)
 
-    def _schedule(self) -> None:
-        if self._can_begin_next:
-            self._broker.timers.set(self, self.throttle.free_at)
-
-    def expire(self, now: Now, out: Out) -> None:
-        """Begin the next downloads."""
-        while self._can_begin_next and not self.throttle.is_over(now.mono):
-            download = next(iter(self._queue))
-            del self._queue[download]
-            self.running += 1
-            self._running_bytes += download.key[2]
-            self.throttle.record(download.key[2], now.mono)
-            self._calls.send_request(GetObject(*download.key, None), partial(self._got, download), now, out)
-        self._schedule()
-
-    def _got(self, download: ChunkDownload, event: Completion, now: Now, out: Out) -> None:
+    def got(self, download: ChunkDownload, event: Completion, now: Now, out: Out) -> None:
+        """Handle the completion of a download's request."""
         if isinstance(event, ObjectFailed):
             why = event.why
             download.broken = why if why in (MISSING, ARCHIVED) else ""
@@ -190,10 +223,8 @@ class Downloads:
 
     def finished(self, download: ChunkDownload, now: Now) -> None:
         """Free the slot of a download. A failed download stays in `known` for `RETRY_MS`."""
-        self.running -= 1
-        self._running_bytes -= download.key[2]
         if download.failure:
             self._broker.timers.set(download, now.mono + RETRY_MS * MS)
         else:
             del self.known[download.key]
-        self._schedule()
+        self.queue.free_slot(download)

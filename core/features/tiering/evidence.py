@@ -9,11 +9,10 @@ The *manifest* is an object in the bucket that lists the uploaded segments of a 
 objects, its *pages*. The *periodic check* visits the broker's tiered replicas every
 `remote.log.manager.task.interval.ms`. A *loss* is a range of offsets whose object is missing or damaged.
 
-Five kinds of inspection (`inspections.py`) gather the evidence:
+Four kinds of inspection (`inspections.py`) gather the evidence:
 
-* A `Confirmation` reads the records that local retention wants to delete.  It also reads those of a log that is about
-  to be emptied, because it is damaged or ends before the tier does.
-* A `ReadBack` reads the records that other replicas will discard at the end of a reassignment.
+* A `Confirmation` reads the records that are about to leave a disk: by local retention, because a log must be emptied,
+  or by a reassignment.  `read_backs.py` keeps its progress and its queues.
 * An `Audit` compares listings of the bucket with the manifest, a few in each periodic check.
 * An `Investigation` follows a read that has failed.
 * A `Recheck` reads the known losses again in each periodic check, and uploads those again that the local log still has.
@@ -28,14 +27,14 @@ from itertools import pairwise
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from odradek.core.base.machine import Out
-from odradek.core.base.offset_ranges import OffsetInterval
 from odradek.core.features.tiering import names
-from odradek.core.features.tiering.bucket_health import FAILING_MS
-from odradek.core.features.tiering.downloads import RETRY_MS, Range
+from odradek.core.features.tiering.bucket_health import BEHIND_MS
+from odradek.core.features.tiering.downloads import DownloadQueue, Range
 from odradek.core.features.tiering.feature import TIERING
-from odradek.core.features.tiering.inspections import Audit, Confirmation, Inspection, Investigation, ReadBack, Recheck
+from odradek.core.features.tiering.inspections import Audit, Inspection, Investigation, Recheck
 from odradek.core.features.tiering.losses import Losses, LostRange
 from odradek.core.features.tiering.names import ObjectName
+from odradek.core.features.tiering.read_backs import Purpose, ReadBack, ReadBackQueue
 from odradek.core.features.tiering.store_requests import StoreCalls
 from odradek.core.log.log import Log
 from odradek.core.log.store import partition_of
@@ -46,7 +45,7 @@ from odradek.core.types import MS, Instant, Now, Offset, TopicPartition
 if TYPE_CHECKING:
     from odradek.core.features.tiering.ports import TieringServices
 
-RUNNING_MAX: Final[dict[type[Inspection], int]] = {Investigation: 2, Recheck: 2, Confirmation: 4, ReadBack: 4, Audit: 1}
+RUNNING_MAX: Final[dict[type[Inspection], int]] = {Investigation: 2, Recheck: 2, Audit: 1}
 """How many inspections (checks of uploaded objects) of each kind may run at a time. Each kind has its own queue, so
 that none starves another."""
 
@@ -60,10 +59,11 @@ for this many periodic checks."""
 
 EVIDENCE_MS: Final = 600_000
 """A replica reads uploaded records back from the bucket before it deletes its local copy. If that reading has not
-advanced for this long, its result is too old to rely on, and it begins again."""
+advanced for this long, its result is too old to rely on, and it begins again. Its time in the queue does not count."""
 
 LOST: Final = "records of a tiered partition cannot be read from the bucket"
 FOUND: Final = "no records of a tiered partition are missing from the bucket any more"
+WAITS_LONG: Final = "records stay on a disk until they are read back from the bucket, which takes long"
 
 
 class UnreadableRange(NamedTuple):
@@ -83,6 +83,21 @@ class UnreadableRange(NamedTuple):
     """Whether the replica still has these records on its disk."""
 
 
+class OverdueReadBack(NamedTuple):
+    """Uploaded records whose reading from the bucket has been waited for since `BEHIND_MS` or longer, although it does
+    not fail. It is an entry of the node's health report."""
+
+    topic: str
+    partition: int
+    purpose: str
+    """The value of a `Purpose`."""
+    first: Offset
+    """The first offset that is not read yet."""
+    end: Offset
+    """The offset after the last one."""
+    waited_ms: int
+
+
 class ReplicaEvidence:
     """What one replica has verified about the uploaded records of its partition.
 
@@ -95,20 +110,7 @@ class ReplicaEvidence:
         self.log = log
         self.generation = generation
         self.losses = Losses()
-        self.wanted: Offset = 0
-        """The offset before which the replica wants to delete its local records."""
-        self.confirmed: Offset = 0
-        """The offset before which the local records were read back from the bucket."""
-        self._confirmed_at: Instant = 0
-        self.read_back_end: Offset = 0
-        """The offset before which a reassignment needs the uploaded records to be read."""
-        self._read_back = OffsetInterval(0, 0)
-        """The offsets that were read for that reassignment."""
-        self._read_back_at: Instant = 0
-        self._failure = ""
-        """Why the last attempt to read uploaded records back from the bucket has failed; empty if it has not."""
-        self._failing_since: Instant = 0
-        self._failed_at: Instant = 0
+        self.read_backs: dict[Purpose, ReadBack] = {}
         self._audit_from: Offset = 0
         self._audit_at_check = 0
         """The value of `BucketChecks.check_number` from which the partition's objects are due to be compared with a
@@ -120,12 +122,15 @@ class ReplicaEvidence:
         """An object and a byte position at which a reader has failed, until that is investigated."""
         self.running: set[type[Inspection]] = set()
         self._has_logged_loss = False
+        self._has_logged_wait = False
 
     @property
     def is_current(self) -> bool:
         """Whether this broker still has this log, its topic exists, and tiering has not been switched off for it since
         this object was created."""
         broker, tier = self.checks.broker, self.log.tier
+        if self.checks.replicas.get(self.partition) is not self:
+            return False
         is_here = broker.store.logs.get(self.log.name) is self.log and not self.log.closed
         exists = broker.metadata.image.partition(self.partition) is not None
         return is_here and exists and tier is not None and tier.generation == self.generation
@@ -146,37 +151,71 @@ class ReplicaEvidence:
         """The fields that name the partition in a line of the node's log."""
         return {"topic": self.topic, "partition": self.partition.partition}
 
-    @property
-    def _unconfirmed_from(self) -> Offset:
-        """The first local offset that has not been read back from the bucket. Offsets before the partition's log start
-        need no reading, because retention or DeleteRecords has deleted them for all replicas."""
-        return max(self.confirmed, local_range(self.log)[0], self.tier.start)
+    # Reading back ------------------------------------------------------------------------------------------------
 
-    # Deleting local records --------------------------------------------------------------------------------------
+    def _read_back_from(self, first: Offset, purpose: Purpose, now: Now) -> ReadBack:
+        """Return the read-back for a purpose. It begins again at `first`, unless it has read all records from there to
+        its position, and its result has not expired."""
+        read_back = self.read_backs.get(purpose)
+        if read_back is None:
+            read_back = self.read_backs[purpose] = ReadBack(self, purpose)
+        elif read_back.read.first <= first <= read_back.next and read_back.idle_ns(now) <= EVIDENCE_MS * MS:
+            return read_back
+        read_back.restart(first, now)
+        return read_back
 
-    def deletable_until(self, wanted: Offset, now: Now) -> Offset:
+    def deletable_until(self, wanted: Offset, empties: bool, now: Now) -> Offset:
         """Return the offset, at most `wanted`, before which the local records may be deleted now, because they were
-        read back from the bucket. Queue the reading of the rest."""
-        if now.mono - self._confirmed_at > EVIDENCE_MS * MS and Confirmation not in self.running:
-            self.confirmed = 0
-        self.wanted = max(self.wanted, wanted)
-        if not self._failure or now.mono - self._failed_at >= RETRY_MS * MS:
-            self.checks.enqueue(Confirmation, self)
-        kept_from = max(local_range(self.log)[0], self.tier.start)
-        lost_from = [max(lost.first, kept_from) for lost in self.losses.ranges if lost.end > kept_from]
-        return min(wanted, self._unconfirmed_from, *lost_from)
+        read back from the bucket. Queue the reading of the rest. `empties` says that the whole log is to be removed."""
+        purpose = Purpose.RETENTION
+        if empties:
+            purpose = Purpose.EMPTYING if self._applies(Purpose.EMPTYING) else Purpose.MOVED_AWAY
+        first = max(local_range(self.log)[0], self.tier.start)
+        read_back = self._read_back_from(first, purpose, now)
+        read_back.request(wanted, now)
+        end = min(wanted, read_back.next)
+        first_lost = self.losses.first_lost(first, end)
+        return end if first_lost is None else first_lost
 
-    def confirm(self, offset: Offset, now: Now) -> None:
-        """Record that the local records before `offset` were read back from the bucket."""
-        self.confirmed = offset
-        self._confirmed_at = now.mono
-        self._failure = ""
+    def has_read_back(self, first: Offset, end: Offset, now: Now) -> bool:
+        """Return whether the uploaded records from `first` to before `end` were read from the bucket for a
+        reassignment, and none of them is known to be lost. Queue the reading of the rest.
+
+        `end` grows while local retention deletes records of this replica. Those were read back for their deletion, and
+        are not read again, so the reassignment of a busy partition does not chase its own retention.
+        """
+        read_back = self._read_back_from(first, Purpose.MOVE, now)
+        retention = self.read_backs.get(Purpose.RETENTION)
+        goal = end
+        if retention is not None and 0 < read_back.wanted < end and retention.covers(read_back.wanted, end):
+            goal = read_back.wanted
+        read_back.request(goal, now)
+        return read_back.next >= goal and self.losses.first_lost(first, end) is None
+
+    def _applies(self, purpose: Purpose) -> bool:
+        """Return whether this purpose can exist with the partition's present assignment."""
+        broker = self.checks.broker
+        state = broker.metadata.image.partition(self.partition)
+        if state is None:
+            return False
+        if broker.config.node_id not in state.replicas:
+            return purpose is Purpose.MOVED_AWAY
+        return bool(state.removing) if purpose is Purpose.MOVE else purpose is not Purpose.MOVED_AWAY
+
+    def forget_ended_purposes(self) -> None:
+        """Forget the read-backs whose purpose has ended with a change of the assignment. So the repetition of a
+        cancelled reassignment reads everything again."""
+        for purpose in [purpose for purpose in self.read_backs if not self._applies(purpose)]:
+            self.read_backs.pop(purpose).withdraw()
 
     def expire(self, now: Now, out: Out) -> None:
         """Handle the timer: retry all that has waited for uploaded records to be read back from the bucket: becoming
         the leader, copying a damaged follower again, and local retention. A follower that waits to restart its log
         retries by itself."""
         broker = self.checks.broker
+        retention = self.read_backs.get(Purpose.RETENTION)
+        if retention is not None:
+            retention.is_requested = False
         if broker.ready and self.partition in broker.replicas.by_partition and not self.log.closed:
             TIERING.of(broker).lead_if_waiting(self.partition, now, out)
             replica = broker.replicas.by_partition[self.partition]
@@ -187,38 +226,45 @@ class ReplicaEvidence:
                 replica.log.retain(now, replica.high_watermark, out)
             if replica.log.start != start:
                 replica.poke(out)
-
-    # Reading for a reassignment ----------------------------------------------------------------------------------
-
-    @property
-    def next_to_read_back(self) -> Offset:
-        return max(self._read_back.end, self.tier.start)
-
-    def has_read_back(self, first: Offset, end: Offset, now: Now) -> bool:
-        """Return whether the uploaded records from `first` to before `end` were read from the bucket a short time ago.
-        Queue the reading of the rest."""
-        is_recent = now.mono - self._read_back_at <= EVIDENCE_MS * MS or ReadBack in self.running
-        if not is_recent or not self._read_back.first <= first <= self.next_to_read_back:
-            self._read_back = OffsetInterval(first, first)
-            self._read_back_at = now.mono
-        self.read_back_end = end
-        if self.next_to_read_back >= end:
-            return True
-        if not self._failure or now.mono - self._failed_at >= RETRY_MS * MS:
-            self.checks.enqueue(ReadBack, self)
-        return False
-
-    def record_read_back(self, first: Offset, end: Offset, now: Now) -> None:
-        """Record that the uploaded records from `first` to before `end` were read with the right checksums."""
-        if first == self.next_to_read_back:
-            self._read_back = self._read_back._replace(end=end)
-            self._read_back_at = now.mono
-            self._failure = ""
+        if retention is not None and not retention.is_requested:
+            retention.withdraw()  # The segments are deleted, or the settings have changed.
 
     @property
     def is_failing(self) -> bool:
-        """Whether objects are known to be lost, or the last request to read records back has failed."""
-        return bool(self.losses.ranges or self._failure)
+        """Whether objects are known to be lost, or the last attempt to read records back has failed."""
+        return bool(self.losses.ranges) or any(read_back.failure for read_back in self.read_backs.values())
+
+    def overdue(self) -> Iterator[OverdueReadBack]:
+        """Yield the read-backs that had been waited for since `BEHIND_MS` at the last periodic check. Those that
+        cannot succeed are left out, because they are reported with their cause."""
+        for read_back in self.read_backs.values():
+            if read_back.waiting_since is None or not read_back.can_advance or read_back.is_failure_lasting:
+                continue
+            waited_ms = (self.checks.checked_at - read_back.waiting_since) // MS
+            if waited_ms >= BEHIND_MS:
+                offsets = (read_back.next, read_back.wanted)
+                yield OverdueReadBack(
+                    self.topic, self.partition.partition, read_back.purpose.value, *offsets, waited_ms
+                )
+
+    def _review_read_backs(self, now: Now, out: Out) -> None:
+        """Withdraw the idle read-backs that were not requested since the last periodic check, log a long wait, and
+        have all that waits retried."""
+        self.forget_ended_purposes()
+        for read_back in self.read_backs.values():
+            if read_back.is_idle and not read_back.is_requested:
+                read_back.withdraw()
+            read_back.is_requested = False
+        overdue = next(self.overdue(), None)
+        if overdue is not None and not self._has_logged_wait:
+            offsets = {"first_offset": overdue.first, "last_offset": overdue.end - 1}
+            out.note(WAITS_LONG, level="warning", **self.log_fields, **offsets, why=overdue.purpose)
+        self._has_logged_wait = overdue is not None
+        self._retry_waiting(now)
+
+    def _retry_waiting(self, now: Now) -> None:
+        if any(read_back.wanted for read_back in self.read_backs.values()):
+            self.checks.broker.timers.set(self, now.mono)
 
     # Inspections -------------------------------------------------------------------------------------------------
 
@@ -232,13 +278,8 @@ class ReplicaEvidence:
         is_settled = TIERING.of(self.checks.broker).reconciler.is_settled(self.partition)
         if is_settled and self.checks.check_number >= self._audit_at_check and self.tier.manifest:
             self.checks.enqueue(Audit, self)
-        if not self.wanted and not self.read_back_end:
-            self._failure = ""
-        if ReadBack not in self.running:
-            self.read_back_end = 0  # The reassignment may have ended. If not, the gate requests the reading again.
-        if self.wanted and Confirmation not in self.running:
-            self.wanted = 0  # The settings may have changed, so the replica must say again what it wants.
-            self.checks.broker.timers.set(self, now.mono)
+        if self.read_backs:
+            self._review_read_backs(now, out)
 
     def forget_deleted(self, out: Out) -> None:
         """Forget the lost ranges before the start of the tier, which are deleted anyway, and log when none remains."""
@@ -260,14 +301,6 @@ class ReplicaEvidence:
         if not self.is_current or not self.tier.manifest:
             return None
         tier = self.tier
-        if kind is Confirmation:
-            first = self._unconfirmed_from
-            is_needed = first < min(self.wanted, tier.end) and self.losses.covering(first) is None
-            return Confirmation(self, tier, first) if is_needed else None
-        if kind is ReadBack:
-            first = self.next_to_read_back
-            is_needed = first < min(self.read_back_end, tier.end) and self.losses.covering(first) is None
-            return ReadBack(self, tier, first) if is_needed else None
         if kind is Audit:
             return Audit(self, tier, max(self._audit_from, tier.start))
         if kind is Recheck:
@@ -308,14 +341,10 @@ class ReplicaEvidence:
             self._audit_at_check = self.checks.check_number + AUDIT_PAUSE_CHECKS if is_complete else 0
             if not is_complete:
                 self.checks.enqueue(Audit, self)
-        if isinstance(inspection, Confirmation | ReadBack) and inspection.failure:
-            self._failing_since = self._failing_since if self._failure else now.mono
-            self._failure = inspection.failure
-            self._failed_at = now.mono
-        if isinstance(inspection, Confirmation | Recheck) and self.wanted:
-            self.checks.broker.timers.set(self, now.mono)
-        if isinstance(inspection, Recheck | ReadBack) and inspection.is_unfinished:
-            self.checks.enqueue(type(inspection), self)
+        if isinstance(inspection, Recheck):
+            self._retry_waiting(now)
+            if inspection.is_unfinished:
+                self.checks.enqueue(Recheck, self)
 
     def unreadable(self) -> Iterator[UnreadableRange]:
         """Yield the ranges of offsets that are lost in the bucket. If there are none, yield the range that cannot be
@@ -329,9 +358,12 @@ class ReplicaEvidence:
                 yield UnreadableRange(
                     *topic_partition, begin, end, lost.why, lost.name, local_start <= begin < local_end
                 )
-        is_lasting = self._failure and self._failed_at - self._failing_since >= FAILING_MS * MS
-        if is_lasting and not self.losses.ranges and self._unconfirmed_from < self.wanted:
-            yield UnreadableRange(*topic_partition, self._unconfirmed_from, self.wanted, self._failure, "", True)
+        if self.losses.ranges:
+            return
+        for read_back in self.read_backs.values():
+            if read_back.purpose is not Purpose.MOVE and read_back.is_failure_lasting and read_back.can_advance:
+                yield UnreadableRange(*topic_partition, read_back.next, read_back.wanted, read_back.failure, "", True)
+                return
 
 
 class BucketChecks:
@@ -344,11 +376,17 @@ class BucketChecks:
         self.replicas: dict[TopicPartition, ReplicaEvidence] = {}
         self.check_number = 0
         """Counts the periodic checks."""
+        self.checked_at: Instant = 0
+        """When the last periodic check began."""
         self.repairs = 0
         """Counts the objects that were uploaded again."""
         self._audits_left = 0
         self._queues: dict[type[Inspection], dict[TopicPartition, None]] = {kind: {} for kind in RUNNING_MAX}
         self._running = dict.fromkeys(RUNNING_MAX, 0)
+        needed = sum(RUNNING_MAX.values())
+        self.downloads = DownloadQueue(broker, calls, broker.limits.tier_downloads + needed, reserved=needed)
+        """The downloads of the inspections in `RUNNING_MAX`."""
+        self.read_back_queues = {purpose: ReadBackQueue(self) for purpose in Purpose}
 
     def of(self, log: Log) -> ReplicaEvidence:
         """Return the object that records which uploaded records of this tiered log were read back from the bucket. It
@@ -358,14 +396,20 @@ class BucketChecks:
         assert log.tier is not None
         evidence = self.replicas.get(partition)
         if evidence is None or evidence.log is not log or evidence.generation != log.tier.generation:
+            self.forget(partition)
             evidence = self.replicas[partition] = ReplicaEvidence(self, partition, log, log.tier.generation)
         return evidence
 
-    def begin_check(self) -> None:
+    def begin_check(self, now: Now) -> None:
         """Count a new periodic check of the tiered replicas, allow `AUDITS_PER_CHECK` more listings of the bucket, and
         schedule the queued inspections."""
         self.check_number += 1
+        self.checked_at = now.mono
         self._audits_left = AUDITS_PER_CHECK
+        self.schedule()
+
+    def schedule(self) -> None:
+        """Have the queued inspections begun at the node's next wake-up, which is due at once."""
         self.broker.timers.set(self, 0)
 
     def read_failed(self, key: Range) -> None:
@@ -382,7 +426,14 @@ class BucketChecks:
 
     def forget(self, partition: TopicPartition) -> None:
         """Drop what is known about the uploaded records of a partition."""
-        self.replicas.pop(partition, None)
+        if (evidence := self.replicas.pop(partition, None)) is not None:
+            for read_back in evidence.read_backs.values():
+                read_back.withdraw()
+
+    def assignment_changed(self, partition: TopicPartition) -> None:
+        """Handle a possible change of the brokers to which a partition is assigned."""
+        if (evidence := self.replicas.get(partition)) is not None:
+            evidence.forget_ended_purposes()
 
     def count_repair(self) -> None:
         self.repairs += 1
@@ -391,15 +442,17 @@ class BucketChecks:
         """Let a replica wait for an inspection.  It keeps its position if it waits already."""
         if kind not in evidence.running:
             self._queues[kind][evidence.partition] = None
-            self.broker.timers.set(self, 0)
+            self.schedule()
 
     def free_slot(self, kind: type[Inspection]) -> None:
         """Free the slot of an inspection of this kind that has ended, and schedule the next one."""
         self._running[kind] -= 1
-        self.broker.timers.set(self, 0)
+        self.schedule()
 
     def expire(self, now: Now, out: Out) -> None:
         """Handle the timer: begin queued inspections, as far as their kinds have free slots."""
+        for read_backs in self.read_back_queues.values():
+            read_backs.fill_slots(now, out)
         for kind, queue in self._queues.items():
             while queue and self._running[kind] < RUNNING_MAX[kind] and (kind is not Audit or self._audits_left):
                 partition = next(iter(queue))
@@ -417,5 +470,10 @@ class BucketChecks:
         that were rightly replaced, so such partitions are left out."""
         reconciler = TIERING.of(self.broker).reconciler
         for partition, evidence in self.replicas.items():
-            if (evidence.losses.ranges or evidence.wanted) and evidence.is_current and reconciler.is_settled(partition):
+            if evidence.is_failing and evidence.is_current and reconciler.is_settled(partition):
                 yield from evidence.unreadable()
+
+    def overdue(self) -> Iterator[OverdueReadBack]:
+        """Yield the read-backs of all replicas here that have been waited for since `BEHIND_MS`."""
+        for evidence in self.replicas.values():
+            yield from evidence.overdue()

@@ -1,5 +1,5 @@
-"""This module has the inspections, with which a replica checks the objects of its tier. `evidence.py` decides when each
-of them runs.
+"""This module has the inspections, with which a replica checks the objects of its tier. `evidence.py` and
+`read_backs.py` decide when each of them runs.
 
 An inspection trusts no cache: it downloads the manifest, the pages and the indexes that it needs, because it must find
 out what the bucket has now. It writes nothing to the disk, so it also works when the disk is full.
@@ -15,14 +15,16 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from odradek.core.base.machine import Out
+from odradek.core.base.offset_ranges import OffsetInterval
 from odradek.core.effects import ListObjects
 from odradek.core.events import ObjectFailed
 from odradek.core.features.tiering import names
-from odradek.core.features.tiering.downloads import ChunkDownload, Downloads
+from odradek.core.features.tiering.downloads import ChunkDownload, DownloadQueue, Downloads
 from odradek.core.features.tiering.formats import ChunkEntry, ManifestEntry, SegmentIndex, check_chunk
 from odradek.core.features.tiering.losses import LostRange
 from odradek.core.features.tiering.names import ObjectName
-from odradek.core.features.tiering.pages import TierPages, folder_in
+from odradek.core.features.tiering.pages import TierPages, folder_in, location_of
+from odradek.core.features.tiering.read_ahead import UnknownChunk, chunks_ahead, next_window
 from odradek.core.features.tiering.repair import PartRepair
 from odradek.core.features.tiering.store_requests import Completion
 from odradek.core.log.tier import Awaited, Tier
@@ -30,13 +32,11 @@ from odradek.core.types import Buffer, Now, Offset
 
 if TYPE_CHECKING:
     from odradek.core.features.tiering.evidence import ReplicaEvidence
+    from odradek.core.features.tiering.read_backs import ReadBack
 
-CHUNKS_AT_ONCE: Final = 3
-"""The most chunks (runs of uploaded batches with one checksum) that one check of the bucket downloads at a time, and so
-has in memory."""
-
-CHUNKS_PER_INSPECTION: Final = 64
-"""After reading this many chunks an inspection ends, so that those of other partitions can run."""
+CHUNKS_PER_RECHECK: Final = 64
+"""After reading this many chunks a `Recheck` ends, so that the repairs of other partitions can run. That undoes
+nothing, because the chunks that it has read no longer count as lost."""
 
 LISTED_MAX: Final = 250
 """The most object names that an `Audit` requests in one listing of the bucket. It compares them all with the manifest
@@ -47,8 +47,10 @@ class Inspection(ABC):
     """The base class of one check that a partition's uploaded objects are in the bucket and intact. It uses the
     partition's metadata as of the time when the check began."""
 
-    def __init__(self, evidence: ReplicaEvidence, tier: Tier, offset: Offset) -> None:
-        checks = evidence.checks
+    def __init__(
+        self, evidence: ReplicaEvidence, tier: Tier, offset: Offset, queue: DownloadQueue | None = None
+    ) -> None:
+        queue = queue or evidence.checks.downloads
         self.evidence = evidence
         self.tier = tier
         self.offset = offset
@@ -56,8 +58,10 @@ class Inspection(ABC):
         self.failure = ""
         """Why a request has failed, if that ended the inspection."""
         self._folder = folder_in(tier)
-        self._pages = TierPages(checks.broker, checks.calls, for_inspection=True)
-        self._downloads = self._new_downloads()
+        self._pages = TierPages(queue, for_inspection=True)
+        self._downloads = Downloads(queue, for_inspection=True)
+        self._window = 1
+        """How many chunks are requested ahead of the one that holds `offset`."""
         self._intact: set[ChunkEntry] = set()
         """The chunks that were read with the right checksum, and that `offset` has not passed."""
         self._chunks_read = 0
@@ -66,15 +70,6 @@ class Inspection(ABC):
         damaged."""
         self._is_paused = False
         """Whether the inspection waits for a listing or for a repair, whose end calls `proceed`."""
-
-    @property
-    def is_unfinished(self) -> bool:
-        """Whether the inspection has read CHUNKS_PER_INSPECTION chunks, and must leave the rest to a later one."""
-        return self._chunks_read >= CHUNKS_PER_INSPECTION
-
-    def _new_downloads(self) -> Downloads:
-        checks = self.evidence.checks
-        return Downloads(checks.broker, checks.calls, CHUNKS_AT_ONCE, for_inspection=True)
 
     def proceed(self, now: Now, out: Out) -> None:
         """Take steps until one must wait, or the inspection is over."""
@@ -90,9 +85,14 @@ class Inspection(ABC):
                     return
                 has_more = self._failed(download, now, out)
         if not self._is_paused:
-            self.evidence.inspection_ended(self, now, out)
+            self._pages.abandon()
+            self._downloads.abandon()
+            self._ended(now, out)
 
     arrived = proceed
+
+    def _ended(self, now: Now, out: Out) -> None:
+        self.evidence.inspection_ended(self, now, out)
 
     @abstractmethod
     def _step(self, now: Now, out: Out) -> bool:
@@ -139,19 +139,24 @@ class Inspection(ABC):
         chunk = index.chunks[position]
         self._dependent_offsets = (chunk.base, chunk.next)
         if chunk not in self._intact:
-            download = self._request(segment, chunk)
-            for later in index.chunks[position + 1 : position + CHUNKS_AT_ONCE]:
-                if later.base < upto and later not in self._intact and not download.failure:
-                    self._request(segment, later)
+            location = location_of(self.tier, segment, index, chunk)
+            download = self._downloads.want(location.key, partial(self._check, chunk))
+            if not download.failure:
+                self._read_ahead(OffsetInterval(chunk.next, upto))
             raise Awaited(download)
-        self._intact.remove(chunk)
+        self._intact = {later for later in self._intact if later.next > chunk.next}
         self._chunks_read += 1
+        self._window = next_window(self._window, self.evidence.checks.broker.limits)
         self.evidence.losses.remove(chunk.base, chunk.next)
         self.offset = chunk.next
 
-    def _request(self, segment: ManifestEntry, chunk: ChunkEntry) -> ChunkDownload:
-        part = segment.name(self._folder, names.part_kind(chunk.part))
-        return self._downloads.want((part, chunk.at, chunk.size), partial(self._check, chunk))
+    def _read_ahead(self, offsets: OffsetInterval) -> None:
+        """Request the first chunks with these offsets, as far as their indexes have arrived and slots are free."""
+        for location in chunks_ahead(self._pages, self.tier, offsets, self._window, self.evidence.checks.broker.limits):
+            if isinstance(location, UnknownChunk) or location.chunk in self._intact:
+                continue
+            if self._downloads.is_known_or_can_begin(location.key):
+                self._downloads.want(location.key, partial(self._check, location.chunk))
 
     def _check(self, chunk: ChunkEntry, download: ChunkDownload, data: Buffer, now: Now, out: Out) -> None:
         check_chunk(chunk, data)
@@ -160,31 +165,30 @@ class Inspection(ABC):
 
 
 class Confirmation(Inspection):
-    """Reads every byte of the records that the replica wants to delete from its disk."""
+    """One attempt of a `ReadBack`. It reads every byte of the records that were wanted when it began."""
+
+    def __init__(self, read_back: ReadBack) -> None:
+        evidence = read_back.evidence
+        super().__init__(evidence, evidence.tier, read_back.next, read_back.queue.downloads)
+        self._read_back = read_back
+        self.goal = min(read_back.wanted, self.tier.end)
+        """The offset after the last record to read."""
+
+    @property
+    def has_advanced(self) -> bool:
+        return self._chunks_read > 0
 
     def _step(self, now: Now, out: Out) -> bool:
-        evidence = self.evidence
-        upto = min(evidence.wanted, self.tier.end)
-        if self.offset >= upto or self.is_unfinished:
+        read_back = self._read_back
+        self.offset = read_back.next
+        if self.offset >= self.goal or not read_back.can_advance:
             return False
-        self._read_chunk(upto)
-        evidence.confirm(min(self.offset, upto), now)
+        self._read_chunk(min(self.goal, read_back.wanted))
+        read_back.advance(self.offset, now)
         return True
 
-
-class ReadBack(Inspection):
-    """Reads every byte of uploaded records that this replica lacks, and that a reassignment is about to remove from the
-    disks of other brokers."""
-
-    def _step(self, now: Now, out: Out) -> bool:
-        evidence = self.evidence
-        upto = min(evidence.read_back_end, self.tier.end)
-        if self.offset >= upto or self.is_unfinished or self.offset != evidence.next_to_read_back:
-            return False
-        first = self.offset
-        self._read_chunk(upto)
-        evidence.record_read_back(first, self.offset, now)
-        return True
+    def _ended(self, now: Now, out: Out) -> None:
+        self._read_back.attempt_ended(self, now, out)
 
 
 class Recheck(Inspection):
@@ -193,6 +197,11 @@ class Recheck(Inspection):
 
     _repaired = ""
     """The name of the object that was repaired last.  It is not repaired twice in a row."""
+
+    @property
+    def is_unfinished(self) -> bool:
+        """Whether the inspection has read `CHUNKS_PER_RECHECK` chunks, and leaves the rest to a later one."""
+        return self._chunks_read >= CHUNKS_PER_RECHECK
 
     def _step(self, now: Now, out: Out) -> bool:
         losses = self.evidence.losses
@@ -225,7 +234,8 @@ class Recheck(Inspection):
         return True
 
     def _repair_ended(self, now: Now, out: Out) -> None:
-        self._downloads = self._new_downloads()  # The old one remembers the failure.
+        self._downloads.abandon()  # It remembers the failure.
+        self._downloads = Downloads(self._downloads.queue, for_inspection=True)
         self._is_paused = False
         self.proceed(now, out)
 

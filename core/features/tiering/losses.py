@@ -34,6 +34,12 @@ class Losses:
         """The range that has this offset."""
         return next((lost for lost in self.ranges if lost.first <= offset < lost.end), None)
 
+    def first_lost(self, first: Offset, end: Offset) -> Offset | None:
+        """Return the first lost offset from `first` to before `end`, or None if there is none."""
+        return next(
+            (max(lost.first, first) for lost in self.ranges if max(lost.first, first) < min(lost.end, end)), None
+        )
+
     def add(self, new: LostRange, local_start: Offset) -> None:
         """Remember a range.  It joins an adjacent one with the same cause, unless only one of the two is still on the
         local disk, from which it can be uploaded again."""

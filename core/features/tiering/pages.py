@@ -12,25 +12,23 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from odradek.core.base.machine import Out
 from odradek.core.events import DAMAGED
 from odradek.core.features.tiering import formats, manifest, names
-from odradek.core.features.tiering.downloads import ChunkDownload, Downloads
+from odradek.core.features.tiering.downloads import ChunkDownload, DownloadQueue, Downloads, Range
 from odradek.core.features.tiering.formats import ChunkEntry, DamagedObject, ManifestEntry, SegmentIndex
 from odradek.core.features.tiering.manifest import Entries
-from odradek.core.features.tiering.store_requests import StoreCalls
 from odradek.core.log import producer_table
 from odradek.core.log.producer_table import ProducerTable
 from odradek.core.log.tier import Awaited, Tier
 from odradek.core.types import Buffer, Now, Offset
 
-if TYPE_CHECKING:
-    from odradek.core.features.tiering.ports import TieringServices
-
 KEPT_MIN: Final = 32
 """The number of objects that are kept whatever their size, because a search needs a whole path of the tree at once."""
+INSPECTION_MEMORY_DIVISOR: Final = 64
+"""The cache of one check of the bucket is this many times smaller than that of the node's readers."""
 DECODED_FACTOR, DECODED_EXTRA = 6, 512
 """An estimate of the memory of an object, from its size."""
 
@@ -42,6 +40,11 @@ class ChunkLocation(NamedTuple):
     part: str
     chunk: ChunkEntry
     segment: SegmentIndex
+
+    @property
+    def key(self) -> Range:
+        """The bytes to download."""
+        return (self.part, self.chunk.at, self.chunk.size)
 
 
 def folder_in(tier: Tier) -> str:
@@ -59,15 +62,15 @@ class TierPages:
     """A cache of the decoded objects that locate uploaded records: manifests, their pages, and segment indexes. It
     evicts the least recently used object.
 
-    A node has one cache for its readers. Each check of the bucket (`Inspection`) has its own, which keeps only
-    `KEPT_MIN` objects.
+    A node has one cache for its readers. Each check of the bucket (`Inspection`) has its own, which is much
+    smaller.
     """
 
     __slots__ = ("_downloads", "_kept", "_most", "bytes")
 
-    def __init__(self, broker: TieringServices, calls: StoreCalls, for_inspection: bool = False) -> None:
-        self._downloads = Downloads(broker, calls, broker.limits.tier_downloads, for_inspection)
-        self._most = 0 if for_inspection else broker.limits.tier_memory_bytes
+    def __init__(self, queue: DownloadQueue, for_inspection: bool = False) -> None:
+        self._downloads = Downloads(queue, for_inspection)
+        self._most = queue.broker.limits.tier_memory_bytes // (INSPECTION_MEMORY_DIVISOR if for_inspection else 1)
         self._kept: dict[str, tuple[Any, int]] = {}
         """The content and estimated memory of each object, by name, least recently used first."""
         self.bytes = 0
@@ -96,6 +99,10 @@ class TierPages:
     def forget(self, name: str) -> None:
         """Remove an object from the cache, if it is there."""
         self.bytes -= self._kept.pop(name, (None, 0))[1]
+
+    def abandon(self) -> None:
+        """Give up the downloads that have not begun. This cache must not be used afterwards."""
+        self._downloads.abandon()
 
     def cached_names(self) -> list[str]:
         """Return the names of all cached objects."""

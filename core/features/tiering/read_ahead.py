@@ -1,4 +1,5 @@
-"""This module downloads the chunks that a reader of uploaded records will need next.
+"""This module downloads the chunks that a reader of uploaded records will need next. Consumers read ahead into the
+cache (`ChunkReadAhead`). The checks of the bucket bypass the cache, and use only `chunks_ahead` and `next_window`.
 
 A *chunk* is a range of an uploaded segment that is downloaded in one request. The number of chunks that are read ahead
 of a reader, its *window*, doubles with each chunk that it goes on to, up to `tier_downloads`. A chunk can be requested
@@ -14,13 +15,15 @@ from collections.abc import Callable, Iterator
 from typing import Final, NamedTuple
 
 from odradek.core.base.machine import Out
+from odradek.core.base.offset_ranges import OffsetInterval
 from odradek.core.base.traffic import TierTraffic
 from odradek.core.features.tiering.cache import CachedChunk, ChunkCache
 from odradek.core.features.tiering.pages import ChunkLocation, TierPages, location_of
 from odradek.core.features.tiering.ports import TieringServices
+from odradek.core.limits import Limits
 from odradek.core.log.log import Log
-from odradek.core.log.tier import Awaited
-from odradek.core.types import Now, Offset
+from odradek.core.log.tier import Awaited, Tier
+from odradek.core.types import Now
 
 INDEX_WINDOWS: Final = 3
 """Indexes are requested for this many times the window of chunks."""
@@ -31,6 +34,48 @@ class UnknownChunk(NamedTuple):
 
     awaited: Awaited | None
     """The download of that object; None if no slot was free for it."""
+
+
+def next_window(window: int, limits: Limits) -> int:
+    """Return the window of a reader that goes on to its next chunk."""
+    return min(2 * window, limits.tier_downloads)
+
+
+def chunks_ahead(
+    pages: TierPages, tier: Tier, offsets: OffsetInterval, window: int, limits: Limits
+) -> Iterator[ChunkLocation | UnknownChunk]:
+    """Yield the first `window` chunks that hold these offsets. Then request the indexes beyond them."""
+    chunks = _chunks_of(pages, tier, offsets, limits)
+    for distance, location in zip(range(INDEX_WINDOWS * window), chunks, strict=False):
+        if distance < window:
+            yield location
+
+
+def _chunks_of(
+    pages: TierPages, tier: Tier, offsets: OffsetInterval, limits: Limits
+) -> Iterator[ChunkLocation | UnknownChunk]:
+    """Yield the chunks that hold these offsets, and request the indexes that are missing. The number of chunks in a
+    segment without an index is estimated from its size."""
+    if offsets.first >= offsets.end:
+        return
+    try:
+        for segment in pages.segments(tier, max(offsets.first, tier.start)):
+            if segment.base >= offsets.end:
+                return
+            try:
+                index = pages.index_ahead(tier, segment)
+                unknown = UnknownChunk(None)
+            except Awaited as awaited:
+                index = None
+                unknown = UnknownChunk(awaited)
+            if index is None:
+                yield from [unknown] * max(1, segment.size // limits.tier_chunk_bytes)
+                continue
+            for entry in index.chunks[index.chunk_position(offsets.first) :]:
+                if entry.base < offsets.end:
+                    yield location_of(tier, segment, index, entry)
+    except Awaited as awaited:
+        yield UnknownChunk(awaited)
 
 
 class ChunkReadAhead:
@@ -53,13 +98,11 @@ class ChunkReadAhead:
         if replica is None or replica.log.tier is None or not chunk.ahead:
             return
         log = replica.log
-        next_window = min(2 * chunk.ahead, self._broker.limits.tier_downloads)
+        limits = self._broker.limits
         size = chunk.entry.size
         are_all_requested = True
-        following = self._chunks_from(log, chunk.entry.next)
-        for distance, location in zip(range(INDEX_WINDOWS * chunk.ahead), following, strict=False):
-            if distance >= chunk.ahead:
-                continue  # Advancing `following` has requested the index; the chunk is not needed yet.
+        remote = OffsetInterval(chunk.entry.next, log.start)
+        for location in chunks_ahead(self._pages, replica.log.tier, remote, chunk.ahead, limits):
             if isinstance(location, UnknownChunk):
                 if are_all_requested and location.awaited is not None and not location.awaited.download.failure:
                     location.awaited.wait(WaitingForIndex(self, log_name, chunk))
@@ -68,33 +111,9 @@ class ChunkReadAhead:
             size += location.chunk.size
             if 2 * size > self._cache.capacity:
                 break
-            are_all_requested &= self._cache.prefetch(location, self._traffic_of(log), next_window)
+            are_all_requested &= self._cache.prefetch(location, self._traffic_of(log), next_window(chunk.ahead, limits))
         if are_all_requested:
             chunk.ahead = 0
-
-    def _chunks_from(self, log: Log, offset: Offset) -> Iterator[ChunkLocation | UnknownChunk]:
-        """Yield the chunks from `offset` to the local start of the log, and request the indexes that are missing. The
-        number of chunks in a segment without an index is estimated from its size."""
-        tier = log.tier
-        assert tier is not None
-        try:
-            for segment in self._pages.segments(tier, max(offset, tier.start)):
-                if segment.base >= log.start:
-                    return
-                try:
-                    index = self._pages.index_ahead(tier, segment)
-                    unknown = UnknownChunk(None)
-                except Awaited as awaited:
-                    index = None
-                    unknown = UnknownChunk(awaited)
-                if index is None:
-                    yield from [unknown] * max(1, segment.size // self._broker.limits.tier_chunk_bytes)
-                    continue
-                for entry in index.chunks[index.chunk_position(offset) :]:
-                    if entry.base < log.start:
-                        yield location_of(tier, segment, index, entry)
-        except Awaited as awaited:
-            yield UnknownChunk(awaited)
 
 
 class WaitingForIndex(NamedTuple):

@@ -177,10 +177,10 @@ class RemoteReader:
         """The aborted transactions of a cached chunk that overlap the offsets from `first` to `upto`."""
         return [txn for txn in self._cache.by_file[file].aborted if txn.first < upto and txn.marker >= first]
 
-    def confirmed_until(self, log: Log, wanted: Offset, now: Now) -> Offset:
+    def confirmed_until(self, log: Log, wanted: Offset, empties: bool, now: Now) -> Offset:
         """Return the offset, at most `wanted`, before which the local records were read back from the bucket and may be
         deleted (see `RemoteRecords`)."""
-        return self._checks.of(log).deletable_until(wanted, now)
+        return self._checks.of(log).deletable_until(wanted, empties, now)
 
     def want_producers(self, log: Log) -> None:
         """If the log lacks the state of producers whose records are only in the object store, schedule the download of

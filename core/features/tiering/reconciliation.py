@@ -27,7 +27,7 @@ from odradek.core.effects import PutObject
 from odradek.core.events import ObjectDone
 from odradek.core.features.tiering import formats, names
 from odradek.core.features.tiering.comparison import BatchComparison
-from odradek.core.features.tiering.downloads import RETRY_MS, ChunkDownload, Downloads
+from odradek.core.features.tiering.downloads import RETRY_MS, ChunkDownload, DownloadQueue, Downloads
 from odradek.core.features.tiering.folders import ListedFolder, ListedManifest
 from odradek.core.features.tiering.listing import Listing, NameRange, Page
 from odradek.core.features.tiering.names import ObjectName
@@ -107,8 +107,8 @@ class Reconciliation:
         self._own_path = names.folder_of(image.incarnation, self.partition, folder.generation)
         self._cuts = election.keeps_log or folder.path != self._own_path
         self._listing = Listing(broker, calls, NameRange(folder.path), self._take_page, self._listed)
-        self._pages = TierPages(broker, calls, for_inspection=True)
-        self._probes = Downloads(broker, calls, 1, for_inspection=True)
+        self._pages = TierPages(DownloadQueue(broker, calls, broker.limits.tier_downloads), for_inspection=True)
+        self._probes = Downloads(DownloadQueue(broker, calls, 1), for_inspection=True)
         self._candidates: list[ListedManifest] = []
         """The manifests that remain to be examined. The last one is being examined."""
         self._probed_until: Offset = 0

@@ -20,6 +20,7 @@ from odradek.core.features.tiering.bucket_health import UploadBacklog
 from odradek.core.features.tiering.cache import ChunkCache
 from odradek.core.features.tiering.cache_cleaner import CacheCleaner
 from odradek.core.features.tiering.describer import Describer
+from odradek.core.features.tiering.downloads import DownloadQueue
 from odradek.core.features.tiering.evidence import BucketChecks
 from odradek.core.features.tiering.janitor import Horizon, Janitor
 from odradek.core.features.tiering.leader import LedTier
@@ -66,7 +67,7 @@ class Tiering:
         self.broker = broker
         self.rng = Random(broker.rng.getrandbits(64))
         self.calls: StoreCalls = StoreCalls(broker)
-        self.pages = TierPages(broker, self.calls)
+        self.pages = TierPages(DownloadQueue(broker, self.calls, broker.limits.tier_downloads))
         self.cache = ChunkCache(broker, self.calls)
         self._cache_cleaner = CacheCleaner(broker, self.cache, self.pages)
         self.led: dict[TopicPartition, LedTier] = {}
@@ -172,6 +173,7 @@ class Tiering:
     def changed(self, partition: TopicPartition, now: Now, out: Out) -> None:
         """Update the local replica of a partition whose tier, settings or role may have changed."""
         broker = self.broker
+        self.checks.assignment_changed(partition)
         replica, led = broker.replicas.by_partition.get(partition), self.led.get(partition)
         if replica is None:
             if (held := self._held_log(partition)) is not None:
@@ -231,6 +233,7 @@ class Tiering:
         """See `RemoteStorage.attach`."""
         self._give_tier(partition, log)
         self.tiered[partition] = None
+        self.checks.assignment_changed(partition)
 
     def has_read_back(self, log: Log, first: Offset, end: Offset, now: Now) -> bool:
         """See `RemoteStorage.has_read_back`."""
@@ -308,7 +311,7 @@ class Tiering:
             if config.remote_storage_url and config.remote_storage_description_interval_ms:
                 self.describer = Describer(broker, self.calls, self.reconciler, self.janitor.release, now)
         self.throttle.limit(config.remote_log_manager_copy_max_bytes_per_second)
-        self.cache.downloads.throttle.limit(config.remote_log_manager_fetch_max_bytes_per_second)
+        self.cache.downloads.queue.throttle.limit(config.remote_log_manager_fetch_max_bytes_per_second)
         self.traffic = {
             topic_id: counts for topic_id, counts in self.traffic.items() if topic_id in broker.topics_by_id
         }
@@ -324,7 +327,7 @@ class Tiering:
             self._release(now, out)
         self.backlog.measure(now, out)
         self._cache_cleaner.clean_if_due(self.tiered, now, out)
-        self.checks.begin_check()
+        self.checks.begin_check(now)
         broker.scheduler.run(self, Sweep(broker.scheduler, self.tiered, self._visit, self._checked), now, out)
 
     def _visit(self, partition: TopicPartition, now: Now, out: Out) -> int:

@@ -1,7 +1,7 @@
 """This module builds the part about the bucket in the report that a node gives to `odradek cluster health`."""
 
 from collections.abc import Callable
-from heapq import nsmallest
+from heapq import nlargest, nsmallest
 from itertools import islice
 
 from odradek.core.features.tiering.service import Tiering
@@ -14,6 +14,8 @@ def bucket_report(tiering: Tiering, visible_name: Callable[[str], str]) -> dict[
     broker = tiering.broker
     failing, backlog = tiering.calls.condition.failing, tiering.backlog
     unreadable = nsmallest(QUARANTINED_MAX, tiering.checks.unreadable(), key=lambda entry: entry.is_local)
+    overdue = list(tiering.checks.overdue())
+    longest = nlargest(QUARANTINED_MAX, overdue, key=lambda entry: entry.waited_ms)
     reconciler, image = tiering.reconciler, broker.metadata.image
     held = list(islice(reconciler.held(), QUARANTINED_MAX))
     affected = (TopicPartition(image.topics[entry.topic].topic_id, entry.partition) for entry in unreadable)
@@ -29,6 +31,8 @@ def bucket_report(tiering: Tiering, visible_name: Callable[[str], str]) -> dict[
         "behind_ms": backlog.waited_ms if backlog.is_behind else None,
         "url": broker.config.remote_storage_url or "",
         "unreadable": [entry._replace(topic=visible_name(entry.topic)) for entry in unreadable],
+        "overdue": [entry._replace(topic=visible_name(entry.topic)) for entry in longest],
+        "overdue_count": len(overdue),
         "disputed": tiering.is_disputed,
         "starts": [[*named(partition), start] for partition, start in starts.items()],
         "stranded": [named(election.partition) for election in held],

@@ -25,9 +25,10 @@ from odradek.io.broker.objects.store import ObjectStore, StoreFailure
 
 PUTTERS = 8
 """The number of threads for puts."""
-OTHERS = 16
+OTHERS = 64
 """The number of threads for all object store operations other than puts. Puts have their own threads, so that uploads
-never delay a read."""
+never delay a read. There are enough for the consumers' downloads beside those of a reassignment or of local retention
+(`core/features/tiering/read_backs.py`). A thread begins only when it is needed."""
 
 PIECE_BYTES = 1 << 20
 READ_BACK_BYTES = 4 << 20

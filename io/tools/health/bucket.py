@@ -9,6 +9,7 @@ from itertools import zip_longest
 
 from odradek.core.events import ARCHIVED, DENIED
 from odradek.core.types import HIDDEN_NAME
+from odradek.io.base.text import lasting
 from odradek.io.tools.health import findings as kinds
 from odradek.io.tools.health.evidence import BucketState, NodeEvidence, UnreadableOffsets
 from odradek.io.tools.health.findings import Finding
@@ -20,11 +21,19 @@ covers all the others."""
 RANGES_MAX = 5
 """The maximum number of offset ranges that the text of one health finding lists."""
 
+WAITING_WORK = {
+    "retention": "the local retention of {}",
+    "move": "the reassignment of {}",
+    "moved-away": "the removal of the old replica of {}",
+    "emptying": "the recovery of the replica of {}",
+}
+"""What waits for a broker to read records back, by the values of `core.features.tiering.read_backs.Purpose`."""
+
 
 def unreadable_records(nodes: Sequence[NodeEvidence]) -> Iterator[Finding]:
     """Yield the health findings about uploaded records that cannot be read from the bucket. There is a `bucket-lost`
     finding for each partition whose unreadable records are on no broker's disk either, and a `bucket-unconfirmed`
-    finding for each broker that keeps such records on its disk."""
+    finding for each broker that keeps such records on its disk, or that takes long to read records back."""
     buckets = {node.id: node.state.bucket for node in nodes if node.state and node.state.bucket}
     urls = {node: bucket.url for node, bucket in buckets.items() if bucket.url is not None}
     mismatch = ""
@@ -40,6 +49,7 @@ def unreadable_records(nodes: Sequence[NodeEvidence]) -> Iterator[Finding]:
             if not span.is_local:
                 lost.setdefault((span.topic, span.partition), {}).setdefault(node, []).append(span)
         yield from _unconfirmed(node, bucket, mismatch)
+        yield from _overdue(node, bucket)
     partitions = sorted(lost)
     for partition in partitions[:PARTITIONS_MAX]:
         yield _lost(lost[partition], buckets[min(lost[partition])], mismatch)
@@ -158,3 +168,24 @@ def _unconfirmed(node: int, bucket: BucketState, mismatch: str) -> Iterator[Find
         advice = f"Check {'that its keys may get objects' if first.why == DENIED else 'its way to the bucket'}."
     partitions = len({(span.topic, span.partition) for span in spans})
     yield Finding(kinds.BUCKET_UNCONFIRMED, text, f"{mismatch or advice} The disk fills meanwhile.", [node], partitions)
+
+
+def _overdue(node: int, bucket: BucketState) -> Iterator[Finding]:
+    """Yield the health finding for a broker whose reading of uploaded records works, but has been waited for long."""
+    if not bucket.overdue:
+        return
+    named = bucket.overdue[:RANGES_MAX]
+    listed = ", ".join(
+        WAITING_WORK.get(span.purpose, "{}").format(f"{span.topic}:{span.partition}")
+        + f" (offsets {span.first} to {span.end - 1} are left)"
+        for span in named
+    )
+    count = max(bucket.overdue_count, len(bucket.overdue))
+    more = f" and {count - len(named)} more" if count > len(named) else ""
+    waited = lasting(named[0].waited_ms / 1000)
+    text = f"work has waited up to {waited} for node {node} to read records back from its bucket: {listed}{more}"
+    advice = (
+        "The records stay on the disks until they are read. If this takes too long, check the speed of the node's way "
+        "to the bucket, or reassign fewer partitions at a time."
+    )
+    yield Finding(kinds.BUCKET_UNCONFIRMED, text, advice, [node], count)

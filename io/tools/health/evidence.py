@@ -63,6 +63,19 @@ class UnreadableOffsets(NamedTuple):
     """Whether the broker still has these records on its disk."""
 
 
+class OverdueOffsets(NamedTuple):
+    """Uploaded offsets, from `first` to before `end`, that a broker has yet to read back from its bucket, although
+    something has waited long for that."""
+
+    topic: str
+    partition: int
+    purpose: str
+    """What waits: a value of `core.features.tiering.read_backs.Purpose`."""
+    first: int
+    end: int
+    waited_ms: int
+
+
 class BucketState(NamedTuple):
     """A broker's view of its bucket."""
 
@@ -88,6 +101,10 @@ class BucketState(NamedTuple):
     """The folders with uploads that the metadata does not know."""
     starts: Sequence[tuple[str, int, int]] = ()
     """The topic, the number and the log start offset of each partition in `unreadable`."""
+    overdue: Sequence[OverdueOffsets] = ()
+    """The readings from the bucket that have been waited for longest, in that order."""
+    overdue_count: int = 0
+    """The number of all such readings, of which `overdue` may have only a part."""
 
 
 class HeldRecords(NamedTuple):
@@ -208,6 +225,11 @@ def _bucket(fields: Any) -> BucketState:
         unreconciled=[TopicPartition(str(topic), int(number)) for topic, number in fields.get("unreconciled", ())],
         unserved=[str(folder) for folder in fields.get("unserved", ())],
         starts=[(str(topic), int(number), int(start)) for topic, number, start in fields.get("starts", ())],
+        overdue=[
+            OverdueOffsets(str(topic), int(number), str(purpose), int(first), int(end), int(waited_ms))
+            for topic, number, purpose, first, end, waited_ms in fields.get("overdue", ())
+        ],
+        overdue_count=int(fields.get("overdue_count", 0)),
     )
 
 

@@ -47,7 +47,7 @@ OBLIGED: Final[dict[str, str]] = {
     # Tiering and mirrors
     "SegmentIsUploaded": "Tiering RepeatedPut TierProposals Repetition Receipts BucketChecks",
     "ElectedReplicaLeads": "Reconciler ReplicaEvidence BatchComparison",
-    "EveryoneFinishes": "Downloads ChunkDownload RejectedWaiters Unseeded",
+    "EveryoneFinishes": "DownloadQueue ChunkDownload RejectedWaiters Unseeded",
     "ServiceReturns": "EvidenceExchange",
     "MirrorCatchesUp": "MirrorCheckpoints",
     "PromotionCompletes": "MirroredReplicas",

@@ -99,13 +99,16 @@ def test_a_node_that_neglects_a_duty_is_found(rule):
     assert outcome.rule == rule, outcome.what
 
 
+FORGETS_WHAT_IT_READS = ("self.read = self.read._replace(end=end)", "pass")
+
+
 @pytest.mark.parametrize(
     ("old", "new"),
-    [("self.checks.enqueue(Confirmation, self)", "pass"), ("self.confirmed = offset", "pass")],
+    [("self.queue.add(self, is_first)", "pass"), FORGETS_WHAT_IT_READS],
     ids=["it never reads", "it reads again and again"],
 )
 def test_a_replica_that_waits_for_a_whole_bucket_is_found(old, new):
-    edit = Edit("odradek.core.features.tiering.evidence", old, new)
+    edit = Edit("odradek.core.features.tiering.read_backs", old, new)
 
     with edited(edit.module, edit.source()):
         outcome = perform(tiered(), hashed=False)
@@ -114,7 +117,7 @@ def test_a_replica_that_waits_for_a_whole_bucket_is_found(old, new):
 
 
 def test_a_damaged_replica_that_waits_for_a_whole_bucket_is_found():
-    edit = Edit("odradek.core.features.tiering.evidence", "self.confirmed = offset", "pass")
+    edit = Edit("odradek.core.features.tiering.read_backs", *FORGETS_WHAT_IT_READS)
 
     with edited(edit.module, edit.source()):
         outcome = perform(damaged_and_tiered(), hashed=False)
