@@ -33,6 +33,10 @@ GZIP_MEMBERS_MAX: Final = 64
 """The most members that one gzip stream may have. Clients write one. For a thousand tiny members, zlib would copy its
 input a thousand times."""
 
+GZIP_HEADER: Final = bytes.fromhex("1f8b0800 00000000 0003")
+"""The header of every gzip member that is written here. The header of zlib names the operating system, so a seed of the
+simulator would have another hash on each."""
+
 GZIP_LEVEL_DEFAULT: Final = -1
 ZSTD_LEVEL_DEFAULT: Final = 3
 LZ4_LEVEL_DEFAULT: Final = 9
@@ -156,8 +160,8 @@ def pack(data: Buffer, codec: int, level: int | None = None) -> Buffer:
     if codec == NONE:
         return data
     if codec == GZIP:
-        compressor = zlib.compressobj(GZIP_LEVEL_DEFAULT if level is None else level, zlib.DEFLATED, 31)
-        return compressor.compress(data) + compressor.flush()
+        member = _GzipMember(level)
+        return b"".join((GZIP_HEADER, member.compress(data), member.end()))
     if codec == SNAPPY:
         return _snap(data)
     if codec == LZ4:
@@ -191,12 +195,30 @@ def packing(data: Buffer, codec: int, level: int | None, cap: int) -> Sliced[Buf
     return out + end()
 
 
+class _GzipMember:
+    """A compressor for what follows `GZIP_HEADER`: the deflated data, and then its checksum and size (RFC 1952)."""
+
+    def __init__(self, level: int | None) -> None:
+        level = GZIP_LEVEL_DEFAULT if level is None else level
+        self._deflater = zlib.compressobj(level, zlib.DEFLATED, -zlib.MAX_WBITS)  # The minus leaves out the header.
+        self._checksum = 0
+        self._size = 0
+
+    def compress(self, piece: Buffer) -> bytes:
+        self._checksum = zlib.crc32(piece, self._checksum)
+        self._size += len(piece)
+        return self._deflater.compress(piece)
+
+    def end(self) -> bytes:
+        return self._deflater.flush() + self._checksum.to_bytes(4, "little") + self._size.to_bytes(4, "little")
+
+
 def _stream(codec: int, level: int | None, size: int) -> tuple[bytes, Callable[[Any], bytes], Callable[[], bytes]]:
     """Start a streaming compressor for `size` uncompressed bytes. Returns the first bytes of the stream, a function
     that compresses the next chunk, and a function that ends the stream."""
     if codec == GZIP:
-        gzip = zlib.compressobj(GZIP_LEVEL_DEFAULT if level is None else level, zlib.DEFLATED, 31)
-        return b"", gzip.compress, gzip.flush
+        member = _GzipMember(level)
+        return GZIP_HEADER, member.compress, member.end
     if codec == SNAPPY:
         return XERIAL_HEAD, lambda piece: _snap(piece)[len(XERIAL_HEAD) :], bytes
     if codec == LZ4 and lz4_fallback.is_needed():

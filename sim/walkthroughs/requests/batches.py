@@ -16,6 +16,7 @@ from crc32c import crc32c
 
 from odradek.core.records.batch import GZIP, LZ4, NONE, SNAPPY, ZSTD, Header
 from odradek.core.records.build import Record
+from odradek.core.records.compress import GZIP_HEADER
 
 HEADER: Final = Struct(">qiibIhiqqqhii")
 CODECS: Final = (NONE, GZIP, SNAPPY, LZ4, ZSTD)
@@ -109,7 +110,7 @@ def changed(batch: bytes, /, **fields: int) -> bytes:
 
 def compressed(body: bytes, codec: int) -> bytes:
     if codec == GZIP:
-        return zlib.compress(body, 1, GZIP_FORMAT)
+        return GZIP_HEADER + zlib.compress(body, 1, GZIP_FORMAT)[len(GZIP_HEADER) :]
     if codec == SNAPPY:
         return bytes(cramjam.snappy.compress_raw(body))
     if codec == LZ4:

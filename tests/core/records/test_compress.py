@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.records.batch import GZIP, LZ4, NONE, SNAPPY, ZSTD
-from odradek.core.records.compress import GZIP_MEMBERS_MAX, XERIAL_HEAD, pack, unpack
+from odradek.core.records.compress import GZIP_HEADER, GZIP_MEMBERS_MAX, XERIAL_HEAD, pack, unpack
 from tests.support.unreadable_batches import zstd_stream
 
 KIB = 1024
@@ -75,6 +75,13 @@ def test_packing_is_a_function_of_the_data() -> None:
     data = bytes(range(256)) * 1000
     for codec in CODECS:
         assert pack(data, codec) == pack(data, codec)
+
+
+def test_the_gzip_header_is_the_same_on_every_system() -> None:
+    packed = pack(b"abc" * 1000, GZIP)
+
+    assert packed.startswith(GZIP_HEADER)
+    assert zlib.decompress(packed, wbits=31) == b"abc" * 1000
 
 
 def test_lz4_frames_are_those_that_java_reads() -> None:
