@@ -1,6 +1,7 @@
 """The `sim` command runs the whole broker from a seed, and has subcommands to investigate a seed that fails.
 
-Exit codes: 0 success, 1 the node crashed, 2 a rule was violated, 3 the run never finished, 64 invalid command line.
+Exit codes: 0 success, 1 the node crashed, 2 a rule was violated, 3 the run never finished, 64 invalid command line,
+130 interrupted.
 """
 
 import argparse
@@ -27,11 +28,13 @@ from odradek.sim.report.discovery import measure_discovery
 from odradek.sim.report.explain import explained
 from odradek.sim.report.fleet import collect_seldom, fleet
 from odradek.sim.report.mutation import measure, target_of
+from odradek.sim.report.overview import overview
+from odradek.sim.report.progress import ProgressLine
 from odradek.sim.report.search import search
 from odradek.sim.report.trace import traced, walked, write_history
 from odradek.sim.report.twice import twice
 from odradek.sim.report.walkthroughs import play_seeds
-from odradek.sim.run import OK, perform
+from odradek.sim.run import OK, Outcome, perform
 from odradek.sim.service_options import add_service_options, count
 from odradek.sim.terminal import printing
 from odradek.sim.workloads import walkthroughs
@@ -41,42 +44,47 @@ from odradek.specs.checker.trace import TraceError
 
 BAD_COMMAND: Final = 64
 
-"""The shortest allowed length of the phase with faults. Clients start within the first three seconds, so a shorter run
-would have none."""
-
 CLUSTERS: Final = (1, 3, 5, 6, 7)
 MODULES: Final = ("LogStorage", "IdempotentProducer", "GroupClassic")
 CLUSTER_MODULES: Final = ("PartitionReplication", "KRaft", "Controller", "Elr")
 TXN_MODULES: Final = ("TxnCoordinator", "TxnPartition", "TxnOffsets")
 WORKLOAD_OF: Final = {**dict.fromkeys(TXN_MODULES, "transactions"), "Compaction": "compaction", "Tiering": "tiering"}
 
-EPILOG: Final = """\
-to test a service of your own, without writing a scenario:
+COMMANDS: Final = {
+    "to test your own service": {
+        "service": "test your own service against a simulated cluster with faults",
+    },
+    "to test the broker with a seed": {
+        "run": "run one seed with all checks",
+        "explain": "show a run, one line for each step",
+        "shrink": "make a failing plan as small as it gets",
+        "replay": "run a plan that is kept in a file",
+    },
+    "for the maintainers of Odradek": {
+        "fleet": "run many seeds, print one table",
+        "walkthroughs": "play the scripted checks of the manual's promises",
+        "twice": "run a seed in two processes that differ in hash seed, locale and cores",
+        "canaries": "plant known bugs, and count the steps until each is found",
+        "traces": "check that stored traces fail without their fixes",
+        "mutate": "change the core by machine, and count the changes that seeds find",
+    },
+}
+"""The summary of each command, under its heading in `sim --help`."""
 
+EXAMPLES: Final = """\
+examples:
   sim service billing.py --topic orders --records samples.jsonl
 
-The other commands test the broker.  A seed becomes a plan (settings, clients, faults), and the plan one run in
-simulated time, with every step checked.  The same seed takes the same steps on every machine.
-
   sim run                             a random seed; its number is printed first
-  sim run --seed 7                    that one
-  sim run --seed $(git rev-parse HEAD)
+  sim run --seed 7 --nodes 3          that seed, with a cluster
   sim run --seed 7 --workload none    without the workloads that the seed draws, such as transactions and logins
 
-when a seed fails, its box names the rule, the step and the command that repeats it; then:
+A seed becomes a plan (settings, clients, faults), and the plan one run in simulated time, with every step checked.
+The same seed takes the same steps on every machine.  When it fails, its box names the rule and the step; then:
 
-  sim explain --seed 7 --last 40      the steps before it, one a line
+  sim explain --seed 7 --last 40      the steps before the failure, one a line
   sim shrink --seed 7 -o small.json   the smallest plan that still fails by that rule
-  sim replay small.json               run it; kept in traces/ under the bug's name it is run for ever
-
-and to see whether the simulator can be trusted:
-
-  sim twice --seed 7                  two processes that differ in all that must not matter
-  sim canaries                        known bugs of the field, planted and hunted
-  sim traces traces/*.json            whether each stored trace still fails without its fix
-  sim mutate log --seeds 1..10        changes of core/log made by machine: how many are found
-  sim fleet --seeds 1..100 --jobs 2   many seeds, one table; --search 50 then varies those that reached rare states
-  sim walkthroughs --seeds 1..3       the promises of the manual, each on a small cluster
+  sim replay small.json               run that plan
 
 exit codes: 0 all is well, 1 the node crashed, 2 a rule does not hold, 3 the run never finished, 64 no such command
 """
@@ -111,32 +119,38 @@ def main(argv: list[str] | None = None) -> int:
 
 def parser() -> Parser:
     """Build the parser with all subcommands."""
+    groups = [
+        "\n".join([f"{heading}:", *(f"  {name:<14}{text}" for name, text in commands.items())])
+        for heading, commands in COMMANDS.items()
+    ]
+    purpose = "Test your own service, or the broker itself, against faults that a seed repeats."
     top = Parser(
         prog="sim",
-        description="Test your own service, or the broker itself, against faults that a seed repeats.",
-        epilog=EPILOG,
+        usage="sim [-h] COMMAND ...",
+        description="\n\n".join([purpose, *groups]),
+        epilog=EXAMPLES,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     top.set_defaults(act=None)
-    subparsers = top.add_subparsers(metavar="COMMAND", parser_class=Parser)
+    subparsers = top.add_subparsers(prog="sim", metavar="COMMAND", help=argparse.SUPPRESS, parser_class=Parser)
+    summaries = {name: text for commands in COMMANDS.values() for name, text in commands.items()}
 
-    def add(name: str, act: Callable[[argparse.Namespace], int], help_text: str, more: str = "") -> Parser:
-        command: Parser = subparsers.add_parser(name, help=help_text, description=f"{help_text}.  {more}".strip())
+    def add(name: str, act: Callable[[argparse.Namespace], int], more: str = "") -> Parser:
+        command: Parser = subparsers.add_parser(name, description=f"{summaries[name]}.  {more}".strip())
         command.set_defaults(act=act)
         return command
 
-    add_service_options(add("service", run_service, "test your own service against a simulated cluster with faults"))
-    add_run_options(add("run", run_seed, "run one seed with all checks", "Without --seed: a random seed."))
-    add_explain_options(add("explain", explain_seed, "show a run, one line for each step"))
-    add_shrink_options(add("shrink", shrink_seed, "make a failing plan as small as it gets"))
-    add_replay_options(add("replay", replay_file, "run a plan that is kept in a file"))
-    add_seed_options(add("twice", twice_seed, "run a seed in two processes that differ in hash seed, locale and cores"))
-    add_canaries_options(add("canaries", canaries_all, "plant known bugs, and count the steps until each is found"))
-    add_traces_options(add("traces", review_files, "check that stored traces fail without their fixes"))
-    add_mutate_options(add("mutate", mutate_core, "change the core by machine, and count the changes that seeds find"))
-    sharing = "Without --workload it shares its time among all workloads."
-    add_fleet_options(add("fleet", fleet_seeds, "run many seeds, print one table", sharing))
-    add_walkthroughs_options(add("walkthroughs", walk_through, "play the scripted checks of the manual's promises"))
+    add_service_options(add("service", run_service))
+    add_run_options(add("run", run_seed, "Without --seed: a random seed."))
+    add_explain_options(add("explain", explain_seed))
+    add_shrink_options(add("shrink", shrink_seed))
+    add_replay_options(add("replay", replay_file))
+    add_seed_options(add("twice", twice_seed))
+    add_canaries_options(add("canaries", canaries_all))
+    add_traces_options(add("traces", review_files))
+    add_mutate_options(add("mutate", mutate_core))
+    add_fleet_options(add("fleet", fleet_seeds, "Without --workload it shares its time among all workloads."))
+    add_walkthroughs_options(add("walkthroughs", walk_through))
     return top
 
 
@@ -179,11 +193,13 @@ def add_run_options(command: Parser) -> None:
     command.add_argument(
         "--history", metavar="FILE", help="write what clients saw, for `python -m odradek.sim.history`"
     )
-    command.add_argument("--quiet", action="store_true", help="do not print the plan first")
-    add_counts_option(command)
+    command.add_argument("--quiet", action="store_true", help="do not say first what the seed has drawn")
+    add_report_options(command)
 
 
-def add_counts_option(command: Parser) -> None:
+def add_report_options(command: Parser) -> None:
+    help_text = "also print the plan's settings and clients, and the name of each check that never applied"
+    command.add_argument("--details", action="store_true", help=help_text)
     command.add_argument("--counts", action="store_true", help="also print all counters of the run")
 
 
@@ -205,8 +221,9 @@ def add_shrink_options(command: Parser) -> None:
 
 def add_replay_options(command: Parser) -> None:
     command.add_argument("file", metavar="FILE", help="written by `sim shrink`, or one of traces/")
+    command.set_defaults(module=None, history=None)
     command.add_argument("--trace", metavar="FILE", help="write every step as a line of JSON")
-    add_counts_option(command)
+    add_report_options(command)
 
 
 def add_canaries_options(command: Parser) -> None:
@@ -362,41 +379,46 @@ def run_seed(options: argparse.Namespace) -> int:
     if options.module == "KRaft" and plan.voters:
         refuse(f"the voters change in seed {options.seed}, and KRaft describes fixed voters: give another seed")
     if not options.quiet:
-        print("\n".join(described(plan)), flush=True)
-    return report(plan, repeat_command, options.counts, options.trace, options.history, options.module)
+        print("\n".join(overview(plan)), flush=True)
+    return report(plan, repeat_command, options)
 
 
 def replay_file(options: argparse.Namespace) -> int:
-    return report(read_plan(options.file), f"sim replay {options.file}", options.counts, options.trace)
+    return report(read_plan(options.file), f"sim replay {options.file}", options)
 
 
-def report(
-    plan: Plan,
-    repeat_command: str,
-    with_counts: bool,
-    trace: str | None = None,
-    history: str | None = None,
-    module: str | None = None,
-) -> int:
+def report(plan: Plan, repeat_command: str, options: argparse.Namespace) -> int:
     """Run a plan, print its outcome, and return the exit code."""
+    if options.details:
+        print("\n".join(described(plan)), flush=True)
     began = time.process_time()
-    if trace and module:
-        try:
-            outcome = walked(plan, module, Path(trace))
-        except TraceError as error:
-            refuse(str(error))
-    elif trace:
-        outcome = traced(plan, Path(trace))
-    else:
-        outcome = perform(plan)
+    outcome = perform_with_progress(plan, options.trace, options.module)
     spent = time.process_time() - began
-    if history:
-        write_history(outcome.history, Path(history))
-    lines = summary(outcome, spent) if outcome.code == OK else [box(outcome, plan.seed, repeat_command)]
-    if with_counts:
+    if options.history:
+        write_history(outcome.history, Path(options.history))
+    if outcome.code == OK:
+        lines = summary(outcome, spent, with_details=options.details)
+    else:
+        lines = [box(outcome, plan.seed, repeat_command)]
+    if options.counts:
         lines += counts(outcome.tallies)
     print("\n".join(lines))
     return outcome.code
+
+
+def perform_with_progress(plan: Plan, trace: str | None, module: str | None) -> Outcome:
+    """Run a plan, and write its steps to the file `trace`, or only its walk through the specification `module`."""
+    with ProgressLine() as progress:
+        try:
+            if trace and module:
+                return walked(plan, module, Path(trace), on_start=progress.follow)
+            if trace:
+                return traced(plan, Path(trace), on_start=progress.follow)
+            return perform(plan, on_start=progress.follow)
+        except TraceError as error:
+            refuse(str(error))
+        except KeyboardInterrupt:
+            raise KeyboardInterrupt(f"in seed {plan.seed}, without a verdict: {progress.position()}") from None
 
 
 def explain_seed(options: argparse.Namespace) -> int:
@@ -458,7 +480,7 @@ def mutate_core(options: argparse.Namespace) -> int:
     if options.clients:
         kinds = options.clients.split(",")
         if missing := set(kinds) - {client.kind for plan in plans for client in plan.clients}:
-            refuse(f"no client of these seeds is of the kind {min(missing)!r}; `sim run` prints the clients of a seed")
+            refuse(f"no client of these seeds is of the kind {min(missing)!r}; `sim run --details` lists them")
         plans = [
             evolve(plan, clients=tuple(client for client in plan.clients if client.kind in kinds)) for plan in plans
         ]

@@ -58,6 +58,8 @@ class Run(Simulation):
     def __init__(self, plan: Plan, listener: Callable[[Step], None] | None = None, hashed: bool = True) -> None:
         assert in_force() == plan.durations, "the plan must run within `shortened(plan.durations)`"
         super().__init__(plan, listener, hashed)
+        self.phase = "creating the topics"
+        """What the run is doing, in words for its user."""
         for name in plan.workloads:
             WORKLOADS[name].attach(self)
 
@@ -66,12 +68,14 @@ class Run(Simulation):
         for host in self.hosts.values():
             host.start()
         self._create_topics()
+        self.phase = "injecting faults"
         for client in self.clients:
             client.begin(self.program(client))
         over = self.plan.safety_ms * MS
         self._until(lambda: self.world.now >= over, self.plan.safety_ms + 1, "", OK, poll_from=over)
         for client in self.injectors:
             self._wait_for(client)
+        self.phase = "recovering from the faults"
         self.faults.heal()
         for client in self.clients:
             client.backs_off = self.faults.beyond
@@ -88,6 +92,7 @@ class Run(Simulation):
         self._wait_for_late_obligations()  # A final reader may freeze the compaction workers, which would excuse them.
         for callback in self.on_settled:
             callback()
+        self.phase = "reading the records back"
         self._read_back()
         for name, program in self.last_programs:
             self._read(name, program)
@@ -264,17 +269,24 @@ def _has_advanced(client: Client, advances: int) -> bool:
 
 
 def perform(
-    plan: Plan, listener: Callable[[Step], None] | None = None, hashed: bool = True, exact: bool = True
+    plan: Plan,
+    listener: Callable[[Step], None] | None = None,
+    hashed: bool = True,
+    exact: bool = True,
+    on_start: Callable[[Run], None] | None = None,
 ) -> Outcome:
     """Run a plan to its end, or to the first rule that does not hold, or until the listener raises `Enough`.
     Without `hashed` it takes the same steps in less time, and the outcome has no digest.  Without `exact` it takes
-    still less, but a failure may be reported late and without its cause (see `backlog`)."""
+    still less, but a failure may be reported late and without its cause (see `backlog`).  `on_start` gets the run
+    before its first step, and must not change it."""
     began, began_cpu = time.perf_counter_ns(), time.process_time_ns()
     code, rule, what, traceback_text, run = OK, "", "", "", None
     known_limit = None
     try:
         with shortened(plan.durations), nullcontext() if exact else batched():
             run = Run(plan, listener, hashed)
+            if on_start is not None:
+                on_start(run)
             run.all()
     except Violation as violation:
         if violation.known_limit is not None and run is not None:

@@ -1,6 +1,7 @@
 """This module sets up the standard output of the simulator's commands.
 
-Invariant: neither a closed pipe nor a character outside of the locale's encoding causes a traceback.
+Invariant: a closed pipe, Ctrl-C, and a character outside of the locale's encoding cause no traceback, which in these
+commands means that a node has crashed.
 """
 
 import errno
@@ -12,15 +13,20 @@ from typing import Final
 
 PIPE_CLOSED: Final = 141
 """The exit code that a shell reports for a process that SIGPIPE ended."""
+INTERRUPTED: Final = 130
+"""The exit code that a shell reports for a process that Ctrl-C ended."""
 
 
 def printing(command: Callable[[], int]) -> int:
-    """Run a command with UTF-8 output; returns its exit code, or PIPE_CLOSED (`sim explain | head`)."""
+    """Run a command with UTF-8 output; returns its exit code, INTERRUPTED, or PIPE_CLOSED (`sim explain | head`)."""
     if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(encoding="utf-8", errors="backslashreplace")
     try:
         code = command()
         sys.stdout.flush()
+    except KeyboardInterrupt as interrupt:
+        print("sim: interrupted", *interrupt.args, file=sys.stderr)
+        return INTERRUPTED
     except OSError as error:
         if error.filename or error.errno not in (errno.EPIPE, errno.EINVAL):  # Windows reports EINVAL.
             raise

@@ -231,20 +231,15 @@ def about_from_json(text: str) -> About | None:
 
 
 def described(plan: Plan) -> list[str]:
-    """A short description of the plan."""
-    kinds: dict[str, int] = {}
-    for fault in plan.faults:
-        kinds[fault.kind] = kinds.get(fault.kind, 0) + 1
+    """Describe the phases, settings, topics and clients of the plan. `report/overview.py` has its seed, workloads and
+    faults."""
     lines = [
-        f"seed {plan.seed}" + ("  BEYOND the fault budget: detect and refuse, never wrong data" if plan.beyond else ""),
         f"phases {plan.safety_ms / 1000:g} s with faults, then at most {plan.liveness_ms / 1000:g} s to finish",
         "off " + (" ".join(plan.off) or "nothing"),
         f"steps are {'' if plan.tied else 'not '}compared with the specifications",
         "net " + _options(plan.net),
         "disk " + _options(plan.disk),
     ]
-    if plan.workloads:
-        lines.append("workloads " + " ".join(plan.workloads))
     if plan.durations:
         lines.append("durations " + _options(plan.durations))
     if plan.dead:
@@ -262,7 +257,6 @@ def described(plan: Plan) -> list[str]:
             f"client {client.name} {client.kind} from {client.start_ms} ms, {client.ops} ops every"
             f" {client.gap_ms} ms {_options(client.options)}"
         )
-    lines.append(f"faults {len(plan.faults)}: " + " ".join(f"{kind}={n}" for kind, n in sorted(kinds.items())))
     return lines
 
 

@@ -49,7 +49,7 @@ TRACEBACK_LINES = 12
 """How many of the last lines of a traceback are shown."""
 
 
-def summary(outcome: Outcome, cpu_s: float) -> list[str]:
+def summary(outcome: Outcome, cpu_s: float, *, with_details: bool = False) -> list[str]:
     """Summarise a successful run in a few lines: the verdict, the faults that took effect, the operator's acts, the
     account of records with the causes of each loss, and what was and was not checked. `cpu_s` is its processor time."""
     simulated = outcome.simulated_ms / 1000
@@ -65,7 +65,7 @@ def summary(outcome: Outcome, cpu_s: float) -> list[str]:
         *_labelled("account", account_lines(tallies)),
         *_labelled("lost", [f"{count:,} of {what}" for what, count in outcome.losses.items()]),
         *_labelled("spec steps", _ranked(compared_steps(tallies))),
-        *_labelled("not checked", unchecked(tallies)),
+        *_labelled("not checked", unchecked(tallies, with_names=with_details)),
     ]
 
 

@@ -5,6 +5,7 @@ Invariant: every measurement is printed with its conditions, and each failing se
 
 import gc
 import multiprocessing
+import signal
 import sys
 import time
 from concurrent.futures import ProcessPoolExecutor
@@ -77,8 +78,15 @@ def workers(jobs: int, *, fresh: bool = False) -> ProcessPoolExecutor:
     if sys.platform == "win32":
         jobs = min(jobs, 61)  # ProcessPoolExecutor refuses more there.
     return ProcessPoolExecutor(
-        jobs, multiprocessing.get_context("spawn"), collect_seldom, max_tasks_per_child=1 if fresh else None
+        jobs, multiprocessing.get_context("spawn"), _prepare_worker, max_tasks_per_child=1 if fresh else None
     )
+
+
+def _prepare_worker() -> None:
+    """Let Ctrl-C end a process of the pool at once and without a traceback; the command itself reports it."""
+    if signal.getsignal(signal.SIGINT) is signal.default_int_handler:
+        signal.signal(signal.SIGINT, signal.SIG_DFL)
+    collect_seldom()
 
 
 def collect_seldom() -> None:

@@ -4,6 +4,7 @@ Invariant: writing a trace does not change the run.
 """
 
 import json
+from collections.abc import Callable
 from pathlib import Path
 
 import attrs
@@ -13,21 +14,23 @@ from odradek.core.types import MS
 from odradek.sim.checkers.refinement.walk_trace import WalkTrace
 from odradek.sim.clients.history import Entry
 from odradek.sim.plans.plan import Plan
-from odradek.sim.run import OK, Outcome, perform
+from odradek.sim.run import OK, Outcome, Run, perform
 from odradek.sim.world import Step
 from odradek.sim.world.canon import canonical_text
 from odradek.specs.checker.trace import TraceError
 
 
-def traced(plan: Plan, path: Path) -> Outcome:
+def traced(plan: Plan, path: Path, on_start: Callable[[Run], None] | None = None) -> Outcome:
     """Run a plan, and write one JSON line for each step to `path`. A line has the fields "step", "t_ms" and "who", and
     then "event" and "effects" for a step of a node, or "said" for any other step. A received frame is written in
     hexadecimal."""
     with path.open("w", encoding="utf-8") as file:
-        return perform(plan, lambda step: print(line(step), file=file))
+        return perform(plan, lambda step: print(line(step), file=file), on_start=on_start)
 
 
-def walked(plan: Plan, module: str, path: Path, revision: str = "") -> Outcome:
+def walked(
+    plan: Plan, module: str, path: Path, revision: str = "", on_start: Callable[[Run], None] | None = None
+) -> Outcome:
     """Run a plan while checking it against the TLA+ specifications, and write the actions that it took in the
     specification `module` to the file, one on each line.
 
@@ -36,7 +39,7 @@ def walked(plan: Plan, module: str, path: Path, revision: str = "") -> Outcome:
     """
     walk_trace = WalkTrace(module)
     with walk_trace.recording():
-        outcome = perform(attrs.evolve(plan, tied=True))
+        outcome = perform(attrs.evolve(plan, tied=True), on_start=on_start)
     try:
         walk_trace.write(path, plan.seed, revision)
     except TraceError:

@@ -42,8 +42,9 @@ def compared_steps(tallies: Mapping[str, int]) -> dict[str, int]:
     return steps
 
 
-def unchecked(tallies: Mapping[str, int]) -> list[str]:
-    """Return a sentence for each kind of check that a run has left out or ended early."""
+def unchecked(tallies: Mapping[str, int], *, with_names: bool = True) -> list[str]:
+    """Return a sentence for each kind of check that a run has left out or ended early. Without `with_names`, the
+    specifications and obligations that the run never met are only counted."""
     sentences = [text for counter, text in PHASES_CUT_SHORT.items() if tallies.get(counter)]
     if BEYOND_FROM in tallies:
         sentences.append(
@@ -54,10 +55,13 @@ def unchecked(tallies: Mapping[str, int]) -> list[str]:
         sentences.append("recoveries on copies of the disks")
     sentences += _ended_comparisons(tallies)
     compared = compared_steps(tallies)
-    if never := [module for module in COMPARABLE if module not in compared]:
-        sentences.append(f"specifications that never applied: {', '.join(never)}")
-    if never := never_arose(tallies):
-        sentences.append(f"obligations that never arose: {', '.join(never)}")
+    never_met = {
+        "specifications that never applied": [module for module in COMPARABLE if module not in compared],
+        "obligations that never arose": never_arose(tallies),
+    }
+    for what, names in never_met.items():
+        if names:
+            sentences.append(f"{what}: {', '.join(names) if with_names else f'{len(names)} (--details names them)'}")
     return sentences
 
 

@@ -1,6 +1,7 @@
 """The command line."""
 
 import json
+import re
 import subprocess
 import sys
 
@@ -10,8 +11,10 @@ from odradek.sim import main as command
 from odradek.sim.history.judge import judge
 from odradek.sim.plans.draw import draw_plan
 from odradek.sim.plans.plan import configured, to_json
+from odradek.sim.report import progress
+from odradek.sim.report.overview import overview
 from odradek.sim.run import CRASH, OK, STUCK, WRONG
-from odradek.sim.terminal import PIPE_CLOSED
+from odradek.sim.terminal import INTERRUPTED, PIPE_CLOSED
 from odradek.sim.world import Violation
 from odradek.specs import main as specs
 
@@ -22,12 +25,56 @@ def test_the_exit_codes_are_what_is_promised():
     assert (OK, CRASH, WRONG, STUCK) == (0, 1, 2, 3)
 
 
-def test_a_good_run_prints_its_plan_first_and_its_hash_last(capsys):
+def test_a_good_run_says_in_three_lines_what_it_has_drawn_and_then_its_verdict(capsys):
     assert command.main(["run", "--seed", "ab12", *FEW]) == OK
 
     lines = capsys.readouterr().out.splitlines()
+    assert [line.split()[0] for line in lines[:5]] == ["seed", "nodes", "workloads", "faults", "ok"]
     assert lines[0].startswith("seed ab12")
-    assert any(line.startswith("ok  ") and "hash" in line for line in lines)
+    assert "--nodes 3 also tests replication" in lines[1]
+    assert "hash" in lines[4]
+
+
+def test_the_plan_and_the_names_of_unused_checks_come_on_request(capsys):
+    command.main(["run", "--details", "--seed", "3", *FEW])
+
+    plan, _, verdict = capsys.readouterr().out.partition("\nok  ")
+    assert "\nclient " in plan
+    assert "PartitionReplication" in verdict.partition("not checked")[2]
+
+
+def test_the_overview_counts_the_faults_of_a_bad_machine():
+    plan = draw_plan("7", nodes=3, workloads=("bad-machine",))
+
+    assert not plan.faults
+    assert "=1" in overview(plan)[-1]
+
+
+def test_a_terminal_sees_the_progress_which_is_erased_at_the_end(capsys, monkeypatch):
+    monkeypatch.setattr(progress, "INTERVAL_S", 0.001)
+    monkeypatch.setattr(sys.stderr, "isatty", lambda: True)
+    command.main(["run", "--quiet", "--seed", "3", *FEW])
+    on_terminal = capsys.readouterr()
+    monkeypatch.undo()
+    command.main(["run", "--quiet", "--seed", "3", *FEW])
+    in_file = capsys.readouterr()
+
+    assert re.search(r"\rstep \d+ at simulated [\d.]+ s, \w+ing", on_terminal.err)
+    assert on_terminal.err.split("\r")[-2].isspace()
+    assert in_file.err == ""
+    assert re.findall(r"hash \w+", on_terminal.out) == re.findall(r"hash \w+", in_file.out)
+
+
+def test_an_interrupted_run_names_its_step_and_gives_no_verdict(capsys, monkeypatch):
+    def interrupt(*_, **__):
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr("odradek.sim.checkers.model.Model.ack", interrupt)
+
+    assert command.main(["run", "--quiet", "--seed", "3", *FEW]) == INTERRUPTED
+    printed = capsys.readouterr()
+    assert printed.out == ""
+    assert re.fullmatch(r"sim: interrupted in seed 3, without a verdict: step [1-9]\d* at .*faults\n", printed.err)
 
 
 def test_a_good_run_ends_with_what_it_has_not_checked_and_prints_its_counts_on_request(capsys):
@@ -35,7 +82,7 @@ def test_a_good_run_ends_with_what_it_has_not_checked_and_prints_its_counts_on_r
     short = capsys.readouterr().out
     command.main(["run", "--quiet", "--counts", "--seed", "3", *FEW])
 
-    assert "PartitionReplication" in short.partition("not checked")[2]
+    assert re.search(r"specifications that never applied: \d+", short.partition("not checked")[2])
     assert "client operations" not in short
     assert "client operations" in " ".join(capsys.readouterr().out.split())
 
@@ -194,4 +241,7 @@ def test_every_command_explains_itself(name, capsys):
 
 
 def test_the_help_begins_with_the_command_for_a_users_service():
-    assert command.parser().format_help().split("  COMMAND\n")[1].split()[0] == "service"
+    for_users, _, for_maintainers = command.parser().format_help().partition("for the maintainers")
+
+    assert re.findall(r"(?m)^  ([a-z]+)  ", for_users) == ["service", "run", "explain", "shrink", "replay"]
+    assert "canaries" in for_maintainers

@@ -8,6 +8,7 @@ import pytest
 from odradek.core.configs import parse_broker
 from odradek.sim.plans.draw import NEVER_OFF, draw_fixed, draw_plan
 from odradek.sim.plans.plan import described, from_json, to_json
+from odradek.sim.report.overview import overview
 from odradek.sim.world import faults
 
 SEEDS = [str(number) for number in range(40)]
@@ -117,7 +118,7 @@ def test_the_description_names_every_limit_and_every_client():
 def test_a_plan_beyond_the_budget_says_so():
     plan = attrs.evolve(draw_plan("3"), beyond=True)
 
-    assert "BEYOND" in described(plan)[0]
+    assert "BEYOND" in overview(plan)[0]
 
 
 def test_nodes_whose_voters_come_and_go_are_told_whom_to_ask():

@@ -1,0 +1,28 @@
+"""This module says in three lines what a seed has drawn. `described` in `plans/plan.py` has the details."""
+
+from collections import Counter
+
+from odradek.sim.plans.plan import Plan
+from odradek.sim.workloads import bad_machine
+
+
+def overview(plan: Plan) -> list[str]:
+    """Return the line with the seed, which scripts read, and one line each for its nodes, workloads and faults."""
+    beyond = "  BEYOND the fault budget: detect and refuse, never wrong data" if plan.beyond else ""
+    hint = "; --nodes 3 also tests replication" if len(plan.nodes) == 1 else ""
+    return [
+        f"seed {plan.seed}{beyond}",
+        f"nodes {len(plan.nodes)}, topics {len(plan.topics)}, clients {len(plan.clients)}{hint}",
+        f"workloads {' '.join(plan.workloads) or 'none'}",
+        _faults_line(plan),
+    ]
+
+
+def _faults_line(plan: Plan) -> str:
+    """Count the faults by kind. The workload `bad-machine` keeps its faults in the options of a client."""
+    kinds = Counter(fault.kind for fault in plan.faults)
+    for client in plan.clients:
+        if client.kind == bad_machine.NAME:
+            kinds.update(fault for fault, _role in client.options["episodes"])
+    counts = " ".join(f"{kind}={count}" for kind, count in sorted(kinds.items()))
+    return f"faults {kinds.total()}: {counts or 'none'}"
