@@ -291,8 +291,8 @@ class Limits:
     tier_downloads: int = 8
     """Chunks that are downloaded at a time, and the same number of manifests and indexes."""
     tier_download_bytes: int = 32 * MIB
-    """Bytes of the chunks that are downloaded at a time, and the same amount of manifests and indexes. Each kind of work
-    that reads records back has this amount too. One download may be larger."""
+    """Bytes of the chunks that are downloaded at a time, and the same amount of manifests and indexes. Each kind of
+    work that reads records back has this amount too. One download may be larger."""
     tier_downloads_waiting: int = 10_000
     """Downloads that wait to start."""
     tier_memory_bytes: int = 32 * MIB
