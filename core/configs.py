@@ -6,14 +6,14 @@ each other.  Reading files and environment variables is left to the caller.
 Invariant: every `BrokerConfig` and `TopicConfig` is valid; invalid text raises `ConfigError`.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
 from odradek.core.config.access import access_warnings, check_access
 from odradek.core.config.authentication import AUTHENTICATION, HOST_CHECK, definition_of
 from odradek.core.config.broker import BROKER, SINGLE_NODE_DEFAULTS
 from odradek.core.config.connections import OVERRIDES, limits_by_address
-from odradek.core.config.groups import POLICIES, assignor_warnings
+from odradek.core.config.groups import POLICIES, STANDBY_TAGS, assignor_warnings, check_standby_tags
 from odradek.core.config.memory import KEY_MAP_SIZE, key_map_bytes
 from odradek.core.config.node import Listener, NodeTopology, QuorumVoter, parse_topology
 from odradek.core.config.operating import http_address
@@ -24,6 +24,7 @@ from odradek.core.config.setting import (
     ConfigType,
     Setting,
     Value,
+    Violation,
     all_of,
     default,
     read,
@@ -31,7 +32,7 @@ from odradek.core.config.setting import (
     similar,
     strongest,
 )
-from odradek.core.config.tiering import check_tiered
+from odradek.core.config.tiering import check_tiered, tiered_violations
 from odradek.core.config.topic import ACCEPTED, DECOMPRESSED_MAX, SEGMENT_BYTES_MIN, SMALL_SEGMENTS, TOPIC
 from odradek.core.config.topic import REFUSED as TOPIC_REFUSED
 from odradek.core.config.topic_policy import check_name_rule
@@ -398,12 +399,21 @@ def parse_broker(properties: Mapping[str, str], *, checks_security: bool = True)
     """
     own, others, warnings = _sorted_out(properties)
     config = _broker(own, own)._replace(without_effect=tuple(others), ignored=others, warnings=tuple(warnings))
+    if config.log_retention_ms == 0:
+        raise _erases_everything(next(name for name in _RETENTIONS if name in own))
     if checks_security and (config.secured or any(map(definition_of, own))):
         from odradek.core.config.secured import check, unused  # noqa: PLC0415 - start-up time
 
         check(config)
         config = config._replace(without_effect=tuple(sorted((*others, *unused(config)))))
     return _with_values_in_force(config)
+
+
+def parse_stored(properties: Mapping[str, str]) -> BrokerConfig:
+    """Parse the properties that a broker of any release has run with, even if no node may start with them now. Raises
+    `ConfigError`."""
+    own, _, _ = _sorted_out(properties)
+    return _broker(own, own)
 
 
 def _with_values_in_force(config: BrokerConfig) -> BrokerConfig:
@@ -462,19 +472,20 @@ def apply_dynamic(
     The controller checks a change against its own file and settings only. So the stored limits for addresses may admit
     no client on this node, which then keeps the limits of its file.
     """
-    dynamic = _in_effect(cluster) | _in_effect(broker)
+    dynamic = stored_in_effect(cluster) | stored_in_effect(broker)
     try:
         return _overridden(static, dynamic), ""
     except ConfigError as error:
-        if error.name not in _ADDRESS_LIMITS:
+        if error.name not in ADDRESS_LIMITS:
             raise
-        usable = {name: text for name, text in dynamic.items() if name not in _ADDRESS_LIMITS}
+        usable = {name: text for name, text in dynamic.items() if name not in ADDRESS_LIMITS}
         return _overridden(static, usable), error.message
 
 
 def check_dynamic(static: BrokerConfig, cluster: Mapping[str, str], broker: Mapping[str, str]) -> None:
-    """Raise `ConfigError` if the cluster's and a broker's dynamic settings contradict each other or the static ones."""
-    _overridden(static, _in_effect(cluster) | _in_effect(broker))
+    """Raise `ConfigError` if the limits for addresses in the cluster's, a broker's and the static settings together
+    admit no client."""
+    _overridden(static, stored_in_effect(cluster) | stored_in_effect(broker))
 
 
 def _overridden(static: BrokerConfig, dynamic: Mapping[str, str]) -> BrokerConfig:
@@ -482,7 +493,7 @@ def _overridden(static: BrokerConfig, dynamic: Mapping[str, str]) -> BrokerConfi
     return config._replace(**{field: getattr(static, field) for field in _STATIC_FIELDS})
 
 
-def _in_effect(stored: Mapping[str, str]) -> dict[str, str]:
+def stored_in_effect(stored: Mapping[str, str]) -> dict[str, str]:
     """The stored settings that are dynamic and valid. Earlier releases stored any text under a name that they did not
     know; such text is ignored."""
     known = {name: text for name, text in stored.items() if name in BROKER and BROKER[name].dynamic}
@@ -538,30 +549,71 @@ def _check_replicas(name: str, replicas: tuple[str, ...]) -> None:
             )
 
 
-def check_topic_settings(overrides: Mapping[str, str], broker: BrokerConfig, internal: bool) -> TopicConfig:
+def check_topic_settings(
+    overrides: Mapping[str, str], broker: BrokerConfig, internal: bool, stored: Mapping[str, str] | None = None
+) -> TopicConfig:
     """Build a topic's configuration like `topic_config`, with the further checks for a client's request. An `internal`
-    topic must keep the usual minimum segment size. Raises `ConfigError`."""
+    topic must keep the usual minimum segment size. Raises `ConfigError`.
+
+    `stored` are the present overrides of a topic that exists. It may keep a violation that it has already, which a
+    change of the brokers' defaults can have caused.
+    """
     config = topic_config(overrides, broker)
-    _check_gzip_level(overrides)
+    if _GZIP_LEVEL in overrides and overrides[_GZIP_LEVEL] != (stored or {}).get(_GZIP_LEVEL):
+        _check_gzip_level(config.compression_gzip_level)
     if internal and config.segment_bytes < SEGMENT_BYTES_MIN:
         name = SMALL_SEGMENTS.name
         raise ConfigError(name, f"{name} of an internal topic must be at least {SEGMENT_BYTES_MIN}")
-    least, most = config.min_compaction_lag_ms, config.max_compaction_lag_ms
-    if least > most:
-        name = "min.compaction.lag.ms"
-        raise ConfigError(name, f"{name} ({least}) is more than max.compaction.lag.ms ({most})")
     if config.remote_storage_enable:
         compacts = "compact" in overrides.get("cleanup.policy", broker.log_cleanup_policy)
-        check_tiered(config, broker.remote_storage_url, compacts)
+        check_tiered(broker.remote_storage_url, compacts)
+    for violation in _topic_violations(config):
+        if stored is None or violation not in _topic_violations(topic_config(stored, broker)):
+            raise ConfigError(violation.names[0], violation.message)
     return config
 
 
-def _check_gzip_level(texts: Mapping[str, str]) -> None:
-    """Raise `ConfigError` if `texts` sets `compression.gzip.level` to 0, as Kafka does. The range of the setting cannot
-    exclude 0, because earlier releases stored that value."""
-    name = "compression.gzip.level"
-    if name in texts and read(BROKER[name], texts[name]) == 0:
-        raise ConfigError(name, f"Invalid value 0 for configuration {name}: Value must be between 1 and 9, or -1")
+def _topic_violations(topic: TopicConfig) -> Iterator[Violation]:
+    yield from compaction_violations(topic)
+    if topic.remote_storage_enable:
+        yield from tiered_violations(topic)
+
+
+def compaction_violations(topic: TopicConfig) -> Iterator[Violation]:
+    """Yield a violation if a record of this topic would have to be compacted before it may be."""
+    least, most = "min.compaction.lag.ms", "max.compaction.lag.ms"
+    if topic.min_compaction_lag_ms > topic.max_compaction_lag_ms:
+        message = f"{least} ({topic.min_compaction_lag_ms}) is more than {most} ({topic.max_compaction_lag_ms})"
+        yield Violation((least, most), message)
+
+
+def _check_gzip_level(level: Value) -> None:
+    """Raise `ConfigError` if `compression.gzip.level` is 0, as Kafka does. The range of the setting cannot exclude 0,
+    because earlier releases stored that value."""
+    if level == 0:
+        why = "Value must be between 1 and 9, or -1"
+        raise ConfigError(_GZIP_LEVEL, f"Invalid value 0 for configuration {_GZIP_LEVEL}: {why}")
+
+
+def check_default(name: str, text: str) -> None:
+    """Raise `ConfigError` if this broker setting is a default, and the topics or groups that inherit it could not have
+    this value. As in Kafka, only a single topic may have a retention of 0.
+
+    The range of the broker setting itself is wider, because earlier releases have stored such values.
+    """
+    if name == f"group.{STANDBY_TAGS}":
+        check_standby_tags(name, text, read(BROKER[name], text))
+    elif name in _HEIRS:
+        value = read(BROKER[name]._replace(minimum=_HEIRS[name].minimum, maximum=_HEIRS[name].maximum), text)
+        if name == _GZIP_LEVEL:
+            _check_gzip_level(value)
+        if name in _RETENTIONS and value == 0:
+            raise _erases_everything(name)
+
+
+def _erases_everything(name: str) -> ConfigError:
+    why = "it erases the records of every topic without a retention of its own. Use -1 for no limit, or at least 1"
+    return ConfigError(name, f"Invalid value 0 for configuration {name}: {why}")
 
 
 def check_broker_setting(name: str, text: str | None = None) -> Setting:
@@ -588,11 +640,8 @@ def check_broker_settings(texts: Mapping[str, str], for_all: bool = False) -> No
     for name, text in texts.items():
         try:
             setting = check_broker_setting(name, text)
-            if setting.range_for_clients is not None:
-                minimum, maximum = setting.range_for_clients
-                setting = setting._replace(minimum=minimum, maximum=maximum)
             read(setting, text)
-            _check_gzip_level({name: text})
+            check_default(name, text)
             check_name_rule({name: text})
             if for_all and setting.per_broker:
                 why = "Cannot update these configs at default cluster level, broker id must be specified"
@@ -603,8 +652,16 @@ def check_broker_settings(texts: Mapping[str, str], for_all: bool = False) -> No
         raise all_of(errors)
 
 
-_ADDRESS_LIMITS = ("max.connections.per.ip", OVERRIDES.name)
-"""The only dynamic settings that are checked against each other."""
+ADDRESS_LIMITS = ("max.connections.per.ip", OVERRIDES.name)
+"""The only dynamic settings that a `BrokerConfig` cannot have in every combination."""
+
+_GZIP_LEVEL = "compression.gzip.level"
+
+_RETENTIONS = ("log.retention.ms", "log.retention.minutes", "log.retention.hours")
+"""The settings for the default retention, in order of precedence."""
+
+_HEIRS = {row.synonyms[0][0]: row for row in ACCEPTED.values() if row.synonyms}
+"""The topic settings that have a default in the broker, by the name of that default."""
 
 _STATIC_FIELDS = (*NodeTopology._fields, "without_effect", "ignored", "warnings", "adjusted")
 
@@ -685,20 +742,19 @@ def _check_agreement(config: BrokerConfig) -> None:
     if config.group_consumer_migration_policy.lower() not in POLICIES:
         name = "group.consumer.migration.policy"
         raise ConfigError(name, f"{name} must be one of {', '.join(POLICIES)}")
-    for less, more in _ORDERED:
+    for less, more in _WAITS:
         least, most = getattr(config, BROKER[less].field), getattr(config, BROKER[more].field)
         if least > most:
             raise ConfigError(less, f"{least} is more than {more} ({most})")
 
 
-_ORDERED = (
-    ("group.streams.num.standby.replicas", "group.streams.max.standby.replicas"),
-    ("group.min.session.timeout.ms", "group.max.session.timeout.ms"),
+_WAITS = (
     ("broker.heartbeat.interval.ms", "broker.session.timeout.ms"),
     ("replica.fetch.wait.max.ms", "replica.socket.timeout.ms"),
     ("replica.fetch.wait.max.ms", "replica.lag.time.max.ms"),
 )
-"""Pairs of settings: the first must not be larger than the second."""
+"""The waits between nodes, each with a timeout into which it must fit. `quorum.defaults` checks the settings that
+topics and groups inherit."""
 
 
 def _unreadable(texts: Mapping[str, str]) -> list[ConfigError]:

@@ -1,8 +1,8 @@
 """This module warns the operator of conditions that work today and will cause trouble later.
 
-These are internal topics with too few replicas, settings in the file of a node that does not read them, cluster
-settings that are weaker than the broker's own, and totals near their limits.  The checks read the committed metadata
-and this node's settings.
+These are internal topics with too few replicas, settings in the file of a node that does not read them, invalid
+defaults in that file, cluster settings that are weaker than the broker's own, and totals near their limits.  The checks
+read the committed metadata and this node's settings.
 
 Invariant: a warning is written when its cause appears, and not again while the cause lasts.  Nothing else changes.
 """
@@ -20,12 +20,14 @@ from odradek.core.config.node import BROKER_ROLE, CONTROLLER_ROLE
 from odradek.core.config.setting import ReadBy, Setting, safest
 from odradek.core.config.totals import NEARLY_FULL
 from odradek.core.configs import BROKER, BrokerConfig
+from odradek.core.quorum.defaults import violations
 from odradek.core.quorum.image import BROKER_RESOURCE, Image
 from odradek.core.quorum.placement import machine_count
 from odradek.core.services import NodeServices
 
 TOO_FEW_REPLICAS: Final = "an internal topic has too few replicas: its clients stop when one broker does"
 NOT_READ: Final = "a setting has no effect on a node with this role"
+INVALID_DEFAULTS: Final = "the node's file has defaults that a topic or a group could not have: correct them"
 WEAKENED: Final = "the cluster has a weaker value than this broker's file, and the cluster's is in force"
 
 Finding = tuple[str, tuple[tuple[str, Any], ...]]
@@ -35,12 +37,13 @@ Finding = tuple[str, tuple[tuple[str, Any], ...]]
 class Advice:
     """Each node has one `Advice`, which checks every new metadata image and logs the warnings that are new."""
 
-    __slots__ = ("_broker", "_logged", "_misplaced", "shortfalls")
+    __slots__ = ("_broker", "_logged", "_of_file", "shortfalls")
 
     def __init__(self, broker: NodeServices) -> None:
         self._broker = broker
-        self._misplaced = list(_misplaced(broker.config))
-        """The findings about settings that have no effect on this node. They never change."""
+        self._of_file = list(_misplaced(broker.config))
+        """The findings about this node's file. They never change."""
+        self._of_file += [_finding(INVALID_DEFAULTS, why=violation.message) for violation in violations(broker.config)]
         self._logged: list[Finding] = []
         """The findings of the last review, which have been logged already."""
         self.shortfalls: list[ReplicaShortfall] = []
@@ -49,7 +52,7 @@ class Advice:
     def review(self, image: Image, out: Out) -> None:
         """Check a changed image, and log the new findings. The work does not grow with the number of topics."""
         config = self._broker.config
-        findings = self._misplaced.copy()
+        findings = self._of_file.copy()
         if BROKER_ROLE in config.process_roles:
             self.shortfalls = _shortfalls(image, config)
             findings += [

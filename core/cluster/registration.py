@@ -24,6 +24,7 @@ from odradek.core.cluster.stalled_leaders import StalledLeaders
 from odradek.core.config.node import protocol_code
 from odradek.core.errors import ErrorCode
 from odradek.core.quorum.brokers import EMPTY_DIRECTORY, FATAL_REGISTRATION_ERRORS, rejection_message
+from odradek.core.quorum.defaults import violations
 from odradek.core.quorum.features import supported
 from odradek.core.quorum.log_ends import REPORTS_LOGS
 from odradek.core.quorum.partitions import HANDS_OVER
@@ -46,6 +47,10 @@ RETRY_MS: Final = 100
 NO_CONTROLLER_MS: Final = 2_000
 """How long a broker in controlled shutdown waits for an active controller before it stops anyway, because the whole
 cluster may be stopping."""
+
+REFUSED_VOTER_MS: Final = 1_000
+"""How long a voter stays in the quorum after a new cluster has refused its defaults. The other voters probably have the
+same file, and need a quorum to learn that they are refused too."""
 
 NOT_REGISTERED_ERRORS: Final = (ErrorCode.STALE_BROKER_EPOCH, ErrorCode.BROKER_ID_NOT_REGISTERED)
 """These errors mean that the controller no longer has this broker's registration."""
@@ -83,6 +88,7 @@ class BrokerRegistration:
         "_deposed",
         "_host",
         "_in_flight",
+        "_is_refused",
         "_leave_by",
         "_no_response_since",
         "_sent_at",
@@ -102,6 +108,8 @@ class BrokerRegistration:
         """The time at which a controlled shutdown ends even without the controller's permission."""
         self._no_response_since: Instant = 0
         """During a controlled shutdown: since when no controller has responded without an error."""
+        self._is_refused = False
+        """Whether the controller has refused the defaults in this broker's file, so that the node is about to halt."""
         self.log_reports = LogReports(broker)
         """The logs whose ends the heartbeats report."""
         self._stalled_leaders = StalledLeaders(broker)
@@ -141,7 +149,9 @@ class BrokerRegistration:
     def expire(self, now: Now, out: Out) -> None:
         """Handle the timer: send the heartbeat or retry that is due, or stop if the controlled shutdown has timed
         out."""
-        if (
+        if self._is_refused:
+            self._halt_for_defaults(out)
+        elif (
             self.state is RegistrationState.LEAVING
             and min(self._leave_by, self._no_response_since + NO_CONTROLLER_MS * MS) <= now.mono
         ):
@@ -246,12 +256,29 @@ class BrokerRegistration:
         if code in FATAL_REGISTRATION_ERRORS:
             self._host.refused(rejection_message("broker", code), out)
             return
-        if code in NOT_REGISTERED_ERRORS and self.state is not RegistrationState.LEAVING:
+        if code is ErrorCode.INVALID_CONFIG:
+            self._defaults_refused(now, out)
+        elif code in NOT_REGISTERED_ERRORS and self.state is not RegistrationState.LEAVING:
             out.note("this broker is no longer registered, and registers again", code=code.name)
             self.state = RegistrationState.AWAY
             self._send_next(now, out)
         else:
             self._schedule(RETRY_MS, now)
+
+    def _defaults_refused(self, now: Now, out: Out) -> None:
+        """Halt because a new cluster has refused the defaults in this broker's file. One of several voters waits."""
+        raft = self._broker.metadata.raft
+        assert raft is not None
+        self.state = RegistrationState.GONE
+        if len(raft.voters.ids) > 1 and raft.voters.has(raft.key):
+            self._is_refused = True
+            self._schedule(REFUSED_VOTER_MS, now)
+        else:
+            self._halt_for_defaults(out)
+
+    def _halt_for_defaults(self, out: Out) -> None:
+        reasons = "; ".join([violation.message for violation in violations(self._broker.config)])
+        self._host.refused(f"{reasons}. A new cluster does not start with that: correct the node's settings", out)
 
     def _registered(self, epoch: int, now: Now, out: Out) -> None:
         self._broker.epoch = epoch
@@ -337,4 +364,5 @@ def registration(broker: ClusterServices, directory_id: bytes, whole: bool, rng:
         rack=config.broker_rack,
         log_dirs=(directory_id,),
         previous_broker_epoch=previous_epoch,
+        has_invalid_defaults=bool(violations(config)),
     )

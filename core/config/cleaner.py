@@ -31,11 +31,7 @@ CLEANER = (
         "1.7976931348623157E308",
         "Bytes per second that compaction may read and write together.",
     ),
-    _dynamic("max.compaction.lag.ms", _LONG, LONG_MAX, "Default of the topic setting max.compaction.lag.ms.")._replace(
-        range_for_clients=(1, None)
-    ),
-    _dynamic("min.cleanable.ratio", _DOUBLE, 0.5, "Default of the topic setting min.cleanable.dirty.ratio.")._replace(
-        range_for_clients=(0, 1)
-    ),
+    _dynamic("max.compaction.lag.ms", _LONG, LONG_MAX, "Default of the topic setting max.compaction.lag.ms."),
+    _dynamic("min.cleanable.ratio", _DOUBLE, 0.5, "Default of the topic setting min.cleanable.dirty.ratio."),
     _dynamic("min.compaction.lag.ms", _LONG, 0, "Default of the topic setting min.compaction.lag.ms."),
 )

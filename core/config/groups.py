@@ -4,10 +4,10 @@ A setting `NAME` of a group replaces the broker's `group.NAME`.  If the broker h
 `group.consumer.min.session.timeout.ms`.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, Final
 
-from odradek.core.config.setting import INT_MAX, ConfigType, Setting, shown
+from odradek.core.config.setting import INT_MAX, ConfigError, ConfigType, Setting, Value, Violation, shown
 from odradek.core.config.shares import SHARE_DELAYS, SHARE_TEXTS, SHARES
 
 POLICIES: Final = ("bidirectional", "upgrade", "downgrade", "disabled")
@@ -30,9 +30,12 @@ _KNOWN_ASSIGNORS: Final = {
 }
 """For each setting that lists assignors: the short name of every assignor that exists here, by its spellings."""
 
+_TYPES: Final = ("consumer", "share", "streams")
+"""The types of groups whose timing the broker sets."""
+
 _TIMES: Final[tuple[Any, ...]] = tuple(
     (f"{kind}.{name}", *rest)
-    for kind in ("consumer", "share", "streams")
+    for kind in _TYPES
     for name, *rest in (
         ("session.timeout.ms", 1, 45_000, 45_000, 60_000, "Milliseconds without a heartbeat that end a session."),
         ("heartbeat.interval.ms", 1, 5_000, 5_000, 15_000, "Milliseconds between two heartbeats of a member."),
@@ -169,6 +172,30 @@ GROUPS: Final = (
     ),
 )
 """The definitions of the broker settings that concern consumer, share and streams groups."""
+
+
+def session_violations(value_of: Callable[[str], int]) -> Iterator[Violation]:
+    """Yield a violation for each type of group whose sessions would end between two heartbeats. `value_of` returns the
+    value of a group's setting."""
+    for kind in _TYPES:
+        session, heartbeat = f"{kind}.session.timeout.ms", f"{kind}.heartbeat.interval.ms"
+        if value_of(session) <= value_of(heartbeat):
+            yield Violation((session, heartbeat), f"{session} must be greater than {heartbeat}")
+
+
+def classic_violations(shortest_ms: int, longest_ms: int) -> Iterator[Violation]:
+    """Yield a violation if these bounds of the broker allow no session timeout. A member of a classic group chooses
+    its own, so none could join."""
+    if shortest_ms > longest_ms:
+        least, most = "group.min.session.timeout.ms", "group.max.session.timeout.ms"
+        why = "so no member can join a classic group"
+        yield Violation((least, most), f"{least}={shortest_ms} is more than {most}={longest_ms}, {why}")
+
+
+def check_standby_tags(name: str, text: str, tags: Value) -> None:
+    """Raise `ConfigError` if the text of `STANDBY_TAGS`, or of its default, has more elements than its value `tags`."""
+    if isinstance(tags, tuple) and 0 < len(tags) <= text.count(","):
+        raise ConfigError(name, f"{name} must not contain duplicate tag keys.")
 
 
 def assignor_warnings(properties: Mapping[str, str]) -> list[tuple[str, str]]:

@@ -45,6 +45,14 @@ class ConfigError(Exception):
         one sentence."""
 
 
+class Violation(NamedTuple):
+    """A rule that the values of one or more settings break."""
+
+    names: tuple[str, ...]
+    """The settings that the rule reads."""
+    message: str
+
+
 def all_of(errors: Sequence[ConfigError]) -> ConfigError:
     """Combine the errors of several settings into one error, so that the user sees all of them at once."""
     if len(errors) == 1:
@@ -141,8 +149,6 @@ class Setting(NamedTuple):
     topic setting that it does not know, and ignores such a broker setting."""
     value_level: Callable[[str], int] | None = None
     """Returns the feature level that a valid, stripped text needs, if some values are newer than the setting."""
-    range_for_clients: tuple[int, int | None] | None = None
-    """A narrower minimum and maximum for new dynamic values. What an earlier release has stored stays valid."""
     read_by: ReadBy = ReadBy.ANY_ROLE
     """A node that lacks this role warns if its file has the setting."""
     scope: Scope = Scope.ANY

@@ -5,6 +5,7 @@ The error messages are Kafka's.  The settings of the object store are in `config
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Final, Protocol
 
 from odradek.core.config.setting import (
@@ -13,6 +14,7 @@ from odradek.core.config.setting import (
     ConfigType,
     CopyRule,
     Setting,
+    Violation,
     true_from_level,
 )
 
@@ -138,8 +140,8 @@ def local_retention(topic: TieredTopicSettings) -> tuple[int, int]:
     return (topic.retention_ms if ms == SAME_AS_TOTAL else ms, topic.retention_bytes if size == SAME_AS_TOTAL else size)
 
 
-def check_tiered(topic: TieredTopicSettings, remote_storage_url: str | None, compacts: bool) -> None:
-    """Raise `ConfigError` unless a topic with these settings may be tiered."""
+def check_tiered(remote_storage_url: str | None, compacts: bool) -> None:
+    """Raise `ConfigError` unless a topic may be tiered at all. `tiered_violations` has the rules for its retention."""
     if not remote_storage_url:
         raise ConfigError(
             ENABLE,
@@ -151,24 +153,29 @@ def check_tiered(topic: TieredTopicSettings, remote_storage_url: str | None, com
             ENABLE,
             "Remote log storage only supports topics with cleanup.policy=delete or cleanup.policy being an empty list.",
         )
+
+
+def tiered_violations(topic: TieredTopicSettings) -> Iterator[Violation]:
+    """Yield the rules that the retention of a tiered topic with these settings breaks."""
     local_ms, local_bytes = local_retention(topic)
-    _check_unit("bytes", topic.retention_bytes, local_bytes, topic.remote_copy_lag_bytes, topic.remote_log_copy_disable)
-    _check_unit("ms", topic.retention_ms, local_ms, topic.remote_copy_lag_ms, topic.remote_log_copy_disable)
+    paused = topic.remote_log_copy_disable
+    yield from _violations_in("bytes", topic.retention_bytes, local_bytes, topic.remote_copy_lag_bytes, paused)
+    yield from _violations_in("ms", topic.retention_ms, local_ms, topic.remote_copy_lag_ms, paused)
 
 
-def _check_unit(unit: str, total: int, local: int, lag: int, paused: bool) -> None:
-    name = f"local.retention.{unit}"
+def _violations_in(unit: str, total: int, local: int, lag: int, paused: bool) -> Iterator[Violation]:
+    name, total_name, lag_name = f"local.retention.{unit}", f"retention.{unit}", f"remote.copy.lag.{unit}"
     if total >= 0 and not 0 <= local <= total:
-        why = f"be more than retention.{unit} property value: {total}"
-        why = why if local >= 0 else f"be -1 as retention.{unit} value is set as {total}."
-        raise ConfigError(name, f"Invalid value {local} for configuration {name}: Value must not {why}")
+        why = f"be more than {total_name} property value: {total}"
+        why = why if local >= 0 else f"be -1 as {total_name} value is set as {total}."
+        yield Violation((name, total_name), f"Invalid value {local} for configuration {name}: Value must not {why}")
     if 0 <= local < lag:
         why = f"Value must not exceed {name} (effective value: {local})"
-        raise ConfigError(name, f"Invalid value {lag} for configuration remote.copy.lag.{unit}: {why}")
+        yield Violation((name, lag_name), f"Invalid value {lag} for configuration {lag_name}: {why}")
     if paused and local != total:
-        raise ConfigError(
-            name,
-            f"When `remote.log.copy.disable` is set to true, the `{name}` and `retention.{unit}` must be set to the "
+        yield Violation(
+            (name, total_name, "remote.log.copy.disable"),
+            f"When `remote.log.copy.disable` is set to true, the `{name}` and `{total_name}` must be set to the "
             "identical value because there will be no more logs copied to the remote storage.",
         )
 

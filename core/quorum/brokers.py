@@ -120,6 +120,9 @@ def _check(view: View, request: BrokerRegistrationRequest, old: RegisteredBroker
         raise Refused(
             ErrorCode.INVALID_REGISTRATION, f"There are {view.limits.brokers_max} brokers, which is the most."
         )
+    if request.has_invalid_defaults and old is None and not image.topics:
+        # A cluster that is in use may have run with the same file, so its brokers must be able to return or to join.
+        raise Refused(ErrorCode.INVALID_CONFIG, f"The cluster is new, and broker {request.broker_id} has bad defaults.")
     if not request.listeners:
         raise Refused(ErrorCode.INVALID_REGISTRATION, f"Broker {request.broker_id} has no endpoint.")
     _check_directories(image, request)

@@ -216,7 +216,8 @@ class Controller:
         once, for the broker in the process of the active controller: it then leads, in the same decision, the
         partitions that no other broker can.
 
-        Raises INCONSISTENT_CLUSTER_ID, DUPLICATE_BROKER_REGISTRATION, INVALID_REGISTRATION, UNSUPPORTED_VERSION.
+        Raises INCONSISTENT_CLUSTER_ID, DUPLICATE_BROKER_REGISTRATION, INVALID_REGISTRATION, UNSUPPORTED_VERSION, and
+        INVALID_CONFIG for a broker with invalid defaults in a new cluster (see `defaults`).
         """
         return brokers.register(self._view(), request, broker_epoch, alive, caught_up)
 

@@ -7,7 +7,7 @@ from collections.abc import Collection, Mapping
 from typing import Any, Final
 
 from odradek.core.config.broker import BROKER
-from odradek.core.config.groups import GROUP, STANDBY_TAGS, bound_of
+from odradek.core.config.groups import GROUP, STANDBY_TAGS, bound_of, check_standby_tags, session_violations
 from odradek.core.config.setting import ConfigError, canonical, read, shown
 from odradek.core.config.shares import DEAD_LETTERS, RESET, SHARE_TEXTS, duration_ms
 from odradek.core.errors import ErrorCode, Refused
@@ -62,18 +62,18 @@ def _check_values(view: View, texts: Mapping[str, str], stored: Mapping[str, str
         if name not in GROUP:
             raise ConfigError(name, f"Unknown group config name: {shown(name)}")
         value = values[name] = read(GROUP[name], text)
-        if name == STANDBY_TAGS and isinstance(value, tuple) and 0 < len(value) <= text.count(","):
-            raise ConfigError(name, f"{name} must not contain duplicate tag keys.")
+        if name == STANDBY_TAGS:
+            check_standby_tags(name, text, value)
         _check_share_text(name, text.strip())
         least, most = bound_of(name, "min"), bound_of(name, "max")
         if stored.get(name) != text and least in BROKER and value < _of_broker(view, least):
             raise ConfigError(name, f"{name} must be greater than or equal to {least} ({_of_broker(view, least)})")
         if stored.get(name) != text and most in BROKER and value > _of_broker(view, most):
             raise ConfigError(name, f"{name} must be less than or equal to {most} ({_of_broker(view, most)})")
-    for session in [name for name in GROUP if name.endswith(".session.timeout.ms")]:
-        beat = session.replace("session.timeout", "heartbeat.interval")
-        if (session in texts or beat in texts) and values[session] <= values[beat]:
-            raise ConfigError(session, f"{session} must be greater than {beat}")
+    for violation in session_violations(values.__getitem__):
+        is_own = any(name in texts for name in violation.names)
+        if is_own and any(texts.get(name) != stored.get(name) for name in violation.names):
+            raise ConfigError(violation.names[0], violation.message)
 
 
 def _check_share_text(name: str, text: str) -> None:

@@ -14,11 +14,12 @@ from odradek.core.config.access import CONNECTION_RATE, MAX_CONNECTIONS, limited
 from odradek.core.config.groups import GROUP
 from odradek.core.config.setting import ConfigError, ConfigType, Setting, shown
 from odradek.core.config.topic import ACCEPTED
-from odradek.core.configs import BROKER, check_broker_settings, check_dynamic
+from odradek.core.configs import ADDRESS_LIMITS, BROKER, check_broker_settings, check_dynamic
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.quorum import group_settings, level, subscriptions, topic_policy
 from odradek.core.quorum import records as r
 from odradek.core.quorum.agreed import check_scopes
+from odradek.core.quorum.defaults import DefaultsCheck
 from odradek.core.quorum.describe import (
     DescribedSetting,
     broker_setting_named,
@@ -117,10 +118,9 @@ def _alter(
 
     records: list[r.Metadata] = []
     outcomes: dict[tuple[int, str], Altered] = {}
-    subscription_changes, groups = (
-        subscriptions.SubscriptionChanges(view.image),
-        group_settings.GroupSettingsCheck(view),
-    )
+    subscription_changes = subscriptions.SubscriptionChanges(view.image)
+    groups = group_settings.GroupSettingsCheck(view)
+    defaults = DefaultsCheck(view)
     for resource, new_overrides in jobs:
         key = (resource.resource_type, resource.resource_name)
         try:
@@ -140,6 +140,7 @@ def _alter(
             if resource.resource_type == BROKER_RESOURCE:
                 check_scopes(view, resource.resource_name, overrides)
                 topic_policy.check_broker_change(view, resource.resource_name, overrides)
+                defaults.accept(resource.resource_name, overrides)
         except Refused as refused:
             outcomes[key] = Altered(refused.code, refused.message, *key)
             continue
@@ -282,22 +283,23 @@ def _check_overrides(view: View, kind: int, name: str, overrides: dict[str, str]
         check_overrides(view, name, overrides)
         topic_policy.check_topic_change(view, name, overrides)
         return
+    stored = view.image.settings(kind, name)
+    # A value that an earlier release has stored may be invalid now. It must not prevent other changes.
+    changed = {setting: text for setting, text in overrides.items() if text != stored.get(setting)}
     try:
         if len(overrides) > view.limits.configs_per_resource:
             raise ConfigError(name, f"{len(overrides)} settings are more than {view.limits.configs_per_resource}")
-        check_broker_settings(overrides, for_all=name == "")
-        if name == "":
-            own = view.image.settings(BROKER_RESOURCE, str(view.config.node_id))
-            check_dynamic(view.config, overrides, own)
-        else:
-            check_dynamic(view.config, view.image.settings(BROKER_RESOURCE, ""), overrides)
+        check_broker_settings(changed, for_all=name == "")
+        if any(overrides.get(limit) != stored.get(limit) for limit in ADDRESS_LIMITS):
+            cluster = view.image.settings(BROKER_RESOURCE, "") if name else overrides
+            own = overrides if name else view.image.settings(BROKER_RESOURCE, str(view.config.node_id))
+            check_dynamic(view.config, cluster, own)
     except ConfigError as error:
         raise Refused(ErrorCode.INVALID_REQUEST, error.message) from None
-    stored = view.image.settings(kind, name)
     level.require_for_settings(view.image, BROKER, overrides, stored)
-    for setting, text in overrides.items():
+    for setting, text in changed.items():
         for limit, needed in ((CONNECTION_RATE, level.LISTENER_RATES), (MAX_CONNECTIONS, level.LISTENER_CONNECTIONS)):
-            if limited_listener(limit, setting) and stored.get(setting) != text:
+            if limited_listener(limit, setting):
                 level.require(view.image, needed, f"{setting}={shown(text)}")
 
 

@@ -202,8 +202,9 @@ def check_overrides(view: View, name: str, overrides: dict[str, str]) -> None:
                 f"it stays "
                 f"'{kept[setting]}', or committed offsets could be lost",
             )
+    stored = view.image.settings(TOPIC_RESOURCE, name) if name in view.image.topics else None
     try:
-        config = check_topic_settings(overrides, view.config, internal=name in INTERNAL_TOPICS)
+        config = check_topic_settings(overrides, view.config, name in INTERNAL_TOPICS, stored)
         if not config.remote_storage_enable and is_true(view.image.settings(TOPIC_RESOURCE, name).get(ENABLE)):
             check_untiered(config)
         level.require_for_settings(view.image, ACCEPTED, overrides, kept)

@@ -23,6 +23,7 @@ from odradek.core.config.node import CONTROLLER_ROLE
 from odradek.core.connections.session import Call, Session
 from odradek.core.kernel.broker import Broker
 from odradek.core.log.losses import Loss, LossList
+from odradek.core.quorum.defaults import violations_in_force
 from odradek.core.quorum.image import BROKER_RESOURCE, NO_LEADER
 from odradek.core.quorum.names import INTERNAL_TOPICS
 from odradek.core.replica.leader import Leader
@@ -96,6 +97,7 @@ def _state(broker: Broker, visible_name: Callable[[str], str], now: Now) -> dict
         "quarantined": [[visible_name(replicas[key].name), key.partition] for key in damaged[:QUARANTINED_MAX]],
         "certificates": list(broker.certificates.values()),
         "shortfalls": metadata.advice.shortfalls,
+        "invalid_defaults": [violation.message for violation in violations_in_force(broker.config, metadata.image)],
         **_of_features(broker, visible_name),
         "losses": [_visible_loss(loss, visible_name) for loss in losses.undismissed],
         "unlisted_losses": losses.unlisted,

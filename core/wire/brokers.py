@@ -39,6 +39,8 @@ class BrokerRegistrationRequest:
     is_migrating_zk_broker: bool = boolean(since=1)
     log_dirs: tuple[bytes, ...] = array(uuid, since=2, ignorable=True)
     previous_broker_epoch: int = int64(since=3, default=-1, ignorable=True)
+    has_invalid_defaults: bool = boolean(since=3, tag=1020, ignorable=True)
+    """Whether the sender's file has defaults that a topic or a group could not have. Kafka has no such field."""
 
 
 @body_of(ApiKey.BROKER_REGISTRATION)

@@ -151,6 +151,13 @@ groups:
         annotations:
           summary: "The bucket fails for {{ $value }} brokers, whose disks fill."
           runbook: docs/operating/tiered-storage.md#when-the-bucket-fails
+      - alert: OdradekInvalidDefaults
+        expr: max by (cluster) (odradek_health_findings{finding="invalid-defaults"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Brokers have defaults that a topic or a group could not have."
+          runbook: docs/operating/configuration.md#defaults-of-topics-and-groups
       - alert: OdradekCompactionBehind
         expr: max by (cluster) (odradek_health_findings{finding="compaction-behind"}) > 0
         for: 5m

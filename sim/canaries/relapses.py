@@ -386,7 +386,16 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "if",
         "NodesAreAdmitted",
     ),
-    "default-that-admits-no-client": _without("core.configs", " if name not in _ADDRESS_LIMITS", "", "ConfigError"),
+    "default-that-admits-no-client": _without("core.configs", " if name not in ADDRESS_LIMITS", "", "ConfigError"),
+    "default-retention-of-zero": _without(
+        "core.configs", "if name in _RETENTIONS and value == 0:", "if False:", "InvalidSettingsLeaveNoTrace"
+    ),
+    "default-local-retention-above-the-total": _without(
+        "core.quorum.defaults", "if config.remote_storage_url:", "if False:", "InvalidSettingsLeaveNoTrace"
+    ),
+    "default-session-below-the-heartbeat": _without(
+        "core.quorum.brokers", "if request.has_invalid_defaults and", "if False and", "SettingsAreCheckedAtTheStart"
+    ),
     "deleted-and-quarantined": _without(
         "core.log.commit", "log.generation = next(self.generations)", "pass", "OvertakenReadsDoNoHarm"
     ),

@@ -308,7 +308,6 @@ def test_exactly_one_data_directory_is_accepted() -> None:
 @pytest.mark.parametrize(
     ("less", "more"),
     [
-        ("group.min.session.timeout.ms", "group.max.session.timeout.ms"),
         ("broker.heartbeat.interval.ms", "broker.session.timeout.ms"),
         ("replica.fetch.wait.max.ms", "replica.socket.timeout.ms"),
         ("replica.fetch.wait.max.ms", "replica.lag.time.max.ms"),

@@ -7,7 +7,7 @@ from functools import partial
 from odradek.core.config.setting import CopyRule, as_text
 from odradek.core.config.tiering import ENABLE
 from odradek.core.config.topic import names_copied
-from odradek.core.configs import ConfigError, parse_broker, topic_config, with_dynamic
+from odradek.core.configs import ConfigError, parse_stored, topic_config, with_dynamic
 from odradek.core.errors import Refused
 from odradek.core.features.groups import schema
 from odradek.core.features.share_partitions.states import ShareKey, StoredShare, read_state_key, state_after
@@ -135,7 +135,7 @@ def _inherited(described: DescribedCluster, with_shared: bool) -> dict[str, str]
 
 def _vital(properties: Mapping[str, str], shared: Mapping[str, str]) -> dict[str, str]:
     try:
-        config = topic_config({}, with_dynamic(parse_broker(properties), shared, {}))
+        config = topic_config({}, with_dynamic(parse_stored(properties), shared, {}))
     except ConfigError as error:
         raise Failed(f"the settings of the lost brokers cannot be read: {error.message}") from None
     return {name: as_text(getattr(config, name.replace(".", "_"))) or "" for name in KEPT_BY}

@@ -158,6 +158,8 @@ class NodeState(NamedTuple):
     stalled_leaders: Sequence[int] = ()
     """The leaders from which this node has been unable to replicate for some seconds."""
     holds: Sequence[HeldRecords] = ()
+    invalid_defaults: Sequence[str] = ()
+    """A sentence for each rule of topics or groups that the node's defaults break."""
 
 
 def parse_state(text: str) -> NodeState | None:
@@ -184,6 +186,7 @@ def parse_state(text: str) -> NodeState | None:
                 (TopicPartition(str(topic), int(number)), int(node))
                 for topic, number, node in fields.get("stalled", ())
             ],
+            invalid_defaults=[str(text) for text in fields.get("invalid_defaults", ())],
             stalled_leaders=[int(node) for node in fields.get("stalled_leaders", ())],
             holds=[_held_records(*hold[: len(HeldRecords._fields)]) for hold in fields.get("holds", ())],
             observations=[

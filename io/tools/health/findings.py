@@ -46,6 +46,7 @@ ELECTION_WAITS = Kind("election-waits", Status.CRITICAL, "lost-records.md#a-part
 DATA_LOSS = Kind("data-loss", Status.WARNING, "lost-records.md")
 RECORDS_HELD = Kind("records-held", Status.WARNING, "lost-records.md#records-are-held")
 COMPACTION_BEHIND = Kind("compaction-behind", Status.WARNING, "health.md#compaction-is-behind")
+INVALID_DEFAULTS = Kind("invalid-defaults", Status.WARNING, "configuration.md#defaults-of-topics-and-groups")
 MACHINE_FAULT = Kind("machine-fault", Status.WARNING, "health.md#a-machine-has-a-fault")
 NODE_DOWN = Kind("node-down", Status.WARNING, "health.md#a-node-is-down")
 VOTER_LOST = Kind("voter-lost", Status.WARNING, "replace-disk.md")
@@ -71,6 +72,7 @@ KINDS = (
     RECORDS_HELD,
     MACHINE_FAULT,
     COMPACTION_BEHIND,
+    INVALID_DEFAULTS,
     *(NODE_DOWN, VOTER_LOST, QUORUM_AT_RISK, NOT_A_VOTER, UNDER_REPLICATED, QUARANTINE, INTERNAL_TOPIC),
     *(
         BUCKET_FAILING,

@@ -54,7 +54,7 @@ def judge(evidence: Evidence) -> Health:
         text = f"{shortfall.topic} has {replicas} of a partition, and should have {shortfall.wanted}"
         findings.append(Finding(kinds.INTERNAL_TOPIC, text, f"Run `{shortfall.command}`."))
     findings += [*_hanging(evidence), *_mirrors(evidence), *unreadable_records(nodes), *conflicts_with_bucket(nodes)]
-    findings += [*election_findings(nodes), *held_records(nodes)]
+    findings += [*election_findings(nodes), *held_records(nodes), *_invalid_defaults(nodes)]
     findings += [*machine_faults(nodes), *_stalled(evidence, troubled)]
     findings.sort(key=lambda finding: KINDS.index(finding.kind))
     return Health(
@@ -242,6 +242,21 @@ def _quarantine(node: NodeEvidence) -> Iterator[Finding]:
             f"machine, `odradek log repair {shlex.quote(node.state.disk.path)}` shows what a repair would lose."
         )
         yield Finding(kinds.QUARANTINE, text, advice, [node.id], len(partitions))
+
+
+def _invalid_defaults(nodes: Sequence[NodeEvidence]) -> Iterator[Finding]:
+    """Yield one finding for each rule that the defaults break, however many nodes report it."""
+    reporters: dict[str, list[int]] = {}
+    for node in nodes:
+        if node.state is not None:
+            for text in node.state.invalid_defaults:
+                reporters.setdefault(text, []).append(node.id)
+    for text, ids in reporters.items():
+        advice = (
+            f"`odradek broker describe {ids[0]} --all-configs` shows where each value is set. Correct it there: in the "
+            "node's file, for that broker, or for the cluster."
+        )
+        yield Finding(kinds.INVALID_DEFAULTS, f"on {_named('node', ids)}: {text}", advice, ids)
 
 
 def _bucket(node: NodeEvidence) -> Iterator[Finding]:

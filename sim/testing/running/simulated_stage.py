@@ -15,6 +15,7 @@ import attrs
 
 from odradek.core.config.setting import ConfigError
 from odradek.core.configs import parse_broker
+from odradek.core.quorum.defaults import violations
 from odradek.core.types import MS
 from odradek.sim.plans.draw import draw_deaths
 from odradek.sim.plans.plan import PORT, Plan, configured
@@ -82,6 +83,8 @@ def check_config(nodes: int, config: Mapping[str, str]) -> list[str]:
         parsed = [parse_broker(node.lives[0].config) for node in _plan(0, nodes, config).nodes]
     except ConfigError as error:
         raise ValueError(f"config: {error.name}: {error.message}") from None
+    if broken := violations(parsed[0]):
+        raise ValueError(f"config: {broken[0].message}")
     return [f"config: {name}: {why}" for name, why in parsed[0].warnings]
 
 

@@ -53,6 +53,13 @@ remote.storage.enable=false => INVALID_CONFIG without deleting
 """
 """This table is for a node that has a bucket."""
 
+TIERED_DEFAULTS: Final = """
+with log.local.retention.ms=172800000
+log.retention.ms=86400000 => INVALID_REQUEST contradict each other in a tiered topic
+log.retention.ms=172800000 => shows 172800000
+"""
+"""This table is for the defaults of a cluster that has a bucket."""
+
 INTERNAL_TOPIC: Final = """
 internal.segment.bytes=1023 => INVALID_CONFIG at least 1024
 internal.segment.bytes=1024 => shows 1024
@@ -90,6 +97,8 @@ topic.policy.min.insync.replicas=2 => INVALID_CONFIG set it for all
 """
 
 CLUSTER: Final = """
+log.retention.ms=0 => INVALID_REQUEST erases the records of every topic
+log.cleaner.min.compaction.lag.ms=6 & log.cleaner.max.compaction.lag.ms=5 => INVALID_REQUEST contradict each other
 ssl.protocol=TLSv1.2 => INVALID_REQUEST broker id must be specified
 topic.policy.name.pattern=( => INVALID_REQUEST not a regular expression
 max.connections.per.ip=0 => INVALID_REQUEST no client could connect

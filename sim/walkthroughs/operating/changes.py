@@ -128,6 +128,8 @@ def invalid_settings_leave_no_trace(sandbox: Sandbox) -> None:
     client.expect(topic_creation(ORDERS.name, 1, {}))
     for case in cases_in(change_cases.TIERED_TOPIC):
         _check_case(client, ORDERS, case)
+    for case in cases_in(change_cases.TIERED_DEFAULTS):
+        _check_case(client, CLUSTER, case)
 
 
 def _metadata_end(cluster: SandboxCluster) -> int:

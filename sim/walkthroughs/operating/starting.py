@@ -65,6 +65,23 @@ def settings_are_checked_at_the_start(sandbox: Sandbox) -> None:
     entries = described(Peer(cluster), NODE, "transaction.state.log.replication.factor", "broker.id")
     sandbox.expect("settings that follow others", [entry.value for entry in entries.values()], ["1", "2"])
     _check_assignors(cluster)
+    _check_invalid_defaults(cluster)
+
+
+def _check_invalid_defaults(cluster: SandboxCluster) -> None:
+    """A session that is shorter than the heartbeat interval stops a new cluster, but none that exists."""
+    session = "group.consumer.session.timeout.ms"
+    cluster.restart(settings={session: 3000})
+    cluster.stop()
+    host = cluster.hosts["w1"]
+    host.wipe()
+    cluster.may_halt = True
+    host.start()
+    cluster.sandbox.eventually("a new cluster refuses the session", lambda: session in (host.halted or ""))
+    cluster.sandbox.sleep(50)
+    cluster.may_halt = False
+    cluster.reconfigure({session: None})
+    cluster.start()
 
 
 def _check_assignors(cluster: SandboxCluster) -> None:

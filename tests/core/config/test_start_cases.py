@@ -29,8 +29,10 @@ broker.id=3 & node.id=4 => refuses remove broker.id
 log.dirs=/a => accepts
 log.dirs=/a,/b => refuses exactly one
 log.dir= => refuses exactly one
-group.min.session.timeout.ms=7 & group.max.session.timeout.ms=7 => accepts
-group.min.session.timeout.ms=8 & group.max.session.timeout.ms=7 => refuses more than group.max
+log.retention.ms=0 => refuses log.retention.ms: it erases the records of every topic
+log.retention.minutes=+00 & log.retention.hours=1 => refuses log.retention.minutes: it erases
+log.retention.hours=0 => refuses Use -1 for no limit
+log.retention.hours=0 & log.retention.minutes=5 => accepts
 broker.heartbeat.interval.ms=9001 => refuses more than broker.session
 group.consumer.migration.policy=Upgrade => accepts
 group.consumer.migration.policy=sideways => refuses one of

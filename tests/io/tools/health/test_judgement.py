@@ -88,6 +88,7 @@ CASES = {
         cluster(reporting(3, observations=[Observation(3, BEHIND.name, "is behind", BEHIND.advice)])),
         "warning compaction-behind",
     ),
+    "invalid defaults": (cluster(reporting(3, invalid_defaults=["a rule is broken"])), "warning invalid-defaults"),
     "a fenced broker": (cluster(node(3, fenced=True)), "warning node-down"),
     "a replica that is being added": (cluster(isr=(1, 2), adding={TopicPartition("t", 0): (3,)}), "healthy"),
     "too few in sync": (cluster(isr=(1,), isr_min={"t": 2}), "critical partitions-below-min-isr"),
