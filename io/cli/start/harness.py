@@ -4,6 +4,7 @@ The library writes requests to standard input, and reads responses from standard
 
 Invariant: the end of standard input ends this process with all its brokers, and removes their files. The pipe exists
 before this process does, and passes through wrappers, so there is no moment at which the test process ends unnoticed.
+The end of the process that started this one has the same effect.
 """
 
 import os
@@ -11,6 +12,7 @@ import signal
 import sys
 
 from odradek.io.base.errors import Failed, Usage
+from odradek.io.base.parent import end_with_parent
 from odradek.io.cli.shared.terminal import Parser, run
 from odradek.io.testing import warm_up
 
@@ -36,6 +38,7 @@ def _harness(argv: list[str]) -> int:
         raise Usage(f"this release does not know the protocol {protocol}: install the odradek of the library's release")
     # ^C also reaches the test process, whose clients may need their brokers for an orderly end.
     signal.signal(signal.SIGINT, signal.default_int_handler if sys.stdin.isatty() else lambda number, frame: None)
+    end_with_parent("harness")  # A child of the test process may have inherited the pipe.
     warm_up()
 
     from odradek.io.cli.start.harness_requests import Harness, Request  # noqa: PLC0415 - while the fork server loads
@@ -49,5 +52,6 @@ def _harness(argv: list[str]) -> int:
             if line.endswith(b"\n"):  # Otherwise the test process has ended while it was writing.
                 harness.accept(Request(line))
     finally:
+        signal.signal(signal.SIGTERM, signal.SIG_IGN)  # The watch of the parent must not interrupt the clean-up.
         harness.end()
     return 0
