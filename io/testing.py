@@ -36,7 +36,8 @@ __all__ = ["SERVE", "Broker", "BrokerFailed", "Cluster", "freeze_support", "held
 
 SETTINGS_HEAD = "# Odradek writes this file again at each start of the node.\n"
 WITH_FAULTS = {"testing.faults.enable": "true"}
-READY_TIMEOUT_S = 20.0
+READY_TIMEOUT_S = 120.0
+"""For how long a start is waited for. A busy machine needs much of it, and a node that fails ends by itself."""
 SPREAD_TIMEOUT_S = 3.0
 LOG_BYTES_SHOWN = 4000
 INTERRUPTIONS = (KeyboardInterrupt, SystemExit)
@@ -60,6 +61,9 @@ class Broker:
     `durability` (by default "replicated") and `log_level` (by default "warning") are shorthands for the settings
     `durability` and `logger.level`. If `config` has another value for the same setting, ValueError is raised.
     `command` is the command line of the broker, without its options.
+
+    The broker takes a free port and advertises it, in place of an address for clients in `advertised.listeners`. That
+    address stays if you choose the port too, with `port` or `listeners`, or if you set it once the port is known.
 
     Acknowledged records survive `kill()` and `restart()`, which keeps the port and the data; with durability "sync"
     they would also survive a power failure.  Any number of brokers may run at the same time.
@@ -92,6 +96,10 @@ class Broker:
         self.directory = ""
         """The working directory for the next start, if it is not that of this process. Relative paths in `config`
         begin there."""
+        self._default_port = 0
+        """The port that was given to `use_default_port`."""
+        self._advertised_before_default = ""
+        """The value that `advertised.listeners` had at that time."""
         self._kept_home = home
         self._home: str | None = None
         self._process: Child | None = None
@@ -157,6 +165,13 @@ class Broker:
         with open(self.log_file, "rb") as file:
             return file.read().decode("utf-8", "replace")
 
+    def use_default_port(self, port: int) -> None:
+        """Set a `port` that the user has not chosen. As with a free port, the broker then advertises its own address
+        in place of the one that `config` has now."""
+        self.port = port
+        self._default_port = port
+        self._advertised_before_default = self.config.get("advertised.listeners", "")
+
     def start(self) -> None:
         """Start the broker, and return when it can serve.  Raises `BrokerFailed`."""
         self.launch()
@@ -165,8 +180,9 @@ class Broker:
     def launch(self) -> None:
         """Start the broker without waiting: a node of a cluster is only ready together with others."""
         assert self._process is None, "the broker runs already"
-        if "listeners" in self.config:
-            self._follow_listeners()
+        if "listeners" in self.config or "advertised.listeners" in self.config:
+            for warning in self._settle_addresses():
+                warnings.warn(warning, stacklevel=2)
         with open(self._settings_file(), "w", encoding="utf-8", opener=private_opener) as file:
             file.write(SETTINGS_HEAD)
             file.writelines(f"{escaped(name)}={escaped(value)}\n" for name, value in self.config.items())
@@ -244,18 +260,30 @@ class Broker:
             self._finalizer()
         self._home = None
 
-    def _follow_listeners(self) -> None:
-        """Use the port that `config` names for clients, unless the broker has a port already. Warn of each listener in
-        `config` that the broker will not open."""
-        from odradek.io.broker.client_listener import replaced_listeners  # noqa: PLC0415 - start-up time
+    def _settle_addresses(self) -> list[str]:
+        """Use the port that `config` names for clients, unless the broker has a port already. Remove the advertised
+        address from `config` if the user wrote it without knowing the port. Returns warnings for the user."""
+        from odradek.core.config.address import Address  # noqa: PLC0415 - start-up time
+        from odradek.io.broker import client_listener as client  # noqa: PLC0415
 
-        for number, (entry, address) in enumerate(replaced_listeners(self.config)):
-            if number == 0 and address is not None:
-                self.port = self.port or address.port
-                if address.port in (0, self.port) and address.host in (self.host, "localhost"):
-                    continue
-            where = self.bootstrap_servers if self.port else f"a free port of {self.host}"
-            warnings.warn(f"listeners: this broker serves clients on {where}, and not on {entry}", stacklevel=3)
+        unopened = client.unopened_listeners(self.config)
+        own_entry = client.client_entry(self.config, "listeners")
+        configured = client.address_of(own_entry or "".join(unopened[:1])) or Address("", 0)
+        self.port = self.port or configured.port
+        if own_entry and not (configured.port in (0, self.port) and configured.host in (self.host, "localhost")):
+            unopened.insert(0, own_entry)
+        where = self.bootstrap_servers if self.port else f"a free port of {self.host}"
+        found = [f"listeners: this broker serves clients on {where}, and not on {entry}" for entry in unopened]
+
+        advertised = client.client_entry(self.config, client.ADVERTISED)
+        if not client.leads_elsewhere(advertised, Address(self.host, self.port)):
+            return found
+        is_default_port = self.port == self._default_port and self.port != configured.port
+        if self.port and not (is_default_port and advertised in self._advertised_before_default):
+            return [*found, client.kept_warning(advertised, where)]
+        client.stop_advertising(self.config, [client.client_listener_name(self.config)])
+        self._advertised_before_default = ""
+        return [*found, client.replaced_warning(advertised, where)]
 
     def _settings_file(self) -> str:
         """The file to which the settings are written. A `server.properties` that may be the user's own is spared."""
@@ -354,9 +382,13 @@ class Cluster:
             **(WITH_FAULTS if faults else {}),
             **(config or {}),
         }
+        if "listeners" in shared and "controller.quorum.voters" in (config or {}):  # The quorum is the user's own.
+            listeners = [shared["listeners"]] * nodes
+        else:
+            listeners = _listeners_with_quorum(shared, ports[nodes:])
         self.nodes = tuple(
             kind(
-                config={"node.id": str(n + 1), "listeners": f"CONTROLLER://127.0.0.1:{ports[nodes + n]}", **shared},
+                config={"node.id": str(n + 1), **shared, "listeners": listeners[n]},
                 durability=durability,
                 command=command,
                 log_level=log_level,
@@ -365,7 +397,10 @@ class Cluster:
             for n in range(nodes)
         )
         for node, port in zip(self.nodes, ports, strict=False):
-            node.port = port
+            if base_port:
+                node.port = port
+            else:
+                node.use_default_port(port)
             if directory := _configured_directory(shared):
                 node.config["log.dirs"] = os.path.join(directory, f"node-{node.config['node.id']}")
 
@@ -460,6 +495,21 @@ def _for_broker(environment: Mapping[str, str] | None) -> dict[str, str]:
         for name, value in (os.environ if environment is None else environment).items()
         if name in PASSED_ON or not (name.startswith("ODRADEK_") or name == "PYTHONOPTIMIZE")
     }
+
+
+def _listeners_with_quorum(shared: dict[str, str], quorum_ports: Sequence[int]) -> list[str]:
+    """Return the `listeners` of each node of a cluster: those of the shared settings, but with the node's own port for
+    the controller listener. An advertised address of that listener is removed from the settings."""
+    from odradek.core.config.node import listener_name  # noqa: PLC0415 - only a cluster needs them
+    from odradek.io.broker.client_listener import ADVERTISED, entries_of, stop_advertising  # noqa: PLC0415
+
+    name = listener_name(shared["controller.listener.names"].partition(",")[0])
+    for entry in entries_of(shared, ADVERTISED):
+        if listener_name(entry) == name:
+            stop_advertising(shared, [name])
+            warnings.warn(f"{ADVERTISED}: each controller advertises its own port, and not {entry}", stacklevel=3)
+    others = [entry for entry in entries_of(shared, "listeners") if listener_name(entry) != name]
+    return [",".join((*others, f"{name}://127.0.0.1:{port}")) for port in quorum_ports]
 
 
 def _remove_own_directory(path: str, creator_pid: int) -> None:

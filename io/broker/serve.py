@@ -41,7 +41,7 @@ from odradek.io.base.system import system
 from odradek.io.base.words import unrecognized
 from odradek.io.broker import compiled
 from odradek.io.broker.addresses import introduction, own_address, placed, shown
-from odradek.io.broker.client_listener import set_client_listener
+from odradek.io.broker.client_listener import apply_address_options
 from odradek.io.broker.datadir import DataDir, Unusable
 from odradek.io.broker.driver import LARGE_APPEND_BYTES, Hub
 from odradek.io.broker.log_stream import non_blocking
@@ -67,6 +67,7 @@ LINKS_MIN = 32
 """The minimum number of file descriptors reserved for connections to other nodes of a cluster."""
 
 SETTING_ADJUSTED = "setting has another value than configured"
+CHECK_ADDRESSES = "check the addresses in the settings"
 
 LOCALHOST = "localhost"
 LOOPBACKS = ("127.0.0.1", "::1")
@@ -197,9 +198,12 @@ def serve(args: argparse.Namespace, create: Callable[[str, bool], list[str]] | N
     if args.exit_with_parent:
         end_with_parent()
     busy_poll_us = _number(args.busy_poll_us, "--busy-poll-us", 10_000)
-    config = _configuration(args)
+    address_warnings: list[str] = []
+    config = _configuration(args, address_warnings.extend)
     notes = Notes(non_blocking(sys.stderr), config.logger_level, config.logger_format)
     notes.open_error_log(f"node {config.node_id}")
+    for warning in address_warnings:
+        notes.tell(CHECK_ADDRESSES, level="warning", why=warning)
     if args.env or args.kafka_lines:
         from odradek.io.broker.environment import ignored_variables  # noqa: PLC0415 - start-up time
 
@@ -519,16 +523,16 @@ def _schema_lookups(hub: Hub, config: BrokerConfig) -> list[Callable[[], Awaitab
         raise CannotStart(f"{error.name}: {error.message}") from None
 
 
-def _configuration(args: argparse.Namespace) -> BrokerConfig:
+def _configuration(args: argparse.Namespace, warn: Callable[[list[str]], None]) -> BrokerConfig:
     try:
-        return parse_broker(with_target(properties_of(args)))
+        return parse_broker(with_target(properties_of(args, warn)))
     except ConfigError as error:
         raise CannotStart(f"{error.name}: {error.message}") from None
 
 
-def properties_of(args: argparse.Namespace) -> dict[str, str]:
+def properties_of(args: argparse.Namespace, warn: Callable[[list[str]], None] = lambda _: None) -> dict[str, str]:
     """Return the properties of the config file, overridden by the environment variables if `--env` is given, and then
-    by the command-line options."""
+    by the command-line options. `warn` gets the warnings about their addresses."""
     properties: dict[str, str] = {}
     if args.config is not None:
         try:
@@ -559,10 +563,9 @@ def properties_of(args: argparse.Namespace) -> dict[str, str]:
             properties = resolved(properties, os.environ)
         except ConfigError as error:
             raise CannotStart(f"{error.name}: {error.message}") from None
-    if args.listen is not None:
-        set_client_listener(properties, "listeners", _address(args.listen, "--listen"))
-    if args.advertise is not None:
-        set_client_listener(properties, "advertised.listeners", _address(args.advertise, "--advertise"))
+    listen = None if args.listen is None else _address(args.listen, "--listen")
+    advertised = None if args.advertise is None else _address(args.advertise, "--advertise")
+    warn(apply_address_options(properties, listen, advertised))
     if args.data_dir is not None:
         if args.ephemeral and args.data_dir != os.environ.get("ODRADEK_DATA_DIR"):
             raise CannotStart("--ephemeral uses a temporary directory: remove --data-dir", code=2)

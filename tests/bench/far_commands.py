@@ -78,8 +78,9 @@ class _NodeWithListeners(Broker):
     def _options(self) -> list[str]:
         return [option for option in super()._options() if not option.startswith("--listen=")]
 
-    def _follow_listeners(self) -> None:
+    def _settle_addresses(self) -> list[str]:
         """The port is that of the first listener already, and no listener is replaced."""
+        return []
 
 
 @contextmanager

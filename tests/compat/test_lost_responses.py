@@ -11,10 +11,10 @@ from confluent_kafka import KafkaError, KafkaException, Producer
 from odradek.core.wire.transactions import WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.txns import describe_producers
-from odradek.io.testing import Broker
 from tests.compat.conftest import each_library
 from tests.compat.harness import ClientFailed
 from tests.compat.transactors import COMMITTED, END, FEW_SHARDS, TRANSACTORS, create_topics, read_until, write_plain
+from tests.support.proxied import broker_behind
 
 TOPIC = "payments"
 GIVEN_UP = "given up"
@@ -67,7 +67,7 @@ class LossyRelay:
 @pytest.fixture
 def relay():
     relay = LossyRelay()
-    with Broker(config=FEW_SHARDS | {"advertised.listeners": f"PLAINTEXT://{relay.address}"}) as broker:
+    with broker_behind(relay.address, FEW_SHARDS) as broker:
         threading.Thread(target=relay.serve, args=(broker.port,), daemon=True).start()
         try:
             create_topics(relay.address, [TOPIC], 1)

@@ -8,6 +8,7 @@ import subprocess
 import sys
 import time
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -266,3 +267,12 @@ def test_a_cluster_that_has_started_on_existing_data_serves_every_end_offset_at_
             for node, partitions in client.by_leader(TopicPartition("orders", index) for index in range(30)).items():
                 ends = offsets_on(client.node(node), dict.fromkeys(partitions, LATEST))
                 assert ends == (dict.fromkeys(partitions, 0), {})
+
+
+def test_a_start_that_takes_100_seconds_is_waited_for(monkeypatch):
+    readings = iter([0.0])
+    monkeypatch.setattr("odradek.io.testing.time", SimpleNamespace(monotonic=lambda: next(readings, 100.0)))
+
+    with Broker(command=("sh", "-c", "sleep 0.2; echo odradek ready on 127.0.0.1:7; exec cat", "sh")) as broker:
+        assert broker.port == 7
+        broker.kill()

@@ -18,7 +18,7 @@ from urllib.parse import parse_qsl, quote, urlencode, urlsplit
 from odradek.core.security.sasl.bearer import BearerProver, unsigned_token
 from odradek.core.wire.frames import decode_request, encode_request, peek
 from odradek.core.wire.sasl import SaslAuthenticateRequest
-from odradek.io.testing import Broker
+from tests.support.proxied import broker_behind
 
 SASL_AUTHENTICATE = 36
 SECRETS = {"DEFAULTKEY": "default-secret", "PROFILEKEY": "profile-secret", "ROLEKEY": "role-secret"}
@@ -74,12 +74,10 @@ def hosted_broker(verify):
     identity and the extensions of each login."""
     with _serving(ThreadingTCPServer(("127.0.0.1", 0), _LoginProxy)) as proxy:
         config = {
-            "listeners": "SASL_PLAINTEXT://127.0.0.1:0",
-            "advertised.listeners": f"SASL_PLAINTEXT://{proxy.address}",
             "sasl.enabled.mechanisms": "OAUTHBEARER",
             "sasl.oauthbearer.unsigned.tokens.for.tests": "true",
         }
-        with Broker(config=config) as broker:
+        with broker_behind(proxy.address, config, "SASL_PLAINTEXT") as broker:
             proxy.broker_address = (broker.host, broker.port)
             proxy.verify = verify
             proxy.logins = []

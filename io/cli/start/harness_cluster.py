@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from odradek.core.config.schemas import REGISTRY_URL
 from odradek.io.base.errors import Failed, Usage
+from odradek.io.broker.client_listener import address_of, entries_of
 from odradek.io.cli.start.fault import parse_fault
 from odradek.io.cli.start.harness_nodes import HarnessNode
 from odradek.io.client import Client, TopicPartition
@@ -26,7 +27,7 @@ from odradek.io.web.site import Site, bound
 
 FAULTS_MAX = 10_000
 CLIENT_ID = "odradek-harness"
-TOPICS_WAIT_S = 20.0
+TOPICS_WAIT_S = 60.0
 POLL_S = 0.01
 FAULTS_PATIENCE_S = 3.0
 """For how long the client that adds a fault retries its request."""
@@ -160,7 +161,10 @@ def _check(specification: Specification) -> None:
     count = specification.node_count
     if len(specification.ports) not in (0, count):
         raise Usage(f"there are {len(specification.ports)} ports for {count} nodes: give one for each node")
-    for name in ("listeners", "node.id", "broker.id"):
+    for entry in entries_of(specification.settings, "listeners"):
+        if count > 1 and (address := address_of(entry)) and address.port:
+            raise Usage(f"the {count} nodes of a cluster cannot share the port of the listener {entry}: use the port 0")
+    for name in ("node.id", "broker.id"):
         if count > 1 and name in specification.settings:
             raise Usage(f"the {count} nodes of a cluster cannot share the setting {name}: leave it out")
     if specification.registry:
@@ -182,7 +186,7 @@ def _start_nodes(specification: Specification, node_class: type[HarnessNode], pa
         node.port = port or node.port
     if not nodes[0].port and "listeners" not in settings:
         # No other server gets the port while the broker is stopped. A `Cluster` reserves its ports itself.
-        nodes[0].port = parts.enter_context(held_port()).getsockname()[1]
+        nodes[0].use_default_port(parts.enter_context(held_port()).getsockname()[1])
     brokers.start()
     return nodes
 

@@ -30,7 +30,7 @@ def add_options(parser: argparse.ArgumentParser, *, nodes: int, port: int, port_
     add("-n", "--nodes", type=int_range(1, NODES_MAX), default=nodes, metavar="N", help=f"how many brokers ({nodes})")
     defaults = Defaults(str(port), "a temporary directory", "replicated; with --data-dir, sync", port_aliases)
     add_start_options(parser, defaults, add)
-    parser.set_defaults(port=port)
+    parser.set_defaults(default_port=port)
 
 
 def new_cluster(args: argparse.Namespace, defaults: Mapping[str, str]) -> Cluster:
@@ -39,7 +39,12 @@ def new_cluster(args: argparse.Namespace, defaults: Mapping[str, str]) -> Cluste
     for name in ("node.id", "broker.id"):
         if name in config and args.nodes > 1:
             raise Usage(f"remove the setting {name}: the nodes get the ids 1 to {args.nodes}")
-    return Cluster(args.nodes, config=config, home=args.data_dir, base_port=args.port)
+    with showing_warnings():
+        cluster = Cluster(args.nodes, config=config, home=args.data_dir, base_port=_first_port(args))
+    if args.port is None:
+        for node in cluster.nodes:
+            node.use_default_port(node.port)
+    return cluster
 
 
 def new_brokers(args: argparse.Namespace, defaults: Mapping[str, str]) -> Broker | Cluster:
@@ -48,7 +53,10 @@ def new_brokers(args: argparse.Namespace, defaults: Mapping[str, str]) -> Broker
         return new_cluster(args, defaults)
     config = _checked_settings(args, defaults, ports=1)
     broker = Broker(config=config, home=os.path.join(args.data_dir, "node-1") if args.data_dir else None)
-    broker.port = args.port
+    if args.port is None:
+        broker.use_default_port(args.default_port)
+    else:
+        broker.port = args.port
     return broker
 
 
@@ -72,7 +80,7 @@ def showing_warnings() -> Iterator[None]:
     """Print the warnings that `Broker` gives in this block, such as of a listener that it does not open. A command
     hides all other warnings of Python."""
     with warnings.catch_warnings(record=True) as caught:
-        warnings.filterwarnings("always", "listeners: ", UserWarning)
+        warnings.filterwarnings("always", r"(advertised\.)?listeners: ", UserWarning)
         yield
     warn(dict.fromkeys(str(warning.message) for warning in caught))
 
@@ -90,9 +98,15 @@ def _checked_settings(args: argparse.Namespace, defaults: Mapping[str, str], por
         for name in in_file.keys() & {"log.dirs", "log.dir"} - settings_of(args).keys():
             del config[name]
     _check_size(args.data_dir, args.nodes)
-    if args.port:
-        _check_ports(range(args.port, args.port + ports))
+    if first := _first_port(args):
+        _check_ports(range(first, first + ports))
     return config
+
+
+def _first_port(args: argparse.Namespace) -> int:
+    """The port of the first node, or 0 for any."""
+    port: int = args.default_port if args.port is None else args.port
+    return port
 
 
 def _check_size(data_dir: str | None, nodes: int) -> None:

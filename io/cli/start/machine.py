@@ -40,14 +40,15 @@ def serve(argv: list[str]) -> int:
             raise Usage("cluster serve keeps its data: remove --ephemeral, or use odradek cluster dev")
         if args.exit_with_parent:
             end_with_parent()
-        properties = single.properties_of(args)
+        address_warnings: list[str] = []
+        properties = single.properties_of(args, address_warnings.extend)
         count = own.nodes or _usual_count(parse_broker(properties).log_dirs[0])
         properties = with_divided_target(properties, count)
         with ExitStack() as held:
             nodes = layout(
                 properties, count, own.port_step, lambda: held.enter_context(system.held_port()).getsockname()[1]
             )
-            _run(nodes, prepare(nodes), args)
+            _run(nodes, prepare(nodes), args, address_warnings)
     except single.CannotStart as error:
         raise (Usage if error.code == 2 else Failed)(str(error)) from None
     except ConfigError as error:
@@ -81,7 +82,7 @@ def _usual_count(root: str) -> int:
     return min(NODES_MAX, len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1)
 
 
-def _run(nodes: list[NodeSettings], cluster_id: str, args: argparse.Namespace) -> None:
+def _run(nodes: list[NodeSettings], cluster_id: str, args: argparse.Namespace, address_warnings: list[str]) -> None:
     first = nodes[0].config
     root, ids = first.log_dirs[0], [node.config.node_id for node in nodes]
     more = [] if args.busy_poll_us is None else [f"--busy-poll-us={args.busy_poll_us}"]
@@ -97,6 +98,8 @@ def _run(nodes: list[NodeSettings], cluster_id: str, args: argparse.Namespace) -
 
     notes = Notes(non_blocking(sys.stderr), first.logger_level, first.logger_format)
     notes.open_error_log("supervisor")
+    for warning in address_warnings:
+        notes.tell(single.CHECK_ADDRESSES, level="warning", why=warning)
     failure = trio.run(Supervisor(commands, notes, ready).run)
     if failure:
         raise Failed(failure)

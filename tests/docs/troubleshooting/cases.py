@@ -17,6 +17,7 @@ from odradek.core.config.access import STANDARD_AUTHORIZER
 from odradek.io.testing import SERVE, Broker, Cluster, held_port
 from tests.docs.troubleshooting.reader import BLOCKS, Reader
 from tests.support.pki import Authority
+from tests.support.proxied import broker_behind
 
 QUICK_GROUPS = {
     "offsets.topic.num.partitions": "1",
@@ -126,16 +127,14 @@ def test_nothing_listens_at_the_bootstrap_address(reader):
 
 @entry("UnknownHostException, or Failed to resolve")
 def test_the_advertised_address_cannot_be_reached(reader):
-    with held_port() as port:
-        advertised = f"PLAINTEXT://{UNRESOLVABLE}:{port.getsockname()[1]}"
-        with Broker(config={"advertised.listeners": advertised}) as broker:
-            settings = reader.uses(broker)
-            reader.sees(sending(reader, settings))
-            reader.confirms()
+    with held_port() as port, broker_behind(f"{UNRESOLVABLE}:{port.getsockname()[1]}") as broker:
+        settings = reader.uses(broker)
+        reader.sees(sending(reader, settings))
+        reader.confirms()
 
-            broker.config["advertised.listeners"] = f"PLAINTEXT://{broker.bootstrap_servers}"
-            broker.restart()
-            reader.succeeds(sending(reader, settings))
+        broker.config["advertised.listeners"] = f"PLAINTEXT://{broker.bootstrap_servers}"
+        broker.restart()
+        reader.succeeds(sending(reader, settings))
 
 
 @entry("Bootstrap broker disconnected")

@@ -20,6 +20,7 @@ from odradek.io.client import Client
 from odradek.io.testing import held_port
 from tests.docs.markdown import ROOT
 from tests.support.processes import descendants, survivors
+from tests.support.proxied import advertised_at
 from tests.support.scraping import wait_until
 
 HARNESS = (sys.executable, "-P", "-m", "odradek.io.main", "harness", "--protocol", "1")
@@ -124,6 +125,28 @@ def test_a_test_can_choose_the_port(start, field):
         assert start(**{name: value.format(port) for name, value in field.items()})[1] == f"127.0.0.1:{port}"
 
 
+@pytest.mark.parametrize("nodes", [1, 2])
+def test_listeners_may_have_the_names_of_springs_broker_and_advertise_their_own_ports(library, start, nodes):
+    settings = [
+        "listeners=EXTERNAL://localhost:0,QUORUM://localhost:0",
+        "advertised.listeners=EXTERNAL://127.0.0.1:1",
+        "listener.security.protocol.map=EXTERNAL:PLAINTEXT,QUORUM:PLAINTEXT",
+        "controller.listener.names=QUORUM",
+        "inter.broker.listener.name=EXTERNAL",
+    ]
+
+    cluster, servers = start(nodes=nodes, setting=settings, topic="orders")
+
+    assert advertised_at(servers) == servers
+    assert "instead of EXTERNAL://127.0.0.1:1" in library.ok("warnings", cluster=cluster)["text"]
+
+
+def test_a_reserved_port_is_advertised_in_place_of_the_configured_address(start):
+    _, server = start(setting="advertised.listeners=PLAINTEXT://127.0.0.1:1")
+
+    assert advertised_at(server) == server
+
+
 def test_the_warnings_name_a_listener_that_is_not_opened_only_for_that_broker(library, start):
     with_warning, _ = start(setting="listeners=PLAINTEXT://kafka.invalid:0")
     without_warning, _ = start()
@@ -142,7 +165,7 @@ def test_the_warnings_name_a_listener_that_is_not_opened_only_for_that_broker(li
         ({"topic": "a b"}, "'a b' is not NAME:PARTITIONS"),
         ({"topic": "orders:1:2"}, "the topic orders was not created"),
         ({"nodes": "2", "port": "0"}, "one for each node"),
-        ({"nodes": "2", "setting": "listeners=PLAINTEXT://:0"}, "cannot share the setting listeners"),
+        ({"nodes": "2", "setting": "listeners=PLAINTEXT://127.0.0.1:1"}, "cannot share the port of the listener"),
         ({"directory": "/no/such/folder"}, "/no/such/folder"),
     ],
 )
@@ -193,6 +216,17 @@ def test_behind_a_wrapper_the_end_of_the_input_ends_running_stopped_and_starting
 
     assert survivors(processes) == {}
     assert library.homes() == []
+
+
+def test_the_harness_ends_with_the_test_process_although_another_process_holds_its_input(tmp_path):
+    with library_in(tmp_path, "sh", "-c", '"$@"; true', "sh") as library:
+        library.ok("start")
+        processes = descendants(library.process.pid)
+
+        library.process.kill()
+
+        assert survivors(processes) == {}
+        assert library.homes() == []
 
 
 def test_a_test_process_that_ends_before_the_harness_runs_leaves_nothing(tmp_path):

@@ -12,8 +12,8 @@ from odradek.core.features.mirroring.client import flow
 from odradek.core.features.mirroring.client.machine import Mirror
 from odradek.core.features.mirroring.client.state import MirrorPlan, NameChoice
 from odradek.io.client import Client
-from odradek.io.testing import Broker
 from odradek.io.tools.mirror.driver import drive
+from tests.support.proxied import broker_behind
 
 TIMEOUT_MS = 500
 RECORD_BYTES = 600_000
@@ -66,7 +66,7 @@ def test_a_batch_is_fetched_and_appended_over_slow_links(odradek, monkeypatch):
     with ExitStack() as stack:
         source, target = SlowLink(stack), SlowLink(stack)
         for link in (source, target):
-            broker = stack.enter_context(Broker(config={"advertised.listeners": f"PLAINTEXT://{link.address}"}))
+            broker = stack.enter_context(broker_behind(link.address))
             Thread(target=link.serve, args=(broker.port,), daemon=True).start()
         line = os.urandom(RECORD_BYTES // 2).hex() + "\n"
         odradek.ok("produce", "large", "--compression", "none", "-b", source.address, stdin=line.encode())
