@@ -1,5 +1,6 @@
 """Projects that use the libraries of `io/libraries/` as a user's would: outside the checkout, and installed with the
-commands of the manual, whose examples are among their tests.
+commands of the manual, whose examples are among their tests. Each is committed, and runs its tests in a fresh checkout,
+when the first one and the clone of Odradek are gone.
 
 Each project also has a test that fails on purpose. Its broker gets the unknown setting `of.failed.test`, and so logs a
 warning. The broker of a test that passes gets `of.passed.test`.
@@ -11,6 +12,8 @@ import shutil
 import subprocess
 import sys
 import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 from tests.docs.markdown import ROOT, blocks
@@ -23,15 +26,28 @@ PAGE = ROOT / "docs/using/migrating-tests.md"
 TIMEOUT_S = 500
 QUICK_JVM = "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
 MAVEN_FLAGS = "--batch-mode --no-transfer-progress"
+NPM_FLAGS = "--offline --no-audit --no-fund"
+GIT = "git -c init.defaultBranch=main -c user.name=test -c user.email=test@example.com -c commit.gpgsign=false"
+
+PINNED_COMMAND = "\ufeff# The team's launcher\r\n'my tools/launch' --from=\"a b\"\r\n  odradek\r\n"
+LAUNCHER = '#!/bin/sh\n[ "$1" = "--from=a b" ] && shift && touch launched && "$@"\n'
+"""Like `uvx`, it has arguments of its own, and stays the parent. It leaves the file `launched` in its directory."""
+
+BAD_COMMANDS = [
+    ("# nothing", ".odradek-command must have a command"),
+    ("uvx --from 'a b odradek", "each quote is closed"),
+    ("no-such-launcher odradek", "Install no-such-launcher, which "),
+]
 
 
 class Project:
     """A copy of the folder `source`, with a copy of the libraries in place of a clone."""
 
     def __init__(self, source: Path, home: Path) -> None:
-        self.folder = shutil.copytree(source, home / "project")
+        self.home = home
+        self.folder = shutil.copytree(source, home / "first/project")
         built = shutil.ignore_patterns("target", "node_modules")
-        self.libraries = shutil.copytree(ROOT / "io/libraries", home / "clone/io/libraries", ignore=built)
+        shutil.copytree(ROOT / "io/libraries", home / "clone/io/libraries", ignore=built)
         self.temporary = home / "tmp"
         self.temporary.mkdir()
         self.variables = os.environ | {
@@ -59,9 +75,37 @@ class Project:
         return done.stdout
 
     def install(self, beginning: str, flags: str = "") -> None:
-        """Run the command of the manual that begins like this."""
-        (command,) = [block.text for block in blocks(PAGE.read_text("utf-8")) if block.text.startswith(beginning)]
-        self.output_of(f"{command.strip()} {flags}")
+        """Run the commands of the manual's block that begins like this."""
+        self.output_of(f"set -e\n{steps(beginning).strip()} {flags}")
+
+    def move_to_fresh_checkout(self) -> None:
+        """Pin a command, and commit the project as a folder of a repository. Go on in a clone of that repository."""
+        first, second = self.home / "first", self.home / "somewhere/else"
+        (first / ".odradek-command").write_bytes(PINNED_COMMAND.encode())
+        (first / ".gitignore").write_text("node_modules\n")
+        (first / "my tools").mkdir()
+        (first / "my tools/launch").write_text(LAUNCHER)
+        (first / "my tools/launch").chmod(0o755)
+        self.output_of(f"cd .. && {GIT} init -q && {GIT} add . && {GIT} commit -qm Move && {GIT} clone -q . {second}")
+        shutil.rmtree(first)
+        shutil.rmtree(self.variables.pop("CLONE"))
+        self.folder = second / "project"
+
+    def has_run_pinned_command(self) -> bool:
+        return (self.folder.parent / "launched").exists()
+
+    @contextmanager
+    def pinning(self, command: str | None) -> Iterator[None]:
+        """In the block, the project pins another command. With None, only a folder outside its repository pins one."""
+        path, outside = self.folder.parent / ".odradek-command", self.home / ".odradek-command"
+        outside.write_text("false")
+        path.unlink()
+        if command is not None:
+            path.write_text(command)
+        try:
+            yield
+        finally:
+            path.write_bytes(PINNED_COMMAND.encode())
 
     def add_example(self, name: str, folder: str = ".") -> None:
         (text,) = [block.text for block in blocks(PAGE.read_text("utf-8")) if block.file == name]
@@ -71,16 +115,24 @@ class Project:
         wait_until(lambda: not list(self.temporary.glob("odradek-*")), "the files of the brokers are removed")
 
 
-def with_maven(source: Path, home: Path) -> Project:
-    """A project for which the Java library is in the local Maven repository. Any warning of javac fails its build."""
-    need("java", "javac", "mvn")
+def steps(beginning: str) -> str:
+    """The block of the manual that begins like this."""
+    (text,) = [block.text for block in blocks(PAGE.read_text("utf-8")) if block.text.startswith(beginning)]
+    return text
+
+
+def with_maven(source: Path, home: Path, *, spring: bool = False) -> Project:
+    """A project with a copy of the Java library, in a fresh checkout."""
+    need("java", "javac", "mvn", "git")
     project = Project(source, home)
-    project.install("mvn -f", f"{MAVEN_FLAGS} -Dmaven.compiler.failOnWarning")
+    project.install("mkdir -p src/test/java " if spring else "mkdir -p src/test/java/odradek")
+    project.move_to_fresh_checkout()
     return project
 
 
 def with_node(home: Path) -> Project:
-    """The project in `node/`, with the packages that it pins."""
+    """The project in `node/`, with the library and the packages that it pins, in a fresh checkout."""
+    need("git")
     project = Project(HERE / "node", home)
     shutil.copytree(npm.installed("libraries", HERE / "node"), project.folder / "node_modules", symlinks=True)
     programs = home / "bin"
@@ -89,6 +141,11 @@ def with_node(home: Path) -> Project:
         (programs / name).write_text(f'#!/bin/sh\nexec {shlex.join(command)} "$@"\n')
         (programs / name).chmod(0o755)
     project.variables["PATH"] = f"{programs}{os.pathsep}{project.variables['PATH']}"
+    project.install("mkdir -p third_party", NPM_FLAGS)
+    project.move_to_fresh_checkout()
+    # With the other packages in place, npm needs no registry, and only links the library.
+    shutil.copytree(npm.installed("libraries", HERE / "node"), project.folder / "node_modules", symlinks=True)
+    project.output_of(f"npm install {NPM_FLAGS}")
     return project
 
 
@@ -98,7 +155,7 @@ def readme_installation() -> str:
 
 
 def download() -> None:
-    """Download the npm packages, and all that Maven needs for the library and for the project in `junit/`."""
+    """Download the npm packages, and all that Maven needs for the project in `junit/`."""
     npm.installed("libraries", HERE / "node")
     with tempfile.TemporaryDirectory() as home:
         with_maven(HERE / "junit", Path(home)).output_of(f"mvn {MAVEN_FLAGS} test -Dgroups=no-test-has-this-tag")

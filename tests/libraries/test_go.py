@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 
-from tests.libraries.projects import HERE, Project, readme_installation
+from tests.libraries.projects import BAD_COMMANDS, HERE, Project, readme_installation
 from tests.support import go
 from tests.support.peers import unavailable
 
@@ -17,28 +17,38 @@ def project(tmp_path_factory):
     project = Project(HERE / "go", tmp_path_factory.mktemp("go"))
     for name in ("go.mod", "go.sum"):
         shutil.copy(go.MODULE / name, project.folder)
-    project.install("go mod edit")
+    project.output_of("go mod edit -module=example.com/service")
+    project.install("mkdir -p internal")
     project.add_example("orders_test.go")
+    project.move_to_fresh_checkout()
     project.output_of("go test -c -vet=off -o tests")
     return project
 
 
 def test_the_library_is_formatted_and_passes_vet(project):
-    assert project.output_of('cd "$CLONE/io/libraries/go" && gofmt -l . && go vet') == ""
+    assert project.output_of("cd internal/odradektest && gofmt -l . && go vet") == ""
 
 
 def test_only_the_test_that_should_fail_does_and_it_shows_its_warnings(project):
     output = project.output_of("./tests -test.v", fails=True)
 
     assert re.findall(r"(?m)^--- FAIL: (\w+)", output) == ["TestFailsOnPurpose"], output
-    assert len(re.findall(r"(?m)^--- PASS: ", output)) == 6, output
+    assert len(re.findall(r"(?m)^--- PASS: ", output)) == 8, output
     assert "name=of.failed.test" in output
     assert "of.passed.test" not in output
+    assert project.has_run_pinned_command()
     project.wait_until_no_broker_has_files()
 
 
 def test_a_missing_odradek_gives_the_command_that_installs_it(project):
-    assert readme_installation() in project.output_of("PATH=/nowhere ./tests -test.run AnOrder", fails=True)
+    with project.pinning(None):
+        assert readme_installation() in project.output_of("PATH=/nowhere ./tests -test.run AnOrder", fails=True)
+
+
+@pytest.mark.parametrize(("command", "complaint"), BAD_COMMANDS)
+def test_a_bad_pinned_command_is_explained(project, command, complaint):
+    with project.pinning(command):
+        assert complaint in project.output_of("./tests -test.run AnOrder", fails=True)
 
 
 def test_a_harness_that_ends_at_once_fails_the_test(project):

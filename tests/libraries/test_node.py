@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from tests.libraries.projects import readme_installation, with_node
+from tests.libraries.projects import BAD_COMMANDS, readme_installation, with_node
 
 RUN = "node --test-reporter=tap"
 TYPE_CHECK = "node node_modules/typescript/bin/tsc --noEmit --strict --checkJs --skipLibCheck --module node16"
@@ -13,26 +13,26 @@ TYPE_CHECK = "node node_modules/typescript/bin/tsc --noEmit --strict --checkJs -
 @pytest.fixture(scope="module")
 def project(tmp_path_factory):
     project = with_node(tmp_path_factory.mktemp("node"))
-    project.install("npm install", "--offline --no-audit --no-fund")
     project.add_example("orders.test.mjs")
     return project
 
 
 def test_the_library_and_its_user_pass_a_strict_check_of_types(project):
-    files = '"$CLONE/io/libraries/node/index.cjs" orders.test.mjs library.test.mjs'
+    files = "third_party/odradek-test/index.cjs orders.test.mjs library.test.mjs"
 
     assert project.output_of(f"{TYPE_CHECK} --noUnusedLocals --noUnusedParameters {files}") == ""
 
 
 def test_the_example_of_the_manual_passes(project):
     assert "# pass 1\n" in project.output_of(f"{RUN} orders.test.mjs")
+    assert project.has_run_pinned_command()
 
 
 def test_only_the_test_that_should_fail_does_and_it_shows_its_warnings(project):
     output = project.output_of(f"{RUN} library.test.mjs", fails=True)
 
-    assert re.findall(r"(?m)^not ok \d+ - (.*)", output) == ["fails on purpose"], output
-    assert "# pass 6\n" in output
+    assert re.findall(r"(?m)^not ok \d+ - (.*)", output) == ["fails on purpose", "a hook fails on purpose"], output
+    assert "# pass 9\n" in output
     assert "name=of.failed.test" in output
     assert "name=of.no.test" in output
     assert "of.passed.test" not in output
@@ -40,9 +40,16 @@ def test_only_the_test_that_should_fail_does_and_it_shows_its_warnings(project):
 
 
 def test_a_missing_odradek_gives_the_command_that_installs_it(project):
-    output = project.output_of(f"{RUN} orders.test.mjs", fails=True, ODRADEK_EXECUTABLE="/nowhere/odradek")
+    with project.pinning(None):
+        output = project.output_of(f"PATH={project.home}/bin {RUN} orders.test.mjs", fails=True)
 
     assert readme_installation() in output
+
+
+@pytest.mark.parametrize(("command", "complaint"), BAD_COMMANDS)
+def test_a_bad_pinned_command_is_explained(project, command, complaint):
+    with project.pinning(command):
+        assert complaint in project.output_of(f"{RUN} orders.test.mjs", fails=True)
 
 
 def test_a_harness_that_ends_at_once_fails_the_test(project):

@@ -3,8 +3,9 @@
 //	kafka := odradektest.Start(t, odradektest.Options{Topics: []string{"orders:3"}})
 //	client, err := kgo.NewClient(kgo.SeedBrokers(kafka.Brokers...))
 //
-// It needs the command odradek on the PATH, or its path in the variable ODRADEK_EXECUTABLE. All brokers end with the
-// test process, however that ends. Everything here is safe for parallel tests.
+// It runs the program in the variable ODRADEK_EXECUTABLE, or else the command in the project's file .odradek-command,
+// or else odradek. All brokers end with the test process, however that ends. Everything here is safe for parallel
+// tests, and starts no goroutine.
 package odradektest
 
 import (
@@ -78,11 +79,7 @@ func New(options Options) (*Cluster, error) {
 	for name, value := range options.Settings {
 		fields.Add("setting", name+"="+value)
 	}
-	harness, err := sharedHarness()
-	if err != nil {
-		return nil, err
-	}
-	response, err := harness.request("start", fields)
+	harness, response, err := startCluster(fields)
 	if err != nil {
 		return nil, err
 	}

@@ -1,16 +1,13 @@
 // The process "odradek harness", which runs all brokers of this test process. It ends when its standard input does.
-// ../README.md defines the protocol.
+// The README of Odradek's libraries defines the protocol.
 "use strict";
 
 const childProcess = require("node:child_process");
 const { createInterface } = require("node:readline");
 const { URLSearchParams } = require("node:url");
+const { odradekCommand } = require("./command.cjs");
 
 /** @typedef {[name: string, value: string]} Field */
-
-const HOW_TO_INSTALL = `In a clone of Odradek's repository, run:
-    python3 -m venv .venv && . .venv/bin/activate && pip install '.[console]'
-Then run the tests from that shell, or set ODRADEK_EXECUTABLE to the absolute path of .venv/bin/odradek.`;
 
 class Harness {
   /** Why the process serves no more requests; empty while it runs. */
@@ -24,12 +21,13 @@ class Harness {
   #process;
 
   constructor() {
-    const executable = process.env.ODRADEK_EXECUTABLE || "odradek";
-    this.#process = childProcess.spawn(executable, ["harness", "--protocol", "1"], {
+    const { program, args, directory, advice } = odradekCommand();
+    this.#process = childProcess.spawn(program, [...args, "harness", "--protocol", "1"], {
+      cwd: directory,
       env: process.env, // Under Jest, this is not the object that `spawn` would take by itself.
       stdio: ["pipe", "pipe", "inherit"],
     });
-    this.#process.on("error", (error) => this.#fail(`it cannot be started: ${error.message}\n${HOW_TO_INSTALL}`));
+    this.#process.on("error", (error) => this.#fail(`it cannot be started: ${error.message}\n${advice}`));
     this.#process.on("close", () => this.#fail('the process "odradek harness" has ended; see its message on stderr'));
     this.#process.stdin.on("error", () => {}); // The event "close" follows.
     createInterface({ input: this.#process.stdout }).on("line", (line) => {

@@ -7,9 +7,11 @@ const { sharedHarness } = require("./harness.cjs");
 /** @typedef {import("./harness.cjs").Field} Field */
 
 /**
- * The part of a test's context that this library uses: `after` and `passed` are of node:test, and the rest of Vitest.
+ * The part of a test's context that this library uses: `onTestFinished` and `task` are of Vitest, and the rest of
+ * node:test.
  * @typedef {object} TestContext
- * @property {(hook: () => Promise<void>) => void} [after]
+ * @property {(hook: () => Promise<void> | void, options?: object) => void} [after]
+ * @property {AbortSignal} [signal]
  * @property {boolean} [passed]
  * @property {(hook: () => Promise<void>) => void} [onTestFinished]
  * @property {{ result?: { state?: string } }} [task]
@@ -22,8 +24,7 @@ async function startOdradek({ test, nodes = 1, settings = {}, topics = [], regis
   }
   if (!Array.isArray(topics)) throw new TypeError('odradek: topics must be an array, such as ["orders:3"]');
   const context = /** @type {TestContext | undefined} */ (test);
-  const atEndOfTest = context?.onTestFinished ?? context?.after;
-  if (context && !atEndOfTest) {
+  if (context && !(context.onTestFinished ?? context.after)) {
     throw new TypeError("odradek: test is no context of a test of node:test or Vitest: leave it out, and call close()");
   }
 
@@ -38,8 +39,37 @@ async function startOdradek({ test, nodes = 1, settings = {}, topics = [], regis
   ]);
   const mayHaveFailed = () => !context || context.passed === false || context.task?.result?.state === "fail";
   const cluster = clusterOf(harness, started, mayHaveFailed);
-  atEndOfTest?.call(context, cluster.close);
+  if (context?.onTestFinished) context.onTestFinished(cluster.close); // Vitest runs the later hooks first.
+  else if (context) closeAfterLastHook(context, cluster.close);
   return cluster;
+}
+
+/**
+ * Closes a cluster after the `after` hooks of a test of node:test, in which its clients disconnect. These hooks run in
+ * the order in which they were added. So each hook that the test adds is followed by one of ours, and the last closes.
+ * @param {TestContext} context
+ * @param {() => Promise<void>} close
+ */
+function closeAfterLastHook(context, close) {
+  const addHook = /** @type {NonNullable<TestContext["after"]>} */ (context.after).bind(context);
+  let lastNumber = 0;
+  let isClosing = false;
+  const closeOnce = async () => {
+    if (isClosing) return;
+    isClosing = true;
+    await close();
+  };
+  const addClosingHook = () => {
+    const number = ++lastNumber;
+    addHook(() => (number === lastNumber ? closeOnce() : undefined));
+  };
+  // A hook that fails makes node:test skip the later ones. The signal then marks the end of the test, which has failed.
+  addHook(() => context.signal?.addEventListener("abort", () => closeOnce().catch(() => {})));
+  addClosingHook();
+  context.after = (...hookAndOptions) => {
+    addHook(...hookAndOptions);
+    addClosingHook();
+  };
 }
 
 /**

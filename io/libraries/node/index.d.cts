@@ -1,8 +1,8 @@
 /** What to start. The default is one broker without topics. */
 export interface Options {
   /**
-   * The context of a test of `node:test` or Vitest. The cluster then ends with that test, and the test shows the
-   * warnings of the brokers if it fails. Without it, call `close`.
+   * The context of a test of `node:test` or Vitest. The cluster then ends with that test, after the hooks that the
+   * test adds later, and the test shows the warnings of the brokers if it fails. Without it, call `close`.
    */
   test?: object;
   /** The number of brokers. Their ids begin with 1. */
@@ -55,7 +55,7 @@ export interface Fault {
 }
 
 /**
- * Starts a real broker, or a cluster, with the current environment and directory. It needs the command `odradek` on the
- * PATH, or its path in the variable ODRADEK_EXECUTABLE.
+ * Starts a real broker, or a cluster, with the current environment and directory. It runs the program in the variable
+ * ODRADEK_EXECUTABLE, or else the command in the project's file `.odradek-command`, or else `odradek`.
  */
 export function startOdradek(options?: Options): Promise<Cluster>;

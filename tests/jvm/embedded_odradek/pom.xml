@@ -33,11 +33,6 @@
   </dependencyManagement>
   <dependencies>
     <dependency>
-      <groupId>odradek</groupId>
-      <artifactId>odradek-test</artifactId>
-      <version>1.0.0</version>
-    </dependency>
-    <dependency>
       <groupId>org.springframework.boot</groupId>
       <artifactId>${boot.starter}</artifactId>
     </dependency>

@@ -5,12 +5,15 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"os/exec"
+	"runtime"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"example.com/service/internal/odradektest"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"odradek/odradektest"
 )
 
 func check(t *testing.T, err error) {
@@ -83,6 +86,30 @@ func TestABrokerHasTheCurrentDirectoryAndEnvironment(t *testing.T) {
 	if files, _ := os.ReadDir(os.Getenv("TMPDIR")); len(files) != 1 {
 		t.Fatal("TMPDIR has ", files)
 	}
+}
+
+func TestTheLibraryHasNoGoroutine(t *testing.T) {
+	odradektest.Start(t, odradektest.Options{})
+	stacks := make([]byte, 1<<20)
+	if all := string(stacks[:runtime.Stack(stacks, true)]); strings.Contains(all, "odradektest.") {
+		t.Fatal(all)
+	}
+}
+
+func TestAHarnessThatHasEndedBetweenTwoTestsIsReplaced(t *testing.T) {
+	first, err := odradektest.New(odradektest.Options{})
+	check(t, err)
+	check(t, first.Close())
+	launcher := childOf(t, strconv.Itoa(os.Getpid()))
+	check(t, exec.Command("sh", "-c", "kill -9 "+childOf(t, launcher)).Run())
+	odradektest.Start(t, odradektest.Options{})
+}
+
+// childOf returns the id of the only child of a process.
+func childOf(t *testing.T, pid string) string {
+	output, err := exec.Command("pgrep", "-P", pid).Output()
+	check(t, err)
+	return strings.TrimSpace(string(output))
 }
 
 // The process ends without Close.

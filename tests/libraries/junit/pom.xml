@@ -11,11 +11,6 @@
   </properties>
   <dependencies>
     <dependency>
-      <groupId>odradek</groupId>
-      <artifactId>odradek-test</artifactId>
-      <version>1.0.0</version>
-    </dependency>
-    <dependency>
       <groupId>org.junit.jupiter</groupId>
       <artifactId>junit-jupiter-engine</artifactId>
       <version>5.10.5</version>

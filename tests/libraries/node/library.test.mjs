@@ -52,6 +52,22 @@ test("a broker has the current directory, and closing it without a test prints i
   await assert.rejects(kafka.restartNode(1), /closed/);
 });
 
+test("a broker outlives the later hooks of its test, and then ends", async (context) => {
+  /** @type {import("odradek-test").Cluster[]} */
+  const clusters = [];
+  /** @type {number[]} */
+  const offsets = [];
+  await context.test("with two brokers", async (inner) => {
+    for (const _ of [1, 2]) {
+      const kafka = await startOdradek({ test: inner, topics: ["orders"] });
+      clusters.push(kafka);
+      inner.after(async () => void offsets.push(await produce(clusters[0])));
+    }
+  });
+  assert.deepEqual(offsets, [0, 1]);
+  for (const kafka of clusters) await assert.rejects(kafka.warnings(), /closed/);
+});
+
 test("wrong options are refused", async () => {
   // @ts-expect-error
   await assert.rejects(startOdradek({ topic: ["orders"] }), /no option topic/);
@@ -77,4 +93,18 @@ test("a cluster with a registry does not keep the process alive", async () => {
 test("fails on purpose", async (context) => {
   await startOdradek({ test: context, settings: { "of.failed.test": 1 } });
   assert.fail("on purpose");
+});
+
+/** @type {import("odradek-test").Cluster} */
+let ofFailedHook;
+
+test("a hook fails on purpose", async (context) => {
+  ofFailedHook = await startOdradek({ test: context });
+  context.after(() => assert.fail("on purpose"));
+});
+
+test("the broker of that test ends too", { timeout: 60_000 }, async () => {
+  await assert.rejects(async () => {
+    for (let attempt = 0; attempt < 1000; attempt++) await ofFailedHook.warnings();
+  }, /closed/);
 });

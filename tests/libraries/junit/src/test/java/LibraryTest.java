@@ -1,5 +1,6 @@
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.junit.jupiter.api.Assertions.fail;
 
 import java.util.Map;
@@ -52,6 +53,13 @@ class LibraryTest {
             assertEquals(1, fault.hits());
         }
         assertEquals(0, produce(ofTheTest));
+    }
+
+    @Test
+    void aSetInterruptFlagStopsNoRequestAndStaysSet() {
+        Thread.currentThread().interrupt();
+        ofTheTest.addFault("error --api Produce --error INVALID_RECORD").close();
+        assertTrue(Thread.currentThread().isInterrupted());
     }
 
     @Test

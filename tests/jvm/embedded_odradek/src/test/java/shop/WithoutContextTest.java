@@ -15,7 +15,16 @@ import org.junit.jupiter.api.Test;
 import org.springframework.kafka.test.EmbeddedKafkaBroker;
 import org.springframework.kafka.test.utils.KafkaTestUtils;
 
-@EmbeddedOdradek(value = 3, partitions = 1, topics = "orders", bootstrapServersProperty = "shop.brokers")
+@EmbeddedOdradek(
+    value = 3,
+    partitions = 1,
+    topics = "orders",
+    bootstrapServersProperty = "shop.brokers",
+    brokerProperties = {
+        "listeners=EXTERNAL://localhost:0,CONTROLLER://localhost:0",
+        "listener.security.protocol.map=EXTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT",
+        "controller.listener.names=CONTROLLER",
+        "inter.broker.listener.name=EXTERNAL"})
 class WithoutContextTest {
     static final EmbeddedKafkaBroker OF_THE_INITIALIZER = EmbeddedOdradekBroker.current();
 

@@ -16,13 +16,9 @@ import java.util.concurrent.atomic.AtomicLong;
 
 /**
  * The process "odradek harness", which runs all brokers of this JVM. It ends when its standard input does. The README
- * of the libraries defines the protocol.
+ * of Odradek's libraries defines the protocol.
  */
 final class Harness {
-    private static final String HOW_TO_INSTALL = """
-        In a clone of Odradek's repository, run:
-            python3 -m venv .venv && . .venv/bin/activate && pip install '.[console]'
-        Then run the tests from that shell, or set ODRADEK_EXECUTABLE to the absolute path of .venv/bin/odradek.""";
     private static final Map<String, String> ENDED =
         Map.of("error", "the process \"odradek harness\" has ended; see its message on standard error");
 
@@ -44,15 +40,7 @@ final class Harness {
     /** Returns the harness of this JVM, and starts it if none runs. */
     static synchronized Harness shared() {
         if (shared == null || shared.hasEnded) {
-            String configured = System.getenv().getOrDefault("ODRADEK_EXECUTABLE", "");
-            String executable = configured.isEmpty() ? "odradek" : configured;
-            ProcessBuilder builder = new ProcessBuilder(executable, "harness", "--protocol", "1");
-            try {
-                shared = new Harness(builder.redirectError(ProcessBuilder.Redirect.INHERIT).start());
-            } catch (IOException error) {
-                throw new IllegalStateException(
-                    "odradek cannot be started: " + error.getMessage() + "\n" + HOW_TO_INSTALL, error);
-            }
+            shared = new Harness(OdradekCommand.start("harness", "--protocol", "1"));
             Thread reader = new Thread(shared::readResponses, "odradek-harness");
             reader.setDaemon(true);
             reader.start();
@@ -60,11 +48,45 @@ final class Harness {
         return shared;
     }
 
-    /** Sends a request, and returns the fields of its response. Throws IllegalStateException if it fails. */
+    /**
+     * Sends a request, and returns the fields of its response. Throws IllegalStateException if it fails, or if the
+     * thread is interrupted while it waits. An earlier interrupt belongs to the test: its flag stays set, and stops no
+     * request.
+     */
     Map<String, String> request(String verb, List<Field> fields) {
+        boolean isInterrupted = Thread.interrupted();
+        CompletableFuture<Map<String, String>> responded = send(verb, fields);
+        try {
+            Map<String, String> response = responded.get();
+            if (response.containsKey("error")) {
+                throw new IllegalStateException("odradek: " + response.get("error"));
+            }
+            return response;
+        } catch (InterruptedException error) {
+            isInterrupted = true;
+            responded.thenAccept(this::closeIfStarted);
+            throw new IllegalStateException("odradek: the request " + verb + " was interrupted", error);
+        } catch (ExecutionException error) {
+            throw new AssertionError("a response is never an exception", error);
+        } finally {
+            if (isInterrupted) {
+                Thread.currentThread().interrupt();
+            }
+        }
+    }
+
+    /** Closes the cluster of a start for which no thread waits any more. Other responses name no cluster. */
+    private void closeIfStarted(Map<String, String> response) {
+        if (response.containsKey("cluster")) {
+            send("close", List.of(new Field("cluster", response.get("cluster"))));
+        }
+    }
+
+    private CompletableFuture<Map<String, String>> send(String verb, List<Field> fields) {
         String id = Long.toString(lastId.incrementAndGet());
         CompletableFuture<Map<String, String>> responded = new CompletableFuture<>();
         waiting.put(id, responded);
+        responded.thenRun(() -> waiting.remove(id));
         StringBuilder line = new StringBuilder("id=" + id + "&verb=" + verb);
         for (Field field : fields) {
             line.append('&').append(field.name()).append('=');
@@ -73,20 +95,7 @@ final class Harness {
         if (hasEnded || !write(line + "\n")) {
             responded.complete(ENDED);
         }
-        try {
-            Map<String, String> response = responded.get();
-            if (response.containsKey("error")) {
-                throw new IllegalStateException("odradek: " + response.get("error"));
-            }
-            return response;
-        } catch (InterruptedException error) {
-            Thread.currentThread().interrupt();
-            throw new IllegalStateException("odradek: the request " + verb + " was interrupted", error);
-        } catch (ExecutionException error) {
-            throw new AssertionError("a response is never an exception", error);
-        } finally {
-            waiting.remove(id);
-        }
+        return responded;
     }
 
     private synchronized boolean write(String line) {

@@ -1,5 +1,6 @@
 package odradek.test;
 
+import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.List;
@@ -21,12 +22,13 @@ import org.opentest4j.TestAbortedException;
  * final Odradek kafka = new Odradek().topics("orders:3");
  * </pre>
  *
- * <p>In an instance field, each test gets new brokers. In a static field, the tests of the class share them. If you
+ * <p>The brokers have the scope of their field. In an instance field, each test gets new brokers. The tests of a class
+ * share them in a static field, and also with {@code @TestInstance(PER_CLASS)}, where they share one instance. If you
  * call {@link #start} yourself, they run until {@link #close} or the end of the JVM. In each case, a registered
  * extension prints the warnings of the brokers when a test fails.
  *
- * <p>It needs the command {@code odradek} on the PATH, or its path in the variable ODRADEK_EXECUTABLE. The methods
- * throw IllegalStateException if they fail.
+ * <p>It runs the program in the variable ODRADEK_EXECUTABLE, or else the command in the project's file
+ * {@code .odradek-command}, or else {@code odradek}. The methods throw IllegalStateException if they fail.
  */
 public final class Odradek
         implements AutoCloseable, BeforeAllCallback, BeforeEachCallback, AfterEachCallback, AfterAllCallback {
@@ -87,9 +89,11 @@ public final class Odradek
     /** Starts the brokers unless they run, and returns when they are ready. */
     public synchronized Odradek start() {
         if (running == null) {
-            // The environment and the directory of a JVM never change, so the harness has them already.
+            // The environment of a JVM never changes, so the harness has it already.
+            List<Field> fields = new ArrayList<>(options);
+            fields.add(new Field("directory", Path.of("").toAbsolutePath()));
             Harness harness = Harness.shared();
-            running = new Running(harness, harness.request("start", options));
+            running = new Running(harness, harness.request("start", fields));
         }
         return this;
     }
