@@ -1,0 +1,45 @@
+"""The manual's `.odradek-command` lets the real `uvx` install Odradek from a git repository, on a new machine."""
+
+import json
+import shlex
+import subprocess
+import sys
+
+import pytest
+
+from tests.libraries.projects import GIT, steps
+from tests.shipping.programs import ROOT
+from tests.support import npm
+from tests.support.processes import descendants, survivors
+
+PROGRAM = """
+require(process.argv[1]).startOdradek({ topics: ["orders"], registry: true }).then(async (kafka) => {
+  console.log(await (await fetch(`${kafka.registryUrl}/subjects`)).text());
+});
+"""
+STARTER = """
+import subprocess, sys
+broker = subprocess.Popen(sys.argv[1:], stdout=subprocess.PIPE, text=True)
+print(broker.stdout.readline(), flush=True)
+broker.wait()
+"""
+SERVE = "serve --port 0 --ephemeral --ready-json --exit-with-parent"
+
+pytestmark = pytest.mark.timeout(1200)
+
+
+def test_a_library_runs_the_pinned_commit_and_a_broker_behind_uvx_ends_with_its_starter(shell, source, variables):
+    shell("pip install --quiet uv")
+    shell(f"cd {source} && {GIT} init -q && {GIT} add . && {GIT} commit -qm Odradek")
+
+    shell(f"CLONE={source} REPOSITORY={source.as_uri()}\n{steps('commit=')}")
+
+    assert json.loads(shell(shlex.join([npm.command()[0], "-e", PROGRAM, str(ROOT / "io/libraries/node")]))) == []
+
+    command = shlex.split(f"{shell('cat .odradek-command')} {SERVE}")
+    with subprocess.Popen([sys.executable, "-c", STARTER, *command], env=variables, stdout=subprocess.PIPE) as starter:
+        ready = json.loads(starter.stdout.readline())
+        processes = descendants(starter.pid)
+        starter.kill()
+    assert ready["pid"] in processes
+    assert survivors(processes) == {}
