@@ -4,6 +4,8 @@ import pytest
 
 from odradek.io.base.container import memory_limit
 
+HIDDEN_LIMIT = "hierarchical_memory_limit "
+
 
 @pytest.mark.parametrize(
     ("membership", "files", "limit"),
@@ -14,6 +16,10 @@ from odradek.io.base.container import memory_limit
         ("0::/a", {"a/memory.max": "500", "a/memory.high": "400"}, 400),
         ("4:memory:/docker/1f\n0::/", {"memory/memory.limit_in_bytes": "300"}, 300),
         ("4:cpu,memory:/a", {"memory/a/memory.limit_in_bytes": "9223372036854771712"}, None),
+        ("4:memory:/task/a", {"memory/memory.stat": "rss 1\nhierarchical_memory_limit 200\ntotal_rss 1\n"}, 200),
+        ("4:memory:/a", {"memory/memory.limit_in_bytes": "300", "memory/memory.stat": HIDDEN_LIMIT + "400"}, 300),
+        ("4:memory:/a", {"memory/memory.stat": HIDDEN_LIMIT + "9223372036854771712\nrss 1\n"}, None),
+        ("4:memory:/a", {"memory/memory.limit_in_bytes": "300", "memory/memory.stat": HIDDEN_LIMIT + "?"}, 300),
         ("nonsense", {}, None),
     ],
 )
