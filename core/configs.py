@@ -14,7 +14,7 @@ from odradek.core.config.authentication import AUTHENTICATION, HOST_CHECK, defin
 from odradek.core.config.broker import BROKER, SINGLE_NODE_DEFAULTS
 from odradek.core.config.connections import OVERRIDES, limits_by_address
 from odradek.core.config.groups import POLICIES, STANDBY_TAGS, assignor_warnings, check_standby_tags
-from odradek.core.config.memory import KEY_MAP_SIZE, key_map_bytes
+from odradek.core.config.memory import fitting_defaults
 from odradek.core.config.node import Listener, NodeTopology, QuorumVoter, parse_topology
 from odradek.core.config.operating import http_address
 from odradek.core.config.remote import DRIVER_SETTINGS, check_store
@@ -426,10 +426,9 @@ def _with_values_in_force(config: BrokerConfig) -> BrokerConfig:
             if value != read(setting._replace(minimum=None, effective_range=None), text):
                 config = adjust(config, name, value, f"{shown(text)} is beyond the values that have an effect")
 
-    map_bytes = key_map_bytes(config.memory_target_bytes)
-    fits = config.memory_target_bytes <= 0 or map_bytes >= config.log_cleaner_dedupe_buffer_size
-    if not fits and KEY_MAP_SIZE not in config.properties:
-        config = _with_value(config, KEY_MAP_SIZE, map_bytes)
+    for name, most in fitting_defaults(config.memory_target_bytes).items():
+        if name not in config.properties and most < getattr(config, BROKER[name].field):
+            config = _with_value(config, name, most)
 
     record_bytes = config.max_decompressed_message_bytes
     if config.limits_decompressed_batch_bytes < record_bytes < DECOMPRESSED_MAX:

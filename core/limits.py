@@ -3,6 +3,9 @@
 Other bounds are constants named `…_MAX` beside the code that they bound: those of a format, of one request, of one
 group or partition, and of small caches.
 
+A field either follows the target for the node's memory (`config/memory.py`), or `tests/core/config/test_memory.py` has
+the reason why it does not.
+
 Invariant: a table, buffer or queue in core is bounded by a field of `Limits`, by a Kafka config or by such a constant.
 """
 
@@ -82,7 +85,7 @@ class Limits:
 
     queued_request_bytes: int = 256 * MIB
     """The maximum bytes of all requests that await a response, including their decoded objects. At this limit, the node
-    stops reading from the connections that have such requests."""
+    stops reading from the connections that have such requests, and no client's frame gets a buffer of its own."""
 
     connections_max: int = 12_000
     """Open connections of clients, unless `max.connections` is set; further ones are closed."""
@@ -491,8 +494,9 @@ class Limits:
     bytes."""
 
     partial_bytes_total: int = 256 * MIB
-    """The maximum bytes of incomplete frames over all connections. Beyond this limit, only the oldest incomplete frame
-    may grow, and the connections of slow frames are closed."""
+    """The memory for the frames of all clients that are incomplete, or that the node has not got yet. One frame at a
+    time may exceed it. Further frames wait, and then the connections of slow frames are closed. The responses of other
+    nodes have the same amount, and their requests a quarter."""
 
     partial_grace_ms: int = 30_000
     """A connection that moves no byte for this long in the middle of a request is closed."""
@@ -502,6 +506,14 @@ class Limits:
 
     send_pause_bytes: int = 64 * KIB
     """A connection with more unsent bytes than this is not read from."""
+
+    send_piece_bytes: int = 1 * MIB
+    """The bytes of files that are read into memory at once for one connection, if they cannot be sent straight from the
+    page cache. They stay there until the peer reads them."""
+
+    tls_piece_bytes: int = 64 * KIB
+    """The most bytes that are encrypted or decrypted at once; at most `send_piece_bytes`. Larger pieces are slower.
+    Each connection keeps buffers of this size, because those of OpenSSL never shrink."""
 
     send_timeout_ms: int = 30_000
     """A connection that moves no byte for this long while it has unsent responses is closed."""

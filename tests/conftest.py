@@ -62,7 +62,7 @@ if os.environ.get("ODRADEK_COMPILED"):  # The nodes in this process use the buil
 testing.PASSED_ON += ("ODRADEK_COMPILED", "ODRADEK_INTERPRETED")  # So do the real nodes.
 
 MEASURING_NODES = (
-    *("tests/bench/", "tests/soak/", "tests/long/memory/"),
+    *("tests/bench/", "tests/soak/", "tests/long/memory/", "tests/io/broker/test_small_target.py"),
     *("tests/security/test_sockets.py", "tests/security/test_sasl.py", "tests/security/test_tls.py"),
 )
 """These tests measure the memory of nodes, which therefore start plainly. A forked node begins with the memory of its

@@ -15,6 +15,8 @@ READY: Final = "ready"
 """The text of the log line after which clients may connect to this node."""
 AUDIT_LINE: Final = "audit"
 """The text of the lines of the audit log, which are written as JSON at every log level."""
+NODE_CLAIMED: Final = "a connection claims to be that of another node"
+"""After this note, the driver reads the requests of the connection `conn` even while those of clients wait."""
 NODE_CONNECTED: Final = "a connection is that of another node"
 """After this note, the driver no longer lets the connection `conn` compete with clients for memory."""
 

@@ -4,16 +4,17 @@
 the rest, because they are upper bounds that are seldom reached together. So a target is no guarantee:
 `watchdog/memory.py` reports a node that outgrows it.
 
-Invariant: a target lowers only sizes that affect speed. Of `Limits`, it changes only fields that have no setting. It
-changes no explicit setting, and no bound beyond which a request is refused or a connection is closed.
+Invariant: a target lowers the bounds on memory at which work waits, and no others. It changes no explicit setting, and
+no bound beyond which a request is refused, or a connection is closed that is not slow.
 """
 
+from functools import partial
 from typing import Final
 
 import attrs
 
 from odradek.core.config.setting import LONG_MAX, ConfigType, Setting
-from odradek.core.limits import MIB, Limits
+from odradek.core.limits import KIB, MIB, Limits
 
 MEMORY_TARGET: Final = Setting(
     "memory.target.bytes",
@@ -26,6 +27,7 @@ MEMORY_TARGET: Final = Setting(
 )
 
 KEY_MAP_SIZE: Final = "log.cleaner.dedupe.buffer.size"
+REPLICA_RESPONSE_SIZE: Final = "replica.fetch.response.max.bytes"
 
 BASE_BYTES: Final = 48 * MIB
 """The memory of a node that has loaded all its code, and has little state."""
@@ -37,25 +39,45 @@ COMPUTATION_BYTES: Final = 64 * MIB
 """The largest decompressed batch, with the default of `limits.decompressed.batch.bytes`."""
 UPLOAD_PARTS: Final = 5
 """An upload takes the memory of this many parts: two that it buffers, and the copies that are sent and read back."""
+DECISION_BYTES: Final = 256
+"""The memory of one decision that the authorizer remembers."""
+BUSY_CONNECTIONS: Final = 512
+"""The buffers that each connection has for itself are sized for this many connections that use them."""
+PIECE_BYTES_MIN: Final = 32 * KIB
+"""The least size of such a buffer. Half of it holds one record of TLS."""
 
 
-def key_map_bytes(target_bytes: int) -> int:
-    """Return the size of the cleaner's key map that fits into a target, which must be positive."""
-    return max(SHARE_BYTES_MIN, (target_bytes - BASE_BYTES - WORKER_BYTES) // 3)
+def _share(target_bytes: int, divisor: int) -> int:
+    return max(SHARE_BYTES_MIN, (target_bytes - BASE_BYTES) // divisor)
+
+
+def fitting_defaults(target_bytes: int) -> dict[str, int]:
+    """Return the highest defaults that fit into a target, by the names of their settings."""
+    if target_bytes <= 0:
+        return {}
+    return {
+        KEY_MAP_SIZE: _share(target_bytes - WORKER_BYTES, 3),
+        # The responses of eight leaders fit into `partial_bytes_total` together.
+        REPLICA_RESPONSE_SIZE: _share(target_bytes, 32),
+    }
 
 
 def shrunk(limits: Limits, target_bytes: int) -> Limits:
     """Return the limits with the caches and the work in progress that fit into a target."""
     if target_bytes <= 0:
         return limits
-
-    def share(divisor: int) -> int:
-        return max(SHARE_BYTES_MIN, (target_bytes - BASE_BYTES) // divisor)
-
+    share = partial(_share, target_bytes)
+    piece_bytes = max(PIECE_BYTES_MIN, share(4) // BUSY_CONNECTIONS)
     fitting = {
+        "partial_bytes_total": share(4),
+        "login_bytes_total": share(32),
         "queued_request_bytes": share(8),
+        "send_piece_bytes": piece_bytes,
+        "send_pause_bytes": piece_bytes,
+        "tls_piece_bytes": piece_bytes // 2,
         "computations_max": max(1, share(2) // COMPUTATION_BYTES),
         "index_bytes_total": share(8),
+        "access_decisions": share(16) // DECISION_BYTES,
         "group_histories_bytes": share(16),
         "tier_uploads": max(1, share(2) // (UPLOAD_PARTS * limits.tier_part_bytes)),
         "tier_download_bytes": share(12),

@@ -25,7 +25,7 @@ from typing import Final
 
 from odradek.core.base.facts import Soon
 from odradek.core.base.machine import Out
-from odradek.core.base.notes import CONNECTION_REFUSED, CONNECTION_WAITS, NODE_CONNECTED
+from odradek.core.base.notes import CONNECTION_REFUSED, CONNECTION_WAITS, NODE_CLAIMED, NODE_CONNECTED
 from odradek.core.connections.claims import GREETING, Claim, claim_in, permits
 from odradek.core.connections.client_limits import ClientLimits, ReachedLimit
 from odradek.core.connections.ports import AcceptorServices
@@ -188,6 +188,8 @@ class Reserve:
         newcomer.state = NewcomerState.RESERVED
         newcomer.claim = claim
         newcomer.session.may_be_node = claim is Claim.NODE
+        if claim is Claim.NODE:
+            out.note(NODE_CLAIMED, level="debug", conn=newcomer.session.conn)
         self._groups.setdefault((newcomer.session.listener, claim), {})[newcomer] = None
         self._broker.timers.set(newcomer, now.mono + (CLAIM_MS if claim is Claim.NONE else PROOF_MS) * MS)
 

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 
 import trio
 
-from odradek.core.base.notes import JOINING_QUORUM, NODE_CONNECTED, READY
+from odradek.core.base.notes import JOINING_QUORUM, NODE_CLAIMED, NODE_CONNECTED, READY
 from odradek.core.connections.throttling import MEASURE
 from odradek.core.effects import Clean, Effect, Halt, Note, StopCleaning, Taken
 from odradek.core.events import AllDone, Event, Offered, Received, SpaceMeasured, Started, Stopping, Woke
@@ -41,6 +41,9 @@ OVERDUE_ROUNDS_MAX: Final = 8
 
 GATHERED_MAX: Final = 64
 """Once this many frames have been read, they are delivered to the node before another connection is read."""
+
+GATHERED_BYTES_MAX: Final = 2 << 20
+"""The frames are also delivered once the large ones have this size, because no budget counts them until then."""
 
 LARGE_APPEND_BYTES: Final = 8 << 10
 """After an append of at least this size, the node delays its next sync while more requests can be read
@@ -138,6 +141,7 @@ class Hub:
         """The frames of each connection that were read in this round of the event loop, and are not yet delivered to
         the node."""
         self.gathered_count = 0
+        self.gathered_large_bytes = 0
         self.deferred: dict[Connection, None] = {}
         """The connections that have had their share of a round, and have more input for the next one."""
         self.has_read_large_frame = False
@@ -243,7 +247,7 @@ class Hub:
                 if self.request_time is not None:
                     self._deliver()
                     self.request_time.served(conn.id, mono)
-                elif self.gathered_count >= GATHERED_MAX:
+                elif self.gathered_count >= GATHERED_MAX or self.gathered_large_bytes >= GATHERED_BYTES_MAX:
                     self._deliver()
             elif fd == self.bell.fd:
                 self.bell.hear()
@@ -315,6 +319,7 @@ class Hub:
                 self.gathered_count += len(frames)
                 if len(frames[-1]) >= LARGE_APPEND_BYTES:
                     self.has_read_large_frame = True
+                    self.gathered_large_bytes += sum(map(len, frames))
             if conn.inbox.gone:
                 self._deliver()
                 self.net.end_input(conn)
@@ -330,6 +335,7 @@ class Hub:
         does not accept that way are then fed to it one by one."""
         gathered, self.gathered = self.gathered, {}
         count, self.gathered_count = self.gathered_count, 0
+        self.gathered_large_bytes = 0
         if count > 1:
             self.taken = []
             self._feed_frames(made(Offered, (gathered,)))
@@ -355,6 +361,8 @@ class Hub:
         reads_until = 0
         while True:
             disk.perform()
+            if net.starving:
+                net.resume_starved()
             if disk.events:
                 events, disk.events = disk.events, []
                 cumulated, disk.cumulated = disk.cumulated, 0
@@ -422,6 +430,8 @@ class Hub:
             if backlog and time.monotonic_ns() >= until:
                 conn.fed_in = self.now.mono
                 break
+        if backlog or conn.inbox.undelivered_bytes:
+            conn.receiver.count_undelivered(conn.inbox, sum(map(len, backlog)))
         if backlog:
             self.net.touched[conn] = None
 
@@ -480,6 +490,8 @@ class Hub:
                 self.net.listeners.join()
             elif note.text == FULL:
                 self._report_missing_inodes()
+            elif note.text == NODE_CLAIMED:
+                self.net.admit_claimant(note.fields["conn"])
             elif note.text == NODE_CONNECTED:
                 self.net.admit_node(note.fields["conn"])
             elif note.text == MEASURE:

@@ -3,15 +3,18 @@
 All connections read into one shared buffer.  While the received part of an unfinished frame is small, it is kept aside
 and copied back to the start of the shared buffer before the next read.  After that the frame gets a buffer of its own,
 of at most four times the received size, or the buffer of an earlier frame to which no view is left.
+`frame_budget.py` decides when a buffer may begin or grow.
 
 Invariant: memory grows with the received bytes, never with the announced length.
 """
 
+import socket
 from struct import Struct
 from typing import Final, NamedTuple, Protocol
 
 from odradek.core.limits import Limits
 from odradek.core.wire.frames import peek_client_id
+from odradek.io.broker.frame_budget import FrameBudget, Need
 
 FRAME_BYTES_MIN: Final = 8
 """The minimum size of a request: its header has an api key, a version and a correlation id."""
@@ -38,10 +41,21 @@ SPEAKS_TLS: Final = "the client has begun a TLS handshake"
 TLS_HANDSHAKE_RECORD: Final = 0x1603
 CLIENT_HELLO: Final = 1
 
+UNREAD_BYTES_MIN: Final = 16 << 10
+"""A sender is ahead of the node if this many of its bytes wait in the socket."""
+
 GROWTH: Final = 4
 LENGTH_BYTES: Final = 4
 
 read_length = Struct(">i").unpack_from
+
+
+def is_sender_ahead(sock: socket.socket) -> bool:
+    """Return whether a connection's frame now advances at the pace of the node, and not at that of its sender."""
+    try:
+        return len(sock.recv(UNREAD_BYTES_MIN, socket.MSG_PEEK)) == UNREAD_BYTES_MIN
+    except OSError:
+        return False
 
 
 class Readable(Protocol):
@@ -61,7 +75,7 @@ class OversizedFrame(NamedTuple):
 class Inbox:
     """An `Inbox` holds the received part of the unfinished frame of one connection."""
 
-    __slots__ = ("body", "filled", "gone", "hungry", "oversized", "rest", "size", "started")
+    __slots__ = ("body", "filled", "gone", "hungry", "oversized", "rest", "size", "started", "undelivered_bytes")
 
     def __init__(self) -> None:
         self.rest = b""
@@ -73,7 +87,9 @@ class Inbox:
         self.started = 0
         """When the unfinished frame began; 0 if there is none."""
         self.hungry = False
-        """Whether the frame needs a buffer of its own, for which the memory budget had no space."""
+        """Whether the frame has outgrown `rest`, and must get a buffer of its own before more of it is read."""
+        self.undelivered_bytes = 0
+        """The size of the whole frames that were read from the connection, and that the node has not got yet."""
         self.gone = ""
         """The reason why nothing more is read; '' while the connection is usable."""
         self.oversized: OversizedFrame | None = None
@@ -83,6 +99,11 @@ class Inbox:
     def came(self) -> int:
         """How many bytes of the unfinished frame were received."""
         return self.filled if self.body is not None else len(self.rest)
+
+    @property
+    def buffer_bytes(self) -> int:
+        """The size of the frame's own buffer; 0 if it has none."""
+        return 0 if self.body is None else len(self.body)
 
 
 class Receiver:
@@ -98,30 +119,33 @@ class Receiver:
         self.frame_bytes_max = limits.frame_bytes_max
         self.first = limits.partial_bytes_first
         """Up to this many received bytes, an unfinished frame needs no buffer of its own."""
-        self.total = limits.partial_bytes_total
-        """The limit on `partial_bytes`, the total memory in the buffers of partly received frames."""
+        self.budget: FrameBudget[Inbox] = FrameBudget(limits.partial_bytes_total)
         self.partial_bytes = 0
         """The total size of the buffers of unfinished frames."""
         self.filled_bytes = 0
         """How many bytes were ever read into those buffers."""
         self.shared_bytes = 0
         """How many bytes were ever read into the shared buffer."""
-        self.growing: dict[Inbox, None] = {}
-        """The inboxes whose frames have their own buffers, the oldest first."""
         self.spare = bytearray()
         """The buffer of an earlier large frame, kept for reuse."""
 
     def receive(self, inbox: Inbox, sock: Readable, now: int, reads: int = READS_MAX) -> list[memoryview]:
         """Read once, or up to `reads` times if the frames are large.  Returns the frames that are now complete, each
-        in a buffer of its own; sets `inbox.gone` when no more will follow."""
+        in a buffer of its own; sets `inbox.gone` when no more will follow.
+
+        While the connection has an unfinished frame, `request_memory` must have allowed the read.
+        """
         try:
+            if inbox.hungry:
+                self._allocate_buffer(inbox, memoryview(inbox.rest)[LENGTH_BYTES:])
             if inbox.body is not None:
                 frames = self._fill(inbox, inbox.body, sock)
                 if frames and reads > 1 and inbox.size < len(self.shared):
                     frames += self.receive(inbox, sock, now, reads - 1)
                 return frames
-            view, rest = self.view, inbox.rest
-            if self.partial_bytes > self.total:
+            view, rest, budget = self.view, inbox.rest, self.budget
+            is_idle = not budget.used_bytes and budget.backlog.bytes < budget.backlog.bytes_max  # It saves a call.
+            if not (is_idle or budget.has_space(0)):
                 view = view[: self.first + LENGTH_BYTES + 1]
                 assert len(rest) < len(view)
             if rest:
@@ -143,41 +167,48 @@ class Receiver:
             return [memoryview(self.shared[LENGTH_BYTES:received])]  # One whole frame: the result of nearly every read.
         end = len(rest) + received
         frames = self._split(inbox, end, now)
-        if (
-            end == len(self.shared)
-            and reads > 1
-            and len(frames) < FEW_FRAMES
-            and not (inbox.gone or self.starved(inbox))
-        ):
+        if end == len(self.shared) and reads > 1 and len(frames) < FEW_FRAMES and not (inbox.gone or inbox.hungry):
             frames += self.receive(inbox, sock, now, reads - 1)
         return frames
 
-    def starved(self, inbox: Inbox) -> bool:
-        """Whether this frame must wait for memory. The oldest unfinished frame never waits, so that some frame is
-        always completed."""
-        if self.partial_bytes <= self.total:
-            return False
-        if inbox.body is None:
-            return inbox.hungry
-        return inbox.filled == len(inbox.body) and inbox is not next(iter(self.growing))
+    def request_memory(self, inbox: Inbox, sock: socket.socket) -> bool:
+        """Return whether an unfinished frame has the memory for another read. Otherwise it waits in `budget`."""
+        body = inbox.body
+        if body is None and not inbox.hungry:
+            return True
+        if body is not None and inbox.filled < len(body):
+            return True
+        step = Need(min(inbox.size, GROWTH * inbox.came), inbox.size)
+        if self.budget.request(inbox, step):
+            return True
+        # A sender that is ahead would fill the next step at once, and then have to wait for another turn.
+        self.budget.wait(inbox, Need(inbox.size, inbox.size) if is_sender_ahead(sock) else step)
+        return False
+
+    def count_undelivered(self, inbox: Inbox, size: int) -> None:
+        """Record the size of the whole frames of a connection that the node has not got yet."""
+        self.budget.used_bytes += size - inbox.undelivered_bytes
+        inbox.undelivered_bytes = size
 
     def drop(self, inbox: Inbox) -> None:
         """Free the memory of an unfinished frame: it is complete, or its connection closed."""
-        if inbox.body is not None:
-            self.partial_bytes -= len(inbox.body)
-            del self.growing[inbox]
-            inbox.body = None
+        self.partial_bytes -= inbox.buffer_bytes
+        self.budget.release(inbox)
+        inbox.body = None
         inbox.rest = b""
         inbox.started = 0
         inbox.hungry = False
 
     def hand_over(self, inbox: Inbox, to: "Receiver") -> None:
-        """Move the memory of a partly received frame from this receiver's budget to that of the receiver `to`, which
-        reads the connection from now on."""
+        """Move the memory of a connection from this receiver's budget to that of the receiver `to`, which reads the
+        connection from now on."""
+        self.budget.release(inbox)
+        self.budget.used_bytes -= inbox.undelivered_bytes
+        to.budget.used_bytes += inbox.undelivered_bytes
         if inbox.body is not None:
             self.partial_bytes -= len(inbox.body)
             to.partial_bytes += len(inbox.body)
-            to.growing[inbox] = self.growing.pop(inbox)
+            to.budget.charge(inbox, len(inbox.body))
 
     def _split(self, inbox: Inbox, end: int, now: int) -> list[memoryview]:
         shared = self.shared
@@ -200,12 +231,12 @@ class Receiver:
         if frames or not inbox.started:
             inbox.started = now
         body_received = end - at - LENGTH_BYTES
-        inbox.hungry = body_received > self.first and self.partial_bytes > self.total
+        inbox.size = size
+        inbox.hungry = body_received > self.first and not self.budget.has_space(0)
         if body_received <= self.first or inbox.hungry:
             inbox.rest = bytes(view[at:end])
         else:
-            inbox.rest = b""
-            self._allocate_buffer(inbox, size, view[at + LENGTH_BYTES : end])
+            self._allocate_buffer(inbox, view[at + LENGTH_BYTES : end])
         return frames
 
     def _rejects(self, inbox: Inbox, size: int, received: memoryview) -> bool:
@@ -221,21 +252,23 @@ class Receiver:
                 inbox.oversized = OversizedFrame(size, peek_client_id(received))
         return bool(inbox.gone)
 
-    def _allocate_buffer(self, inbox: Inbox, size: int, prefix: memoryview) -> None:
+    def _allocate_buffer(self, inbox: Inbox, prefix: memoryview) -> None:
         received = len(prefix)
-        body = self._take_spare(size, received) or bytearray(min(size, GROWTH * received))
+        body = self._take_spare(inbox, received) or bytearray(min(inbox.size, GROWTH * received))
         memoryview(body)[:received] = prefix
         inbox.body = body
         inbox.filled = received
-        inbox.size = size
-        self.growing[inbox] = None
+        inbox.rest = b""
+        inbox.hungry = False
         self.partial_bytes += len(body)
+        if not self.budget.allows(inbox, len(body)):
+            self.budget.charge(inbox, len(body))
 
-    def _take_spare(self, size: int, received: int) -> bytearray | None:
-        """Take the spare buffer and resize it to `size`. Returns None if it is much smaller than that, exceeds the
-        budget, or is still in use."""
-        body = self.spare
-        if size > len(body) + received or self.partial_bytes + size > self.total:
+    def _take_spare(self, inbox: Inbox, received: int) -> bytearray | None:
+        """Take the spare buffer and resize it for the whole frame. Returns None if it is much smaller than that,
+        exceeds the budget, or is still in use."""
+        body, size = self.spare, inbox.size
+        if size > len(body) + received or not (self.budget.has_space(size) or self.budget.allows(inbox, size)):
             return None
         try:
             body.extend(bytes(max(1, size - len(body))))

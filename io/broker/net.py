@@ -2,7 +2,7 @@
 into frames.
 
 Invariant: a connection is registered with the poller for exactly what it can use.  It is registered for reading unless
-it is paused, frames of it wait for the node, the memory budget for its frame is used up, or the peer does not read its
+it is paused, frames of it wait for the node, its unfinished frame waits for memory, or the peer does not read its
 responses or has ended its input.  It is registered for writing only while responses wait for the socket.  For each
 `Opened` there is exactly one `Closed`.
 """
@@ -75,6 +75,7 @@ class Connection:
 
     __slots__ = (
         "backlog",
+        "claims_node",
         "closing",
         "counted",
         "fed_in",
@@ -92,7 +93,7 @@ class Connection:
         "stream",
     )
 
-    def __init__(self, conn: ConnId, sock: socket.socket, peer: Address, receiver: Receiver, full: int) -> None:
+    def __init__(self, conn: ConnId, sock: socket.socket, peer: Address, receiver: Receiver, limits: Limits) -> None:
         self.id = conn
         self.sock = sock
         self.stream: Stream = sock
@@ -104,12 +105,14 @@ class Connection:
         self.listener = ""
         """The name of the listener that has accepted the connection."""
         self.is_between_nodes = conn < 0
+        self.claims_node = False
+        """Whether the peer has introduced itself as a node, which proves nothing."""
         self.receiver = receiver
-        self.full = full
+        self.full = limits.send_pause_bytes if conn > 0 else NEVER
         """The limit on unsent response bytes: while the outbox holds more than this, no further requests are read from
         the connection."""
         self.inbox = Inbox()
-        self.outbox = Outbox()
+        self.outbox = Outbox(limits.send_piece_bytes)
         self.backlog: deque[memoryview] = deque()
         """Frames that were read, but that the node could not take yet, for example because of a pause."""
         self.interest = READ
@@ -147,6 +150,9 @@ class Network:
         node_limits = attrs.evolve(limits, partial_bytes_total=limits.partial_bytes_total // 4)
         self.node_receiver = Receiver(node_limits, shared=self.receiver.shared)
         """The receiver for the requests of other nodes. It has a memory budget that clients cannot use up."""
+        self.claimant_receiver = Receiver(node_limits, shared=self.receiver.shared)
+        """The receiver for connections that claim to be those of nodes. The first fetch of a follower proves that
+        claim, and can be large. It must not wait for the requests of producers, because these wait for it."""
         self.dialler = Dialler(self.poller, limits, ring, self._dialled, self._dial_failed, self.tell)
         self.events: list[Event] = []
         self.listeners = Listeners(self.poller)
@@ -169,8 +175,8 @@ class Network:
         """The number of accepted connections from each host."""
         self.touched: dict[Connection, None] = {}
         """Connections for which `flush` must send data or update the registration."""
-        self.starving: dict[Connection, None] = {}
-        """Connections that are not read because the memory budget for unfinished frames is used up."""
+        self.starving: dict[Inbox, Connection] = {}
+        """The connections that are not read because their unfinished frames wait for memory, by their inboxes."""
         self.resumed: dict[Connection, None] = {}
         """The connections that can be served again, and that have input which no poller will report: frames that were
         read earlier, or bytes that TLS has already decrypted. The event loop feeds that input to the node."""
@@ -224,7 +230,7 @@ class Network:
             self.clients += 1
             self.hosts[host] = self.hosts.get(host, 0) + 1
             self.last_id += 1
-            conn = Connection(ConnId(self.last_id), sock, (host, port), receiver, limits.send_pause_bytes)
+            conn = Connection(ConnId(self.last_id), sock, (host, port), receiver, limits)
             conn.listener = self.listeners.names.get(listener, "")
             self._connected(conn, name, None, now)
 
@@ -267,8 +273,16 @@ class Network:
     def admit(self, conn_id: ConnId) -> None:
         """Allow frames of the full size on a connection whose client has authenticated."""
         conn = self.by_id.get(conn_id)
+        if conn is not None and not conn.is_between_nodes:
+            self._change_receiver(conn, self.claimant_receiver if conn.claims_node else self.receiver)
+
+    def admit_claimant(self, conn_id: ConnId) -> None:
+        """Let a connection that claims to be another node's use the memory for such claims, after its login."""
+        conn = self.by_id.get(conn_id)
         if conn is not None:
-            self._change_receiver(conn, self.receiver)
+            conn.claims_node = True
+            if conn.receiver is self.receiver:
+                self._change_receiver(conn, self.claimant_receiver)
 
     def admit_node(self, conn_id: ConnId) -> None:
         """Take a connection that has proved to be another node's out of the competition of clients for memory."""
@@ -280,7 +294,8 @@ class Network:
     def _change_receiver(self, conn: Connection, receiver: Receiver) -> None:
         conn.receiver.hand_over(conn.inbox, receiver)
         conn.receiver = receiver
-        self._resume_starved()
+        if self.starving.pop(conn.inbox, None) is not None:
+            self.touched[conn] = None
 
     def _opened(self, conn: Connection, subject: str | None) -> None:
         sock = conn.sock
@@ -310,7 +325,7 @@ class Network:
             self.handshakes.ready(fd, now)
 
     def _dialled(self, dial: Dial, sock: socket.socket, peer: Address, now: Instant) -> None:
-        self._connected(Connection(dial.conn, sock, peer, self.answers, NEVER), dial.listener, dial.host, now)
+        self._connected(Connection(dial.conn, sock, peer, self.answers, self.limits), dial.listener, dial.host, now)
 
     def _dial_failed(self, dial: Dial, why: str, was_refused: bool) -> None:
         self.events.append(Closed(dial.conn, was_refused))
@@ -321,14 +336,11 @@ class Network:
     def receive(self, conn: Connection, now: Instant) -> list[memoryview]:
         """Read from a connection, and return the frames that are now complete."""
         inbox, receiver = conn.inbox, conn.receiver
-        if receiver.partial_bytes and receiver.starved(inbox):
-            self.starving[conn] = None
+        if inbox.started and not receiver.request_memory(inbox, conn.sock):
+            self.starving[inbox] = conn
             self.touched[conn] = None
             return []
-        had_partial_frame = inbox.body is not None
         frames = receiver.receive(inbox, conn.stream, now)
-        if frames and had_partial_frame:
-            self._resume_starved()
         if inbox.started or conn.outbox.size:
             self.progress.moved[conn] = None
         return frames
@@ -356,7 +368,7 @@ class Network:
             advice = "the client's security.protocol must be PLAINTEXT or SASL_PLAINTEXT, or it must use another port"
             self.tell(TLS_ON_PLAIN_LISTENER, level="warning", peer=conn.peer[0], listener=conn.listener, advice=advice)
         elif oversized is not None:
-            is_before_login = conn.receiver not in (self.receiver, self.node_receiver, self.answers)
+            is_before_login = conn.receiver not in self._full_size_receivers()
             setting = "sasl.server.max.receive.size" if is_before_login else "socket.request.max.bytes"
             bound = f"{conn.inbox.gone} is announced, and {conn.receiver.frame_bytes_max} are allowed"
             self._log_bound(conn, bound, setting, client_id=oversized.client_id[:255] if conn.id > 0 else "")
@@ -365,11 +377,17 @@ class Network:
         where = {"peer": conn.peer[0], "listener": conn.listener}
         self.tell(CLOSED_FOR_BOUND, level="warning", **client, **where, bound=bound, setting=setting)
 
+    def _full_size_receivers(self) -> list[Receiver]:
+        """Return the receivers for all connections but those that have yet to log in."""
+        return [self.receiver, self.node_receiver, self.claimant_receiver, self.answers]
+
+    def _receivers(self) -> list[Receiver]:
+        before_login = [entrance.receiver for entrance in self.entrances.values()]
+        return self._full_size_receivers() + [receiver for receiver in before_login if receiver is not self.receiver]
+
     def _drop_unfinished_frame(self, conn: Connection) -> None:
-        if conn.inbox.body is not None:
-            self._resume_starved()
         conn.receiver.drop(conn.inbox)
-        self.starving.pop(conn, None)
+        self.starving.pop(conn.inbox, None)
 
     def _has_unread(self, conn: Connection, unread: bool) -> None:
         if unread:
@@ -377,10 +395,11 @@ class Network:
         else:
             self.unread.pop(conn, None)
 
-    def _resume_starved(self) -> None:
-        """Resume reading the connections that waited for memory, because some was freed."""
-        self.touched.update(self.starving)
-        self.starving.clear()
+    def resume_starved(self) -> None:
+        """Resume reading those connections whose frames have waited for memory, and can have it now."""
+        for receiver in self._receivers():
+            for inbox in receiver.budget.grant_waiting():
+                self.touched[self.starving.pop(inbox)] = None
 
     # Effects -----------------------------------------------------------------------------------------------------
 
@@ -449,8 +468,12 @@ class Network:
         full = outbox.size > conn.full
         if conn.backlog and not (full or conn.paused or conn.closing):
             self.resumed[conn] = None
-        quiet = full or conn.paused or conn.closing or conn.backlog or conn.inbox.gone or conn in self.starving
-        wanted = 0 if quiet else READ
+        inbox = conn.inbox
+        is_suspended = full or conn.paused or conn.closing or bool(conn.backlog or inbox.gone)
+        if is_suspended and inbox.started:
+            conn.receiver.budget.suspend(inbox, inbox.buffer_bytes)
+            self.starving.pop(inbox, None)
+        wanted = 0 if is_suspended or inbox in self.starving else READ
         if outbox.queue and not outbox.is_loading:
             wanted |= WRITE
         if wanted != conn.interest:
@@ -518,6 +541,7 @@ class Network:
         self.memory -= conn.counted
         conn.outbox.clear(self.shelf)
         self._drop_unfinished_frame(conn)
+        conn.receiver.count_undelivered(conn.inbox, 0)
         self.progress.forget(conn)
         self.resumed.pop(conn, None)
         conn.backlog.clear()
@@ -556,14 +580,16 @@ class Network:
         stalled, transferring = self.progress.check(now)
         if transferring:
             self.events.append(Transferring(transferring))
-        if traffic := self.progress.traffic(self.receiver, self.node_receiver, self.answers):
+        if traffic := self.progress.traffic(self._full_size_receivers()):
             self.events.append(traffic)
         for conn, why in stalled:
             stall_ms = self.limits.send_timeout_ms if conn.outbox.queue else self.limits.partial_grace_ms
             self._log_bound(conn, f"{why} for {stall_ms} ms", "connections.max.stall.ms")
             self.drop(conn, why)
-        for conn in self.progress.slowest_senders(self.starving):
-            self._drop_for_memory(conn, "an unfinished request", len(conn.inbox.body or b""), conn.receiver.total)
+        for receiver in self._receivers():
+            for conn in self.progress.slowest_senders(receiver):
+                held_bytes = conn.inbox.buffer_bytes
+                self._drop_for_memory(conn, "an unfinished request", held_bytes, receiver.budget.total_bytes)
 
     def close(self) -> None:
         """Close all listeners and connections, without reporting events to the node."""

@@ -45,10 +45,8 @@ CHECKED_BYTES_MAX: Final = 1 << 20
 """The most bytes of a slice that are looked up in the page cache at once, just before they are sent."""
 
 LOADED_BYTES_MAX: Final = 256 * 1024
-"""The most bytes of a slice that a thread reads into memory for one connection. This is more than a `TlsStream`
-encrypts at once, which must be offered the same bytes again after its socket was full."""
+"""The most bytes of a slice that a thread reads into memory for one connection."""
 
-GATHER_BYTES_MAX: Final = 1 << 20
 IOV_MAX: Final = 1024
 
 
@@ -95,9 +93,12 @@ class Held(NamedTuple):
 class Outbox:
     """An `Outbox` is the send queue of one connection."""
 
-    __slots__ = ("is_loading", "lost", "memory", "queue", "size", "slices")
+    __slots__ = ("is_loading", "lost", "memory", "piece_bytes", "queue", "size", "slices")
 
-    def __init__(self) -> None:
+    def __init__(self, piece_bytes: int) -> None:
+        self.piece_bytes = piece_bytes
+        """About the most bytes of slices that are read into memory at once. This is at least what a `TlsStream`
+        encrypts at once, which must be offered the same bytes again after its socket was full."""
         self.queue: deque[Buffer | Held] = deque()
         self.size = 0
         """The number of bytes that are still to be sent."""
@@ -152,7 +153,7 @@ class Outbox:
                     self.size = self.memory = 0
                 else:
                     self._drop(sent)
-            elif queue and self.size <= ONE_SEND_BYTES_MAX:
+            elif queue and self.size <= ONE_SEND_BYTES_MAX and self.size <= self.piece_bytes:
                 budget -= self._send_gathered(sock, disk, ONE_SEND_BYTES_MAX)
             while queue and budget > 0:
                 head = queue[0]
@@ -171,7 +172,7 @@ class Outbox:
         head = self.queue[0]
         assert isinstance(head, Held)
         self.is_loading = True
-        disk.load(ReadJob(head.file, head.at, min(head.size, LOADED_BYTES_MAX), on_done))
+        disk.load(ReadJob(head.file, head.at, min(head.size, LOADED_BYTES_MAX, self.piece_bytes), on_done))
 
     def loaded(self, job: ReadJob, disk: Shelf) -> None:
         """Replace the start of the first slice by the bytes that a thread has read. Raises `Lost`."""
@@ -253,7 +254,7 @@ class Outbox:
                 chunk = queue[i] = self._read(chunk, disk)
             buffers.append(chunk)
             total += len(chunk)
-            if total >= GATHER_BYTES_MAX:
+            if total >= self.piece_bytes:
                 break
         if total > JOIN_BYTES_MAX:
             sent = sock.sendmsg(buffers)

@@ -5,13 +5,13 @@ connections are checked together, once a second. Time is counted in these checks
 overloaded does not blame its peers. Nor does a check count while the node itself refuses to read a request, or
 waits for its disk to read a response.
 
-A connection is closed for one of two reasons: it has moved no byte in either direction for too long, or its memory is
-needed and it is the slowest. A slow connection that delays no other one stays open.
+A connection is closed for one of two reasons: it has moved no byte in either direction for too long, or it is slow and
+others need its memory. A slow connection that delays no other one stays open, and one that the node does not read is
+never slow.
 
 Invariant: a request that waits for memory is delayed only by requests that keep arriving at a useful pace.
 """
 
-from collections import deque
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -19,7 +19,7 @@ from odradek.core.events import TrafficMeasured
 from odradek.core.limits import Limits
 from odradek.core.types import MS, ConnId, Instant
 from odradek.io.base.system import system
-from odradek.io.broker.inbox import Receiver
+from odradek.io.broker.inbox import Receiver, is_sender_ahead
 
 if TYPE_CHECKING:
     from odradek.io.broker.net import Connection
@@ -30,12 +30,8 @@ TRAFFIC_BYTES_MIN: Final = 64 << 10
 """Traffic is reported to the node once it adds up to this, so that an idle node takes no steps for it."""
 
 PATIENCE_CHECKS: Final = 30
-"""A request is slow if, at its present pace, it takes more than this many checks to fill its buffer. A client with
+"""A request is slow if, at its present pace, it takes more than this many checks in all. A client with
 Kafka's default `request.timeout.ms` gives such a request up anyway."""
-
-DEADLOCK_CHECKS: Final = 5
-"""Half-read requests can deadlock, each holding memory while it waits for more. If a shortage lasts this many checks,
-and few bytes arrive in total, the node also closes connections that it has stopped reading."""
 
 
 class Progress:
@@ -87,9 +83,6 @@ class ProgressWatch:
         while its queue in the kernel drains, so the checks add that too, and those bytes count twice."""
         self._reported_bytes = 0
         """The total of sent and received bytes when the traffic was last reported."""
-        self._shortages: dict[Receiver, deque[int]] = {}
-        """A `Receiver` has a budget of memory for unfinished requests. For each whose budget is used up, this has its
-        total of received bytes at the latest checks."""
 
     def reading_resumed(self, conn: "Connection") -> None:
         """Record that the node reads a connection again, so that the pause does not count as a slow pace."""
@@ -122,7 +115,7 @@ class ProgressWatch:
                 result.transferring.append(conn.id)
         return result
 
-    def traffic(self, *receivers: Receiver) -> TrafficMeasured | None:
+    def traffic(self, receivers: Iterable[Receiver]) -> TrafficMeasured | None:
         """Return the event that reports the traffic, or None if there was little. Call this once after each check."""
         total = self.sent_bytes + sum(receiver.shared_bytes + receiver.filled_bytes for receiver in receivers)
         moved_bytes = total - self._reported_bytes
@@ -140,45 +133,26 @@ class ProgressWatch:
             return "the peer has stopped sending in the middle of a request"
         return ""
 
-    def slowest_senders(self, waiting: Iterable["Connection"]) -> Iterator["Connection"]:
-        """Yield the connections to close because those in `waiting` get no memory for their frames, the slowest first.
-        Call this once after each check, and close each connection before taking the next.
-
-        It stops when no slow connection is left, or when at most half of the budget is in use. That leaves memory for
-        the next requests, which need not wait for another check.
-        """
-        receivers = dict.fromkeys(conn.receiver for conn in waiting)
-        self._shortages = {
-            receiver: self._shortages.get(receiver) or deque(maxlen=DEADLOCK_CHECKS + 1) for receiver in receivers
+    def slowest_senders(self, receiver: Receiver) -> Iterator["Connection"]:
+        """Yield the slow connections that hold memory for which other frames of `receiver` wait, the slowest first,
+        until those frames fit. Call this once after each check, and close each connection before taking the next."""
+        if not receiver.budget.is_short():
+            return
+        slowness = {
+            conn: (conn.inbox.size // (progress.pace + 1), progress.silent_checks)
+            for conn, progress in self.watched.items()
+            if conn.receiver is receiver and progress.pace is not None and self._is_slow_holder(conn, progress.pace)
         }
-        for receiver, filled_bytes in self._shortages.items():
-            filled_bytes.append(receiver.filled_bytes)
-            overall_pace = (filled_bytes[-1] - filled_bytes[0]) // DEADLOCK_CHECKS
-            is_deadlocked = len(filled_bytes) > DEADLOCK_CHECKS and self._is_slow(overall_pace, receiver.partial_bytes)
-            for conn in self._holders_to_close(receiver, is_deadlocked):
-                if receiver.partial_bytes <= receiver.total // 2:
-                    break
-                yield conn
+        for conn in sorted(slowness, key=slowness.__getitem__, reverse=True):
+            if not receiver.budget.is_short():
+                return
+            yield conn
 
-    def _holders_to_close(self, receiver: Receiver, is_deadlocked: bool) -> list["Connection"]:
-        """Return the connections whose slow frames hold memory of `receiver`, in the order in which to close them. In a
-        deadlock, those that the node does not read follow, the newest first."""
-        slowness: dict[Connection, tuple[int, int]] = {}
-        unread = []
-        for conn, progress in self.watched.items():
-            if conn.receiver is not receiver or conn.inbox.body is None:
-                continue
-            size = len(conn.inbox.body)
-            if progress.pace is not None and self._is_slow(progress.pace, size):
-                slowness[conn] = (size // (progress.pace + 1), progress.silent_checks)
-            elif is_deadlocked and not conn.interest & system.READ:
-                unread.append(conn)
-        return [*sorted(slowness, key=slowness.__getitem__, reverse=True), *reversed(unread)]
-
-    def _is_slow(self, pace: int, buffer_bytes: int) -> bool:
-        """Whether `pace` bytes for each check are too few to justify a buffer of this size."""
+    def _is_slow_holder(self, conn: "Connection", pace: int) -> bool:
+        """Whether a connection's frame has a buffer, and `pace` bytes for each check are too few to justify that."""
         pace_min = self._limits.partial_bytes_per_s_min * self._interval_ns // (1000 * MS)
-        return pace < max(pace_min, buffer_bytes // PATIENCE_CHECKS)
+        is_slow = pace < max(pace_min, conn.inbox.size // PATIENCE_CHECKS)
+        return is_slow and conn.inbox.body is not None and not is_sender_ahead(conn.sock)
 
     def slowest_readers(self) -> list["Connection"]:
         """Return the connections that have unsent responses in memory, in the order in which to close them: those that

@@ -27,6 +27,7 @@ from odradek.core.config.address import parse_address
 from odradek.core.config.operating import http_address
 from odradek.core.config.schemas import has_registry
 from odradek.core.configs import BrokerConfig, ConfigError, Listener, adjust, parse_broker
+from odradek.core.connections.session import Backlog
 from odradek.core.kernel.machine_settings import bounded_by
 from odradek.core.limits import Limits
 from odradek.core.quorum.identity import Identity, new_identity
@@ -366,9 +367,7 @@ class _NodeRunner:
         tune_heap(config)
         node = self.node = Node(config, limits, Random(os.urandom(32)), claim.identity, os.urandom(32))
         self.hub = Hub(node, claim.path, limits, tell=notes.tell, on_ready=self._ready, busy_poll_us=busy_poll_us)
-        # The reserve counts twice, because the node does not know the connections that are in their TLS handshakes.
-        self.hub.net.headroom = limits.node_connections_max + 2 * limits.reserved_connections
-        self.hub.net.clients_max = self.hub.net.host_clients_max = limits.connections_ceiling
+        _bound_clients(self.hub, limits, node.broker.backlog)
         self.tasks: list[Callable[[], Awaitable[None]]] = _watches(self.hub, config, notes, busy_poll_us)
         """The background tasks that run in trio beside the node's event loop."""
         self.report: Callable[[], None] = lambda: None
@@ -596,6 +595,14 @@ def _limits(config: BrokerConfig) -> Limits:
         base, connections_ceiling=ceiling, connections_max=connections, connections_per_host=connections * 5 // 6
     )
     return bounded_by(_with_reserve(attrs.evolve(base, open_files=files, links_max=links), config), config)
+
+
+def _bound_clients(hub: Hub, limits: Limits, backlog: Backlog) -> None:
+    """Set how many connections the hub accepts, and let large frames of clients wait for the node's backlog."""
+    # The reserve counts twice, because the node does not know the connections that are in their TLS handshakes.
+    hub.net.headroom = limits.node_connections_max + 2 * limits.reserved_connections
+    hub.net.clients_max = hub.net.host_clients_max = limits.connections_ceiling
+    hub.net.receiver.budget.backlog = backlog
 
 
 def _explicit_connection_limits(config: BrokerConfig) -> dict[str, int]:

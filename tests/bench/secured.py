@@ -12,8 +12,9 @@ from collections.abc import Iterator
 from contextlib import closing
 
 from odradek.core.config.authentication import ListenerSettings
+from odradek.core.limits import Limits
 from odradek.io.broker.tls.certificates import Certificates
-from odradek.io.broker.tls.stream import PIECE_BYTES, Engine
+from odradek.io.broker.tls.stream import Engine
 from odradek.io.client import Client
 from odradek.io.client.admin.topics import create_topics, delete_topics
 from odradek.io.testing import SERVE, Broker
@@ -112,8 +113,9 @@ def openssl(plan: Plan, config: dict[str, str]) -> Figures:
             sealing, opening = sealing + middle - began, opening + time.thread_time() - middle
         return sealing / (100 * count), opening / (100 * count)
 
-    for what, seconds in zip(("consume", "produce"), cost(PIECE_BYTES, 4), strict=True):
-        yield what, "s/GB", seconds / PIECE_BYTES * 1e9
+    piece_bytes = Limits().tls_piece_bytes
+    for what, seconds in zip(("consume", "produce"), cost(piece_bytes, 4), strict=True):
+        yield what, "s/GB", seconds / piece_bytes * 1e9
     yield (
         "small request",
         "µs each",

@@ -221,7 +221,8 @@ class Handshakes:
         if handshake.complete:
             certificate = handshake.engine.tls.getpeercert(binary_form=True) if handshake.host is None else None
             subject = subject_of(certificate) if certificate else None
-            self._end(handshake, Greeted(TlsStream(handshake.sock, handshake.engine), subject), now)
+            stream = TlsStream(handshake.sock, handshake.engine, self.limits.tls_piece_bytes)
+            self._end(handshake, Greeted(stream, subject), now)
             return
         if handshake.refused:
             handshake.sock.shutdown(socket.SHUT_WR)

@@ -13,12 +13,8 @@ from contextlib import suppress
 
 from odradek.core.types import Buffer
 
-PIECE_BYTES = 64 * 1024
-"""The most bytes that are encrypted or decrypted at once. Larger pieces are slower, and OpenSSL's buffers never
-shrink."""
-
 OVERHEAD_BYTES = 512
-"""An upper bound on the bytes that TLS record headers and authentication tags add to `PIECE_BYTES` of plaintext."""
+"""An upper bound on the bytes that TLS record headers and authentication tags add to one piece of plaintext."""
 
 BLOCK_BYTES = 4096
 ALERT_BYTES_MAX = 1024
@@ -50,6 +46,7 @@ class TlsStream:
         "_incoming",
         "_outgoing",
         "_pending_plain_bytes",
+        "_piece_bytes",
         "_read",
         "_sock",
         "_tls",
@@ -59,8 +56,10 @@ class TlsStream:
         "unread",
     )
 
-    def __init__(self, sock: socket.socket, engine: Engine) -> None:
+    def __init__(self, sock: socket.socket, engine: Engine, piece_bytes: int) -> None:
+        """`piece_bytes` is the most that is encrypted or decrypted at once (`Limits.tls_piece_bytes`)."""
         self._sock = sock
+        self._piece_bytes = piece_bytes
         self._tls, self._incoming, self._outgoing = engine.tls, engine.incoming, engine.outgoing
         self._read: Callable[[int, memoryview], int] = engine.tls.read  # type: ignore[assignment]
         self._write = engine.tls.write
@@ -83,7 +82,7 @@ class TlsStream:
         if was_unread:
             filled = self._decrypt(view)
         while not was_unread and not self.unread:
-            wanted = min(PIECE_BYTES, capacity - filled + OVERHEAD_BYTES)
+            wanted = min(self._piece_bytes, capacity - filled + OVERHEAD_BYTES)
             try:
                 received = self._incoming.write(self._sock.recv(wanted))
             except BlockingIOError:
@@ -117,12 +116,12 @@ class TlsStream:
         return filled
 
     def send(self, data: Buffer) -> int:
-        """Send at most `PIECE_BYTES` of plaintext, like `socket.send`."""
+        """Send at most one piece of plaintext, like `socket.send`."""
         if not self._pending_plain_bytes:
             if not data:
                 return 0
             self._pending_plain_bytes = self._write(
-                data if len(data) <= PIECE_BYTES else memoryview(data)[:PIECE_BYTES]
+                data if len(data) <= self._piece_bytes else memoryview(data)[: self._piece_bytes]
             )
             self._unsent = self._outgoing.read()
         sent = self._sock.send(self._unsent)
@@ -133,18 +132,18 @@ class TlsStream:
         return owed
 
     def sendmsg(self, buffers: list[Buffer]) -> int:
-        """Encrypt and send up to `PIECE_BYTES` from the start of several buffers, like `socket.sendmsg`."""
+        """Encrypt and send up to one piece from the start of several buffers, like `socket.sendmsg`."""
         piece = bytearray()
         for buffer in buffers:
-            if self._pending_plain_bytes or len(piece) == PIECE_BYTES:
+            if self._pending_plain_bytes or len(piece) == self._piece_bytes:
                 break
-            piece += memoryview(buffer)[: PIECE_BYTES - len(piece)]
+            piece += memoryview(buffer)[: self._piece_bytes - len(piece)]
         return self.send(piece)
 
     def send_file(self, fd: int, at: int, size: int) -> int:
         """Read one piece of a file and send it. The arguments and the result are those of `System.send_file`."""
         try:
-            data = b"" if self._pending_plain_bytes else os.pread(fd, min(size, PIECE_BYTES), at)
+            data = b"" if self._pending_plain_bytes else os.pread(fd, min(size, self._piece_bytes), at)
         except OSError:
             data = os.pread(fd, min(size, BLOCK_BYTES - at % BLOCK_BYTES), at)  # Good blocks before a bad one.
         return self.send(data)

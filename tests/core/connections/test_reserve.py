@@ -2,6 +2,7 @@
 
 import pytest
 
+from odradek.core.base.notes import NODE_CLAIMED
 from odradek.core.connections.reserve import CLAIM_MS, PROOF_MS
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
@@ -183,6 +184,8 @@ def test_a_node_is_read_after_its_greeting_although_requests_fill_the_memory():
     assert greets(node, NODE_SOFTWARE)
     assert greets(client)
     assert lab.paused & {node.conn, client.conn} == {client.conn}
+    claimants = {note.fields["conn"] for note in lab.notes if note.text == NODE_CLAIMED}
+    assert claimants & {node.conn, client.conn} == {node.conn}
 
 
 @pytest.mark.parametrize("name", SETTINGS)

@@ -102,7 +102,7 @@ def test_room_for_a_frame_is_at_most_four_times_what_came(serve):
     hub = serve(frame_bytes_max=100 * MIB)
     client = hub.client()
     client.sock.sendall((100 * MIB).to_bytes(4, "big") + bytes(1 * MIB))
-    while hub.inside(lambda: sum(inbox.filled for inbox in hub.hub.net.receiver.growing)) < MIB:
+    while hub.inside(lambda: sum(conn.inbox.came for conn in hub.hub.net.by_id.values())) < MIB:
         hub.client().request("echo")
 
     assert hungry(hub)[0] <= 4 * MIB
@@ -118,7 +118,7 @@ def test_room_of_an_unfinished_frame_is_given_back_when_its_connection_ends(serv
     assert hungry(hub) == (0, 0)
 
 
-def test_unfinished_frames_beyond_the_bound_wait_for_the_oldest_and_all_arrive(serve):
+def test_unfinished_frames_beyond_the_bound_wait_and_all_arrive(serve):
     hub = serve(partial_bytes_total=100_000)
     clients = [hub.client() for _ in range(4)]
     frame = b"echo    " + bytes(MIB)

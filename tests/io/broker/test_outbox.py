@@ -9,6 +9,7 @@ from random import Random
 import pytest
 
 from odradek.core.effects import FileSlice
+from odradek.core.limits import KIB, MIB
 from odradek.io.broker.files import OpenFile
 from odradek.io.broker.outbox import READ_AT_ONCE_BYTES_MAX, NotCached, Outbox
 from odradek.io.broker.tls.stream import Engine, TlsStream
@@ -83,7 +84,7 @@ def put_response(outbox, shelf, size):
 
 @pytest.mark.parametrize(("size", "calls"), [(100, 1), (60_000, 1), (100_000, 5)])
 def test_only_a_large_response_takes_a_call_for_each_part(shelf, size, calls):
-    outbox = Outbox()
+    outbox = Outbox(MIB)
     stream = RecordingStream(1 << 20)
     expected = put_response(outbox, shelf, size)
 
@@ -94,7 +95,7 @@ def test_only_a_large_response_takes_a_call_for_each_part(shelf, size, calls):
 
 
 def test_small_slices_are_read_at_once_only_while_the_queue_is_short(shelf):
-    outbox = Outbox()
+    outbox = Outbox(MIB)
 
     put_response(outbox, shelf, 1000)
     assert shelf.pins == 0
@@ -107,7 +108,7 @@ def test_small_slices_are_read_at_once_only_while_the_queue_is_short(shelf):
 def test_a_slow_peer_gets_each_byte_once_and_in_order(shelf):
     random = Random(2)
     for _ in range(100):
-        outbox = Outbox()
+        outbox = Outbox(MIB)
         stream = RecordingStream(0)
         expected = b""
         for turn in range(100):
@@ -118,6 +119,20 @@ def test_a_slow_peer_gets_each_byte_once_and_in_order(shelf):
 
         assert b"".join(stream.sends) == expected
         assert (outbox.size, outbox.memory, outbox.slices, shelf.pins) == (0, 0, 0, 0)
+
+
+@pytest.mark.parametrize(("slice_bytes", "is_cached"), [(10_000, True), (190_000, False)])
+def test_a_peer_that_does_not_read_keeps_about_one_piece_of_its_files_in_memory(shelf, slice_bytes, is_cached):
+    shelf.is_cached = lambda file, at, size: is_cached
+    outbox = Outbox(32 * KIB)
+    outbox.put([FileSlice("log", 0, slice_bytes)] * 100, shelf)
+
+    try:
+        outbox.flush(RecordingStream(0), shelf, MIB)
+    except NotCached:
+        outbox.load(shelf, lambda job: outbox.loaded(job, shelf))
+
+    assert 32 * KIB <= outbox.memory <= 40_000
 
 
 def tls_engines(folder):
@@ -133,18 +148,19 @@ def tls_engines(folder):
     return server, client
 
 
+@pytest.mark.parametrize("piece_bytes", [32 * KIB, 128 * KIB, MIB])
 @pytest.mark.parametrize("has_tls", [False, True])
-def test_each_byte_is_sent_once_although_pages_enter_and_leave_the_cache(shelf, tmp_path, has_tls):
+def test_each_byte_is_sent_once_although_pages_enter_and_leave_the_cache(shelf, tmp_path, has_tls, piece_bytes):
     random = Random(3)
     shelf.is_cached = lambda file, at, size: random.random() < 0.7
-    outbox = Outbox()
+    outbox = Outbox(piece_bytes)
     expected = b"".join(put_response(outbox, shelf, random.choice((1, 5000, 40_000, 190_000))) for _ in range(30))
     server, client = tls_engines(tmp_path)
     sending, receiving = socket.socketpair()
     sending.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 20_000)
     sending.setblocking(False)
     receiving.setblocking(False)
-    stream = TlsStream(sending, server) if has_tls else sending
+    stream = TlsStream(sending, server, min(64 * KIB, piece_bytes // 2)) if has_tls else sending
 
     received = bytearray()
     with sending, receiving:

@@ -8,11 +8,12 @@ import pytest
 
 from odradek.core import effects as do
 from odradek.core import events as ev
+from odradek.core.base.notes import NODE_CLAIMED, NODE_CONNECTED
+from odradek.core.connections.session import Backlog
 from odradek.core.limits import KIB, MIB, Limits
 from odradek.core.types import MS
 from odradek.io.broker import driver
 from odradek.io.broker.net import CLOSED_FOR_MEMORY, bind
-from odradek.io.broker.progress import DEADLOCK_CHECKS
 from tests.io.broker.toy_node import ToyNode
 
 STALL_S = 30
@@ -213,18 +214,87 @@ def test_working_requests_wait_for_each_other_and_none_is_closed(start):
     assert [peer.frames for peer in peers] == [[2 * MIB]] * 6
 
 
-def test_requests_that_the_node_has_paused_lose_their_memory_only_as_the_last_resort(start):
+def test_requests_that_the_node_has_paused_stay_and_others_pass_them(start):
     bench = start(partial_bytes_total=MIB)
-    paused = [Peer(bench).send(framed("note", MIB)[:600_000]) for _ in range(2)]
+    frame = framed("note", MIB)
+    paused = [Peer(bench).send(frame[:600_000]) for _ in range(3)]
     for peer in paused:
         bench.hub.net.pause(do.Pause(peer.conn))
-    working = Peer(bench).send(framed("note", 100_000))
 
-    bench.wait(DEADLOCK_CHECKS)
-    assert all(peer.is_open for peer in paused)
+    assert Peer(bench).send(framed("note", 100_000)).frames == [100_000]
 
-    bench.wait(2)
-    assert working.frames == [100_000]
+    bench.wait(2 * STALL_S)
+    Peer(bench).send(framed("resume"))
+    for peer in paused:
+        peer.send(frame[600_000:])
+    assert [peer.frames for peer in paused] == [[MIB]] * 3
+
+
+def test_a_request_that_waits_for_memory_is_neither_slow_nor_silent(start):
+    bench = start(partial_bytes_total=100_000)
+    frame = framed("note", 200_000)
+    first = Peer(bench).send(frame[:20_000])
+    second = Peer(bench).send(frame[:90_000])
+    waiting = Peer(bench).send(frame)
+    bench.hub.net.receiver.budget.backlog.bytes = 1
+
+    for _ in range(2 * STALL_S):
+        first.send(b" ")
+        second.send(b" ")
+        bench.wait()
+
+    assert (waiting.is_open, waiting.frames, first.is_open, second.is_open) == (True, [], True, True)
+
+
+@pytest.mark.parametrize(("announced", "sent"), [(100 * MIB, 20_000), (MIB, 20_000), (MIB, 600_000)])
+def test_a_working_request_does_not_wait_until_each_trickling_one_has_had_its_turn(start, announced, sent):
+    bench = start(partial_bytes_total=2 * MIB)
+    trickling = [Peer(bench).send(announced.to_bytes(4) + bytes(sent)) for _ in range(40)]
+    for peer in trickling:
+        peer.send(b" ")
+    working = Peer(bench).send(framed("note", MIB))
+
+    for _ in range(6):
+        bench.wait()
+        for peer in trickling:
+            peer.send(b" ")
+
+    assert working.frames == [MIB]
+
+
+def test_a_request_is_not_slow_because_the_node_had_no_time_to_read_it(start):
+    bench = start(partial_bytes_total=100_000)
+    first = Peer(bench).send(framed("note", MIB)[:600_000])
+    assert not Peer(bench).send(framed("note", MIB)).frames
+    first.sock.sendall(bytes(30_000))
+
+    for _ in range(3):
+        bench.hub.net.expire(next(bench.seconds) * 1000 * MS)  # No round runs, so nothing is read.
+
+    assert first.is_open
+
+
+def test_large_requests_of_clients_wait_while_the_node_has_too_many_in_progress(start):
+    bench = start()
+    backlog = bench.hub.net.receiver.budget.backlog = Backlog(MIB)
+    backlog.bytes = MIB
+    large, small = (Peer(bench).send(framed("note", size)) for size in (100_000, 10_000))
+    assert (large.frames, small.frames) == ([], [10_000])
+
+    backlog.bytes = 0
+    bench.wait()
+    assert large.frames == [100_000]
+
+
+def test_requests_that_were_read_before_a_pause_count_until_the_node_gets_them(start):
+    bench = start()
+    budget = bench.hub.net.receiver.budget
+    resumed, closed = (Peer(bench).send(framed("pause") + framed("note", 10_000) * 3) for _ in range(2))
+    assert budget.used_bytes == 60_000
+
+    bench.hub.net.drop(bench.hub.net.by_id[closed.conn], "reset")
+    Peer(bench).send(framed("resume"))
+    assert (resumed.frames, budget.used_bytes) == ([8, 10_000, 10_000, 10_000], 0)
 
 
 def test_small_requests_never_wait_for_memory_also_after_a_large_one_did(start):
@@ -248,13 +318,27 @@ def test_unread_responses_give_their_memory_to_those_of_a_working_client(start):
     assert CLOSED_FOR_MEMORY in bench.notes
 
 
-def test_the_request_of_a_node_does_not_wait_for_the_memory_of_clients(start):
+@pytest.mark.parametrize("note", [NODE_CLAIMED, NODE_CONNECTED])
+@pytest.mark.parametrize("logs_in_afterwards", [False, True])
+def test_the_request_of_a_node_does_not_wait_for_the_memory_of_clients(start, note, logs_in_afterwards):
     bench = start(partial_bytes_total=100_000)
     Peer(bench).send(framed("note", MIB)[:600_000])
     client, node = Peer(bench), Peer(bench)
-    bench.hub.net.admit_node(node.conn)
+    bench.hub.acts[do.Note](do.note(note, conn=node.conn))
+    if logs_in_afterwards:
+        bench.hub.net.admit(node.conn)
 
     assert [peer.send(framed("note", 100_000)).frames for peer in (client, node)] == [[], [100_000]]
+
+
+def test_a_claim_to_be_a_node_takes_no_memory_from_nodes(start):
+    bench = start(partial_bytes_total=100_000)
+    claimant, node = Peer(bench), Peer(bench)
+    bench.hub.net.admit_claimant(claimant.conn)
+    bench.hub.net.admit_node(node.conn)
+    claimant.send(framed("note", MIB)[:600_000])
+
+    assert node.send(framed("note", 100_000)).frames == [100_000]
 
 
 def test_a_node_is_closed_for_unread_responses_only_after_all_clients(start):

@@ -11,7 +11,6 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from random import Random
-from threading import Event, Thread
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
@@ -20,30 +19,19 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from odradek.core.base.notes import LOG_COMPACTED
 from odradek.core.limits import MIB
 from odradek.core.watchdog.memory import MEMORY_SHORT
-from odradek.io.broker.memory import anonymous_bytes
 from odradek.io.client import Client
 from odradek.io.client.admin.configs import TOPIC, change_configs
 from odradek.io.testing import Broker, Cluster
 from tests.support import mock_bucket
+from tests.support.shared_link import memory_of, peak_memory
 
 PARTITIONS = 12
 RECORDS = 24_000
 RECORD_BYTES = 20_000
 KEYS = 5_000_000
 TIMEOUT_S = 600
-SAMPLE_S = 0.02
 
 pytestmark = pytest.mark.timeout(1500)
-
-
-def memory_of(node: Broker) -> int:
-    processes = [node.pid]
-    with suppress(OSError):
-        for children in Path(f"/proc/{node.pid}/task").glob("*/children"):
-            processes += map(int, children.read_text().split())
-    # A child that has not yet replaced its program shares the memory of the node.
-    own, *others = map(anonymous_bytes, processes)
-    return own + sum(size for size in others if abs(size - own) > MIB)
 
 
 class SmallCluster:
@@ -71,22 +59,9 @@ class SmallCluster:
 
     @contextmanager
     def within_target(self, work: str) -> Iterator[None]:
-        peaks = dict.fromkeys(self.cluster.nodes, 0)
-        done = Event()
-
-        def sample() -> None:
-            while not done.wait(SAMPLE_S):
-                for node, peak in peaks.items():
-                    peaks[node] = max(peak, memory_of(node))
-
-        sampler = Thread(target=sample)
-        sampler.start()
         began = time.monotonic()
-        try:
+        with peak_memory(*self.cluster.nodes) as peaks:
             yield
-        finally:
-            done.set()
-            sampler.join()
         print(f"{work}: {[peak // MIB for peak in peaks.values()]} MiB, in {time.monotonic() - began:.0f} s")
         assert all(node.exit_code is None for node in peaks)
         assert all(0 < peak <= self.target_mib * MIB for peak in peaks.values())
