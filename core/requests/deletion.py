@@ -100,7 +100,7 @@ class DeleteRecordsCall:
         if topic is not None and 0 <= index < len(topic.leaders):
             if topic.internal:
                 raise Refused(ErrorCode.INVALID_TOPIC_EXCEPTION)
-            if "delete" not in topic.config.cleanup_policy:
+            if "compact" in topic.config.cleanup_policy and "delete" not in topic.config.cleanup_policy:
                 raise Refused(ErrorCode.POLICY_VIOLATION)
         return self.broker.leader_of(name, index)
 

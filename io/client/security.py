@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from time import time
 from typing import TYPE_CHECKING
 
-from odradek.core.config.authentication import LISTENER_SETTINGS, OAUTHBEARER, SCRAM_512, TOKEN_URL, ListenerSettings
+from odradek.core.config.authentication import AUTHENTICATION, LISTENER_SETTINGS, OAUTHBEARER, SCRAM_512, TOKEN_URL, ListenerSettings
 from odradek.core.config.foreign import has_no_effect
 from odradek.core.config.jaas import known_mechanism, module_of, options
 from odradek.core.config.node import PROTOCOLS
@@ -52,6 +52,15 @@ _OWN_KEY = ("ssl.keystore.location", "ssl.key.location", "ssl.keystore.key", "ss
 
 _KNOWN = frozenset({PROTOCOL, MECHANISM, EXTENSIONS, "sasl.oauthbearer.method", *LISTENER_SETTINGS})
 
+_ONLY_OF_BROKERS = (
+    *(name for name in AUTHENTICATION if name not in LISTENER_SETTINGS),
+    *("sasl.enabled.mechanisms", "sasl.kerberos.principal.to.local.rules"),
+    *("sasl.server.callback.handler.class", "sasl.server.max.receive.size"),
+    *("ssl.client.auth", "ssl.principal.mapping.rules", "ssl.allow.dn.changes", "ssl.allow.san.changes"),
+)
+"""The security settings that only brokers use. As in Kafka, one file may serve brokers and clients, so
+a client ignores these settings, and they imply no protocol."""
+
 
 class ClientSecurity:
     """`ClientSecurity` adds TLS and SASL to the connections of a client. It ignores properties that are not about
@@ -60,7 +69,7 @@ class ClientSecurity:
     def __init__(self, properties: Mapping[str, str], patience_s: float = 0.0) -> None:
         self._patience_s = patience_s
         """For how long an identity provider is waited for, if it asks for a pause."""
-        texts = {ALIASES.get(name, name): text for name, text in properties.items()}
+        texts = {ALIASES.get(name, name): text for name, text in properties.items() if name not in _ONLY_OF_BROKERS}
         self._context: Reloading[ssl.SSLContext] | None = None
         self._credentials: OwnCredentials | None = None
         self._tokens: TokenSource | None = None

@@ -10,11 +10,11 @@ from time import time
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.text import plural, sized
 from odradek.io.cli.shared.destructive import announce
-from odradek.io.cli.shared.listings import output_option, show_rows
-from odradek.io.cli.shared.places import FORM, partitions_named
+from odradek.io.cli.shared.listings import output_option, show_errors, show_rows
+from odradek.io.cli.shared.places import FORM, partitions_named, topic_names
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, warn
 from odradek.io.client import Client, TopicPartition
-from odradek.io.client.admin.logs import delete_records, log_dirs, read_log_dirs, replica_sizes
+from odradek.io.client.admin.logs import delete_records, log_dirs, read_log_dirs, refusals_of_deletion, replica_sizes
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
 from odradek.io.client.admin.tiers import remote_logs
 from odradek.io.client.errors import ClientError
@@ -92,7 +92,11 @@ def trim(argv: list[str]) -> int:
     if target.kind == TIME and target.number > now_ms:
         warn([f"--before {args.before} is in the future, so it includes the newest records. A week ago is @-7d."])
     with client(args) as connected:
-        partitions = partitions_named(connected, args.places)
+        named = partitions_named(connected, args.places)
+        refusals = refusals_of_deletion(connected, topic_names(args.places))
+        partitions = [partition for partition in named if partition.topic not in refusals]
+        if not partitions:
+            return show_errors(refusals.values())
         first, last = (offsets_at(connected, dict.fromkeys(partitions, when)) for when in (EARLIEST, LATEST))
         if target.kind == TIME:  # A negative time would mean an end of the log.
             at_time = offsets_at(connected, dict.fromkeys(partitions, max(0, target.number)))
@@ -124,12 +128,10 @@ def trim(argv: list[str]) -> int:
         print(_freed(moved, sizes_before, sizes_after), file=sys.stderr)
     if partly:
         print(_kept(partly, sizes_after if args.execute else sizes_before), file=sys.stderr)
-    for result in results.values():
-        if isinstance(result, ClientError):
-            raise result
     if not args.execute:
         print("Nothing was changed: add --execute to delete the records.", file=sys.stderr)
-    return 0
+    failures = [result for result in results.values() if isinstance(result, ClientError)]
+    return show_errors([*refusals.values(), *failures[:1]])
 
 
 def _stored_bytes(connected: Client, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, int]:

@@ -7,15 +7,23 @@ from collections.abc import Iterable, Mapping
 from functools import partial
 from typing import NamedTuple
 
+from odradek.core.errors import ErrorCode
 from odradek.core.wire.log_dirs import DescribableLogDirTopic, DescribeLogDirsRequest
 from odradek.core.wire.offsets import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
 from odradek.io.client import Client, TopicPartition
+from odradek.io.client.admin.configs import TOPIC, read_configs
 from odradek.io.client.admin.groups import by_topic
 from odradek.io.client.admin.offsets import LATEST, list_offsets
 from odradek.io.client.admin.topics import TIMEOUT_MS, WAIT_S
-from odradek.io.client.errors import ClientError, check, error_of
+from odradek.io.client.errors import ClientError, ServerError, check, error_of
 from odradek.io.client.link import Link
 from odradek.io.client.retries import Results
+
+ONLY_COMPACTED = (
+    "it has cleanup.policy=compact, so its records cannot be deleted by offset. Write tombstones for their keys, or set "
+    "cleanup.policy=compact,delete, with which retention applies too"
+)
+REFUSED_BY_POLICY = "its topic has cleanup.policy=compact without delete, or is still being mirrored"
 
 
 class StoredLog(NamedTuple):
@@ -80,6 +88,18 @@ def replica_sizes(dirs: Mapping[int, Iterable[LogDir]]) -> dict[TopicPartition, 
     return sizes
 
 
+def refusals_of_deletion(client: Client, topics: Iterable[str]) -> dict[str, ServerError]:
+    """Return an error for each topic whose `cleanup.policy` makes the brokers refuse DeleteRecords. A topic whose
+    settings this client cannot read gets no error."""
+    policies = read_configs(client, TOPIC, topics, keys=("cleanup.policy",)).succeeded
+    return {
+        name: ServerError(ErrorCode.POLICY_VIOLATION, f"topic {name}", ONLY_COMPACTED)
+        for name, entries in policies.items()
+        for entry in entries
+        if entry.name == "cleanup.policy" and set((entry.value or "").replace(",", " ").split()) == {"compact"}
+    }
+
+
 def delete_records(client: Client, before: Mapping[TopicPartition, int]) -> Results[TopicPartition, int]:
     """Delete the records below the given offsets, and return the new log start offset of each partition.
 
@@ -103,7 +123,11 @@ def delete_records(client: Client, before: Mapping[TopicPartition, int]) -> Resu
             for topic in response.topics
             for row in topic.partitions
         }
-        return {at: error_of(row.error_code, f"partition {at}") or row.low_watermark for at, row in rows.items()}
+        causes: dict[int, str] = {ErrorCode.POLICY_VIOLATION: REFUSED_BY_POLICY}  # The response has no messages.
+        return {
+            at: error_of(row.error_code, f"partition {at}", causes.get(row.error_code)) or row.low_watermark
+            for at, row in rows.items()
+        }
 
     failed = ends.errors
     results = client.each_leader([partition for partition in before if partition not in failed], attempt)

@@ -164,6 +164,9 @@ def offsets_describe_the_log(sandbox: Sandbox) -> None:
         _check_epochs(model)
         for version in (0, round_number, rng.randint(1, 11), rng.randint(7, 11), 11):
             _check_lookups(model, version)
+    for name, policy in (("kept", ""), ("both", "compact,delete")):
+        (allowed,) = model.create_topic(name, 1, {"cleanup.policy": policy})
+        model.client.check(*model.deletion([(allowed, 0)]))
     (compacted,) = model.create_topic("compacted", 1, {"cleanup.policy": "compact"})
     model.client.check(*model.deletion([(compacted, 0)], error=ErrorCode.POLICY_VIOLATION))
     model.client.check(*model.deletion([(("compacted", 1), 0)]))

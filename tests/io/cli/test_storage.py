@@ -2,6 +2,8 @@
 
 import pytest
 
+from odradek.io.client import TopicPartition
+
 pytestmark = pytest.mark.usefixtures("at_broker")
 
 
@@ -43,3 +45,33 @@ def test_a_setting_of_brokers_is_set_shown_and_removed(odradek, which, source):
     odradek.ok("broker", "alter", which, "--delete-config", "message.max.bytes")
     assert "message.max.bytes" not in odradek.ok("broker", "describe").out
     assert "the live ones are 0" in odradek("broker", "describe", 7).err
+
+
+@pytest.mark.parametrize("options", [(), ("--execute",)])
+def test_a_compacted_topic_is_refused_with_its_cause_already_in_the_preview(odradek, name, options):
+    odradek.ok("topic", "create", name, "-c", "cleanup.policy=compact")
+    odradek.ok("produce", name, "-K", ":", stdin=b"tea:3\n")
+
+    refused = odradek("topic", "delete-records", name, "--before", "end", *options)
+
+    assert (refused.code, refused.out) == (1, "")
+    assert f"topic {name}: it has cleanup.policy=compact" in refused.err
+    assert "This deletes" not in refused.err
+
+
+@pytest.mark.parametrize("policy", ["", "compact,delete"])
+def test_the_records_of_any_other_policy_are_deleted_beside_a_compacted_topic(odradek, name, policy):
+    odradek.ok("topic", "create", f"{name}-compacted", "-c", "cleanup.policy=compact")
+    odradek.ok("topic", "create", name, "-c", f"cleanup.policy={policy}")
+    odradek.ok("produce", name, "-K", ":", stdin=b"tea:3\nrum:4\n")
+
+    assert odradek("topic", "delete-records", name, f"{name}-compacted", "--before", 1, "--execute").code == 1
+    assert odradek.ok("consume", name, "-e").lines == ["4"]
+
+
+def test_the_refusal_of_a_broker_names_the_cleanup_policy(odradek, client, name):
+    odradek.ok("topic", "create", name, "-c", "cleanup.policy=compact")
+
+    (error,) = client.delete_records({TopicPartition(name, 0): 0}).errors.values()
+
+    assert "cleanup.policy=compact" in str(error)

@@ -87,6 +87,23 @@ def test_a_mistake_is_one_line_without_the_secret(odradek, admin, argv, why):
     assert (found.code > 0, found.err.count("\n"), why in found.err, "canary" in found.err) == (True, 1, True, False)
 
 
+OF_BROKERS = (
+    "-Xsasl.mechanism.inter.broker.protocol=PLAIN",
+    "-Xsasl.mechanism.controller.protocol=GSSAPI",
+    "-Xsecurity.inter.broker.protocol=SASL_SSL",
+    "-Xsasl.server.callback.handler.class=com.example.Logins",
+    "-Xssl.client.auth=required",
+)
+
+
+def test_a_client_with_a_login_ignores_the_settings_of_brokers(odradek, admin):
+    assert odradek("topic", "list", *OF_BROKERS).code == 0
+
+
+def test_the_settings_of_brokers_imply_no_protocol(odradek, at_broker):
+    assert odradek("topic", "list", *OF_BROKERS).code == 0
+
+
 def test_a_first_user_has_a_password_or_a_salted_one():
     salted = b64encode(upsertion("a", "p,]", "SCRAM-SHA-256", 8192, b"abc").salted_password).decode()
     head = 'SCRAM-SHA-256=[name="a",salt=YWJj,iterations=8192,'
