@@ -8,6 +8,7 @@ again.
 from collections.abc import Callable, Collection, Iterable, Mapping
 from functools import partial
 from math import inf
+from operator import attrgetter
 from types import TracebackType
 from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
@@ -15,6 +16,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.types import NO_TOPIC_ID
 from odradek.core.wire.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponseTopic
 from odradek.io.client import tasks
+from odradek.io.client.coverage import UNKNOWN_TOPIC, Coverage, coverage_of, vanished_among
 from odradek.io.client.errors import ClientError, NoBroker, ServerError, TimedOut, Unreachable, check, error_of
 from odradek.io.client.link import Address, Link, addresses
 from odradek.io.client.methods import AdminMethods
@@ -28,6 +30,9 @@ ENDPOINT_CONTROLLERS = 2
 ANONYMOUS = "User:ANONYMOUS"
 PATIENCE_S = 30.0
 """How long a failing operation is retried, in seconds."""
+
+LAG_S = 3.0
+"""A covered topic on which two brokers disagree is retried at least this long, even by a client with less patience."""
 
 WHO_TIMEOUT_S = 10.0
 """The timeout of Metadata and FindCoordinator requests. It is short, because any other broker can respond too."""
@@ -298,18 +303,21 @@ class Client(AdminMethods):
         """Make a `Backoff` for the retries of one call, with this client's time limits."""
         return Backoff(self.patience_s, self.deadline)
 
-    def retry(self, act: Callable[[], T], *, retriable: Collection[ErrorCode] | None = None) -> T:
+    def retry(
+        self, act: Callable[[], T], *, retriable: Collection[ErrorCode] | None = None, topics: Collection[str] = ()
+    ) -> T:
         """Call `act` until it succeeds, a retry cannot help, or the time is over.  Cached metadata is dropped after
         each failure.  Only for requests that do no harm when they are repeated; `retry_each` is for the others.
 
-        `retriable` limits the error codes that are retried.
+        `retriable` limits the error codes that are retried. The retries also end if one of the `topics`, which the
+        request names, has vanished from the present `Coverage`.
         """
         backoff = self.backoff()
         while True:
             try:
                 return act()
             except ClientError as error:
-                if not _is_retriable(error, retriable) or not backoff.pause():
+                if not _is_retriable(error, retriable) or vanished_among(self, topics) or not backoff.pause():
                     raise
                 self.forget()
 
@@ -325,6 +333,7 @@ class Client(AdminMethods):
         *,
         retriable: Collection[ErrorCode] | None = None,
         applied: Callable[[K, ClientError], T | ClientError] | None = None,
+        topic_of: Callable[[K], str] | None = None,
     ) -> Results[K, T]:
         """Call `attempt` with the items that have no result yet, until none is left or the time is over. An error that
         `attempt` raises becomes the error of all its items; it is raised to the caller only if no item ever had a
@@ -332,11 +341,20 @@ class Client(AdminMethods):
 
         After an attempt whose outcome is uncertain, the next one may fail because the first succeeded ("it already
         exists").  `applied` gets the errors of such items, and returns the result that they stand for.
+
+        `topic_of` returns the topic of an item. An item whose topic has vanished from the present `Coverage` gets no
+        result.
         """
         if retriable is not None and not self.retries_quota_violations:
             retriable = [code for code in retriable if code != ErrorCode.THROTTLING_QUOTA_EXCEEDED]
         results: Results[K, T] = Results()
         pending, backoff = list(dict.fromkeys(keys)), self.backoff()
+        lag_backoff = Backoff(max(self.patience_s, LAG_S), self.deadline)
+        coverage = coverage_of(self)
+        covered = (
+            {key: topic_of(key) for key in pending if coverage.covers(topic_of(key))} if coverage and topic_of else {}
+        )
+        pending = [key for key in pending if not (coverage and covered.get(key) in coverage.vanished)]
         uncertain: set[K] = set()
         had_response, failure = False, None
         while pending:
@@ -352,13 +370,15 @@ class Client(AdminMethods):
                     elif key in uncertain and applied is not None:
                         result = applied(key, result)
                 results[key] = result
-            before, pending = len(pending), [key for key in pending if _is_retriable(results[key], retriable)]
+            lagging = _drop_vanished(coverage, covered, pending, results) if coverage else set()
+            before = len(pending)
+            pending = [key for key in pending if key in lagging or _is_retriable(results.get(key), retriable)]
             if len(pending) < before:
                 backoff = self.backoff()
-            if not pending or not backoff.pause():
+            if not pending or not (lag_backoff if lagging.issuperset(pending) else backoff).pause():
                 break
             self.forget()
-        if failure is not None and not had_response and not results.succeeded:
+        if failure is not None and not had_response and results and not results.succeeded:
             raise failure
         return results
 
@@ -394,7 +414,7 @@ class Client(AdminMethods):
                 outcomes |= dict.fromkeys(led[node], result) if isinstance(result, ClientError) else result
             return outcomes
 
-        return self.retry_each(places, at_leaders)
+        return self.retry_each(places, at_leaders, topic_of=attrgetter("topic"))
 
     def each_broker(self, attempt: Callable[[int, Link], T], nodes: Iterable[int] | None = None) -> Results[int, T]:
         """Call `attempt` with the id of each of these brokers (None: all live ones) and a connection to it. The calls
@@ -413,13 +433,13 @@ class Client(AdminMethods):
 
     # -- metadata
 
-    def cluster(self, topics: Iterable[str] | None, *, create: bool = False) -> Cluster:
+    def cluster(self, topics: Iterable[str] | None, *, create: bool = False, through: Link | None = None) -> Cluster:
         """Request the metadata of the brokers and of the named topics, or of all topics if `topics` is None.
 
         The response renews the cache of `topic`. With `create`, the broker creates missing topics if its settings allow
-        that.
+        that. The request goes to any broker, unless it must go `through` a certain connection.
         """
-        link = self.any()
+        link = through or self.any()
         if not link.has(MetadataRequest):
             return self._controllers(link)
         if topics is None:
@@ -466,7 +486,7 @@ class Client(AdminMethods):
             codes = {n: topics[n].error if n in topics else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION for n in pending}
             return {name: error_of(code, f"topic {name}") or topics[name] for name, code in codes.items()}
 
-        return self.retry_each(names, attempt, retriable=(ErrorCode.LEADER_NOT_AVAILABLE,))
+        return self.retry_each(names, attempt, retriable=(ErrorCode.LEADER_NOT_AVAILABLE,), topic_of=str)
 
     def topics(self, names: Iterable[str]) -> dict[str, Topic]:
         """Look up the metadata of the named topics. Unlike `find_topics`, this raises the first error."""
@@ -495,12 +515,15 @@ class Client(AdminMethods):
         if missing := [name for name in cached if name not in topics]:
             topics |= self.cluster(missing).topics
         leaders: Results[TopicPartition, int] = Results()
+        coverage = coverage_of(self)
         for partition in partitions:
             topic = topics.get(partition.topic)
             try:
                 if topic is None or topic.error:
                     code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if topic is None else topic.error
                     raise ServerError(code, f"topic {partition.topic}")
+                if coverage and coverage.is_replaced(topic):
+                    raise ServerError(ErrorCode.UNKNOWN_TOPIC_ID, f"topic {partition.topic}")
                 leaders[partition] = _leader(topic, partition)
             except ServerError as error:
                 leaders[partition] = error
@@ -529,6 +552,22 @@ def _keys_by_value(mapping: Mapping[K, T]) -> dict[T, list[K]]:
     for key, value in mapping.items():
         keys.setdefault(value, []).append(key)
     return keys
+
+
+def _drop_vanished(coverage: Coverage, topics: Mapping[K, str], attempted: list[K], results: Results[K, T]) -> set[K]:
+    """Remove from `results` the attempted items that have failed because their topic has vanished. `topics` has the
+    topic of each covered item. Returns the items whose topic is unknown to a broker although it has not vanished: one
+    of the brokers lags, so a retry helps."""
+    failed = {
+        key: error
+        for key in attempted
+        if key in topics and isinstance(error := results[key], ClientError) and not error.uncertain
+    }
+    coverage.examine(topics[key] for key in failed)
+    for key in failed:
+        if topics[key] in coverage.vanished:
+            del results[key]
+    return {key for key, error in failed.items() if key in results and error.code in UNKNOWN_TOPIC}
 
 
 def _is_retriable(result: object, codes: Collection[ErrorCode] | None) -> bool:

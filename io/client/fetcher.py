@@ -23,6 +23,7 @@ from odradek.core.wire.fetch import (
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
 from odradek.io.client.columns import RecordColumns
+from odradek.io.client.coverage import vanished_among
 from odradek.io.client.errors import ClientError, ServerError, check
 from odradek.io.client.link import REQUEST_TIMEOUT_S, Link, Ticket
 from odradek.io.client.retries import Backoff
@@ -118,6 +119,8 @@ class Fetcher:
         try:
             chunks = self._unpack() or self._poll()
         except ClientError as error:
+            if vanished_among(self._client, (partition.topic for partition in self.positions)):
+                raise
             if self._backoff is None:
                 self._backoff = self._client.backoff()
             self._backoff.wait(error)
@@ -128,7 +131,8 @@ class Fetcher:
 
     def poll_each(self) -> dict[TopicPartition, ClientError]:
         """Fetch from all partitions once, and pass their batches to `raw`. Unlike `poll`, this retries each partition
-        by itself, and returns the errors of those that cannot be fetched."""
+        by itself, and returns the errors of those that cannot be fetched. A partition whose topic has vanished from a
+        `Coverage` is removed from `positions`."""
         assert self._raw is not None
         self.throttled = False
 
@@ -146,7 +150,10 @@ class Fetcher:
                     outcomes[partition] = error
             return outcomes
 
-        return self._client.each_leader(self.positions, attempt).errors
+        results = self._client.each_leader(self.positions, attempt)
+        for partition in self.positions.keys() - results.keys():
+            del self.positions[partition]
+        return results.errors
 
     def _send(self, link: Link, request: FetchRequest, names: dict[bytes, str]) -> Ticket[FetchResponse]:
         highest = BY_NAME if NO_TOPIC_ID in names else None
@@ -275,11 +282,11 @@ class Fetcher:
 
     def _moved_into_range(self, partition: TopicPartition) -> bool:
         """Move a position that is out of range: to the start of the log if its records were deleted, otherwise to
-        `restart`. Returns False if the position is in range after all."""
+        `restart`. Returns False if the position is in range after all, or if the topic has vanished."""
         at = self.positions[partition]
-        first = offsets_at(self._client, {partition: EARLIEST})[partition]
-        last = offsets_at(self._client, {partition: LATEST}, committed=self._committed)[partition]
-        if first <= at <= last:
+        first = offsets_at(self._client, {partition: EARLIEST}).get(partition)
+        last = offsets_at(self._client, {partition: LATEST}, committed=self._committed).get(partition)
+        if first is None or last is None or first <= at <= last:
             return False
         self.positions[partition] = first if at < first or self._restart == EARLIEST else last
         self.skipped.append(

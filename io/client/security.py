@@ -11,7 +11,14 @@ from collections.abc import Callable, Mapping
 from time import time
 from typing import TYPE_CHECKING
 
-from odradek.core.config.authentication import AUTHENTICATION, LISTENER_SETTINGS, OAUTHBEARER, SCRAM_512, TOKEN_URL, ListenerSettings
+from odradek.core.config.authentication import (
+    AUTHENTICATION,
+    LISTENER_SETTINGS,
+    OAUTHBEARER,
+    SCRAM_512,
+    TOKEN_URL,
+    ListenerSettings,
+)
 from odradek.core.config.foreign import has_no_effect
 from odradek.core.config.jaas import known_mechanism, module_of, options
 from odradek.core.config.node import PROTOCOLS

@@ -146,6 +146,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "retry-after-a-repair": _without(
         "core.offline.repair", "if not known.batches:", "if True:", "duplicate", "NoDuplicates", "ack-offset-mismatch"
     ),
+    "deletion-without-a-policy": _without(
+        "core.requests.deletion", '"compact" in topic.config.cleanup_policy and ', "", "OffsetsDescribeTheLog"
+    ),
     "deletion-that-cannot-wait": _without(
         "core.requests.deletion", "deleting.time_out(out)", "deleting.expire(now, out)", "AssertionError"
     ),

@@ -29,7 +29,7 @@ from odradek.io.tools.apply.last_applied import LastApplied
 from odradek.io.tools.apply.plan import Consent, Options, Plan
 from odradek.io.tools.apply.planning import plan_cluster
 from odradek.io.tools.apply.reading import SCHEMAS, read_cluster
-from odradek.io.tools.apply.scope_warnings import scope_warnings
+from odradek.io.tools.apply.scope_warnings import scope_mistakes, scope_warnings
 from odradek.io.tools.formats.jsonlines import row_line
 
 EXAMPLES = """examples:
@@ -125,16 +125,21 @@ def _apply(args: argparse.Namespace) -> int:
     warn(declared.warnings)
     if declared.empty_files and args.prune:
         raise Failed(f"--prune would remove all that {declared.empty_files[0]} should declare: fill or delete the file")
+    if declared.blank_paths and (args.strict or not args.execute):
+        raise Failed(f'nothing can be compared with {declared.blank_paths[0]}: fill it, if only with "topics: []"')
     if declared.records:
         warn([f"{declared.records[0][0]}: records are skipped, because only --init writes them"])
     with client(args) as connected:
         _check_cluster(connected, declared)
         plan = _make_plan(args, connected, declared)
+        if args.strict and (mistake := next(scope_mistakes(declared, plan.state), None)):
+            raise Failed(f"{shown(mistake)}, so --strict would find no drift there: correct the scope")
         warn(map(shown, scope_warnings(declared, plan.state)))
         announce(connected, plan.destructive_step(preview=not args.execute), preview=not args.execute)
         report = Report(plan, args.output, is_strict=args.strict, executes=args.execute)
-        for step in plan.execute() if args.execute else plan.steps:
-            report.show_step(step)
+        with plan.state.coverage:
+            for step in plan.execute() if args.execute else plan.steps:
+                report.show_step(step)
         if args.execute and plan.options.last_applied is not None:
             plan.options.last_applied.save(declared, report.failed_origins)
     return report.finish()
@@ -161,7 +166,8 @@ def _make_plan(args: argparse.Namespace, connected: Client, declared: Declared) 
                 raise Failed(f"a schema needs a registry: name it with --registry or {REGISTRY_VARIABLE}")
     else:
         _plan_schemas(plan, SchemaPlanner(registry, declared.schemas, plan.add, warn))
-    plan_cluster(plan, partial(set_replicas, connected, throttle=None))
+    with state.coverage:
+        plan_cluster(plan, partial(set_replicas, connected, throttle=None))
     return plan
 
 

@@ -47,6 +47,8 @@ class Report:
 
     def show_step(self, step: Step) -> None:
         """Print a step of the preview, or one that was executed."""
+        if step.change and step.change.differences[0].resource in self._vanished:
+            return  # The summary names it.
         consequence = step.change.consequence if step.change else ""
         if consequence and (step.missing_consent or not step.error):
             warn(self._unless_printed(consequence))
@@ -80,6 +82,11 @@ class Report:
             warn([shown(f"Not compared: {'; '.join(uncompared)}.")])
         has_drift = self._results[Result.DIFFERS] or (self._is_strict and self._results[Result.UNDECLARED])
         return DRIFT_EXIT_CODE if has_drift else 0
+
+    @property
+    def _vanished(self) -> list[str]:
+        """The undeclared topics that another client has deleted meanwhile, as resources."""
+        return [vanished.subject for vanished in self._plan.state.coverage.vanished.values()]
 
     @property
     def _has_rows_for_leftovers(self) -> bool:

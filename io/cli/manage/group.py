@@ -23,7 +23,7 @@ from odradek.io.cli.manage.group_waiting import (
 )
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.lazily import verb_in
-from odradek.io.cli.shared.listings import output_option, show_errors, show_result, show_rows
+from odradek.io.cli.shared.listings import output_option, show_errors, show_result, show_rows, show_vanished
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, positive, put, run, verbs, warn
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.group_kinds import SHARE
@@ -171,7 +171,7 @@ def _prepared(args: argparse.Namespace, connected: Client, state: GroupState) ->
         return partial(show_waiting, state, read_waiting(connected, state), args.output)
     if args.state or args.members:
         return partial(_show_group, args, state)
-    ends = log_ends(connected, state.group, state.positions, args.read_committed)
+    ends = log_ends(connected, state.group, state.positions, args.read_committed, show_vanished)
     return partial(_show_offsets, args, state, ends, read_waiting_briefly(connected, state, ends.succeeded))
 
 
@@ -200,7 +200,8 @@ def _verdicts(args: argparse.Namespace, connected: Client, names: list[str] | No
         show_rows(args.output, *glance.of_groups(report, glance.rebalancing(connected, report)))
     else:
         show_rows(args.output, *glance.of_partitions(report))
-    return 0
+    missing = [name for name in names or () if name not in report.groups and report.reading.all_groups]
+    return show_errors(ServerError(ErrorCode.GROUP_ID_NOT_FOUND, f"group {shown(name)}") for name in missing)
 
 
 def _title(state: GroupState) -> str:
@@ -240,7 +241,7 @@ def offsets_of(
     connected: Client, group: Group, committed: Mapping[TopicPartition, int], stable: bool = False
 ) -> list[Row]:
     """Read the log end offsets of a group's partitions, and build its table rows for `COLUMNS`."""
-    return lag_rows(lag_of(group, committed, log_ends(connected, group, committed, stable).succeeded))
+    return lag_rows(lag_of(group, committed, log_ends(connected, group, committed, stable, show_vanished).succeeded))
 
 
 def lag_rows(lag: ConsumerLag) -> list[Row]:

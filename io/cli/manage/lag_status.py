@@ -9,12 +9,15 @@ from collections.abc import Collection, Mapping
 from time import monotonic, sleep
 from types import MappingProxyType
 
+from odradek.io.cli.shared.listings import show_vanished
 from odradek.io.cli.shared.progress import StatusLine
 from odradek.io.cli.shared.terminal import with_connection
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.lag import lag_of
+from odradek.io.client.coverage import Vanished
 from odradek.io.tools.groups.rebalances import RebalanceWatch
 from odradek.io.tools.lag.monitor import Monitor, PartitionLag, Report
+from odradek.io.tools.lag.reading import Reading
 from odradek.io.tools.lag.verdict import WINDOW, Status
 
 UNREAD = "the end of the log cannot be read"
@@ -28,7 +31,7 @@ def watched(client: Client, only: Collection[str] | None, seconds: float, stable
     partition has been behind at every reading."""
     monitor = Monitor(only=only, stable=stable)
     report = monitor.poll(client)
-    first_read_at = monotonic()
+    first, first_read_at = report.reading, monotonic()
     open_cases = _behind(report)
     with StatusLine() as status:
         for done in range(1, WINDOW):
@@ -41,7 +44,20 @@ def watched(client: Client, only: Collection[str] | None, seconds: float, stable
             open_cases = _behind(report) & open_cases if complete else _behind(report)
     for problem in report.reading.problems:
         print(f"Warning: {problem}", file=sys.stderr)
+    for vanished in _vanished(first, report.reading, are_all_topics_listed=only is None):
+        show_vanished(vanished)
     return report
+
+
+def _vanished(first: Reading, last: Reading, are_all_topics_listed: bool) -> list[Vanished]:
+    """Return the groups of the first reading, and the topics with their offsets, that the last reading lacks."""
+    groups = [*first.groups, *(vanished.name for vanished in first.vanished)] if last.all_groups else []
+    topics = {partition.topic for commits in first.commits.values() for partition in commits}
+    listed = topics & first.cluster.topics.keys() if are_all_topics_listed else set()
+    return [
+        *(Vanished("group", name) for name in groups if name not in last.groups),
+        *(Vanished("topic", name) for name in sorted(listed - last.cluster.topics.keys())),
+    ]
 
 
 def _behind(report: Report) -> set[tuple[str, object]]:

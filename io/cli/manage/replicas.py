@@ -35,5 +35,6 @@ def set_replicas(connected: Client, factors: Mapping[str, int], throttle: int | 
             what = f"This removes copies of topic {shown(topic)}, down to {factors[topic]} of each partition."
             weaker = "Until then, the topic survives the loss of fewer brokers."
             announce(connected, DestructiveStep(what, "A higher number of replicas copies them again.", (weaker,)))
-        execution.run(changes, COPIES_PER_BROKER, elections=False)
+        if vanished := execution.run(changes, COPIES_PER_BROKER, elections=False):
+            raise Failed(f"{shown(vanished[0].subject)} {vanished[0].fate}")
         await_replicas(connected, {TopicPartition(*change.load[:2]): change.replicas for change in changes})

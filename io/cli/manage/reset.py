@@ -7,17 +7,18 @@ Invariant: without --execute nothing is changed.
 
 import argparse
 import sys
+from contextlib import ExitStack
 from time import time
 
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.quantities import TIME_FORMS, duration_ms
 from odradek.io.cli.shared.destructive import announce
-from odradek.io.cli.shared.listings import output_option, show_rows
+from odradek.io.cli.shared.listings import output_option, show_rows, show_vanished
 from odradek.io.cli.shared.places import FORM, partitions_named
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, warn
 from odradek.io.tools.destructive import steps
 from odradek.io.tools.formats.moments import AT, END, START, TIME, BadMoment, Moment, moment
-from odradek.io.tools.groups.offset_reset import CURRENT, SHIFT, new_offsets, require_empty
+from odradek.io.tools.groups.offset_reset import CURRENT, SHIFT, covering_all_topics, new_offsets, require_empty
 
 COLUMNS = ("GROUP", "TOPIC", "PARTITION", "NEW-OFFSET", "OLD-OFFSET")
 
@@ -38,8 +39,10 @@ def reset_offsets(argv: list[str]) -> int:
     target = _target(args)
     if bool(args.topic) == args.all_topics:
         raise Usage("name the topics: --topic TOPIC[:N,N…], or --all-topics for those with committed offsets")
-    with client(args) as connected:
+    with client(args) as connected, ExitStack() as stack:
         group = require_empty(connected, args.group, args.share or None)
+        if args.all_topics:
+            group = stack.enter_context(covering_all_topics(connected, group, show_vanished))
         committed = group.offsets
         partitions = sorted(committed) if args.all_topics else partitions_named(connected, args.topic)
         if not partitions:
@@ -47,12 +50,10 @@ def reset_offsets(argv: list[str]) -> int:
         offsets, warnings = new_offsets(connected, target, partitions, committed)
         warn(warnings)
         if args.execute:
-            group.move(connected, offsets)
-        announce(connected, steps.resetting_offsets(args.group, offsets), preview=not args.execute)
-    rows = [
-        (args.group, partition.topic, partition.partition, offsets[partition], committed.get(partition))
-        for partition in partitions
-    ]
+            offsets = group.move(connected, offsets)
+        if offsets:
+            announce(connected, steps.resetting_offsets(args.group, offsets), preview=not args.execute)
+    rows = [(args.group, *partition, offset, committed.get(partition)) for partition, offset in offsets.items()]
     show_rows(args.output, COLUMNS, rows)
     if not args.execute:
         sys.stdout.flush()

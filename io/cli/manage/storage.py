@@ -10,13 +10,14 @@ from time import time
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.text import plural, sized
 from odradek.io.cli.shared.destructive import announce
-from odradek.io.cli.shared.listings import output_option, show_errors, show_rows
+from odradek.io.cli.shared.listings import output_option, show_errors, show_rows, show_vanished
 from odradek.io.cli.shared.places import FORM, partitions_named, topic_names
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, warn
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.logs import delete_records, log_dirs, read_log_dirs, refusals_of_deletion, replica_sizes
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
 from odradek.io.client.admin.tiers import remote_logs
+from odradek.io.client.coverage import Coverage
 from odradek.io.client.errors import ClientError
 from odradek.io.tools.destructive import steps
 from odradek.io.tools.formats.moments import FORMS, TIME, BadMoment, moment, resolved
@@ -39,9 +40,9 @@ def size(argv: list[str]) -> int:
     add_cluster_options(parser)
     args = parser.parse_args(argv)
     with client(args) as connected:
-        names = args.names
-        topics = connected.topics(names) if names else connected.metadata().topics
+        unnamed = Coverage(connected, () if args.names else None, show_vanished)
         sizes = replica_sizes(log_dirs(connected))
+        topics = connected.topics(args.names) | unnamed.remaining()
         remote = {
             partition: log.bytes for partition, log in remote_logs(connected).items() if partition.topic in topics
         }

@@ -13,7 +13,7 @@ from odradek.io.base.errors import Usage
 from odradek.io.base.text import shown, sized
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.lazily import verb_in
-from odradek.io.cli.shared.listings import output_option, show_errors, show_gaps, show_result, show_rows
+from odradek.io.cli.shared.listings import output_option, show_errors, show_gaps, show_result, show_rows, show_vanished
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, put, run, verbs
 from odradek.io.cli.shared.value_types import rate, setting_pair
 from odradek.io.client import Client, Topic, TopicPartition
@@ -31,6 +31,7 @@ from odradek.io.client.admin.topics import (
     replication_factors,
     settings_of,
 )
+from odradek.io.client.coverage import Coverage
 from odradek.io.tools.destructive import steps
 
 PROG = "odradek topic"
@@ -209,12 +210,13 @@ def describe(argv: list[str]) -> int:
     output_option(parser)
     add_cluster_options(parser)
     args = parser.parse_args(argv)
-    with client(args) as connected:
+    with client(args) as connected, Coverage(connected, () if args.names else None, show_vanished) as unnamed:
         named = connected.find_topics(args.names)
-        topics = named.succeeded if args.names else dict(sorted(connected.metadata().topics.items()))
+        topics = named.succeeded | unnamed.listing.topics
         configs = read_configs(connected, TOPIC, topics)
         eligible = connected.retry(lambda: eligible_replicas(connected, list(topics)))
         factors = replication_factors(connected, topics)
+        topics = named.succeeded | unnamed.remaining()
     settings = {name: settings_of(entries) for name, entries in configs.succeeded.items()}
     for name, topic in topics.items():
         wanted = [setting for setting in settings.get(name, ()) if args.all_configs or not setting.default]

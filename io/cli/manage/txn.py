@@ -9,12 +9,14 @@ import argparse
 import sys
 import time
 from collections.abc import Sequence
+from contextlib import AbstractContextManager
 
 from odradek.core.wire.schema import INT32_MAX, INT64_MAX
 from odradek.io.base.errors import Usage
 from odradek.io.base.text import shown
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_errors, show_result, show_rows
+from odradek.io.cli.shared.partition_filters import filtered_partitions
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, run, verbs
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin import txns
@@ -103,8 +105,8 @@ def describe_producers(argv: list[str]) -> int:
     )
     _partition_options(parser)
     args = _parse(parser, argv)
-    with client(args) as connected:
-        results = txns.producers_by_partition(connected, _partitions(connected, args))
+    with client(args) as connected, _partitions(connected, args) as partitions:
+        results = txns.producers_by_partition(connected, partitions)
     if results.succeeded or not results:
         producers = sorted(producer for of_partition in results.succeeded.values() for producer in of_partition)
         _show(args, PRODUCER_FIELDS, [(*producer.place, *producer[1:]) for producer in producers])
@@ -124,8 +126,8 @@ def find_hanging(argv: list[str]) -> int:
     add("--broker-id", type=number, metavar="N", help="only partitions with a replica on this broker")
     add("--max-transaction-timeout", type=number, metavar="MINUTES", help="only if the last record is older than that")
     args = _parse(parser, argv)
-    with client(args) as connected:
-        readable = txns.producers_by_partition(connected, _partitions(connected, args, args.broker_id))
+    with client(args) as connected, _partitions(connected, args, args.broker_id) as partitions:
+        readable = txns.producers_by_partition(connected, partitions)
         hanging = txns.find_hanging(connected, readable.succeeded)
     if args.max_transaction_timeout:
         hanging = [
@@ -162,7 +164,8 @@ def abort(argv: list[str]) -> int:
             text = f"Aborted the transaction of {shown(name)}, and fenced its producer."
             show_result(args.output, text, transactional_id=name, result="aborted")
         if all(given):
-            hung = txns.abort_hanging(connected, _partitions(connected, args)[0], args.start_offset)
+            with _partitions(connected, args) as (partition,):
+                hung = txns.abort_hanging(connected, partition, args.start_offset)
             announce(connected, steps.aborting_transaction(f"producer {hung.producer_id} in {hung.place}"))
             where = f"at offset {hung.start_offset} of {hung.place}"
             text = f"Aborted the transaction of producer {hung.producer_id} {where}."
@@ -184,20 +187,12 @@ def _partition_options(parser: Parser) -> None:
     parser.add_argument("-p", "--partition", type=int_range(0, INT32_MAX), metavar="N", help="one of its partitions")
 
 
-def _partitions(connected: Client, args: argparse.Namespace, broker: int | None = None) -> list[TopicPartition]:
-    """Return the partitions that `--topic` and `--partition` select, or all. With `broker` and no `--partition`, only
-    those with a replica on that broker."""
+def _partitions(
+    connected: Client, args: argparse.Namespace, broker: int | None = None
+) -> AbstractContextManager[list[TopicPartition]]:
     if args.topic is None and args.partition is not None:
         raise Usage("--partition needs --topic")
-    topics = connected.cluster(None).topics if args.topic is None else connected.topics([args.topic])
-    if args.partition is not None:
-        return [TopicPartition(args.topic, args.partition)]
-    return [
-        TopicPartition(name, partition.number)
-        for name, topic in topics.items()
-        for partition in topic.partitions
-        if broker is None or broker in partition.replicas
-    ]
+    return filtered_partitions(connected, args.topic, args.partition, broker)
 
 
 def _parse(parser: Parser, argv: list[str]) -> argparse.Namespace:

@@ -1,6 +1,6 @@
 """The command `odradek cluster check` prints the report of `tools.check`, as text or JSON.
 
-Invariant: the exit code is 0 only if every check has passed or is waived.
+Invariant: the exit code is 0 only if every check has passed or is waived, and not all are waived.
 """
 
 import argparse
@@ -50,7 +50,7 @@ def check(argv: list[str]) -> int:
         warnings = beyond_envelope(connected, evidence)
     connection = Connection(connection_options(args), _registry_options(args, registry.url) if registry else ())
     show_result(args.output, "\n".join(map(shown, _lines(report, connection))), **_object(report, connection))
-    warn(warnings)
+    warn([*(shown(str(vanished)) for vanished in report.vanished), *warnings])
     return EXIT_CODES[report.verdict]
 
 
@@ -133,4 +133,5 @@ def _object(report: Report, connection: Connection) -> dict[str, object]:
         "not_checked": [
             {"check": result.check.name, **entry._asdict()} for result in report.results for entry in result.unchecked
         ],
+        "left_out": [vanished.subject for vanished in report.vanished],
     }

@@ -5,8 +5,9 @@ import sys
 from collections.abc import Iterator
 from contextlib import nullcontext
 from time import monotonic, sleep, time
+from typing import TYPE_CHECKING
 
-from odradek.core.features.mirroring.client.comparison import DifferenceKind, Verification
+from odradek.core.features.mirroring.client.comparison import Difference, DifferenceKind, Verification
 from odradek.core.features.mirroring.client.promotion import Promotion, PromotionPlan, abbreviated_list
 from odradek.core.wire.mirrors import MIRRORING
 from odradek.io.base.errors import Failed, Usage
@@ -19,11 +20,15 @@ from odradek.io.cli.shared.registry_options import registry_client
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, positive, run, verbs, warn
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.mirrors import MirroredTopic, describe_mirrors, refused_topics
+from odradek.io.client.coverage import Coverage, Vanished
 from odradek.io.client.errors import ClientError
 from odradek.io.tools.destructive.steps import DestructiveStep, named
 from odradek.io.tools.mirror import status as states
 from odradek.io.tools.mirror.driver import drive
 from odradek.io.tools.mirror.rounds import RoundReport, run_round
+
+if TYPE_CHECKING:
+    from odradek.io.tools.mirror.verify import Verdict
 
 POLL_S = 0.25
 NEAR_S = 3.0
@@ -75,6 +80,8 @@ def status(argv: list[str]) -> int:
         head = "TOPIC PARTITION STATE END SOURCE-END LAG LAG-SECONDS PROBLEM"
         missing = [(name, None, states.STOPPED, None, None, None, None, problem) for name, problem in refused.items()]
         show_rows(args.output, head, [*((*row.place, *row[1:]) for row in rows), *missing])
+    if unmatched := options.unmatched_topics(args, [*(row.place.topic for row in rows), *refused]):
+        raise Failed(unmatched)
     if args.wait and refused:
         raise Failed(f"the mirror could not create {shown(abbreviated_list(list(refused)))} within {args.wait:g} s")
     if args.wait and (late or not rows):
@@ -107,7 +114,8 @@ def _wait_until_caught_up(
                 if row.state in FAILING or (row.state == states.BEHIND and _is_below_goal(row, goals))
             ]
             refused = {name: problem for name, problem in refused_topics(target).items() if choice.has(name)}
-            if (rows and not late and not refused) or monotonic() >= by:
+            is_complete = rows and not choice.unmatched(row.place.topic for row in rows)
+            if (is_complete and not late and not refused) or monotonic() >= by:
                 return rows, late, refused
             line.show(f"{len(late):,} of {len(rows):,} partitions have not caught up")
             sleep(POLL_S)
@@ -138,24 +146,64 @@ def verify(argv: list[str]) -> int:
     progress = Progress("compared", quiet=not sys.stderr.isatty())
     with options.target_client(args) as target, options.source_client(args) as source:
         options.require_two(source, target)
-        origin, mirrored = source.metadata(()).id or "", _mirrored(target, args, partitions=False)
-        if not (topics := {name: topic for name, topic in mirrored.items() if topic.source_cluster_id == origin}):
-            raise Failed(f"no topic{' that matches' * bool(args.topic)} is a copy from this source")
+        originals, copies = Coverage(source), Coverage(target)
+        topics = _copies_to_verify(args, source, target, originals.listing.id or "")
+        for coverage in (originals, copies):
+            coverage.limit_to(name for name in topics if name not in args.topic)
         verification = Verification(options.topics_of(args), options.groups_of(args), int(args.timeout * 1000))
         drive(verification, source, target)
         if verification.failure:
             raise Failed(shown(verification.failure))
         warnings = AccessCopier(source, target).differences()
         warnings += options.schema_copier(args).differences() if args.from_registry else []
-        forecast = Forecast(source, target, topics)
-        try:
-            verdicts = list(compared(source, target, topics, progress, forecast))
-        finally:
-            progress.end()
+        with originals, copies:
+            forecast = Forecast(source, target, topics)
+            try:
+                verdicts = list(compared(source, target, topics, progress, forecast))
+            finally:
+                progress.end()
         warnings += forecast.warnings()
+        vanished = _vanished(originals, copies)
+    if topics.keys() <= vanished.keys():
+        raise Failed(f"nothing was compared: {'; '.join(map(str, list(vanished.values())[:5]))}")
+    return _show_verdicts(args, verdicts, verification.differences, vanished, warnings)
+
+
+def _copies_to_verify(
+    args: argparse.Namespace, source: Client, target: Client, origin: str
+) -> dict[str, MirroredTopic]:
+    """Return the chosen topics that are copies from the cluster with the id `origin`. Raises `Failed` if there are
+    none, or if a value of `--topic` or `--group` matches nothing."""
+    mirrored = _mirrored(target, args, partitions=False)
+    topics = {name: topic for name, topic in mirrored.items() if topic.source_cluster_id == origin}
+    if not topics:
+        raise Failed(f"no topic{' that matches' * bool(args.topic)} is a copy from this source")
+    if unmatched := options.unmatched_topics(args, topics) or options.unmatched_groups(args, source):
+        raise Failed(unmatched)
+    return topics
+
+
+def _vanished(*coverages: Coverage) -> dict[str, Vanished]:
+    """Return the topics that have vanished from any of the clusters."""
+    for coverage in coverages:
+        coverage.remaining()
+    return {name: vanished for coverage in coverages for name, vanished in coverage.vanished.items()}
+
+
+def _show_verdicts(
+    args: argparse.Namespace,
+    verdicts: list["Verdict"],
+    others: list[Difference],
+    vanished: dict[str, Vanished],
+    warnings: list[str],
+) -> int:
+    """Print the result of `verify`, and return its exit code. `verdicts` are about the records, and `others` are the
+    other differences. Those about `vanished` topics are left out."""
+    verdicts = [verdict for verdict in verdicts if verdict.place.topic not in vanished]
+    warnings = [*warnings, *map(str, vanished.values())]
     differences = {str(verdict.place): verdict.difference for verdict in verdicts if verdict.difference}
     errors = [f"{partition}: {why}" for partition, why in differences.items()]
-    for difference in verification.differences:
+    for difference in [difference for difference in others if difference.topic not in vanished]:
         if difference.kind in (DifferenceKind.BEHIND, DifferenceKind.NOT_COPIED):
             warnings += (
                 [difference.text] if difference.kind is DifferenceKind.NOT_COPIED or " " in difference.subject else []
@@ -186,6 +234,7 @@ def promote(argv: list[str]) -> int:
         options.target_client(args) as target,
         nullcontext() if args.force else options.source_client(args) as source,
     ):
+        _require_matches(args, source, target)
         rounds = {} if source is None else options.extra_rounds(args, source, target)
         forecast = [] if source is None else _quick_forecast(args, source, target)
         warn(map(shown, forecast))
@@ -225,6 +274,15 @@ def promote(argv: list[str]) -> int:
             "which are not here: stop its producers"
         )
     return exit_code
+
+
+def _require_matches(args: argparse.Namespace, source: Client | None, target: Client) -> None:
+    """Refuse a promotion if a value of `--topic` or `--group` matches nothing, because it could not be undone."""
+    unmatched = options.unmatched_topics(args, _mirrored(target, args, partitions=False)) if args.topic else ""
+    if not unmatched and source is not None:
+        unmatched = options.unmatched_groups(args, source)
+    if unmatched:
+        raise Failed(f"{unmatched}; nothing was promoted")
 
 
 def _quick_forecast(args: argparse.Namespace, source: Client, target: Client) -> list[str]:

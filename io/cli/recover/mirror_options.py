@@ -16,7 +16,9 @@ from odradek.io.cli.shared import profile_files, terminal
 from odradek.io.cli.shared.registry_options import REGISTRY_VARIABLE, add_registry_options, registry_client
 from odradek.io.cli.shared.terminal import SECURITY, Parser, client
 from odradek.io.client import Client
+from odradek.io.client.admin.groups import list_groups
 from odradek.io.client.admin.mirrors import has_mirrors
+from odradek.io.client.coverage import Coverage
 from odradek.io.client.errors import ClientError, NoBroker
 from odradek.io.tools.mirror.rounds import Round, RoundReport
 
@@ -51,11 +53,25 @@ def topics_of(args: argparse.Namespace) -> NameChoice:
     """Return the selection of topics in the options. With `--from-registry` the topic `_schemas` is excluded, because
     the schemas are imported through the registries."""
     imported = [REGISTRY_TOPIC] if getattr(args, "from_registry", None) else []
-    return NameChoice(args.topic, [*args.exclude_topic, *imported])
+    included = [pattern for pattern in args.topic if pattern not in imported] or args.topic
+    return NameChoice(included, [*args.exclude_topic, *imported])
 
 
 def groups_of(args: argparse.Namespace) -> NameChoice:
     return NameChoice(args.group, args.exclude_group)
+
+
+def unmatched_topics(args: argparse.Namespace, mirrored: Iterable[str]) -> str:
+    """Return a message about the values of `--topic` that match none of these topics, or "" if there are none."""
+    patterns = topics_of(args).unmatched(mirrored)
+    advice = "correct --topic, or copy it with odradek mirror run"
+    return f"no mirrored topic matches {', '.join(map(ascii, patterns))}: {advice}" if patterns else ""
+
+
+def unmatched_groups(args: argparse.Namespace, source: Client) -> str:
+    """Return a message about the values of `--group` that match no group of the source, or "" if there are none."""
+    patterns = groups_of(args).unmatched(group.name for group in list_groups(source)) if args.group else []
+    return f"no group of the source matches {', '.join(map(ascii, patterns))}: correct --group" if patterns else ""
 
 
 def extra_options(parser: Parser) -> None:
@@ -145,8 +161,9 @@ def sampled_forecast(args: argparse.Namespace, source: Client, target: Client, t
     options choose."""
     from odradek.io.tools.mirror.forecast import Forecast  # noqa: PLC0415 - start-up time
 
-    forecast = Forecast(source, target, filter(topics_of(args).has, topics))
-    forecast.sample()
+    with Coverage(source):
+        forecast = Forecast(source, target, filter(topics_of(args).has, topics))
+        forecast.sample()
     return forecast.warnings()
 
 

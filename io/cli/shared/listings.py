@@ -8,8 +8,10 @@ import argparse
 import sys
 from collections.abc import Iterable, Sequence
 
+from odradek.io.base.text import shown
 from odradek.io.cli.shared.tables import table
 from odradek.io.cli.shared.terminal import put, warn, with_connection
+from odradek.io.client.coverage import Vanished
 from odradek.io.client.errors import ClientError, Unsupported, is_denied
 from odradek.io.tools.formats.jsonlines import row_line
 
@@ -63,3 +65,8 @@ def show_gaps(what: str, errors: Iterable[ClientError]) -> int:
     more = f" (and {len(excused) - 1} more)" if len(excused) > 1 else ""
     warn(f"{what} are not shown: {error}{more}" for error in excused[:1])
     return show_errors(error for error in errors if error not in excused)
+
+
+def show_vanished(vanished: Vanished) -> None:
+    """Warn of a topic or a group that is left out, because it was deleted while the command worked on it."""
+    warn([shown(str(vanished))])

@@ -12,7 +12,7 @@ from odradek.io.base.errors import Usage
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.terminal import properties_in
 from odradek.io.cli.shims import entities
-from odradek.io.cli.shims.options import Options, all_topics, connect
+from odradek.io.cli.shims.options import Options, all_topics, connect, covered_topics
 from odradek.io.client import Client
 from odradek.io.client.admin.configs import (
     BROKER,
@@ -20,6 +20,7 @@ from odradek.io.client.admin.configs import (
     CLIENT_METRICS,
     GROUP,
     TOPIC,
+    ConfigEntry,
     change_configs,
     config_resources,
     describe_configs,
@@ -133,12 +134,22 @@ def _alter(client: Client, kind: int, name: str, values: dict[str, str | None]) 
     announce(client, step)
 
 
+def _settings(client: Client, kind: str, name: str | None) -> dict[str, list[ConfigEntry]]:
+    """Read the settings of the named entity, or of all entities of the kind."""
+    if kind == "topics" and name is None:
+        coverage, topics = covered_topics(client)
+        with coverage:
+            configs = describe_configs(client, TOPIC, topics, synonyms=True)
+            return {topic: configs[topic] for topic in coverage.remaining()}
+    names = _existing(client, kind) if name is None else [name]
+    return describe_configs(client, RESOURCES[kind], names, synonyms=True)
+
+
 def _describe(client: Client, kind: str, name: str | None, everything: bool) -> None:
     if name and not everything and _is_absent(client, kind, name):
         print(f"The {kind[:-1]} '{name}' doesn't exist and doesn't have dynamic config.")
         return
-    names = _existing(client, kind) if name is None else [name]
-    for entity, entries in describe_configs(client, RESOURCES[kind], names, synonyms=True).items():
+    for entity, entries in _settings(client, kind, name).items():
         head = f"{'All' if everything else 'Dynamic'} configs for {kind[:-1]} {entity}"
         print(f"{head if entity else f'Default configs for {kind} in the cluster'} are:")
         for entry in entries:

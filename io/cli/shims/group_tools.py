@@ -4,13 +4,16 @@ import argparse
 import csv
 import sys
 from collections.abc import Callable, Container, Iterable, Sequence
+from contextlib import nullcontext
 from datetime import UTC
 from time import time
 
+from odradek.core.errors import ErrorCode
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.quantities import BadValue, duration_ms, time_ms
 from odradek.io.base.text import shown
 from odradek.io.cli.shared.destructive import announce
+from odradek.io.cli.shared.listings import show_vanished
 from odradek.io.cli.shared.places import partitions_named
 from odradek.io.cli.shared.tables import table
 from odradek.io.cli.shared.terminal import put, warn
@@ -23,12 +26,13 @@ from odradek.io.client.admin.groups import (
     delete_groups,
     delete_offsets,
 )
+from odradek.io.client.coverage import Vanished
 from odradek.io.client.errors import ServerError
 from odradek.io.client.tasks import await_earlier_tasks, together
 from odradek.io.tools.destructive import steps
 from odradek.io.tools.formats.moments import AT, END, START, TIME, Moment
 from odradek.io.tools.groups.offset_files import offsets_file
-from odradek.io.tools.groups.offset_reset import CURRENT, SHIFT, new_offsets, require_empty
+from odradek.io.tools.groups.offset_reset import CURRENT, SHIFT, covering_all_topics, new_offsets, require_empty
 
 
 def parsed(options: Options, argv: list[str], undecided_is_dry: bool = True) -> argparse.Namespace:
@@ -87,20 +91,30 @@ def _offsets_file(path: str) -> list[tuple[str, TopicPartition, int]]:
 
 
 def for_each_group(
-    names: Iterable[str], act: Callable[[str], None], show_error: Callable[[str, ServerError | Failed], None]
+    args: argparse.Namespace,
+    listed: Iterable[Listed],
+    act: Callable[[str], None],
+    show_error: Callable[[str, ServerError | Failed], None],
 ) -> bool:
-    """Call `act` for all groups together, and return whether it has failed for any. An error of one group does not stop
-    the others. `act` calls `await_earlier_tasks` before it prints, so that the output has the order of the names."""
+    """Call `act` together for the groups of --group, or with --all-groups for the `listed` ones, and return whether it
+    has failed for any. An error of one group does not stop the others, and a listed group may vanish.
+
+    `act` calls `await_earlier_tasks` before it prints, so that the output has the order of the names.
+    """
 
     def has_failed(name: str) -> bool:
         try:
             act(name)
         except (ServerError, Failed) as error:
             await_earlier_tasks()
+            if args.all_groups and isinstance(error, ServerError) and error.code == ErrorCode.GROUP_ID_NOT_FOUND:
+                show_vanished(Vanished("group", name))
+                return False
             show_error(name, error)
             return True
         return False
 
+    names = [group.name for group in listed] if args.all_groups else args.group
     return any(together(names, has_failed).checked().values())
 
 
@@ -137,8 +151,10 @@ def assignment(partitions: Iterable[TopicPartition] | None) -> str:
     return ";".join(f"{topic}:{joined(numbers)}" for topic, numbers in by_topic(partitions or ()))
 
 
-def delete_group(client: Client, name: str, kind: str) -> None:
+def delete_group(client: Client, args: argparse.Namespace, name: str, kind: str) -> None:
     error = delete_groups(client, [name])[name]
+    if error is not None and args.all_groups and error.code == ErrorCode.GROUP_ID_NOT_FOUND:
+        raise error
     if error is not None:
         why = f"* Group '{shown(name)}' could not be deleted due to: {cause(error)}"
         raise Failed(f"Deletion of some {kind} groups failed:\n{why}")
@@ -165,19 +181,21 @@ def reset(
     """Implement --reset-offsets for the group `name`. If the options name neither topics nor a file, all partitions
     with a committed offset are reset; `inputs`, if given, limits them to those topics. `share` says that the group is a
     share group."""
-    idle = require_empty(client, name, share)
-    committed = idle.offsets
-    if args.from_file:
-        committed = {partition: offset for group, partition, offset in args.from_file if group in ("", name)}
-        partitions = sorted(committed)
-    elif args.topic:
-        partitions = partitions_named(client, args.topic)
-    else:
-        partitions = sorted(partition for partition in committed if inputs is None or partition.topic in inputs)
-    client.topics({partition.topic for partition in partitions})
-    offsets, warnings = new_offsets(client, args.to or Moment(CURRENT), partitions, committed)
-    if args.execute:
-        idle.move(client, offsets)
+    group = require_empty(client, name, share, must_exist=args.all_groups)
+    are_topics_named = args.from_file or args.topic
+    with nullcontext(group) if are_topics_named else covering_all_topics(client, group, show_vanished) as idle:
+        committed = idle.offsets
+        if args.from_file:
+            committed = {partition: offset for owner, partition, offset in args.from_file if owner in ("", name)}
+            partitions = sorted(committed)
+        elif args.topic:
+            partitions = partitions_named(client, args.topic)
+        else:
+            partitions = sorted(partition for partition in committed if inputs is None or partition.topic in inputs)
+        client.topics({partition.topic for partition in partitions})
+        offsets, warnings = new_offsets(client, args.to or Moment(CURRENT), partitions, committed)
+        if args.execute:
+            offsets = idle.move(client, offsets)
     await_earlier_tasks()
     warn(warnings)
     if offsets:

@@ -57,9 +57,9 @@ def main(argv: list[str]) -> None:
         if args.action == "list":
             _list(client, args)
             return
-        names = [group.name for group in _consumer_groups(client)] if args.all_groups else args.group
+        listed = _consumer_groups(client) if args.all_groups else []
         act = {"describe": _describe, "delete": _delete, "delete-offsets": delete_group_offsets, "reset-offsets": reset}
-        for_each_group(names, lambda name: act[args.action](client, args, name), _show_error)
+        for_each_group(args, listed, lambda name: act[args.action](client, args, name), _show_error)
 
 
 def _show_error(name: str, error: ServerError | Failed) -> None:
@@ -162,4 +162,4 @@ def _members(group: Group, verbose: bool) -> Table:
 
 
 def _delete(client: Client, args: argparse.Namespace, name: str) -> None:
-    delete_group(client, name, "consumer")
+    delete_group(client, args, name, "consumer")

@@ -9,7 +9,19 @@ from collections.abc import Container
 from odradek.core.errors import ErrorCode
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.cli.shared.destructive import announce
-from odradek.io.cli.shims.options import LONG, Options, all_topics, cause, connect, ids, joined, matching, required
+from odradek.io.cli.shims.options import (
+    LONG,
+    Options,
+    all_topics,
+    cause,
+    connect,
+    covered_topics,
+    ids,
+    joined,
+    matching,
+    required,
+    unnamed,
+)
 from odradek.io.client import TopicPartition
 from odradek.io.client.admin.logs import LogDir, delete_records, log_dirs
 from odradek.io.client.admin.offsets import offsets_at
@@ -40,20 +52,22 @@ def offsets(argv: list[str]) -> None:
     if args.topic_partitions and (args.topic or args.partitions):
         raise Usage("--topic-partitions cannot be used with --topic or --partitions")
     with connect(args) as client:
-        topics = all_topics(client, args.exclude_internal_topics)
+        coverage, topics = covered_topics(client, args.exclude_internal_topics)
+        selections = args.topic_partitions or [(args.topic, args.partitions or EVERY)]
         leaders = {
             TopicPartition(name, partition.number): partition.leader
-            for expression, numbers in args.topic_partitions or [(args.topic, args.partitions or EVERY)]
+            for expression, numbers in selections
             for name, topic in matching(topics, expression).items()
             for partition in topic.partitions
             if partition.number in numbers
         }
         if not leaders:
             raise Failed("Could not match any topic-partitions with the specified filters")
-        by_partition = offsets_at(
-            client, {topic_partition: args.time for topic_partition, leader in leaders.items() if leader >= 0}
-        )
-    for selected in sorted(leaders, key=str):
+        coverage.limit_to(unnamed((at.topic for at in leaders), (expression for expression, _ in selections)))
+        with coverage:
+            by_partition = offsets_at(client, {at: args.time for at, leader in leaders.items() if leader >= 0})
+            remaining = coverage.remaining()
+    for selected in sorted((at for at in leaders if at.topic in remaining), key=str):
         if selected not in by_partition:
             print(f"Skip getting offsets for topic-partition {selected}: it has no leader", file=sys.stderr)
         elif by_partition[selected] >= 0:

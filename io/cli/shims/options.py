@@ -20,8 +20,10 @@ from odradek.io.base.repeated_options import warn_of_repeats
 from odradek.io.base.text import shown
 from odradek.io.broker.environment import client_login
 from odradek.io.cli.shared import terminal
+from odradek.io.cli.shared.listings import show_vanished
 from odradek.io.cli.shared.terminal import int_range, properties_in
 from odradek.io.client import Client, Topic
+from odradek.io.client.coverage import Coverage
 from odradek.io.client.errors import NoBroker, ServerError, Unreachable
 
 INT = int_range(0, 2**31 - 1)
@@ -273,6 +275,19 @@ def all_topics(client: Client, exclude_internal: bool = False) -> dict[str, Topi
     """All topics of the cluster, sorted by name."""
     topics = client.retry(lambda: client.cluster(None)).topics
     return {name: topics[name] for name in sorted(topics) if not (exclude_internal and topics[name].internal)}
+
+
+def covered_topics(client: Client, exclude_internal: bool = False) -> tuple[Coverage, dict[str, Topic]]:
+    """List all topics like `all_topics`, with a coverage that warns of those that vanish."""
+    coverage = Coverage(client, report=show_vanished)
+    topics = sorted(coverage.listing.topics.items())
+    return coverage, {name: topic for name, topic in topics if not (exclude_internal and topic.internal)}
+
+
+def unnamed(topics: Iterable[str], expressions: Iterable[str | None]) -> list[str]:
+    """Return the topics whose names are not spelled out in these values of `--topic`."""
+    named = {name.strip(" '\"") for expression in expressions for name in re.split("[,|]", expression or "")}
+    return [name for name in topics if name not in named]
 
 
 def matching(topics: dict[str, Topic], expression: str | None) -> dict[str, Topic]:

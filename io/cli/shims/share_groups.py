@@ -42,7 +42,8 @@ def main(argv: list[str]) -> int:
         if args.action == "list":
             list_by_state(listed, args.state, STATES)
         has_failed = for_each_group(
-            [group.name for group in listed] if args.all_groups else args.group,
+            args,
+            listed,
             lambda name: act[args.action](client, args, name),
             lambda _, error: print("\nError:", cause(error), file=sys.stderr if is_reset else sys.stdout),
         )
@@ -136,4 +137,4 @@ def _reset(client: Client, args: argparse.Namespace, name: str) -> None:
 
 def _delete(client: Client, args: argparse.Namespace, name: str) -> None:
     _group(client, name)
-    delete_group(client, name, SHARE)
+    delete_group(client, args, name, SHARE)

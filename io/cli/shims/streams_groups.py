@@ -8,6 +8,7 @@ from odradek.core.wire.streams import Assignment, DescribedGroup
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.text import shown
 from odradek.io.cli.shared.destructive import announce
+from odradek.io.cli.shared.listings import show_vanished
 from odradek.io.cli.shared.tables import table
 from odradek.io.cli.shared.terminal import put
 from odradek.io.cli.shims.group_tools import (
@@ -26,6 +27,7 @@ from odradek.io.client.admin.groups import committed_epochs, committed_offsets, 
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
 from odradek.io.client.admin.streams_groups import describe_streams_group, input_topics, internal_topics
 from odradek.io.client.admin.topics import delete_topics
+from odradek.io.client.coverage import Coverage
 from odradek.io.client.tasks import await_earlier_tasks
 from odradek.io.tools.destructive import steps
 
@@ -56,7 +58,8 @@ def main(argv: list[str]) -> int:
             list_by_state(listed, args.state, STATES)
             return 0
         has_failed = for_each_group(
-            [group.name for group in listed] if args.all_groups else args.group,
+            args,
+            listed,
             lambda name: act[args.action](client, args, describe_streams_group(client, name)),
             lambda _, error: print("\nError:", cause(error)),
         )
@@ -139,7 +142,8 @@ def _offsets(client: Client, name: str) -> list[dict[str, object]]:
         {partition for member in describe_group(client, name).members for partition in member.assigned or ()}
     )
     committed, epochs = committed_offsets(client, name), committed_epochs(client, name)
-    starts, ends = (offsets_at(client, dict.fromkeys(partitions, time)) for time in (EARLIEST, LATEST))
+    with Coverage(client, (partition.topic for partition in partitions), show_vanished):
+        starts, ends = (offsets_at(client, dict.fromkeys(partitions, time)) for time in (EARLIEST, LATEST))
     return [
         {
             "TOPIC": partition.topic,
@@ -150,6 +154,7 @@ def _offsets(client: Client, name: str) -> list[dict[str, object]]:
             "OFFSET-LAG": max(0, ends[partition] - committed.get(partition, starts[partition])),
         }
         for partition in partitions
+        if partition in ends
     ]
 
 
@@ -168,7 +173,7 @@ def _reset(client: Client, args: argparse.Namespace, group: DescribedGroup) -> N
 
 
 def _delete(client: Client, args: argparse.Namespace, group: DescribedGroup) -> None:
-    delete_group(client, group.group_id, "streams")
+    delete_group(client, args, group.group_id, "streams")
     if args.delete_all_internal_topics and (internal := internal_topics(group)):
         _delete_topics(client, internal)
         name = shown(group.group_id)

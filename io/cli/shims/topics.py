@@ -8,7 +8,7 @@ from odradek.io.base.errors import Failed, Usage
 from odradek.io.cli.manage.topic import description, id_of
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.terminal import int_range, pair
-from odradek.io.cli.shims.options import INT, Options, all_topics, cause, connect, matching, required
+from odradek.io.cli.shims.options import INT, Options, cause, connect, covered_topics, matching, required, unnamed
 from odradek.io.client import Client, Partition, Topic, TopicPartition
 from odradek.io.client.admin.partitions import reassignments
 from odradek.io.client.admin.topics import (
@@ -19,6 +19,7 @@ from odradek.io.client.admin.topics import (
     replication_factors,
     topic_configs,
 )
+from odradek.io.client.coverage import vanished_among
 from odradek.io.client.tasks import together
 from odradek.io.tools.destructive import steps
 
@@ -47,12 +48,15 @@ def main(argv: list[str]) -> None:
         if args.action == "create":
             _create(client, args)
             return
-        topics = matching(all_topics(client, args.exclude_internal), args.topic)
+        coverage, topics = covered_topics(client, args.exclude_internal)
+        topics = matching(topics, args.topic)
         topics = {name: topic for name, topic in topics.items() if args.topic_id in (None, id_of(topic))}
         if args.action == "list":
             print("\n".join(topics))
         elif topics:
-            {"describe": _describe, "alter": _alter, "delete": _delete}[args.action](client, args, topics)
+            coverage.limit_to(() if args.topic_id else unnamed(topics, [args.topic]))
+            with coverage:
+                {"describe": _describe, "alter": _alter, "delete": _delete}[args.action](client, args, topics)
         elif (args.topic or args.topic_id) and not args.if_exists:
             raise Failed(f"Topic '{args.topic or args.topic_id}' does not exist as expected")
 
@@ -89,8 +93,10 @@ def _alter(client: Client, args: argparse.Namespace, topics: dict[str, Topic]) -
             raise error
 
     outcomes = together(topics, grow)
+    vanished = vanished_among(client, topics)
     for name in outcomes.succeeded:
-        announce(client, steps.adding_partitions(name))
+        if name not in vanished:
+            announce(client, steps.adding_partitions(name))
     outcomes.checked()
 
 
@@ -111,7 +117,10 @@ def _describe(client: Client, args: argparse.Namespace, topics: dict[str, Topic]
     factors = replication_factors(client, topics)
     filters = [getattr(args, name.replace("-", "_")) for name in FILTERS.split()]
     moving = reassignments(client) if args.under_replicated_partitions else {}
+    vanished = vanished_among(client, topics)
     for name, topic in topics.items():
+        if name in vanished:
+            continue
         overrides = [setting for setting in configs[name] if not setting.default]
         min_isr = next(
             (int(setting.value or 1) for setting in configs[name] if setting.name == "min.insync.replicas"), 1

@@ -9,8 +9,9 @@ from odradek.core.errors import ErrorCode
 from odradek.io.base.errors import Failed
 from odradek.io.base.text import shown
 from odradek.io.cli.shared.destructive import announce
+from odradek.io.cli.shared.partition_filters import filtered_partitions
 from odradek.io.cli.shared.places import partitions_named
-from odradek.io.cli.shims.options import INT, LONG, VERSION_TEXT, Options, all_topics, connect, joined, required
+from odradek.io.cli.shims.options import INT, LONG, VERSION_TEXT, Options, connect, joined, required
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.txns import (
     abort_hanging,
@@ -90,12 +91,8 @@ def _producers(client: Client, args: argparse.Namespace) -> None:
 def _hanging(client: Client, args: argparse.Namespace) -> None:
     """Print the hanging transactions. They are found by checking with the coordinators rather than by their age, so the
     option --max-transaction-timeout is not needed."""
-    partitions = [
-        TopicPartition(name, partition.number)
-        for name, topic in (client.topics([args.topic]) if args.topic else all_topics(client)).items()
-        for partition in topic.partitions
-        if args.partition in (None, partition.number) and args.broker_id in (None, *partition.replicas)
-    ]
+    with filtered_partitions(client, args.topic or None, args.partition, args.broker_id) as partitions:
+        hanging = find_hanging(client, partitions)
     now_ms = int(time() * 1000)
     rows = [
         (
@@ -105,7 +102,7 @@ def _hanging(client: Client, args: argparse.Namespace) -> None:
             producer.last_timestamp_ms,
             (now_ms - producer.last_timestamp_ms) // 60_000,
         )
-        for producer in find_hanging(client, partitions)
+        for producer in hanging
     ]
     _table("Topic Partition ProducerId ProducerEpoch CoordinatorEpoch StartOffset LastTimestamp Duration(min)", rows)
 

@@ -79,7 +79,7 @@ def read_configs(
             results |= dict.fromkeys(batch, outcome) if isinstance(outcome, ClientError) else outcome
         return results
 
-    return client.retry_each(names, attempt, retriable=ADMIN_RETRIABLE)
+    return client.retry_each(names, attempt, retriable=ADMIN_RETRIABLE, topic_of=str if kind == TOPIC else None)
 
 
 def describe_configs(

@@ -30,6 +30,7 @@ from odradek.io.client.admin.group_kinds import CLASSIC, CONSUMER, GROUPS_AT_ONC
 from odradek.io.client.admin.group_kinds import DEAD as DEAD  # noqa: PLC0414 - these three are part of this module's interface
 from odradek.io.client.admin.group_kinds import Group as Group  # noqa: PLC0414
 from odradek.io.client.admin.group_kinds import Member as Member  # noqa: PLC0414
+from odradek.io.client.coverage import ReportVanished, Vanished
 from odradek.io.client.errors import ClientError, ServerError, Unsupported, check, error_of
 from odradek.io.client.link import Link
 from odradek.io.client.merging import merging
@@ -120,11 +121,13 @@ def listed_at(link: Link, what: str = "") -> list[Listed]:
 # The groups of one broker ---------------------------------------------------------------------------------------------
 
 
-def states_at(link: Link, only: Collection[str] | None = None) -> Results[str, GroupState]:
+def states_at(
+    link: Link, only: Collection[str] | None = None, report: ReportVanished = lambda vanished: None
+) -> Results[str, GroupState]:
     """Return the state and offsets of the groups that one broker coordinates, limited to the names in `only` if that is
     given.
 
-    Groups that are deleted during the call are left out. No request is retried.
+    Groups that are deleted during the call are left out, and passed to `report`. No request is retried.
     """
     listed = {entry.name: entry for entry in listed_at(link) if only is None or entry.name in only}
     described, all_positions = both(
@@ -147,6 +150,7 @@ def states_at(link: Link, only: Collection[str] | None = None) -> Results[str, G
     for name, error in states.errors.items():
         if error.code == ErrorCode.GROUP_ID_NOT_FOUND:
             del states[name]
+            report(Vanished("group", name))
     return states
 
 
@@ -371,7 +375,7 @@ def commit(
             for result in topic.partitions:
                 check(result.error_code, f"group {group}, {TopicPartition(topic.name, result.partition_index)}")
 
-    client.retry(act)
+    client.retry(act, topics=[topic.name for topic in request.topics])
 
 
 def delete_offsets(client: Client, group: str, places: Iterable[TopicPartition]) -> Results[TopicPartition, None]:

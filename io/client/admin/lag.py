@@ -11,6 +11,7 @@ from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.group_kinds import Group, Member
 from odradek.io.client.admin.groups import Position, group_state
 from odradek.io.client.admin.offsets import LATEST, list_offsets
+from odradek.io.client.coverage import Coverage, ReportVanished, without_vanished
 from odradek.io.client.errors import ServerError
 from odradek.io.client.retries import Results
 from odradek.io.client.tasks import together
@@ -81,19 +82,28 @@ def group_lags(client: Client, names: Iterable[str], stable: bool = False) -> Re
 
 
 def log_ends(
-    client: Client, group: Group, committed: Iterable[TopicPartition], stable: bool = False
+    client: Client,
+    group: Group,
+    committed: Iterable[TopicPartition],
+    stable: bool = False,
+    report: ReportVanished = lambda vanished: None,
 ) -> Results[TopicPartition, int]:
     """Return the end offsets of the partitions that a group reads, or their last stable offsets if `stable` is true.
 
-    Partitions of deleted topics are left out. The call does not wait for a partition that has no leader.
+    Partitions of deleted topics are left out; `report` gets the topics that are deleted during the call. The call does
+    not wait for a partition that has no leader.
     """
     partitions = sorted({*committed, *(partition for member in group.members for partition in member.assigned or ())})
-    names = dict.fromkeys(partition.topic for partition in partitions)
-    topics = client.retry(lambda: client.cluster(names)).topics if partitions else {}
+    if not partitions:
+        return Results()
+    coverage = Coverage(client, (partition.topic for partition in partitions), report)
+    topics = coverage.listing.topics
     leaders = {
         TopicPartition(name, info.number): info.leader for name, topic in topics.items() for info in topic.partitions
     }
-    ends = list_offsets(client, {at: LATEST for at in partitions if leaders.get(at, -1) >= 0}, committed=stable)
+    with coverage:
+        led = {at: LATEST for at in partitions if leaders.get(at, -1) >= 0}
+        ends = without_vanished(client, list_offsets(client, led, committed=stable))
     for topic_partition in partitions:
         if leaders.get(topic_partition, 0) < 0:
             ends[topic_partition] = ServerError(ErrorCode.LEADER_NOT_AVAILABLE, str(topic_partition))

@@ -20,8 +20,8 @@ from odradek.io.client.link import Link
 from odradek.io.client.retries import Results
 
 ONLY_COMPACTED = (
-    "it has cleanup.policy=compact, so its records cannot be deleted by offset. Write tombstones for their keys, or set "
-    "cleanup.policy=compact,delete, with which retention applies too"
+    "it has cleanup.policy=compact, so its records cannot be deleted by offset. Write tombstones for their keys, or "
+    "set cleanup.policy=compact,delete, with which retention applies too"
 )
 REFUSED_BY_POLICY = "its topic has cleanup.policy=compact without delete, or is still being mirrored"
 

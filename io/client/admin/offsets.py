@@ -1,6 +1,6 @@
 """This module reads the start and end offsets of logs, and the offset of a timestamp, with ListOffsets.
 
-Invariant: the result has every requested partition.
+Invariant: the result has every requested partition, unless its topic has vanished from a `Coverage`.
 """
 
 from collections.abc import Mapping

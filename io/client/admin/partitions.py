@@ -1,10 +1,11 @@
 """This module reassigns the replicas of partitions, lists reassignments, and elects leaders.
 
-Invariant: each requested partition has a result; None means success.
+Invariant: each requested partition has a result, unless its topic has vanished from a `Coverage`; None means success.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
+from operator import attrgetter
 from typing import NamedTuple
 
 from odradek.core.errors import ErrorCode
@@ -80,7 +81,9 @@ def reassign(
     def applied(place: TopicPartition, error: ClientError) -> ClientError | None:
         return None if error.code == ErrorCode.NO_REASSIGNMENT_IN_PROGRESS else error
 
-    return client.retry_each(sorted(targets), attempt, retriable=ADMIN_RETRIABLE, applied=applied)
+    return client.retry_each(
+        sorted(targets), attempt, retriable=ADMIN_RETRIABLE, applied=applied, topic_of=attrgetter("topic")
+    )
 
 
 def _tuple(replicas: Sequence[int] | None) -> tuple[int, ...] | None:

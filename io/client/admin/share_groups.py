@@ -87,7 +87,7 @@ def set_share_offsets(client: Client, group: str, offsets: Mapping[TopicPartitio
                 )
 
     if topic_entries:
-        client.retry(act)
+        client.retry(act, topics=topics)
 
 
 def delete_share_offsets(client: Client, group: str, topics: Iterable[str]) -> Results[str, None]:

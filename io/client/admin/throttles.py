@@ -12,6 +12,7 @@ from odradek.io.client.admin.configs import BROKER, TOPIC, change_request, descr
 from odradek.io.client.admin.groups import by_topic
 from odradek.io.client.admin.partitions import Move, reassignments
 from odradek.io.client.admin.topics import alter_configs
+from odradek.io.client.coverage import Coverage
 from odradek.io.client.errors import ADMIN_RETRIABLE, check
 from odradek.io.client.tasks import together
 
@@ -47,7 +48,7 @@ def throttled_replicas(
     topics = client.topics(dict.fromkeys(partition.topic for partition in targets))
     moves = reassignments(client)
     replicas = {}
-    for partition in sorted(targets):
+    for partition in sorted(at for at in targets if at.topic in topics):  # The others have vanished from a `Coverage`.
         adding = moves.get(partition, Move((), (), ())).adding
         states = [state for state in topics[partition.topic].partitions if state.number == partition.partition]
         old = [node for state in states for node in state.replicas if node not in adding]
@@ -57,19 +58,24 @@ def throttled_replicas(
 
 def throttled(client: Client) -> tuple[list[str], list[int]]:
     """The topics and the live brokers that have a throttle."""
-    cluster = client.retry(lambda: client.cluster(None))
+    coverage = Coverage(client)
+    cluster = coverage.listing
 
     def having(kind: int, names: Iterable[str], keys: Sequence[str]) -> list[str]:
         configs = describe_configs(client, kind, names)
         return [name for name, entries in configs.items() if any(entry.own and entry.name in keys for entry in entries)]
 
     nodes = having(BROKER, map(str, cluster.nodes), RATES)
-    return having(TOPIC, cluster.topics, (SENDERS, TAKERS)), [int(node) for node in nodes]
+    with coverage:
+        return having(TOPIC, cluster.topics, (SENDERS, TAKERS)), [int(node) for node in nodes]
 
 
 def unthrottle(client: Client, topics: Iterable[str], nodes: Iterable[int]) -> None:
-    """Remove the replication throttles from these topics and brokers. Raises `ServerError`."""
-    together(topics, lambda name: alter_configs(client, name, {}, (SENDERS, TAKERS))).checked()
+    """Remove the replication throttles from these topics and brokers. A deleted topic has none. Raises
+    `ServerError`."""
+    for error in together(topics, lambda name: alter_configs(client, name, {}, (SENDERS, TAKERS))).errors.values():
+        if error.code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+            raise error
     together(nodes, lambda node: alter_broker(client, node, dict.fromkeys(RATES))).checked()
 
 

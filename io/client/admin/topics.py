@@ -1,6 +1,6 @@
 """This module creates, describes, alters and deletes topics, and reads and changes their settings.
 
-Invariant: each requested topic has a result; None means success.
+Invariant: each requested topic has a result, unless it has vanished from a `Coverage`; None means success.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -35,6 +35,7 @@ from odradek.core.wire.topics import (
 )
 from odradek.io.client import Client, Topic, replication_factor
 from odradek.io.client.admin.configs import TOPIC, ConfigEntry, change_request, describe_configs
+from odradek.io.client.coverage import vanished_among
 from odradek.io.client.errors import ADMIN_RETRIABLE, ClientError, check, error_of
 from odradek.io.client.merging import merging
 from odradek.io.client.retries import Results
@@ -109,6 +110,7 @@ def delete_topics(client: Client, names: Iterable[str]) -> Outcomes:
     topic that an application has created under the same name meanwhile."""
     names = tuple(names)
     before = client.metadata(names).topics
+    vanished_among(client, names)  # A newer topic of the same name must stay.
     tried: set[str] = set()
 
     def attempt(pending: list[str]) -> Outcomes:
@@ -130,7 +132,7 @@ def delete_topics(client: Client, names: Iterable[str]) -> Outcomes:
         gone = error.code in (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID)
         return None if gone and (name not in before or before[name].partitions) else error
 
-    return client.retry_each(names, attempt, retriable=ADMIN_RETRIABLE, applied=applied)
+    return client.retry_each(names, attempt, retriable=ADMIN_RETRIABLE, applied=applied, topic_of=str)
 
 
 def grow_topic(
@@ -142,6 +144,7 @@ def grow_topic(
     topics = (CreatePartitionsTopic(name=name, count=count, assignments=assignments or None),)
     request = CreatePartitionsRequest(topics=topics, timeout_ms=TIMEOUT_MS, validate_only=dry)
     before = _partition_counts(client, (name,)).get(name, 0)
+    vanished_among(client, [name])  # A newer topic of the same name must stay as it is.
 
     def attempt(pending: list[str]) -> Outcomes:
         return _outcomes(merging(client.controller())(request, timeout_s=WAIT_S).results)
@@ -152,7 +155,7 @@ def grow_topic(
         )
         return None if grown else error
 
-    return client.retry_each([name], attempt, retriable=ADMIN_RETRIABLE, applied=applied)[name]
+    return client.retry_each([name], attempt, retriable=ADMIN_RETRIABLE, applied=applied, topic_of=str).get(name)
 
 
 def _partition_counts(client: Client, names: Iterable[str]) -> dict[str, int]:

@@ -18,6 +18,7 @@ from odradek.core.wire.transactions import (
 )
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.groups import by_topic, merged
+from odradek.io.client.coverage import without_vanished
 from odradek.io.client.errors import ClientError, ServerError, check, error_of
 from odradek.io.client.link import Link
 from odradek.io.client.retries import Results
@@ -132,11 +133,20 @@ def describe_transactions(client: Client, transactional_ids: Iterable[str]) -> R
     return together(transactional_ids, partial(describe_transaction, client))
 
 
+def describe_listed(client: Client, transactional_ids: Iterable[str]) -> Results[str, Transaction]:
+    """The state of each of these listed transactional ids, without those that have expired since."""
+    results = describe_transactions(client, transactional_ids)
+    for name, error in results.errors.items():
+        if error.code == ErrorCode.TRANSACTIONAL_ID_NOT_FOUND:
+            del results[name]
+    return results
+
+
 def producers_by_partition(
     client: Client, places: Iterable[TopicPartition]
 ) -> Results[TopicPartition, list[PartitionProducer]]:
     """The producers that the leader of each of these partitions knows."""
-    return client.each_leader(places, _producers)
+    return without_vanished(client, client.each_leader(places, _producers))
 
 
 def describe_producers(client: Client, places: Iterable[TopicPartition]) -> list[PartitionProducer]:
@@ -178,7 +188,7 @@ def find_hanging(client: Client, places: Iterable[TopicPartition]) -> list[Parti
     if not open_txns:
         return []
     listed = client.retry(partial(_listed_by_all, client, {txn.producer_id for txn in open_txns}))
-    described = describe_transactions(client, [txn.transactional_id for txn in listed]).checked().values()
+    described = describe_listed(client, [txn.transactional_id for txn in listed]).checked().values()
     known = {(partition, txn.producer_id) for txn in described for partition in txn.partitions}
     suspects = {(*txn[:2], txn.start_offset) for txn in open_txns if txn[:2] not in known}
     again = describe_producers(client, {partition for partition, _, _ in suspects})

@@ -144,6 +144,10 @@ class Declared:
     cluster_ids: dict[str, str] = attrs.Factory(dict)
     """The id of each cluster to which a file says that it belongs, with its origin."""
     empty_files: list[str] = attrs.Factory(list)
+    blank_paths: list[str] = attrs.Factory(list)
+    """The files and folders that the user has named, and that have neither an entry nor an explicitly empty list."""
+    scope_files: dict[tuple[str, str], str] = attrs.Factory(dict)
+    """The name of the file that has each prefix of the scope, by the kind and the prefix."""
     warnings: list[str] = attrs.Factory(list)
     """Sentences about declarations that are valid, but probably not what their author meant."""
 

@@ -17,7 +17,7 @@ from functools import partial
 from odradek.io.base.encodings import Utf8
 from odradek.io.base.errors import Failed
 from odradek.io.tools.apply.declarations import DEFAULT, Declared, DeclaredTopic
-from odradek.io.tools.apply.entries import LINE_KINDS, SECTIONS, EntryParser, RecordEntry, parse_record
+from odradek.io.tools.apply.entries import LINE_KINDS, SECTIONS, EntryParser, parse_record
 from odradek.io.tools.apply.fields import Fields
 from odradek.io.tools.formats.jsonlines import BadLine, Unfinished, parsed
 
@@ -39,8 +39,16 @@ def read_declared(paths: Sequence[str], environment: Mapping[str, str], registry
     listed = _listed(environment)
     declared = Declared()
     records = []
-    for path in _files(paths):
-        records += _add_file(declared, path)
+    is_blank: dict[str, bool] = {}  # By the real path, so that a file that is reached twice is read once.
+    for path in paths:
+        files = _files(path)
+        for real_path, file in files.items():
+            if real_path not in is_blank:
+                parser = _add_file(declared, file)
+                records += parser.records
+                is_blank[real_path] = not parser.entry_count and not parser.has_list
+        if all(is_blank[real_path] for real_path in files):
+            declared.blank_paths.append(_name_of(path))
     declared.topics = listed | declared.topics
     for origin, fields in records:
         try:
@@ -73,18 +81,17 @@ def parse_topic_entry(text: str, origin: str) -> tuple[str, DeclaredTopic]:
     return entry[1], DeclaredTopic(origin, int(entry[2] or DEFAULT), int(entry[3] or DEFAULT), configs)
 
 
-def _files(paths: Sequence[str]) -> list[str]:
-    """Replace each folder by its files of declarations. A file that is reached twice is read once."""
+def _files(path: str) -> dict[str, str]:
+    """Return the file of this path, or the files of declarations in this folder, by their real paths."""
+    if not path:
+        raise Failed("the name of the file is empty")
+    found = list(_files_in(path)) if path != STANDARD_INPUT and os.path.isdir(path) else [path]
+    if not found:
+        raise Failed(f"the folder {path} has no file that ends in {', '.join(ENDINGS)}")
     files: dict[str, str] = {}
-    for path in paths:
-        if not path:
-            raise Failed("the name of the file is empty")
-        found = list(_files_in(path)) if path != STANDARD_INPUT and os.path.isdir(path) else [path]
-        if not found:
-            raise Failed(f"the folder {path} has no file that ends in {', '.join(ENDINGS)}")
-        for file in found:
-            files.setdefault(os.path.realpath(file), file)
-    return list(files.values())
+    for file in found:
+        files.setdefault(os.path.realpath(file), file)
+    return files
 
 
 def _files_in(folder: str) -> Iterator[str]:
@@ -173,8 +180,8 @@ def _is_json_lines(text: str) -> bool:
     return key is not None and key not in SECTIONS and not key.startswith("x-")
 
 
-def _add_file(declared: Declared, path: str) -> list[RecordEntry]:
-    """Add the declarations of a file, and return its records."""
+def _add_file(declared: Declared, path: str) -> EntryParser:
+    """Add the declarations of a file, and return the parser, which has its records."""
     text = _read(path)
     name = _name_of(path)
     parser = EntryParser(declared, name, os.path.dirname(path))
@@ -190,7 +197,7 @@ def _add_file(declared: Declared, path: str) -> list[RecordEntry]:
     if not parser.entry_count:
         declared.empty_files.append(name)
         declared.warnings.append(f"{name} declares nothing.")
-    return parser.records
+    return parser
 
 
 def _json_lines(text: str) -> Iterator[Fields]:

@@ -123,6 +123,8 @@ class EntryParser:
         self._directory = directory
         self.records: list[RecordEntry] = []
         self.entry_count = 0
+        self.has_list = False
+        """Whether a section has a list, which may be empty."""
 
     def add_document(self, document: Fields) -> None:
         """Add the sections of a YAML document. A field that begins with `x-` is ignored: it can hold anchors."""
@@ -151,6 +153,7 @@ class EntryParser:
             if not isinstance(entries, list) or not all(isinstance(entry, Fields) for entry in entries):
                 raise document.error(section, f'"{section}" needs a list of entries, each of the form "- FIELD: VALUE"')
             self.entry_count += len(entries)
+            self.has_list |= document.get(section) is not None
             for entry in entries:
                 parse(entry)
 
@@ -210,6 +213,7 @@ class EntryParser:
                 raise scope.error(kind, 'a scope has prefixes, not patterns: write the beginning of the names, or "*"')
             if kind == "users" and any(prefix.startswith("User:") for prefix in added):
                 raise scope.error(kind, '"users" has the beginnings of names without User:')
+            self._declared.scope_files |= {(kind, prefix): self._file_name for prefix in added}
             prefixes[kind] = (*prefixes.get(kind, ()), *added)
         self._declared.scope = Scope(prefixes, (*earlier.excluded, *excluded))
 

@@ -31,6 +31,7 @@ from odradek.io.client.admin.quotas import list_quotas
 from odradek.io.client.admin.throttles import RATES, SENDERS, TAKERS
 from odradek.io.client.admin.topics import replication_factors
 from odradek.io.client.admin.users import users
+from odradek.io.client.coverage import Coverage, Vanished, vanished_among
 from odradek.io.client.errors import ClientError, Unreachable, Unsupported, is_denied
 from odradek.io.client.tasks import await_earlier_tasks, shared_property, together
 from odradek.io.tools.apply.declarations import (
@@ -64,7 +65,9 @@ class ClusterState:
 
     def __init__(self, client: Client) -> None:
         self.client = client
-        self.metadata = client.metadata()
+        self.coverage = Coverage(client, report=self._skip_vanished)
+        """It covers the topics that are compared although they are not declared."""
+        self.metadata = self.coverage.listing
         self.declared = Declared()
         """The declarations that would give the cluster its present state. Each secret is replaced by the name of an
         environment variable."""
@@ -82,6 +85,9 @@ class ClusterState:
         """Why something could not be read. The key is a resource, as the output names it, or a kind such as `ACLS`."""
         self.skipped: list[str] = []
         """Descriptions of what was not requested, such as the settings of a stopped broker."""
+
+    def _skip_vanished(self, vanished: Vanished) -> None:
+        self.skipped.append(f"{vanished.subject}, which {vanished.fate}")
 
     @property
     def gaps(self) -> dict[str, ClientError]:
@@ -132,7 +138,8 @@ def read_cluster(
     """
     state = ClusterState(client)
     parts = (_read_topics, _read_other_settings, _read_users, _read_quotas, _read_acls)
-    together(parts, lambda read_part: read_part(state, wanted)).checked()
+    with state.coverage:
+        together(parts, lambda read_part: read_part(state, wanted)).checked()
     if read_registry is not None:
         with _recording(state, SCHEMAS):
             state.declared.schemas = read_registry()
@@ -188,6 +195,7 @@ def _read_topics(state: ClusterState, wanted: Declared) -> None:
         probes = []
     if len(probes) < len(prefixes):
         state.skipped.append(f"any {HIDDEN_TOPICS}")
+    state.coverage.limit_to(name for name in listed if name not in wanted.topics)
     found = state.client.find_topics([*wanted.topics, *listed, *probes])
     for name, error in found.errors.items():
         if name in probes and is_denied(error):
@@ -195,9 +203,10 @@ def _read_topics(state: ClusterState, wanted: Declared) -> None:
         elif name not in probes and error.code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
             state.errors[str(ConfigResource(TOPIC, name))] = error
 
-    state.topics = found.succeeded
-    state.factors = replication_factors(state.client, state.topics)
-    own_settings = _read_settings(state, TOPIC, list(state.topics))
+    state.factors = replication_factors(state.client, found.succeeded)
+    own_settings = _read_settings(state, TOPIC, list(found.succeeded))
+    vanished = vanished_among(state.client, listed)
+    state.topics = {name: topic for name, topic in found.succeeded.items() if name not in vanished}
     for name, topic in state.topics.items():
         configs = {key: value for key, value in own_settings.get(name, {}).items() if isinstance(value, str)}
         state.declared.topics[name] = DeclaredTopic(ORIGIN, len(topic.partitions), state.factors[name][-1], configs)

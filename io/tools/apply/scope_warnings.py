@@ -22,6 +22,34 @@ def scope_warnings(declared: Declared, state: ClusterState) -> Iterator[str]:
         yield 'The scope has no prefixes, so nothing is within it. For all topics, add topics: ["*"].'
         return
     in_files = _resource_names(declared)
+    names = _names_within(scope, declared, state)
+    for kind in SCOPE_KINDS:
+        yield from _prefix_warnings(scope, kind, names[kind])
+    for exclusion in dict.fromkeys(scope.excluded):
+        yield from _exclusion_warnings(exclusion, names[exclusion.kind], in_files[exclusion.kind])
+
+
+def scope_mistakes(declared: Declared, state: ClusterState) -> Iterator[str]:
+    """Yield the reasons to think that the scope is mistyped: a part of it matches nothing, although names are declared
+    that it should match. A new team's scope matches nothing either, but that team declares no such names yet."""
+    scope = declared.scope
+    if scope is None:
+        return
+    names = _names_within(scope, declared, state)
+    resources = list(_resources(declared))
+    for (kind, prefix), file in declared.scope_files.items():
+        origins = [origin for of_kind, _, origin in resources if of_kind == kind]
+        if names[kind]:  # The declarations of other files may belong to the other prefixes.
+            origins = [origin for origin in origins if origin.startswith(f"{file}, ")]
+        if origins and not any(name.startswith(prefix) for name in names[kind]):
+            yield f'{file}: the prefix "{prefix}" in scope.{kind} matches nothing in the files or in the cluster'
+    if (resources or declared.acls) and not any(names.values()) and not any("" in scope.of(kind) for kind in names):
+        yield "the scope matches nothing in the files or in the cluster"
+
+
+def _names_within(scope: Scope, declared: Declared, state: ClusterState) -> dict[str, set[str]]:
+    """The names in the files and in the cluster that have a prefix of the scope, for each of the `SCOPE_KINDS`."""
+    in_files = _resource_names(declared)
     names = {kind: found | in_files[kind] for kind, found in _resource_names(state.declared).items()}
     names["topics"].update(state.metadata.topics)
     names["groups"].update(state.configured_groups)
@@ -32,22 +60,27 @@ def scope_warnings(declared: Declared, state: ClusterState) -> Iterator[str]:
         if any(name.startswith(scope.of(kind)) for kind, name in related):
             for kind, name in related:
                 names[kind].add(name)
-    for kind in SCOPE_KINDS:
-        yield from _prefix_warnings(scope, kind, names[kind])
-    for exclusion in dict.fromkeys(scope.excluded):
-        yield from _exclusion_warnings(exclusion, names[exclusion.kind], in_files[exclusion.kind])
+    return names
 
 
 def _resource_names(declared: Declared) -> dict[str, set[str]]:
     """The names of each of the `SCOPE_KINDS`, without those that only ACLs have."""
     names: dict[str, set[str]] = {kind: set() for kind in SCOPE_KINDS}
-    names["topics"].update(declared.topics, (schema.subject for schema in declared.schemas if schema.subject))
-    names["groups"].update(resource.name for resource in declared.settings if resource.kind == GROUP)
-    names["users"].update(declared.users)
-    for entity in declared.quotas:
-        for kind, name in _quota_names(entity):
-            names[kind].add(name)
+    for kind, name, _ in _resources(declared):
+        names[kind].add(name)
     return names
+
+
+def _resources(declared: Declared) -> Iterator[tuple[str, str, str]]:
+    """Yield the kind, the name and the origin of each declaration that a scope can contain, except ACLs."""
+    yield from (("topics", name, topic.origin) for name, topic in declared.topics.items())
+    yield from (("topics", schema.subject, schema.origin) for schema in declared.schemas if schema.subject)
+    for resource, settings in declared.settings.items():
+        if resource.kind == GROUP:
+            yield "groups", resource.name, settings.origin
+    yield from (("users", name, user.origin) for name, user in declared.users.items())
+    for entity, quota in declared.quotas.items():
+        yield from ((kind, name, quota.origin) for kind, name in _quota_names(entity))
 
 
 def _quota_names(entity: Entity) -> list[tuple[str, str]]:

@@ -250,7 +250,7 @@ class TopicPlanner:
             with suppress(ClientError):
                 ends = offsets_at(self._client, dict.fromkeys(partitions, LATEST))
                 starts = offsets_at(self._client, dict.fromkeys(partitions, EARLIEST))
-                records = f"about {plural(sum(ends.values()) - sum(starts.values()), 'record')}"
+                records = f"about {plural(sum(ends[at] - start for at, start in starts.items()), 'record')}"
         text = f"This deletes topic {name} with {records}, and the offsets that groups have committed for it"
         if trash_ms := self._trash_ms():
             return f"{text}. The trash keeps its records for at most {lasting(trash_ms / 1000)}."

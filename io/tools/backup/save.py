@@ -3,11 +3,11 @@ cluster.
 
 Invariant: offsets of groups are read before the ends of logs, so a restored group may read a record again, but skips
 none. Only committed records are saved. What cannot be read, for want of a right or of a replica that serves it, is left
-out, and named.
+out, and named. So is a topic that is deleted meanwhile, which is an error only if the user has named it.
 """
 
 import shutil
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from fnmatch import fnmatchcase
 from pathlib import Path
 from time import time
@@ -26,6 +26,7 @@ from odradek.io.client.admin.groups import Committed, committed_at
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, list_offsets, offsets_on
 from odradek.io.client.admin.share_groups import share_offsets_at
 from odradek.io.client.admin.topics import replication_factors
+from odradek.io.client.coverage import Coverage
 from odradek.io.client.errors import RETRIABLE, ClientError, error_of, is_denied
 from odradek.io.client.retries import Results
 from odradek.io.client.tasks import both, together
@@ -48,6 +49,18 @@ class Saved(NamedTuple):
     subset of `manifest.omitted`."""
 
 
+class _Plan(NamedTuple):
+    """What a backup will copy."""
+
+    at_ms: int
+    """The time at which the ends of the logs were known."""
+    topics: dict[str, SavedTopic]
+    available: Container[TopicPartition]
+    """The partitions whose offsets could be read."""
+    unread_settings: dict[str, ClientError]
+    """The error of each topic whose settings this client may not read."""
+
+
 def selected(names: Iterable[str], patterns: Sequence[str]) -> list[str]:
     """The names that `--topic` chooses.  Raises `Failed` for a pattern that matches none."""
     names = sorted(names)
@@ -67,13 +80,48 @@ def save(
 ) -> Saved:
     """Write the backup of the topics that `patterns` select into `home`.  What an `earlier` backup has is not read
     again."""
-    groups, shares, omitted, errors = _all_offsets(connected)
-    cluster = connected.metadata()
+    coverage = Coverage(connected)  # It precedes the offsets, which must not belong to an earlier topic of the name.
+    cluster = coverage.listing
     if earlier is not None and earlier.manifest.cluster_id != (cluster.id or ""):
         raise Failed(f"{earlier.home} is a backup of another cluster: leave out --since")
-    topics = connected.topics(
-        selected((name for name, metadata in cluster.topics.items() if not metadata.internal), patterns)
-    )
+    names = selected((name for name, metadata in cluster.topics.items() if not metadata.internal), patterns)
+    coverage.limit_to(names)
+    groups, shares, omitted, errors = _all_offsets(connected)
+    with coverage:
+        plan = _plan(connected, connected.topics(names), errors)
+        home.mkdir(mode=0o700, parents=True, exist_ok=True)
+        claim(home)
+        for topic in plan.topics.values():
+            (home / topic.folder).mkdir()
+        if earlier is not None:  # A topic whose settings are unknown may be compacted.
+            reusable = {name: topic for name, topic in plan.topics.items() if name not in plan.unread_settings}
+            plan.topics.update(take_over(connected, earlier, reusable, home, reporter))
+        saved = _copy_topics(connected, home, plan.topics, errors, progress, reporter)
+        for name in saved.keys() - _check_identity(connected, coverage, saved, errors):
+            shutil.rmtree(home / saved.pop(name).folder)
+    for name, vanished in sorted(coverage.vanished.items()):
+        (errors if name in patterns else omitted).append(f"topic {name} was not saved: it {vanished.fate}")
+    if not saved and coverage.vanished.keys() & patterns:
+        raise Failed(f"{errors[-1]}: make a new backup")
+    errors += [
+        f"the settings of topic {name} were not saved: {why}"
+        for name, why in plan.unread_settings.items()
+        if name in saved
+    ]
+    kept = {
+        name: {at: committed for at, committed in offsets.items() if at in plan.available and at.topic in saved}
+        for name, offsets in groups.items()
+    }
+    kept = {name: offsets for name, offsets in kept.items() if offsets or (name in shares and not patterns)}
+    queues = _share_settings(connected, [name for name in kept if name in shares], omitted)
+    rules = read_rules(connected, omitted)
+    manifest = Manifest(cluster.id or "", plan.at_ms, saved, kept, (*errors, *omitted), queues, rules)
+    write_manifest(home, manifest)
+    return Saved(manifest, errors)
+
+
+def _plan(connected: Client, topics: Mapping[str, Topic], errors: list[str]) -> _Plan:
+    """Read the settings and the offsets of the topics. Unavailable partitions are added to `errors`."""
     factors, configs = both(
         lambda: replication_factors(connected, topics), lambda: read_configs(connected, TOPIC, topics)
     )
@@ -84,34 +132,14 @@ def save(
         TopicPartition(name, partition.number) for name, topic in topics.items() for partition in topic.partitions
     ]
     spans = _spans(connected, partitions, errors)
-    at_ms = int(time() * 1000)
-    home.mkdir(mode=0o700, parents=True, exist_ok=True)
-    claim(home)
     planned: dict[str, SavedTopic] = {}
-    for number, (name, topic) in enumerate(topics.items()):
-        entries = configs[name]
+    for number, (name, entries) in enumerate(configs.items()):
+        topic = topics[name]
         logs = [spans.get(TopicPartition(name, partition.number), SavedLog(0, 0)) for partition in topic.partitions]
         settings = {} if isinstance(entries, ClientError) else _settings(entries)
         known_as = "" if topic.id == NO_TOPIC_ID else topic.id.hex()
         planned[name] = SavedTopic(folder_for(number, name), factors[name][0], settings, logs, known_as)
-        (home / planned[name].folder).mkdir()
-    if earlier is not None:  # A topic whose settings are unknown may be compacted.
-        planned |= take_over(connected, earlier, {name: planned[name] for name in configs.succeeded}, home, reporter)
-    saved = _copy_topics(connected, home, planned, errors, progress, reporter)
-    errors += [
-        f"the settings of topic {name} were not saved: {why}" for name, why in configs.errors.items() if name in saved
-    ]
-    _check_identity(connected, [topics[name] for name in saved])
-    kept = {
-        name: {at: committed for at, committed in offsets.items() if at in spans and at.topic in saved}
-        for name, offsets in groups.items()
-    }
-    kept = {name: offsets for name, offsets in kept.items() if offsets or (name in shares and not patterns)}
-    queues = _share_settings(connected, [name for name in kept if name in shares], omitted)
-    rules = read_rules(connected, omitted)
-    manifest = Manifest(cluster.id or "", at_ms, saved, kept, (*errors, *omitted), queues, rules)
-    write_manifest(home, manifest)
-    return Saved(manifest, errors)
+    return _Plan(int(time() * 1000), planned, spans, configs.errors)
 
 
 def _share_settings(connected: Client, names: list[str], omitted: list[str]) -> dict[str, dict[str, str]]:
@@ -227,8 +255,12 @@ def _settings(entries: Iterable[ConfigEntry]) -> dict[str, str]:
     return {entry.name: entry.value for entry in kept if entry.value is not None and entry.name not in never}
 
 
-def _check_identity(connected: Client, topics: list[Topic]) -> None:
-    present = connected.topics(topic.name for topic in topics)
-    for topic in topics:
-        if present[topic.name].id != topic.id:
-            raise Failed(f"topic {topic.name} was deleted and created again during the backup: make a new one")
+def _check_identity(connected: Client, coverage: Coverage, names: Iterable[str], errors: list[str]) -> set[str]:
+    """Return the topics that are certainly still those of the listing. A message is added to `errors` for each other
+    topic, unless it has vanished."""
+    results = connected.retry_each(names, coverage.examine, topic_of=str)
+    for name, error in results.errors.items():
+        if not is_denied(error):
+            raise error
+        errors.append(f"topic {name} was not saved: {error}")
+    return set(results.succeeded)

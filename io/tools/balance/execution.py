@@ -5,7 +5,7 @@ Invariant: all state is in the cluster, so this process may end at any moment, a
 """
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from time import monotonic, sleep
 
 from odradek.core.errors import ErrorCode
@@ -13,8 +13,9 @@ from odradek.io.base.errors import Failed
 from odradek.io.base.reporting import Reporter
 from odradek.io.base.text import sized
 from odradek.io.client import Client, TopicPartition
-from odradek.io.client.admin.partitions import Outcomes, elect, reassign, reassignments
+from odradek.io.client.admin.partitions import elect, reassign, reassignments
 from odradek.io.client.admin.throttles import throttled, unthrottle
+from odradek.io.client.coverage import Coverage, Vanished, vanished_among
 from odradek.io.tools.balance.model import Change
 from odradek.io.tools.balance.throttling import Throttle
 from odradek.io.tools.balance.watching import CopyWatch, verify
@@ -57,36 +58,44 @@ class Execution:
         running = {partition: move.target for partition, move in reassignments(self._client).items()}
         if running:
             self._status.say(f"Waiting for {len(running)} reassignments that have begun.")
-            self._throttle.apply(running)
-            self._wait(running, "", 0, 0)
-            verify(self._client, running)
+            with self._coverage(partition.topic for partition in running):
+                self._throttle.apply(running)
+                self._wait(running, "", 0, 0)
+                verify(self._client, running)
             self._release_throttle()
 
-    def run(self, changes: Sequence[Change], per_broker: int, elections: bool = True) -> None:
+    def run(self, changes: Sequence[Change], per_broker: int, elections: bool = True) -> list[Vanished]:
         """Carry out the changes, and then remove the replication throttle. With `elections`, also elect the preferred
-        leaders."""
-        done, copied, total = 0, 0, sum(change.copied for change in changes)
-        for wave in waves(changes, per_broker):
-            existing = self._existing(wave)
-            targets = {
-                TopicPartition(*change.load[:2]): change.replicas for change in wave if change.load.topic in existing
-            }
-            self._throttle.apply(targets)
-            _require(reassign(self._client, targets), ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-            self._wait(targets, f"{done} of {len(changes)} partitions done, ", copied, total)
-            verify(self._client, targets)
-            self._release_throttle()
-            done, copied = done + len(wave), copied + sum(change.copied for change in wave)
-            self._status.say(f"{done} of {len(changes)} partitions done, {sized(copied)} of {sized(total)}.")
+        leaders. Returns the topics that were left out because they have vanished."""
+        with self._coverage(change.load.topic for change in changes) as coverage:
+            self._move(changes, per_broker)
+            coverage.remaining()
         if not changes:  # An earlier run may have been killed after its last move.
             self._release_throttle()
         for error in elect(self._client, None, may_put_off=True).values() if elections else ():
             if error is not None and error.code != ErrorCode.ELECTION_NOT_NEEDED:
                 self._status.say(f"The preferred replica does not lead yet: {error}")
+        return list(coverage.vanished.values())
 
-    def _existing(self, wave: Sequence[Change]) -> list[str]:
-        topics = self._client.metadata(sorted({change.load.topic for change in wave})).topics
-        return [name for name, topic in topics.items() if topic.partitions]
+    def _coverage(self, topics: Iterable[str]) -> Coverage:
+        return Coverage(self._client, topics, lambda vanished: self._status.warn(f"Warning: {vanished}"))
+
+    def _move(self, changes: Sequence[Change], per_broker: int) -> None:
+        done, copied, total = 0, 0, sum(change.copied for change in changes)
+        for wave in waves(changes, per_broker):
+            vanished = vanished_among(self._client, (change.load.topic for change in wave))
+            targets = {
+                TopicPartition(*change.load[:2]): change.replicas
+                for change in wave
+                if change.load.topic not in vanished
+            }
+            self._throttle.apply(targets)
+            reassign(self._client, targets).checked()
+            self._wait(targets, f"{done} of {len(changes)} partitions done, ", copied, total)
+            verify(self._client, targets)
+            self._release_throttle()
+            done, copied = done + len(wave), copied + sum(change.copied for change in wave)
+            self._status.say(f"{done} of {len(changes)} partitions done, {sized(copied)} of {sized(total)}.")
 
     def _release_throttle(self) -> None:
         if self._rate is not None:
@@ -116,13 +125,9 @@ def cancel(client: Client, reporter: Reporter) -> int:
     """Cancel all reassignments and remove all throttles; returns the number of reassignments."""
     moving = reassignments(client)
     if moving:
-        _require(reassign(client, dict.fromkeys(moving)), ErrorCode.NO_REASSIGNMENT_IN_PROGRESS)
+        for error in reassign(client, dict.fromkeys(moving)).errors.values():
+            if error.code not in (ErrorCode.NO_REASSIGNMENT_IN_PROGRESS, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION):
+                raise error
     Throttle(client, None, reporter).release()  # This also reaches the brokers that are down.
     unthrottle(client, *throttled(client))
     return len(moving)
-
-
-def _require(outcomes: Outcomes, harmless: ErrorCode) -> None:
-    for error in outcomes.values():
-        if error is not None and error.code != harmless:
-            raise error

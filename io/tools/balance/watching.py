@@ -1,13 +1,15 @@
 """This module watches reassignments: how far their copies are, why they stand still, and how they have ended."""
 
 from collections.abc import Mapping, Sequence
+from operator import attrgetter
 from time import monotonic
 
+from odradek.core.errors import ErrorCode
 from odradek.io.base.text import lasting, sized
 from odradek.io.client import Client, Cluster, TopicPartition
 from odradek.io.client.admin.logs import replica_sizes
 from odradek.io.client.admin.partitions import Move
-from odradek.io.client.errors import ClientError, is_denied
+from odradek.io.client.errors import ClientError, ServerError, is_denied
 
 STALL_S = 25.0
 """Copies that have not grown for this long stand still. A throttle delays a fetch for at most 11 seconds."""
@@ -91,12 +93,21 @@ def verify(client: Client, targets: Mapping[TopicPartition, Sequence[int]]) -> N
     """Raise `ClientError` unless the partitions have their target replicas, because a reassignment also ends when it is
     cancelled. A broker may learn the result a moment later, so the check is retried."""
 
-    def act() -> None:
-        for name, topic in client.cluster(sorted({partition.topic for partition in targets})).topics.items():
-            for state in topic.partitions:
-                if tuple(targets.get(TopicPartition(name, state.number), state.replicas)) != state.replicas:
-                    error = ClientError(f"another command cancelled or changed the move of {name}-{state.number}")
-                    error.retriable = True
-                    raise error
+    def attempt(pending: list[TopicPartition]) -> dict[TopicPartition, ClientError | None]:
+        topics = client.cluster(sorted({partition.topic for partition in pending})).topics
+        replicas = {
+            TopicPartition(name, state.number): state.replicas for name in topics for state in topics[name].partitions
+        }
+        return {partition: _mismatch(partition, replicas.get(partition), targets[partition]) for partition in pending}
 
-    client.retry(act)
+    client.retry_each(targets, attempt, topic_of=attrgetter("topic")).checked()
+
+
+def _mismatch(partition: TopicPartition, replicas: tuple[int, ...] | None, target: Sequence[int]) -> ClientError | None:
+    if replicas is None:
+        return ServerError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"partition {partition}")
+    if replicas == tuple(target):
+        return None
+    error = ClientError(f"another command cancelled or changed the move of {partition}")
+    error.retriable = True
+    return error

@@ -5,7 +5,7 @@ Each kind of evidence is read once, when the first check needs it, so a waived c
 Invariant: no request changes the cluster.  In particular, none creates a topic, as FindCoordinator could.
 """
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from functools import cached_property
 from uuid import uuid4
@@ -19,6 +19,7 @@ from odradek.io.client.admin.cluster import Quorum, brokers, quorum_at
 from odradek.io.client.admin.configs import BROKER, TOPIC, ConfigEntry, configs_at
 from odradek.io.client.admin.groups import GroupState, states_at
 from odradek.io.client.admin.topics import replication_factors
+from odradek.io.client.coverage import Coverage, Vanished
 from odradek.io.client.errors import ClientError, check, is_denied
 from odradek.io.client.retries import Results
 from odradek.io.tools.check.findings import CLUSTER, Unchecked, broker_resource, unchecked
@@ -56,14 +57,25 @@ class Evidence:
         self.has_schema = has_schema
         self.racks = {broker.id: broker.rack for broker in brokers(client)}
         """The rack of each live broker, by its id."""
-        metadata = client.metadata()
-        self.cluster_id = metadata.id
-        self.topics = {name: topic for name, topic in sorted(metadata.topics.items()) if topic.partitions}
-        self.application_topics = {name: topic for name, topic in self.topics.items() if not _is_system_topic(topic)}
+        self.vanished: list[Vanished] = []
+        """The topics and groups that were deleted after they had been listed."""
+        self.coverage = Coverage(client, report=self.vanished.append)
+        """The checks run in its `with` block."""
+        self.cluster_id = self.coverage.listing.id
+        self._use_topics(self.coverage.listing.topics)
         holders = {node for topic in self.topics.values() for state in topic.partitions for node in state.replicas}
         self.offline_brokers = sorted(holders - self.racks.keys())
 
     # -- topics
+
+    def _use_topics(self, topics: Mapping[str, Topic]) -> None:
+        self.topics = {name: topic for name, topic in sorted(topics.items()) if topic.partitions}
+        self.application_topics = {name: topic for name, topic in self.topics.items() if not _is_system_topic(topic)}
+
+    def drop_vanished_topics(self) -> bool:
+        """Remove the topics that have vanished since the listing, and return whether there are any."""
+        self._use_topics(self.coverage.remaining())
+        return bool(self.coverage.vanished)
 
     @cached_property
     def hidden_topics(self) -> list[Unchecked]:
@@ -92,7 +104,7 @@ class Evidence:
 
     def topic_setting(self, topic: str, name: str) -> ConfigEntry | None:
         """Return one of the `TOPIC_SETTINGS` of a topic, or None if its value could not be read."""
-        entries = self._topic_configs[topic]
+        entries = self._topic_configs.get(topic, [])
         if isinstance(entries, ClientError):
             return None
         return next((entry for entry in entries if entry.name == name and entry.value is not None), None)
@@ -104,7 +116,7 @@ class Evidence:
 
     def missing_setting(self, topic: str, name: str) -> Unchecked:
         """Explain why a setting of a topic could not be read."""
-        entries = self._topic_configs[topic]
+        entries = self._topic_configs.get(topic)
         if isinstance(entries, ClientError):
             return unchecked(topic, entries, "DescribeConfigs on the topic")
         return Unchecked(topic, f"the cluster does not report {name}")
@@ -204,7 +216,7 @@ class Evidence:
 
     @cached_property
     def _groups_by_broker(self) -> Results[int, Results[str, GroupState]]:
-        return self._client.each_broker(lambda _, link: states_at(link), self.racks)
+        return self._client.each_broker(lambda _, link: states_at(link, report=self.vanished.append), self.racks)
 
     @cached_property
     def groups(self) -> dict[str, GroupState]:

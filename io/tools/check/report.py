@@ -12,6 +12,7 @@ from typing import NamedTuple
 from odradek.io.base.advice import Option
 from odradek.io.base.text import plural
 from odradek.io.base.words import suggestion
+from odradek.io.client.coverage import Vanished
 from odradek.io.client.errors import ClientError
 from odradek.io.tools.check import applications, defaults, failover, security, storage
 from odradek.io.tools.check.evidence import Evidence
@@ -123,12 +124,15 @@ class Report(NamedTuple):
 
     cluster_id: str | None
     results: list[Result]
+    vanished: Sequence[Vanished] = ()
+    """The topics and groups that are left out, because they were deleted during the checks."""
 
     @property
     def verdict(self) -> Verdict:
         if any(result.gaps for result in self.results):
             return Verdict.NOT_READY
-        return Verdict.UNKNOWN if any(result.unchecked for result in self.results) else Verdict.READY
+        is_all_waived = all(result.status is Status.WAIVED for result in self.results)
+        return Verdict.UNKNOWN if is_all_waived or any(result.unchecked for result in self.results) else Verdict.READY
 
     @property
     def summary(self) -> str:
@@ -156,11 +160,19 @@ class Connection(NamedTuple):
 
 def run_checks(evidence: Evidence, waivers: Sequence[Waiver] = ()) -> Report:
     """Run all checks that are not waived.  A request that fails affects only the checks that need it."""
+    with evidence.coverage:
+        results = _results(evidence, waivers)
+        if evidence.drop_vanished_topics():
+            results = _results(evidence, waivers)  # The evidence is cached, so the cluster is not read again.
+    return Report(evidence.cluster_id, results, evidence.vanished)
+
+
+def _results(evidence: Evidence, waivers: Sequence[Waiver]) -> list[Result]:
     results = []
     for check in CHECKS:
         patterns = [waiver.pattern for waiver in waivers if waiver.check == check.name]
         results.append(Result(check, Status.WAIVED) if "*" in patterns else _run_check(check, evidence, patterns))
-    return Report(evidence.cluster_id, results)
+    return results
 
 
 def _run_check(check: Check, evidence: Evidence, waived_patterns: list[str]) -> Result:

@@ -3,7 +3,8 @@
 Invariant: a new offset is never outside of its log.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from typing import NamedTuple
 
 from odradek.core.errors import ErrorCode
@@ -12,6 +13,7 @@ from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.group_kinds import SHARE
 from odradek.io.client.admin.groups import EMPTY, group_state
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
+from odradek.io.client.coverage import Coverage, ReportVanished, without_vanished
 from odradek.io.client.errors import ServerError
 from odradek.io.tools.formats.moments import AT, START, TIME, Moment
 
@@ -34,22 +36,30 @@ class IdleGroup(NamedTuple):
     share: bool
     offsets: dict[TopicPartition, int]
 
-    def move(self, connected: Client, offsets: Mapping[TopicPartition, int]) -> None:
-        """Set offsets; this creates the group if it does not exist."""
-        if self.share:
-            connected.set_share_offsets(self.name, offsets)
-        else:
-            connected.commit(self.name, offsets)
+    def move(self, connected: Client, offsets: Mapping[TopicPartition, int]) -> dict[TopicPartition, int]:
+        """Set offsets; this creates the group if it does not exist. Returns the offsets that were set, which are all
+        but those of topics that have vanished from a `Coverage`."""
+        write = connected.set_share_offsets if self.share else connected.commit
+        while True:
+            try:
+                write(self.name, offsets)
+            except ServerError:
+                remaining = without_vanished(connected, offsets).succeeded
+                if len(remaining) == len(offsets):
+                    raise
+                offsets = remaining
+            else:
+                return dict(offsets)
 
 
-def require_empty(connected: Client, name: str, share: bool | None = False) -> IdleGroup:
-    """Return the state of a group that has no members; a group that does not exist counts as empty. `share` says
-    whether it must be a share group (True), must not be one (False), or may have any type (None). Raises `Failed` if
-    the group has members or the wrong type."""
+def require_empty(connected: Client, name: str, share: bool | None = False, *, must_exist: bool = False) -> IdleGroup:
+    """Return the state of a group that has no members; without `must_exist`, a group that does not exist counts as
+    empty. `share` says whether it must be a share group (True), must not be one (False), or may have any type (None).
+    Raises `Failed` if the group has members or the wrong type."""
     try:
         group, kind, positions, _ = group_state(connected, name)
     except ServerError as error:
-        if error.code != ErrorCode.GROUP_ID_NOT_FOUND:
+        if must_exist or error.code != ErrorCode.GROUP_ID_NOT_FOUND:
             raise
         return IdleGroup(name, bool(share), {})
     if share and kind != SHARE:
@@ -64,15 +74,27 @@ def require_empty(connected: Client, name: str, share: bool | None = False) -> I
     return IdleGroup(name, kind == SHARE, {partition: position.offset for partition, position in positions.items()})
 
 
+@contextmanager
+def covering_all_topics(connected: Client, group: IdleGroup, report: ReportVanished) -> Iterator[IdleGroup]:
+    """Let the topics in which a group has offsets vanish during the block. Yields the group with its offsets read
+    again, so that none belongs to an earlier topic of the same name."""
+    with Coverage(connected, (partition.topic for partition in group.offsets), report) as coverage:
+        again = require_empty(connected, group.name, group.share, must_exist=bool(group.offsets))
+        yield again._replace(offsets={at: offset for at, offset in again.offsets.items() if coverage.covers(at.topic)})
+        coverage.remaining()
+
+
 def new_offsets(
     connected: Client, target: Moment, partitions: list[TopicPartition], committed: Mapping[TopicPartition, int]
 ) -> NewOffsets:
-    """The new offset of each partition, limited to its log as in Kafka's tool."""
+    """The new offset of each partition, limited to its log as in Kafka's tool. Topics that have vanished from a
+    `Coverage` are left out."""
     first = offsets_at(connected, dict.fromkeys(partitions, EARLIEST))
     last = offsets_at(connected, dict.fromkeys(partitions, LATEST))
     times = offsets_at(connected, dict.fromkeys(partitions, target.number)) if target.kind == TIME else {}
     offsets, warnings = {}, []
-    for partition in partitions:
+    existing = without_vanished(connected, last)
+    for partition in [partition for partition in partitions if partition in existing]:
         wanted = _wanted(target, partition, committed.get(partition), times)
         if wanted is None:
             wanted = first[partition] if target.kind == START else last[partition]

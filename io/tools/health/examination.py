@@ -26,6 +26,7 @@ from odradek.io.client.admin.configs import BROKER, TOPIC, describe_configs, rea
 from odradek.io.client.admin.partitions import reassignments
 from odradek.io.client.admin.releases import release_at
 from odradek.io.client.admin.txns import find_hanging
+from odradek.io.client.coverage import Coverage, Vanished
 from odradek.io.client.errors import ClientError, TimedOut, Unreachable, Unsupported, check, is_denied
 from odradek.io.client.link import Link
 from odradek.io.client.tasks import both
@@ -198,12 +199,17 @@ class _Examination:
             return
         client.patience_s = PATIENCE_S
         with _noting(self.gaps, "partitions", True):
-            self.found = self.found._replace(topics=client.metadata().topics)
-        if self.found.topics is not None:
-            self._examine_replicas(client, self.found.topics)
-            self._examine_transactions(client, self.found.topics)
+            coverage = Coverage(client, report=self._note_vanished)
+            topics = coverage.listing.topics
+            with coverage:
+                self._examine_replicas(client, topics)
+                self._examine_transactions(client, topics)
+            self.found = self.found._replace(topics={n: topics[n] for n in topics if n not in coverage.vanished})
             with client.deadline.within(self._left_s / 2), _noting(self.gaps, "mirrored topics"):
                 self.found = self.found._replace(mirrors=read_standings(client))
+
+    def _note_vanished(self, vanished: Vanished) -> None:
+        self.gaps.append(Gap(vanished.subject, f"it {vanished.fate}", essential=False))
 
     def _examine_replicas(self, client: Client, topics: Mapping[str, Topic]) -> None:
         under_replicated = [

@@ -17,6 +17,7 @@ from odradek.io.client.admin.group_kinds import SHARE
 from odradek.io.client.admin.groups import Group, GroupState, states_at
 from odradek.io.client.admin.lag import offsets_in
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_on
+from odradek.io.client.coverage import Vanished
 from odradek.io.client.errors import ServerError, Unsupported, is_denied
 from odradek.io.client.link import Link
 from odradek.io.client.retries import Results
@@ -45,6 +46,8 @@ class Reading(NamedTuple):
     """The groups whose members are not known."""
     shares: Mapping[str, dict[TopicPartition, int]] = MappingProxyType({})
     """The start offsets of the share groups."""
+    vanished: tuple[Vanished, ...] = ()
+    """The groups that were deleted during this reading."""
 
     def positions(self, group: str) -> dict[TopicPartition, int]:
         """The offsets from which the lag of a group counts: its committed offsets, and the start of the log for each
@@ -60,7 +63,8 @@ def read(client: Client, only: Collection[str] | None = None, stable: bool = Fal
     problems: list[str] = []
     results: Results[str, GroupState] = Results()
     cluster = client.metadata(None if only is None else ())
-    by_broker = together(cluster.nodes, lambda node: states_at(client.node(node), only))
+    vanished: list[Vanished] = []
+    by_broker = together(cluster.nodes, lambda node: states_at(client.node(node), only, vanished.append))
     problems += map(str, by_broker.errors.values())
     for coordinated in by_broker.succeeded.values():
         results |= coordinated
@@ -113,6 +117,7 @@ def read(client: Client, only: Collection[str] | None = None, stable: bool = Fal
             for name, state in states.items()
             if state.type == SHARE
         },
+        tuple(vanished),
     )
 
 

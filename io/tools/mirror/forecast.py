@@ -86,7 +86,7 @@ class Forecast:
     def _read_newest(self, deadline: float) -> int:
         """Returns the number of partitions that were not read to their end in time."""
         topics = self._source.topics(self._rules)
-        partitions = [TopicPartition(name, info.number) for name in self._rules for info in topics[name].partitions]
+        partitions = [TopicPartition(name, info.number) for name in topics for info in topics[name].partitions]
         starts, ends = (offsets_at(self._source, dict.fromkeys(partitions, at)) for at in (EARLIEST, LATEST))
         positions = {partition: max(starts[partition], end - SAMPLE_OFFSETS) for partition, end in ends.items()}
         fetcher = Fetcher(self._source, positions, raw=self.check, wait_ms=50)

@@ -14,6 +14,7 @@ from itertools import chain
 from time import time
 from typing import NamedTuple
 
+from odradek.core.errors import ErrorCode
 from odradek.core.records.batch import CRC_AT, parse
 from odradek.core.records.read import Record
 from odradek.core.types import NO_TOPIC_ID
@@ -23,7 +24,8 @@ from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.configs import TOPIC, describe_configs
 from odradek.io.client.admin.mirrors import MirroredTopic
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
-from odradek.io.client.errors import ClientError
+from odradek.io.client.coverage import vanished_among
+from odradek.io.client.errors import ClientError, ServerError
 from odradek.io.client.fetcher import Fetcher
 from odradek.io.client.tasks import both, sleep, together
 from odradek.io.client.unpack import unpacked
@@ -60,12 +62,15 @@ class Verdict(NamedTuple):
 def verify(
     source: Client, target: Client, topics: Mapping[str, MirroredTopic], tally: Tally, forecast: Forecast | None = None
 ) -> Iterator[Verdict]:
-    """A verdict for each partition of these topics.  `forecast` gets the batches.  Raises `ClientError`."""
+    """A verdict for each partition of these topics.  `forecast` gets the batches.  Raises `ClientError`.
+
+    A topic that vanishes from a `Coverage` of either client may lack verdicts, and those that it has mean nothing.
+    """
     there, here = both(source.metadata, lambda: target.topics(topics))
     order: list[TopicPartition] = []
     verdicts: dict[TopicPartition, Verdict] = {}
-    for name, topic in topics.items():
-        original, count = there.topics.get(name), len(here[name].partitions)
+    for name in here:
+        topic, original, count = topics[name], there.topics.get(name), len(here[name].partitions)
         if original is None or topic.source_topic_id not in (NO_TOPIC_ID, original.id):
             why = "the source has no such topic" if original is None else "the source has another topic of this name"
             partitions = different = [TopicPartition(name, number) for number in range(count)]
@@ -78,9 +83,14 @@ def verify(
     comparable = [partition for partition in order if partition not in verdicts]
     names = list(dict.fromkeys(partition.topic for partition in comparable))
     source_settings, target_settings = both(lambda: _settings(source, names), lambda: _settings(target, names))
-    rules = {name: rules_of(source_settings[name], target_settings[name]) for name in names}
+    rules = {
+        name: rules_of(source_settings[name], target_settings[name])
+        for name in names
+        if name in source_settings and name in target_settings
+    }
     copies = extents(target, comparable)  # The copy is read first, so that it is never ahead of the source.
     originals = extents(source, comparable)
+    comparable = [partition for partition in comparable if partition in copies and partition in originals]
     outages: list[ClientError] = []
 
     def compare(partition: TopicPartition) -> None:
@@ -91,7 +101,8 @@ def verify(
         try:
             verdicts[partition] = _verdict(comparison, partition, sides, topics[partition.topic].state)
         except ClientError as error:
-            outages.append(error)
+            if not any(vanished_among(client, [partition.topic]) for client in (source, target)):
+                outages.append(error)
 
     def has_many_keys(partition: TopicPartition) -> bool:
         offsets = max(side.high_watermark - side.start for side in (originals[partition], copies[partition]))
@@ -103,7 +114,7 @@ def verify(
     together(filter(has_many_keys, comparable), compare, at_once=1)
     if outages:
         raise outages[0]
-    yield from (verdicts[partition] for partition in order)
+    yield from (verdicts[partition] for partition in order if partition in verdicts)
 
 
 def _settings(client: Client, topics: list[str]) -> dict[str, dict[str, str | None]]:
@@ -165,7 +176,16 @@ class Extent(NamedTuple):
 def extents(client: Client, partitions: list[TopicPartition]) -> dict[TopicPartition, Extent]:
     queries = ((EARLIEST, False), (LATEST, True), (LATEST, False))
     found = [offsets_at(client, dict.fromkeys(partitions, at), committed=committed) for at, committed in queries]
-    return {partition: Extent(*(some[partition] for some in found)) for partition in partitions}
+    return {
+        partition: Extent(*(some[partition] for some in found)) for partition in partitions if partition in found[-1]
+    }
+
+
+def _extent_of(client: Client, partition: TopicPartition) -> Extent:
+    extent = extents(client, [partition]).get(partition)
+    if extent is None:  # The topic has vanished from a `Coverage`.
+        raise ServerError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"topic {partition.topic}")
+    return extent
 
 
 class Differs(Exception):
@@ -346,15 +366,13 @@ class Comparison:
             raise Differs(f"the copy has missed the end of the transaction at offset {here.stable}: {ANEW}")
 
     def _extent(self, side: int) -> Extent:
-        return extents(self._clients[side], [self._partition])[self._partition]
+        return _extent_of(self._clients[side], self._partition)
 
     def _newcomers(self) -> Iterator[Record]:
         """Yield the records that either side received during the comparison. Compaction may already have removed older
         records because of them."""
         for client, side in zip(self._clients, self._sides, strict=True):
-            reader = _Reader(
-                client, self._partition, side.stable, extents(client, [self._partition])[self._partition].stable, True
-            )
+            reader = _Reader(client, self._partition, side.stable, _extent_of(client, self._partition).stable, True)
             while reader.peek() is not None:
                 yield from unpacked(self._partition, reader.take(), side.stable)
 

@@ -15,6 +15,7 @@ from odradek.io.client.admin.configs import TOPIC, read_configs
 from odradek.io.client.admin.logs import LogDir, log_dirs
 from odradek.io.client.admin.partitions import Move, reassignments
 from odradek.io.client.admin.tiers import RemotePart, remote_logs
+from odradek.io.client.coverage import UNKNOWN_TOPIC
 from odradek.io.client.errors import ClientError, ServerError, Unsupported
 from odradek.io.client.tasks import both, together
 from odradek.io.tools.health.examination import ISR_MIN
@@ -75,7 +76,9 @@ def survey(client: Client, cluster: Cluster) -> Survey:
     configs = tried("settings", partial(read_configs, client, TOPIC, under_replicated, keys=(ISR_MIN,)))
     settings = configs.succeeded if configs else {}
     problems += [
-        f"settings: {error}" for error in (configs.errors if configs else {}).values() if not is_unavailable(error)
+        f"settings: {error}"
+        for error in (configs.errors if configs else {}).values()
+        if not is_unavailable(error) and error.code not in UNKNOWN_TOPIC  # The next reading lacks a deleted topic.
     ][:1]
     isr_min = {
         name: int(setting.value)

@@ -81,14 +81,14 @@ def test_records_that_are_deleted_during_a_backup_are_named(odradek, client, hom
     assert restored(odradek, home) == ALL_RECORDS[start:]
 
 
-def test_a_topic_that_is_created_again_during_its_backup_leaves_no_backup(odradek, client, home, before):
+def test_the_only_named_topic_that_is_created_again_during_its_backup_leaves_no_backup(odradek, client, home, before):
     def replace_topic():
         delete_topics(client, ["orders"]).checked()
         create_topic(client, "orders", [(1,)])
 
     before(save, "_check_identity", replace_topic)
 
-    assert "deleted and created again" in odradek("backup", home).err
+    assert "deleted and created again" in odradek("backup", home, "--topic", "orders").err
     assert not (home / MANIFEST).exists()
     assert "was interrupted" in odradek("backup", home).err
     assert (home / DRAFT).exists()

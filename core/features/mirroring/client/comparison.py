@@ -50,6 +50,14 @@ class Difference(NamedTuple):
     text: str
     """A whole sentence that names the subject."""
 
+    @property
+    def topic(self) -> str:
+        """The name of the topic that differs, or whose partition does; "" for any other subject."""
+        noun, blank, name = self.subject.partition(" ")  # The name of a topic has no blank.
+        if blank:
+            return name if noun == "topic" else ""
+        return self.subject.rpartition("-")[0]
+
 
 def abbreviated_list(items: list[str] | list[NamedPartition]) -> str:
     """Join the first `NAMED_MAX` items with commas, and say how many more there are."""

@@ -282,12 +282,24 @@ class Promotion(ComparingMachine):
         """Check that every broker knows of the promotion, because a producer does not retry when a broker rejects its
         records for a mirrored topic."""
         yield from self.target.refresh(LANE)
+        views = []
         for node in sorted(self.target.brokers):
-            there = yield from describe_at(self.target, LANE, node)
+            views.append((yield from describe_at(self.target, LANE, node)))
+        self._drop_deleted([name for name in self.topics if not any(name in there for there in views)])
+        for there in views:
             if late := [name for name in self.topics if name not in there or there[name].state != wire.PROMOTED]:
                 raise RetriableMirrorError(
                     f"each partition of {abbreviated_list(late)} needs a leader, and enough replicas in sync"
                 )
+
+    def _drop_deleted(self, names: list[str]) -> None:
+        """Leave out these topics, which no broker of the target has any longer. A topic that the user has named stays,
+        and fails the promotion. So do all topics if none would be left."""
+        unnamed = [name for name in names if name not in self.plan.topics.included]
+        if len(unnamed) < len(self.topics):
+            for name in unnamed:
+                del self.topics[name]
+                self.warnings.append(f"topic {name} was deleted meanwhile, or hidden from this user, and is left out")
 
     def _check_source_again(self, observation: _SourceObservation) -> Script[None]:
         """Check the source once more, since nothing stops its producers. Also write the offsets of groups again,

@@ -42,6 +42,11 @@ class NameChoice(NamedTuple):
         wanted = not self.included or any(fnmatchcase(name, pattern) for pattern in self.included)
         return wanted and not any(fnmatchcase(name, pattern) for pattern in self.excluded)
 
+    def unmatched(self, names: Iterable[str]) -> list[str]:
+        """Return the `included` patterns that select none of these names."""
+        selected = [name for name in names if self.has(name)]
+        return [pattern for pattern in self.included if not any(fnmatchcase(name, pattern) for name in selected)]
+
 
 class MirrorPlan(NamedTuple):
     """The options of a mirror."""

@@ -14,6 +14,7 @@ from odradek.io.client.admin.group_history import explain_group
 from odradek.io.client.admin.groups import by_topic, commit, delete_groups, describe_group, group_state
 from odradek.io.client.admin.share_groups import set_share_offsets
 from odradek.io.client.admin.share_waits import waiting_records
+from odradek.io.client.coverage import Coverage, Vanished
 from odradek.io.client.errors import ClientError
 from odradek.io.tools.destructive import steps
 from odradek.io.tools.formats.moments import AT, END, START, TIME, Moment
@@ -117,20 +118,21 @@ def _preview(visit: Visit, client: Client, group: GroupRow) -> Response:
     only = visit.number("partition", 0, INT32_MAX, -1)
     old = {partition: position.offset for partition, position in group_state(client, group.name).positions.items()}
     names = [visit.text("topic")] if visit.text("topic") else [topic for topic, _ in by_topic(group.detail.partitions)]
-    every = [
-        TopicPartition(topic.name, info.number) for topic in client.topics(names).values() for info in topic.partitions
-    ]
-    partitions = [
-        partition
-        for partition in every
-        if only in (-1, partition.partition) and (target.kind != SHIFT or partition in old)
-    ]
-    if not partitions:
+    vanished: list[Vanished] = []
+    with Coverage(client, () if visit.text("topic") else names, vanished.append):
+        topics = client.topics(names).values()
+        every = [TopicPartition(topic.name, info.number) for topic in topics for info in topic.partitions]
+        partitions = [
+            partition
+            for partition in every
+            if only in (-1, partition.partition) and (target.kind != SHIFT or partition in old)
+        ]
+        new = new_offsets(client, target, partitions, old).offsets
+    if not new:
         raise Rejected(f"The group has no offsets{'' if only < 0 else f' in partition {only}'}.")
-    new = new_offsets(client, target, partitions, old).offsets
     offsets = " ".join(f"{partition.topic}:{partition.partition}:{offset}" for partition, offset in new.items())
     step = steps.resetting_offsets(group.name, new)
-    return visit.render("preview_offsets", step=step, group=group, old=old, new=new, offsets=offsets)
+    return visit.render("preview_offsets", step=step, group=group, old=old, new=new, offsets=offsets, vanished=vanished)
 
 
 def _wish(visit: Visit) -> Moment:

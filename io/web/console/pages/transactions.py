@@ -3,7 +3,7 @@
 from starlette.responses import Response
 
 from odradek.io.client.admin.groups import by_topic, merged
-from odradek.io.client.admin.txns import ONGOING, describe_transactions, transactions_by_broker
+from odradek.io.client.admin.txns import ONGOING, describe_listed, transactions_by_broker
 from odradek.io.client.errors import ClientError
 from odradek.io.tools.health.findings import HANGING_TRANSACTION
 from odradek.io.web.console.listing import listing
@@ -24,7 +24,7 @@ def listed(visit: Visit) -> Response:
         table = listing(
             visit, sorted(rows, key=lambda txn: txn.state != ONGOING), name=lambda txn: txn.transactional_id
         )
-        described = describe_transactions(client, [txn.transactional_id for txn in table.rows if txn.state == ONGOING])
+        described = describe_listed(client, [txn.transactional_id for txn in table.rows if txn.state == ONGOING])
     ongoing = described.succeeded
     errors += described.errors.values()
     failure = errors[0] if errors else None

@@ -4,6 +4,7 @@ import pytest
 
 from odradek.core.features.mirroring.client.state import NameChoice
 from odradek.core.wire.mirrors import AlterMirrorsRequest
+from odradek.core.wire.topics import DeleteTopicsRequest, DeleteTopicState
 from tests.support import exchanges
 from tests.support.exchanges import batch, create, produce
 from tests.support.transacting import visible
@@ -64,6 +65,25 @@ def test_only_the_chosen_topics_are_promoted(two):
     assert two.promote(topics=NameChoice(["t"])).failure == ""
     produce(two.old, "later", batch(b"x"))
     assert two.catch_up("later") and is_open(two) and not is_open(two, "later")
+
+
+@pytest.mark.parametrize("is_named", [False, True])
+def test_a_topic_that_is_deleted_meanwhile_fails_the_promotion_only_if_it_is_named(two, is_named):
+    create(two.old, "scratch")
+    two.catch_up("scratch")
+    two.kill(two.machines[0])
+
+    def delete_copy(request, response):
+        if type(request.body).__name__ == "AlterMirrorsRequest":
+            two.target.request(1, DeleteTopicsRequest(topics=(DeleteTopicState(name="scratch"),), timeout_ms=1000))
+        return response
+
+    two.tamper = delete_copy
+    promotion = two.promote(topics=NameChoice(["t", "scratch" if is_named else "s*"]), force=True)
+
+    assert ("scratch" in promotion.failure) == is_named
+    assert any("scratch was deleted meanwhile" in warning for warning in promotion.warnings) != is_named
+    assert is_open(two)
 
 
 @pytest.mark.parametrize("what", ["records", "offsets"])
