@@ -76,7 +76,8 @@ class Simulation:
         self.history = History(world)
         self.watch = Watch(world, False, alone)
         self.hosts = {node.name: Host(world, self.net, node, plan.disk, self.watch) for node in plan.nodes}
-        format_disks([self.hosts[name] for name in plan.voters])
+        if not plan.converts_voters:
+            format_disks([self.hosts[name] for name in plan.voters])
         self.faults = Faults(world, self.net, self.hosts, plan)
         evidence = Evidence(world, plan.topics, self.hosts, self.watch.marks)
         self.ledger = Ledger(evidence)

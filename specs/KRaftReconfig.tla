@@ -16,6 +16,9 @@
    campaign until it knows that the newest set is committed; its own vote does not count.  After a restart it does not
    know of any set that it is committed.
 
+   With "convert" in Acts, the voters are fixed at first: every replica has them in its settings, and no log has a voter
+   set.  A leader converts them by writing that same set, under the rules of any other change.  Only then may they change.
+
    The only records here are the first record of each leader and the voter sets; KRaft describes the others.  A set in a
    leader's log is in force before it is durable, but only durable records count for a commit.  A vote exists once it is
    on the disk; it is not sent earlier.
@@ -27,7 +30,8 @@
    vote does not campaign); J. Vanlightly's TLA+ of KIP-853 in kafka-tlaplus.
 
    Not modelled.  That a replica must have caught up, and must report its features, before it becomes a voter: both
-   concern progress.  Pre-votes.  Addresses: a change of address is a set with the same members, under the same rules. *)
+   concern progress.  Pre-votes.  Addresses: a change of address is a set with the same members, under the same rules.  A
+   disk that is replaced before the conversion: fixed voters are known by their node ids alone, which KRaft describes. *)
 EXTENDS Integers, Sequences, FiniteSets, TLC
 
 CONSTANTS
@@ -35,7 +39,7 @@ CONSTANTS
     None,
     First,      \* the voters at the beginning
     Runners,    \* the small model: replicas that may be elected
-    Acts,       \* the small model: what may happen, of "add", "remove", "update", "lose", "crash", "hear", "recover", and the rest
+    Acts,       \* the small model: what may happen, of "add", "remove", "update", "lose", "crash", "hear", "recover", "convert", and the rest
     Bug,        \* "none", or the row of the table of known bugs that is planted
     MaxEpoch, MaxLen    \* bounds of the small model
 
@@ -134,12 +138,14 @@ Vote(v, c) ==
     /\ leads' = leads \ {v}
     /\ UNCHANGED <<log, disk, high, lost, led, committed>>
 
-(* c has the votes of yes, and writes its first record.  If the log has no voter set yet, this record has it. *)
+(* c has the votes of yes, and writes its first record.  If the log has no voter set yet, this record has it,
+   unless the voters are fixed. *)
 Elect(c, yes) ==
     /\ c \notin lost \union leads     \* defensive: a leader is elected already
     /\ yes \subseteq polled[c]     \* defensive: Next asks for all of them
     /\ Majority(yes, log[c])
-    /\ log' = [log EXCEPT ![c] = Append(@, [epoch |-> epoch[c], voters |-> IF SetAt(@) = 0 THEN First ELSE {}])]
+    /\ LET voters == IF SetAt(log[c]) = 0 /\ "convert" \notin Acts THEN First ELSE {}
+       IN  log' = [log EXCEPT ![c] = Append(@, [epoch |-> epoch[c], voters |-> voters])]
     /\ leads' = leads \union {c}
     /\ led' = led \union {<<epoch[c], c>>}
     /\ UNCHANGED <<disk, epoch, voted, polled, high, lost, committed>>
@@ -233,6 +239,7 @@ Change(l, voters) ==
     /\ l \in leads     \* defensive: such records are truncated when their writer follows
     /\ Bug = "Q9" \/ EpochAt(log[l], high[l]) = epoch[l]
     /\ Bug = "Q10" \/ SetAt(log[l]) <= high[l]
+    /\ SetAt(log[l]) > 0 \/ voters = First     \* defensive: Kafka demands the conversion first
     /\ voters # {}     \* defensive: {} marks a record without a voter set
     /\ log' = [log EXCEPT ![l] = Append(@, [epoch |-> epoch[l], voters |-> voters])]
     /\ UNCHANGED <<disk, epoch, voted, polled, leads, high, lost, led, committed>>
@@ -244,6 +251,11 @@ Remove(l, r) ==
     /\ r \in Voters(log[l])     \* defensive: else it is an update
     /\ Change(l, Voters(log[l]) \ {r})
 Update(l) == Change(l, Voters(log[l]))
+
+(* The leader writes the fixed voters into the log. *)
+Convert(l) ==
+    /\ SetAt(log[l]) = 0     \* defensive: Next converts only once
+    /\ Change(l, First)
 
 -----------------------------------------------------------------------------
 (* Disks. *)
@@ -311,6 +323,7 @@ Next ==
     \/ "add" \in Acts /\ \E l \in Replicas, r \in Replicas \ lost : Add(l, r)
     \/ "remove" \in Acts /\ \E l \in Replicas, r \in Replicas : Remove(l, r)
     \/ "update" \in Acts /\ \E l \in Replicas : Update(l)
+    \/ "convert" \in Acts /\ \E l \in {r \in Replicas : SetAt(log[r]) = 0} : Convert(l)
     \/ "snapshot" \in Acts /\ \E r \in Replicas, n \in 1 .. MaxLen : Install(r, n)
     \/ "lose" \in Acts /\ \E r \in Replicas : Lose(r)
     \/ "crash" \in Acts /\ \E r \in Replicas : Flush(r, Len(log[r])) \/ Crash(r, disk[r], 0) \/ Undo(r, disk[r])
@@ -355,6 +368,8 @@ VoterAdded       == Voters(committed) \ First # {}
 VoterRemoved     == First \ Voters(committed) # {}
 LeaderRemoved    == \E l \in leads \ leads' : l \notin Voters(committed')
 VoterSetLost     == \E r \in Replicas : Voters(log[r]) # First /\ Voters(log'[r]) = First
+Converted        == "convert" \in Acts /\ SetAt(committed) > 0
+ConversionLost   == "convert" \in Acts /\ \E r \in Replicas : SetAt(log[r]) > 0 /\ SetAt(log'[r]) = 0
 ElectedAfterLoss == lost # {} /\ committed # <<>> /\ leads' \ leads # {}
 CommittedLost    == ~IsCut(committed, committed')
 QuorumRegrown    == committed # <<>> /\ committed[1].voters # First /\ Voters(committed) = First

@@ -43,6 +43,8 @@ class Introduction:
     """In a request: the sender only wants the receiver's introduction, and will send nothing else."""
     verdict: int = int8()
     """In a response: the `NodeVerdict` on the sender of the request."""
+    probed_address: str = string(tag=0, default="")
+    """In a probe: the address to which the sender has connected, as HOST:PORT."""
 
 
 def read_introduction(data: Buffer) -> Introduction | None:

@@ -14,12 +14,9 @@ from odradek.core.limits import IDLE_FOREVER_MS, SETTINGS, Limits
 from odradek.core.log.config import CompactionConfig, Durability, LogConfig
 from odradek.core.quorum.names import INTERNAL_TOPICS
 from odradek.core.raft.history import VoterHistory
-from odradek.core.raft.voters import Endpoint, ReplicaKey, Voter, voter_set
+from odradek.core.raft.voters import DYNAMIC_VOTERS, Endpoint, ReplicaKey, Voter, voter_set
 from odradek.core.replica.config import ReplicaConfig
 from odradek.core.types import NodeId
-
-DYNAMIC_VOTERS: Final = 1
-"""The lowest `kraft.version` in which the voters can be changed (KIP-853)."""
 
 DURABILITIES: Final = {
     "sync": Durability.SYNC,

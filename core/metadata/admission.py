@@ -135,10 +135,12 @@ class NodeAdmission:
             endpoints.append(Endpoint(listener.name, listener.host, listener.port))
         return tuple(map(address_text, endpoints))
 
-    def _encoded(self, verdict: NodeVerdict = NodeVerdict.ADMITTED, is_probe: bool = False) -> bytes:
+    def _encoded(self, verdict: NodeVerdict = NodeVerdict.ADMITTED, probed: Endpoint | None = None) -> bytes:
         introduction = copy(self._own)
         introduction.verdict = int(verdict)
-        introduction.is_probe = is_probe
+        if probed is not None:
+            introduction.is_probe = True
+            introduction.probed_address = address_text(probed)
         return encode_struct(introduction, 0)
 
     def image_changed(self, out: Out) -> None:
@@ -174,7 +176,7 @@ class NodeAdmission:
         """Request the introduction of the process that listens at `address`."""
         self._probes_sent += 1
         probe = IdentityProbe(self._broker.links, f"{PROBE_LANE}{self._probes_sent}", address, done)
-        probe.send(versions_request(self._encoded(is_probe=True)), timeout_ms, now, out)
+        probe.send(versions_request(self._encoded(probed=address)), timeout_ms, now, out)
 
     # Connections to other nodes ----------------------------------------------------------------------------------
 
@@ -232,6 +234,7 @@ class NodeAdmission:
             refusal = Introduction(era=EraRecord(), verdict=int(NodeVerdict.OTHER_HISTORY))
             respond(b"" if is_quorum or peer.is_probe else encode_struct(refusal, 0), out)
             return
+        self._confirm_own_address(peer.probed_address, now, out)
         address = self._address_to_probe(peer)
         if address is None:
             self._decide(session, peer, self._own, respond, out)
@@ -241,6 +244,14 @@ class NodeAdmission:
             self._waiting += 1
             timeout_ms = RESTART_PROBE_MS if address_text(address) in peer.addresses else MOVE_PROBE_MS
             self.probe(address, timeout_ms, partial(self._probed, session, peer, respond), now, out)
+
+    def _confirm_own_address(self, probed_address: str, now: Now, out: Out) -> None:
+        """Notify Raft if a probe has reached this node at one of its addresses that the voter set lacks."""
+        raft = self._metadata.raft
+        assert raft is not None
+        is_listed = probed_address in map(address_text, raft.voters.endpoints_of(raft.key.id))
+        if probed_address in map(address_text, raft.me.endpoints) and not is_listed:
+            raft.address_confirmed(raft.me, now, out)
 
     def _address_to_probe(self, peer: Introduction) -> Endpoint | None:
         """Return the known address of the peer's node, if there is a sign that another process may run there."""

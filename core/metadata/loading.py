@@ -130,10 +130,7 @@ class Loading:
         snapshot, stored.content = decode(data)
         if snapshot != stored.snapshot:
             raise Refused(ErrorCode.CORRUPT_MESSAGE, f"the metadata snapshot {stored.snapshot} contains {snapshot}")
-        voters, configured = stored.content.voters, stored.history.current
-        if not stored.content.level and not stored.history.level and voters.ids == configured.ids:
-            voters = configured  # Static voters have the addresses of today's settings.
-        stored.history.begin(snapshot.end, voters, stored.content.level)
+        stored.history.begin(snapshot.end, stored.content.voters, stored.content.level)
 
     # The log (see `Sink`) ----------------------------------------------------------------------------------------
 

@@ -27,6 +27,7 @@ from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.log import Log
 from odradek.core.log.store import log_name
+from odradek.core.metadata.address_probes import AddressProbes
 from odradek.core.metadata.addresses import address_of
 from odradek.core.metadata.admission import NodeAdmission
 from odradek.core.metadata.backing import Backing
@@ -72,6 +73,7 @@ and comes back with its completion."""
 FACTS: Final = (
     ports.SendResponse,
     ports.SendRequest,
+    ports.ProbeAddress,
     ports.Committed,
     ports.LeaderKnown,
     ports.Leading,
@@ -143,6 +145,7 @@ class MetadataLog:
     """This machine owns the metadata log of one node, with its Raft instance, its image and its snapshots."""
 
     __slots__ = (
+        "_address_probes",
         "_broker",
         "_epoch",
         "_fact_handlers",
@@ -192,6 +195,7 @@ class MetadataLog:
         """The background tasks of the active controller; None whenever `controller` is None."""
         self.admission: NodeAdmission | None = None
         """The check of other nodes; None until this node joins the quorum."""
+        self._address_probes: AddressProbes | None = None
         self.era_opening = EraOpening(broker, self)
         self.first_election = FirstElection(broker, self)
         self.snapshots = Snapshots()
@@ -214,6 +218,7 @@ class MetadataLog:
         self._fact_handlers: dict[type, Callable[[Any, Now, Out], None]] = {
             ports.SendResponse: self._send_response,
             ports.SendRequest: self._send_request,
+            ports.ProbeAddress: self._probe_address,
             ports.Committed: self._committed,
             ports.LeaderKnown: self._leader_known,
             ports.Leading: self._leading,
@@ -267,6 +272,7 @@ class MetadataLog:
             out.note(TORN_EPOCH, level="warning", offset=self._torn_at, epoch=self.log.latest_epoch)
             self.log.truncate(self._torn_at, now, out)
         self.admission = self._broker.links.greeter = admission
+        self._address_probes = AddressProbes(self.raft, admission)
         admission.look_for_original(now, out)
         self.raft.start(now, out)
         self.first_election.expire(now, out)
@@ -390,6 +396,10 @@ class MetadataLog:
         timeout_ms = self.raft.config.request_timeout_ms
         request = QuorumRequest(self.raft, fact.token, address, self.leaderless)
         self._broker.links.send_request(LANE, address.host, address.port, fact.body, timeout_ms, request, now, out)
+
+    def _probe_address(self, fact: ports.ProbeAddress, now: Now, out: Out) -> None:
+        assert self._address_probes is not None
+        self._address_probes.send(fact.voter, self._broker.config, now, out)
 
     # Committed ---------------------------------------------------------------------------------------------------
 

@@ -27,14 +27,15 @@ def contradiction(stored: VoterHistory, era: Era, me: Voter, config: BrokerConfi
     static_ids = sorted(voter.id for voter in config.controller_quorum_voters)
     # The further voters of the settings will join this quorum, and cannot found one of their own.
     may_grow = config.controller_quorum_auto_join_enable and config.controller_quorum_founding_requires_all_voters
-    # A recovery makes static voters dynamic, and the settings may still name the lost ones.
+    # A conversion or a recovery makes fixed voters dynamic, and the settings may still name the former ones.
     may_have_changed = (
         stored.level > 0 and bool(listed.endpoints) and (may_grow or era.number > 0 or len(voters.ids) > 1)
     )
     if static_ids and static_ids != list(voters.ids) and not may_have_changed:
         return (
             f"the data directory has the voters {list(voters.ids)}, but controller.quorum.voters names {static_ids}. "
-            f"{FORK_ADVICE} Otherwise restore the setting."
+            f"{FORK_ADVICE} If the voters were changed on purpose, replace the setting with "
+            "controller.quorum.bootstrap.servers. Otherwise restore it."
         )
     if len(voters.ids) == 1 or not _has_left(voters, me, config):
         return None

@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from odradek.core.config.node import CONTROLLER_ROLE, QuorumVoter
 from odradek.core.configs import BrokerConfig
 from odradek.core.errors import Unusable
-from odradek.core.kernel.machine_settings import DYNAMIC_VOTERS, first_voters, own_voter
+from odradek.core.kernel.machine_settings import first_voters, own_voter
 from odradek.core.metadata.addresses import address_text
 from odradek.core.metadata.stored_voters import voters_text
 from odradek.core.offline import new_era
@@ -21,7 +21,7 @@ from odradek.core.offline.survey import Survey
 from odradek.core.quorum.era import Origin
 from odradek.core.quorum.identity import id_text
 from odradek.core.raft.history import VoterHistory
-from odradek.core.raft.voters import Endpoint, ReplicaKey, Voter, voter_set
+from odradek.core.raft.voters import DYNAMIC_VOTERS, Endpoint, ReplicaKey, Voter, voter_set
 from odradek.core.types import NodeId
 
 NAME_THE_VOTERS = "name the voters with --voters ID@HOST:PORT,..., the same on each disk"

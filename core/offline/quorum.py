@@ -10,14 +10,14 @@ or newer: a lost voter returns as an observer.
 from odradek.core.config.node import CONTROLLER_ROLE
 from odradek.core.configs import BrokerConfig
 from odradek.core.errors import Unusable
-from odradek.core.kernel.machine_settings import DYNAMIC_VOTERS, first_voters, own_voter
+from odradek.core.kernel.machine_settings import first_voters, own_voter
 from odradek.core.offline import new_era
 from odradek.core.offline.ports import Row, WritableDisk
 from odradek.core.offline.survey import Survey
 from odradek.core.quorum.era import Origin
 from odradek.core.quorum.identity import new_topic_id
 from odradek.core.raft.history import VoterHistory
-from odradek.core.raft.voters import ReplicaKey, Voter, VoterSet, voter_set
+from odradek.core.raft.voters import DYNAMIC_VOTERS, ReplicaKey, Voter, VoterSet, voter_set
 
 OTHER_ONLY_VOTER = (
     "node {} is the only voter: if you recover the quorum here, never start that node with its old data, because it"

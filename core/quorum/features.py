@@ -64,6 +64,9 @@ it. Such a node supports only this level. For features that are not listed here,
 
 UPGRADE = 1
 
+NEVER_LOWERED: Final = "The level of a feature is never lowered: what was written with it stays."
+NO_DOWNGRADE: Final = "Can't downgrade to a newer version."
+
 EVERY_LEVEL: Final = 32_767
 """The highest feature level there can be. A controller whose registration cannot be removed yet is recorded as
 supporting this level, so that it blocks no upgrade (see `unregister`)."""
@@ -184,8 +187,8 @@ def update(
     """Decide UpdateFeatures v0-2: all updates, or none (KIP-1022).  Raises INVALID_UPDATE_VERSION, INVALID_REQUEST.
 
     `kafka-features` names all features that it knows, at the levels of a release.  A feature that already has its level
-    is accepted, and so is level 0, which means "not used", of an unknown feature.  `fixed` has levels that are not
-    decided here.  `other_voters` are the voters of the quorum without this node.
+    is accepted, and so is level 0, which means "not used", of an unknown feature.  `fixed` has the level of
+    `kraft.version`, whose record Raft writes.  `other_voters` are the voters of the quorum without this node.
     """
     requested: dict[str, int] = {}
     for entry in request.feature_updates:
@@ -248,7 +251,7 @@ def _why_invalid_level(view: View, requested: FeatureUpdateKey, fixed: Mapping[s
     """Why a level cannot be set, for the error message; None if it can."""
     image, name, wanted = view.image, requested.feature, requested.max_version_level
     if name in fixed:
-        return None if wanted == fixed[name] else f"It has level {fixed[name]} since the cluster was formatted."
+        return _why_invalid_quorum_level(image, requested, fixed[name])
     own = supported(view.limits)
     if all(name != known for known, _, _ in own):
         return None if wanted == 0 else "This release does not have the feature."
@@ -261,7 +264,26 @@ def _why_invalid_level(view: View, requested: FeatureUpdateKey, fixed: Mapping[s
             return f"{node} supports levels {low} to {high}."
     agreed = levels(image).get(name, 0)
     if wanted < agreed:
-        return "The level of a feature is never lowered: what was written with it stays."
+        return NEVER_LOWERED
     if requested.upgrade_type != UPGRADE and wanted > agreed:
-        return "Can't downgrade to a newer version."
+        return NO_DOWNGRADE
+    return None
+
+
+def _why_invalid_quorum_level(image: Image, requested: FeatureUpdateKey, current: int) -> str | None:
+    """Why `kraft.version` cannot be set, for the error message; None if it can. Its only change is from 0 to 1."""
+    wanted = requested.max_version_level
+    if wanted == current:
+        return None
+    if wanted not in (0, 1):
+        return "This controller supports levels 0 to 1."
+    if wanted < current:
+        return NEVER_LOWERED
+    if requested.upgrade_type != UPGRADE:
+        return NO_DOWNGRADE
+    if not level.reached(image, level.VOTER_CONVERSION):
+        return (
+            f"It needs level {level.VOTER_CONVERSION} of {level.FEATURE}, and this cluster has level "
+            f"{level.current(image)}: run 'odradek cluster upgrade' first."
+        )
     return None

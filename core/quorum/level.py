@@ -124,6 +124,9 @@ OFFSET_TOPIC_IDS: Final = 8
 """The level from which a committed offset has the id of its topic. A node of level 7 keeps the id, but does not check
 it, and loses an expiry time that is stored with it."""
 
+VOTER_CONVERSION: Final = 9
+"""The level from which fixed voters can be converted into a dynamic quorum (`kraft.version=1`)."""
+
 
 def current(image: Image) -> int:
     """Return the cluster's level of the feature `odradek.version`, or `FIRST` if it has none. `FIRST` is never written

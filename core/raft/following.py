@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Final
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import METADATA_LOG_CUT
 from odradek.core.errors import Broken, ErrorCode, Refused
+from odradek.core.raft import addresses
 from odradek.core.raft import messages as m
 from odradek.core.raft.labels import QUORUM
 from odradek.core.raft.ports import LogCut, RaftLog, SnapshotId, Token
@@ -46,24 +47,19 @@ def act(raft: Raft, role: RaftFollower, now: Now, out: Out) -> Due:
         else:
             raft.give_up(now, out)
         return ()
+    probe_at = addresses.probe_leader(raft, role, now, out)
     if raft.peers.idle(role.leader, now.mono):
         if role.update_at <= now.mono:
             role.update_at = now.mono + raft.config.update_voter_ms * MS
-            if needs_update(raft):
+            if addresses.needs_update(raft):
                 body = m.update_voter_request(raft.cluster, raft.epoch, raft.me)
                 raft.send_request(role.leader, role.endpoints, body, now, out)
-                return (role.deadline,)
+                return (role.deadline, probe_at)
             if needs_to_join(raft) and not raft.is_voter and raft.log.last_epoch == raft.epoch:
                 raft.send_request(role.leader, role.endpoints, _join_request(raft), now, out)
-                return (role.deadline,)
+                return (role.deadline, probe_at)
         _continue_fetching(raft, role, now, out)
-    return (role.deadline, role.update_at)
-
-
-def needs_update(raft: Raft) -> bool:
-    """Whether the voter set lists outdated endpoints or supported versions for this voter (KIP-853)."""
-    listed = raft.voters.of(raft.key.id)
-    return raft.history.level > 0 and raft.is_voter and listed is not None and listed._replace(key=raft.key) != raft.me
+    return (role.deadline, role.update_at, probe_at)
 
 
 def needs_to_join(raft: Raft) -> bool:
@@ -132,6 +128,8 @@ def connection_lost(raft: Raft, token: Token, now: Now, out: Out) -> None:
     if not isinstance(role, RaftFollower) or token.to != role.leader:
         return
     role.connection_failures += 1
+    if role.connection_failures == 1:
+        role.probe_at = now.mono
     if role.connection_failures >= CONNECTION_FAILURES_MAX:
         out.label(QUORUM, "Miss")
         role.leader_responded = False
@@ -162,6 +160,7 @@ def on_fetch_response(raft: Raft, token: Token, response: f.FetchResponse, now: 
     out.label(QUORUM, "HearLeader")
     role.leader_responded = True
     role.connection_failures = 0
+    addresses.note_announcement(raft, role, endpoints, now)
     role.deadline = now.mono + raft.config.fetch_timeout_ms * MS
     diverging = part.diverging_epoch
     snapshot = part.snapshot_id

@@ -92,6 +92,9 @@ class VoterHistory:
             del self.levels[0]
 
     def begin(self, end: Offset, voters: VoterSet, level: int) -> None:
-        """Restart the history from a snapshot that ends at `end`, and has replaced the log."""
+        """Restart the history from a snapshot that ends at `end`, and has replaced the log. Fixed voters keep the
+        addresses of this node's settings."""
+        if level == self.level == 0 and voters.ids == self.current.ids:
+            voters = self.current
         self.entries = [(end - 1, voters)]
         self.levels = [(end - 1, level)]

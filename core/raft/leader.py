@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from typing import Any, ClassVar, NamedTuple
 
-from odradek.core.raft.voters import NO_DIRECTORY, Endpoints, ReplicaKey, VoterSet, matches
+from odradek.core.raft.voters import NO_DIRECTORY, Endpoints, ReplicaKey, Voter, VoterSet, matches
 from odradek.core.types import NO_OFFSET, NO_TIMESTAMP, Instant, NodeId, Now, Offset, WallMs
 from odradek.core.wire.fetch import FetchPartition
 
@@ -118,6 +118,7 @@ class RaftLeader:
         "positions",
         "since",
         "start",
+        "voter_updates",
         "wants_to_resign",
     )
     name: ClassVar = "Leader"
@@ -137,6 +138,8 @@ class RaftLeader:
         self.begin_at: dict[NodeId, Instant] = {}
         """When to send the next BeginQuorumEpoch to each voter."""
         self.change: VoterChange | None = None
+        self.voter_updates: dict[NodeId, Voter] = {}
+        """The voters that have responded at new addresses, which are written as soon as the voter set may change."""
         self.announced = False
         """Whether Raft has notified the rest of the node, with `Leading`, that this node is now the active
         controller."""

@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode
+from odradek.core.raft import addresses, reconfig
 from odradek.core.raft import messages as m
-from odradek.core.raft import reconfig
 from odradek.core.raft.control import Control, KRaftVersionRecord, leader_change, voters_record
 from odradek.core.raft.history import BEFORE_THE_LOG
 from odradek.core.raft.labels import QUORUM
@@ -45,6 +45,7 @@ def begin(raft: Raft, leader: RaftLeader, granting: tuple[ReplicaKey, ...], now:
         bodies.append(KRaftVersionRecord(k_raft_version=raft.history.level))
         bodies.append(voters_record(raft.voters))
     reconfig.append_control(raft, leader, tuple(bodies), now, out)
+    addresses.begin_own_update(raft, leader, out)
 
 
 def act(raft: Raft, leader: RaftLeader, now: Now, out: Out) -> Due:
@@ -63,6 +64,8 @@ def act(raft: Raft, leader: RaftLeader, now: Now, out: Out) -> Due:
     if not leader.announced and may_announce(raft, leader):
         leader.announced = True
         out.emit(Leading(leader.epoch))
+    if leader.voter_updates:
+        reconfig.write_updates(raft, leader, now, out)
     expires = reconfig.expire(raft, leader, now, out)
     serve_parked(raft, leader, now, out)
     waits = [parked.expires for parked in leader.parked.values()]

@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple, Protocol
 import attrs
 
 from odradek.core.base.machine import Out
-from odradek.core.raft.voters import Endpoints, VoterSet
+from odradek.core.raft.voters import Endpoints, Voter, VoterSet
 from odradek.core.types import NodeId, Now, Offset
 from odradek.core.wire.schema import Records
 
@@ -159,9 +159,15 @@ class SendResponse(NamedTuple):
     body: Any
 
 
+class ProbeAddress(NamedTuple):
+    """Find out whether `voter` responds at its endpoints, and call `Raft.address_confirmed` if it does."""
+
+    voter: Voter
+
+
 class LeaderKnown(NamedTuple):
     """Raft emits this notification when it learns that `leader` leads `epoch`; -1 means that no leader is known. It
-    emits it again when the leader's address becomes known."""
+    emits it again when the leader's address becomes known, or changes."""
 
     leader: NodeId
     epoch: int

@@ -1,8 +1,8 @@
 """`Raft` is one replica of the metadata quorum: Raft with fetch requests, as in KRaft (KIP-595, 630, 853, 996).
 
 It is a pure state machine.  The log and the snapshot store are passed in, and messages leave as facts (`ports`).  This
-module holds the state and makes all changes of role.  The rules are in `voting` (elections), `following`, `leading` and
-`reconfig` (voter changes).
+module holds the state and makes all changes of role.  The rules are in `voting` (elections), `following`, `leading`,
+`reconfig` (voter changes), `conversion` (of fixed voters) and `addresses`.
 
 Every method for an input first makes its change, and then calls `_drive`.  That does everything that is due in the
 current role, repeats this if the role has changed, and computes the next deadline.  So the handler of an input need not
@@ -21,7 +21,7 @@ from odradek.core.base.machine import Out
 from odradek.core.base.notes import QUORUM_ROLE
 from odradek.core.errors import Broken, ErrorCode, Refused
 from odradek.core.limits import Limits
-from odradek.core.raft import following, leading, reconfig, voting
+from odradek.core.raft import addresses, conversion, following, leading, reconfig, voting
 from odradek.core.raft.ballot import Ballot, ElectionStored, VoteState
 from odradek.core.raft.confirmation import VoterConfirmation
 from odradek.core.raft.history import VoterHistory
@@ -52,7 +52,7 @@ from odradek.core.raft.roles import (
     Role,
     Unattached,
 )
-from odradek.core.raft.voters import NO_NODE, Endpoints, ReplicaKey, Voter, VoterSet
+from odradek.core.raft.voters import NO_NODE, Endpoints, ReplicaKey, Voter, VoterSet, has_new_address
 from odradek.core.types import MS, Instant, NodeId, Now, Offset, made
 from odradek.core.wire import fetch as f
 from odradek.core.wire import quorum as q
@@ -86,6 +86,7 @@ class Raft:
         "limits",
         "log",
         "me",
+        "moved_leader",
         "peers",
         "retry_at",
         "rng",
@@ -121,6 +122,8 @@ class Raft:
         self.limits = limits
         self.bootstrap = bootstrap
         """The addresses at which to look for the leader, besides the voters (`controller.quorum.bootstrap.servers`)."""
+        self.moved_leader: KnownLeader | None = None
+        """The last leader that has responded at an address which the voter set lacked, with that address."""
         self.peers = Peers()
         self.confirmation = VoterConfirmation(config.election_timeout_ms)
         self.high_watermark: Offset = 0
@@ -180,7 +183,7 @@ class Raft:
         elif isinstance(self.role, RaftFollower) and self.role.endpoints:
             endpoints = self.role.endpoints
         else:
-            endpoints = self.voters.endpoints_of(election.leader)
+            endpoints = addresses.known_endpoints(self, election.leader, election.epoch)
         return KnownLeader(election.leader, election.epoch, endpoints)
 
     def leadership_error(self, epoch: int) -> ErrorCode:
@@ -371,6 +374,11 @@ class Raft:
                 following.connection_lost(self, token, now, out)
         self._drive(now, out)
 
+    def address_confirmed(self, voter: Voter, now: Now, out: Out) -> None:
+        """Handle the evidence that `voter`, which may be this replica, has responded at its endpoints."""
+        addresses.confirmed(self, voter, now, out)
+        self._drive(now, out)
+
     # The controller ----------------------------------------------------------------------------------------------
 
     def append(self, batch: bytearray, epoch: int, now: Now, out: Out) -> Offset:
@@ -384,6 +392,11 @@ class Raft:
 
         self._drive(now, out)
         return end
+
+    def convert(self, now: Now, out: Out) -> None:
+        """Turn fixed voters into a dynamic quorum, as their leader. Raises `Refused` (see `conversion`)."""
+        conversion.convert(self, now, out)
+        self._drive(now, out)
 
     def resign(self, epoch: int, now: Now, out: Out) -> None:
         """Stop leading `epoch`; ignored if this node does not lead it."""
@@ -408,18 +421,20 @@ class Raft:
         self.become_unattached(self.epoch, now, out)
 
     def follow(self, leader: NodeId, epoch: int, endpoints: Endpoints, now: Now, out: Out) -> None:
-        """Fetch from `leader` from now on."""
+        """Fetch from `leader` from now on. `endpoints` are those that a message gives for it, if any."""
         assert leader not in (NO_NODE, self.key.id), leader
         out.label(QUORUM, "Attend")
         election = self.ballot.election
         if epoch > election.epoch:
             election = VoteState(epoch, leader)
+        known = addresses.known_endpoints(self, leader, epoch)
         role = RaftFollower(
             leader,
-            endpoints or self.voters.endpoints_of(leader),
+            known if not endpoints or has_new_address(endpoints, known) else endpoints,
             now.mono + self.config.fetch_timeout_ms * MS,
             now.mono + self.config.update_voter_ms * MS,
         )
+        addresses.note_announcement(self, role, endpoints, now)
         self._become(role, election._replace(leader=leader), out)
 
     def prospect(self, now: Now, out: Out) -> None:

@@ -18,8 +18,8 @@ from odradek.core.raft.control import Control, build_control, read_control, vote
 from odradek.core.raft.labels import QUORUM
 from odradek.core.raft.leader import RaftLeader, VoterChange
 from odradek.core.raft.messages import change_response, update_voter_response
-from odradek.core.raft.ports import SendResponse, Token
-from odradek.core.raft.voters import NO_DIRECTORY, Endpoint, Endpoints, ReplicaKey, Voter, VoterSet
+from odradek.core.raft.ports import ProbeAddress, SendResponse, Token
+from odradek.core.raft.voters import NO_DIRECTORY, Endpoint, Endpoints, ReplicaKey, Voter, VoterSet, has_new_address
 from odradek.core.raft.voting import is_other_cluster
 from odradek.core.types import MS, NO_OFFSET, Instant, NodeId, Now, Offset
 from odradek.core.wire import quorum as q
@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from odradek.core.raft.raft import Raft
 
 FEATURE: Final = "kraft.version"
+FIXED_VOTERS: Final = f"the voters are fixed: 'odradek cluster upgrade {FEATURE}=1' converts them to a dynamic quorum"
 VERSIONS_REQUEST: Final = ApiVersionsRequest(client_software_name="odradek", client_software_version="quorum")
 """The ApiVersions request with which the leader learns the `kraft.version` range of a future voter."""
 
@@ -39,7 +40,7 @@ def leader_ready_for_change(raft: Raft) -> RaftLeader:
     if not isinstance(leader, RaftLeader):
         raise Refused(ErrorCode.NOT_LEADER_OR_FOLLOWER, f"the quorum is led by node {raft.leader}")
     if raft.history.level < 1:
-        raise Refused(ErrorCode.UNSUPPORTED_VERSION, f"{FEATURE} is {raft.history.level}: voters are static")
+        raise Refused(ErrorCode.UNSUPPORTED_VERSION, FIXED_VOTERS)
     if not own_epoch_committed(raft, leader):
         raise Refused(ErrorCode.REQUEST_TIMED_OUT, "the leader has not committed a record of its epoch yet")
     if not one_at_a_time(raft, leader):
@@ -175,7 +176,10 @@ def remove(raft: Raft, request: q.RemoveRaftVoterRequest, ticket: Any, now: Now,
 
 
 def update(raft: Raft, request: q.UpdateRaftVoterRequest, ticket: Any, now: Now, out: Out) -> None:
-    """Handle UpdateRaftVoter, in which a voter reports its current addresses and versions. Responds at once."""
+    """Handle UpdateRaftVoter, in which a voter reports its current addresses and versions. Responds at once.
+
+    A new address is only probed, and the response is REQUEST_TIMED_OUT (see `addresses`).
+    """
     key = ReplicaKey(NodeId(request.voter_id), bytes(request.voter_directory_id))
     endpoints = tuple(Endpoint(e.name, e.host, e.port) for e in request.listeners)
     version_min = request.k_raft_version_feature.min_supported_version
@@ -189,20 +193,41 @@ def update(raft: Raft, request: q.UpdateRaftVoterRequest, ticket: Any, now: Now,
         leader = leader_ready_for_change(raft)
         if not 0 <= version_min <= raft.history.level <= version_max:
             raise Refused(ErrorCode.INVALID_REQUEST)
-        voters = raft.voters.updating(Voter(key, endpoints, (version_min, version_max)))
-        if voters is None:
+        if not raft.voters.has(key):
             raise Refused(ErrorCode.VOTER_NOT_FOUND)
-        if voters != raft.voters:
-            write(raft, leader, voters, now, out)
-            out.label(QUORUM, "Update")
+        voter = Voter(key, endpoints, (version_min, version_max))
+        if has_new_address(endpoints, raft.voters.endpoints_of(key.id)):
+            out.emit(ProbeAddress(voter))
+            raise Refused(ErrorCode.REQUEST_TIMED_OUT)
+        _write_update(raft, leader, voter, now, out)
     except Refused as refused:
         code = refused.code
     raft.ballot.send(SendResponse(ticket, update_voter_response(raft.known_leader, code)), out)
 
 
+def write_updates(raft: Raft, leader: RaftLeader, now: Now, out: Out) -> None:
+    """Write the addresses at which voters have responded, as far as the voter set may change now."""
+    while leader.voter_updates and own_epoch_committed(raft, leader) and one_at_a_time(raft, leader):
+        _, voter = leader.voter_updates.popitem()
+        try:
+            _write_update(raft, leader, voter, now, out)
+        except Refused as refused:  # The voter reports its address again, or the next leader writes it.
+            out.note("a voter's address is not written", voter=voter.key.id, why=str(refused))
+
+
+def _write_update(raft: Raft, leader: RaftLeader, voter: Voter, now: Now, out: Out) -> None:
+    """Replace a voter's entry in the voter set, unless it is no voter or has that entry. May raise `Refused`."""
+    voters = raft.voters.updating(voter)
+    if raft.history.level > 0 and voters is not None and voters != raft.voters:
+        write(raft, leader, voters, now, out)
+        out.label(QUORUM, "Update")
+
+
 def _check(raft: Raft, cluster: str | None, key: ReplicaKey, endpoints: Endpoints | None) -> None:
     if is_other_cluster(raft, cluster):
         raise Refused(ErrorCode.INCONSISTENT_CLUSTER_ID, f"this is cluster {raft.cluster}")
+    if key.directory == NO_DIRECTORY and raft.history.level == 0 and isinstance(raft.role, RaftLeader):
+        raise Refused(ErrorCode.UNSUPPORTED_VERSION, FIXED_VOTERS)  # DescribeQuorum shows no directory ids for them.
     if key.id < 0 or key.directory == NO_DIRECTORY:
         raise Refused(ErrorCode.INVALID_REQUEST, "a voter is named by its node id and its directory id")
     if endpoints is not None and not endpoints:

@@ -59,6 +59,7 @@ class RaftFollower:
     """A follower fetches from `leader`, which must respond before `deadline`."""
 
     __slots__ = (
+        "announced",
         "connection_failures",
         "deadline",
         "download",
@@ -66,6 +67,7 @@ class RaftFollower:
         "leader",
         "leader_high_watermark",
         "leader_responded",
+        "probe_at",
         "update_at",
     )
     name: ClassVar = "Follower"
@@ -73,6 +75,11 @@ class RaftFollower:
     def __init__(self, leader: NodeId, endpoints: Endpoints, deadline: Instant, update_at: Instant) -> None:
         self.leader = leader
         self.endpoints = endpoints
+        """The leader's addresses, to which the requests go."""
+        self.announced: Endpoints = ()
+        """Other addresses that a message has given for the leader, at which it has not responded yet."""
+        self.probe_at: Instant = 0
+        """When to probe `announced` next."""
         self.deadline = deadline
         self.leader_responded = False
         """Whether the leader has responded to a fetch. While this holds, the replica rejects pre-votes (KIP-996)."""

@@ -16,7 +16,10 @@ NO_DIRECTORY = bytes(16)
 NO_NODE = NodeId(-1)
 
 
-QUORUM_VERSIONS = (0, 1)
+DYNAMIC_VOTERS = 1
+"""The lowest `kraft.version` in which the voters can be changed (KIP-853)."""
+
+QUORUM_VERSIONS = (0, DYNAMIC_VOTERS)
 """The lowest and highest `kraft.version` that this code supports."""
 
 
@@ -42,6 +45,12 @@ class Endpoint(NamedTuple):
 
 
 Endpoints = tuple[Endpoint, ...]
+
+
+def has_new_address(reported: Endpoints, known: Endpoints) -> bool:
+    """Whether `reported` would replace the `known` endpoints of a node with a host and port that these lack."""
+    addresses = [(endpoint.host, endpoint.port) for endpoint in known]
+    return bool(known) and any((endpoint.host, endpoint.port) not in addresses for endpoint in reported)
 
 
 class Voter(NamedTuple):

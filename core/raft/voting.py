@@ -20,7 +20,7 @@ from odradek.core.raft.labels import QUORUM
 from odradek.core.raft.leader import RaftLeader
 from odradek.core.raft.ports import SendResponse, Token
 from odradek.core.raft.roles import Candidate, Poll, Prospective, RaftFollower, Resigned, Role, Unattached
-from odradek.core.raft.voters import NO_DIRECTORY, NO_NODE, Endpoint, Endpoints, ReplicaKey
+from odradek.core.raft.voters import NO_DIRECTORY, NO_NODE, Endpoint, Endpoints, ReplicaKey, has_new_address
 from odradek.core.types import MS, Instant, NodeId, Now, Offset
 from odradek.core.wire import quorum as q
 
@@ -382,7 +382,8 @@ def apply_leader_info(
         if known and isinstance(raft.role, Unattached) and not raft.may_campaign:
             # An observer has given up its leader, and another node names that leader again. The observer returns to it
             # only for a new address. Otherwise it would wait at a leader that hangs, and miss the successor.
-            if _addresses(endpoints) <= _addresses(raft.voters.endpoints_of(leader)):
+            listed = raft.voters.endpoints_of(leader)
+            if not endpoints or (listed and not has_new_address(endpoints, listed)):
                 raft.peers.back_off_until(token.to, now.mono + SAME_LEADER_BACKOFFS * raft.config.retry_backoff_ms * MS)
                 return True
             raft.follow(leader, epoch, endpoints, now, out)
@@ -395,10 +396,6 @@ def apply_leader_info(
         raft.back_off(token, now)
         return code not in (ErrorCode.SNAPSHOT_NOT_FOUND, ErrorCode.POSITION_OUT_OF_RANGE)
     return False
-
-
-def _addresses(endpoints: Endpoints) -> set[tuple[str, int]]:
-    return {(endpoint.host, endpoint.port) for endpoint in endpoints}
 
 
 # Checks of requests ---------------------------------------------------------------------------------------------------

@@ -12,9 +12,13 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.kernel.broker import Broker
 from odradek.core.metadata.elections import Callback
 from odradek.core.quorum import leaders, moves, reassign
+from odradek.core.quorum.controller import Controller
+from odradek.core.quorum.view import Decision
+from odradek.core.raft.conversion import converted_voters
 from odradek.core.raft.reconfig import FEATURE as QUORUM_FEATURE
 from odradek.core.requests.decisions import SPREAD_MS, controller_of, respond, settle
 from odradek.core.types import Now
+from odradek.core.wire.features import UpdateFeaturesResponse
 from odradek.core.wire.narrowing import narrowed
 from odradek.core.wire.placement import (
     ElectLeadersResponse,
@@ -116,7 +120,22 @@ def list_reassignments(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
 
 def update_features(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Handle an UpdateFeatures request (key 57)."""
-    raft = broker.metadata.raft
-    fixed = {QUORUM_FEATURE: 0 if raft is None else raft.history.level}
-    respond(broker, call, lambda controller: controller.update_features(call.body, fixed), now, out, SPREAD_MS)
+    """Handle an UpdateFeatures request (key 57).
+
+    If it raises `kraft.version`, Raft appends that change ahead of the decision's records. The response waits for the
+    commit of everything before it, and so for that change too.
+    """
+
+    def decide(controller: Controller) -> Decision[UpdateFeaturesResponse]:
+        raft = broker.metadata.raft
+        assert raft is not None
+        decision = controller.update_features(call.body, {QUORUM_FEATURE: raft.history.level})
+        wanted = {update.feature: update.max_version_level for update in call.body.feature_updates}
+        if wanted.get(QUORUM_FEATURE, 0) > raft.history.level:
+            if call.body.validate_only:
+                converted_voters(raft, now)
+            else:
+                raft.convert(now, out)
+        return decision
+
+    respond(broker, call, decide, now, out, SPREAD_MS)

@@ -36,6 +36,7 @@ def placed(config: BrokerConfig, clients: Sequence[socket.socket], quorum: Seque
     advertises the same address as the other nodes report for it, because clients that get two addresses for one broker
     would switch back and forth.
     """
+    config = _with_address_of_fixed_voter(config)
     listeners, controllers = (
         _bound_listeners(config.listeners, clients),
         _bound_listeners(config.controller_listeners, quorum),
@@ -51,6 +52,19 @@ def placed(config: BrokerConfig, clients: Sequence[socket.socket], quorum: Seque
         advertised_listeners=tuple(advertised.values()),
         advertised_controller_listeners=_completed(config.advertised_controller_listeners, controllers),
     )
+
+
+def _with_address_of_fixed_voter(config: BrokerConfig) -> BrokerConfig:
+    """Let a fixed voter whose controller listener has no host advertise its entry in `controller.quorum.voters`. The
+    other nodes reach it there, and may not know its machine's name (KAFKA-20380)."""
+    entries = [voter for voter in config.controller_quorum_voters if voter.id == config.node_id]
+    if not entries or not config.controller_listeners or config.advertised_controller_listeners:
+        return config
+    first, *others = config.controller_listeners
+    if first.host not in WILDCARD_HOSTS or config.alone:
+        return config
+    own = Listener(first.name, entries[0].host, entries[0].port)
+    return config._replace(advertised_controller_listeners=(own, *others))
 
 
 def _is_name(host: str) -> bool:

@@ -6,6 +6,7 @@ lost voters are removed. For the same reason, a voter whose addition was request
 that may still be added.
 
 The client sends its requests to brokers, which forward them, or to the controllers (the option `direct`, KIP-919).
+With the option `converts`, the voters are fixed until the client has raised `kraft.version`.
 
 Invariant: whatever the outcome of requests without a response, the live voters are a majority. At the end every node is
 a voter.
@@ -16,6 +17,7 @@ from typing import Any, Final
 
 from odradek.core.errors import ErrorCode
 from odradek.core.types import MS
+from odradek.core.wire.features import FeatureUpdateKey, UpdateFeaturesRequest
 from odradek.core.wire.quorum import (
     AddRaftVoterRequest,
     AddRaftVoterRequestListener,
@@ -31,6 +33,7 @@ from odradek.sim.world.randomness import chosen
 
 EXPECTED_ERRORS: Final = RETRIABLE | {ErrorCode.DUPLICATE_VOTER, ErrorCode.VOTER_NOT_FOUND}
 """The expected errors of a change of voters: the request must go to another node, or the change was already made."""
+NOT_THE_LEADER: Final = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.NOT_CONTROLLER)
 
 DESCRIBE_QUORUM: Final = DescribeQuorumRequest(
     topics=(
@@ -38,6 +41,10 @@ DESCRIBE_QUORUM: Final = DescribeQuorumRequest(
             topic_name="__cluster_metadata", partitions=(DescribeQuorumRequestPartitionData(),)
         ),
     )
+)
+
+CONVERSION: Final = UpdateFeaturesRequest(
+    feature_updates=(FeatureUpdateKey(feature="kraft.version", max_version_level=1),)
 )
 
 DESCRIBE_MS: Final = 1500
@@ -78,7 +85,7 @@ class QuorumAdmin:
             yield client.pause()
             return None
         response = yield from client.request(body, timeout_ms, at=node)
-        if response is not None and response.error_code != ErrorCode.NOT_LEADER_OR_FOLLOWER:
+        if response is not None and response.error_code not in NOT_THE_LEADER:
             self.leader = node
         return response
 
@@ -91,6 +98,15 @@ class QuorumAdmin:
         if part is None or part.error_code:
             return None
         return {voter.replica_id: bytes(voter.replica_directory_id) for voter in part.current_voters}
+
+    def convert(self) -> Generator[ClientOperation, Any, None]:
+        """Request the conversion of the fixed voters until it is confirmed. It is refused while a voter is down."""
+        self.client.activity = "converting the fixed voters"
+        while (response := (yield from self.request(CONVERSION, CHANGE_MS))) is None or response.error_code:
+            if response is not None and response.error_code not in RETRIABLE | {ErrorCode.INVALID_UPDATE_VERSION}:
+                raise Violation("VoterChangeGranted", f"the conversion: {ErrorCode(response.error_code).name}")
+            yield self.client.pause()
+        self.client.world.count("voters converted")
 
     def change(self, voters: Voters) -> Generator[ClientOperation, Any, None]:
         """Make one change of the quorum's voters: remove a voter that has lost its disk, add a node that is not a
@@ -113,6 +129,8 @@ class QuorumAdmin:
             return False
         living = self.living
         lost_voters = {node for node, disk in self.requested_voters if living[node] != disk}
+        if self.client.plan.options.get("converts") and len(voters) - self.removals_in_doubt <= 2:
+            return False  # The only voter does not start while its settings still name fixed ones.
         return len(voters) > 1 and (not lost_voters or len(voters) - 1 - self.removals_in_doubt > len(lost_voters))
 
     def add(self, node: int) -> Generator[ClientOperation, Any, None]:
@@ -152,6 +170,8 @@ class QuorumAdmin:
 def change_voters(client: Client, disks: Callable[[], Mapping[str, bytes]]) -> Program:
     """Describe the quorum `ops` times, mostly followed by a change; then make every node a voter."""
     admin = QuorumAdmin(client, disks)
+    if client.plan.options.get("converts"):
+        yield from admin.convert()
     while client.more() and not client.final:
         voters = yield from admin.describe()
         if voters is not None:

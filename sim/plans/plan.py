@@ -135,6 +135,11 @@ class Plan:
     durations: dict[str, int] = attrs.Factory(dict)
     """The constants of the core that are shorter than in production, in milliseconds (see `world/durations.py`)."""
 
+    @property
+    def converts_voters(self) -> bool:
+        """Whether the initial `voters` are fixed by the settings, until a client converts them."""
+        return "conversion" in self.workloads
+
 
 @attrs.frozen(kw_only=True)
 class About:

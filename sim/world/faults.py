@@ -23,7 +23,7 @@ from odradek.sim.world.host import Host
 from odradek.sim.world.hung_reads import HANG_READS, NEXT_FILE
 from odradek.sim.world.net import ACCEPT_NONE, LOSE_LARGE, PROXY_RESTART, Net, ResolverFault
 from odradek.sim.world.randomness import between, chosen
-from odradek.sim.world.settled import is_fully_replicated, quorum_survives_wipe, unsettled
+from odradek.sim.world.settled import has_dynamic_voters, is_fully_replicated, quorum_survives_wipe, unsettled
 from odradek.sim.world.socket import ERROR_RESPONSES
 from odradek.sim.world.windows import REQUEST, SERVING, Window
 
@@ -252,7 +252,9 @@ class Faults:
         """Replace a node's disk by an empty one, as soon as the other nodes have all its data."""
         if self.ended or not tries:
             return
-        if not is_fully_replicated(self.hosts.values()) or not quorum_survives_wipe(host, self.hosts.values()):
+        hosts = self.hosts.values()
+        is_safe = is_fully_replicated(hosts) and quorum_survives_wipe(host, hosts)
+        if not is_safe or (self.plan.converts_voters and not all(map(has_dynamic_voters, hosts))):
             self.world.after(WIPE_EVERY_MS * MS, "fault", partial(self.wipe, host, options, tries - 1))
             return
         self.world.took_effect("wipe")

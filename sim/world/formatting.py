@@ -8,13 +8,12 @@ Invariant: every initial voter starts with the same snapshot, which names these 
 from collections.abc import Sequence
 from typing import Final
 
-from odradek.core.kernel.machine_settings import DYNAMIC_VOTERS
 from odradek.core.limits import Limits
 from odradek.core.metadata.snapshots import encode, file_of
 from odradek.core.quorum import features
 from odradek.core.quorum.image import Image
 from odradek.core.raft.ports import SnapshotId
-from odradek.core.raft.voters import Endpoint, ReplicaKey, Voter, voter_set
+from odradek.core.raft.voters import DYNAMIC_VOTERS, Endpoint, ReplicaKey, Voter, voter_set
 from odradek.core.types import NodeId
 from odradek.sim.plans.plan import QUORUM_PORT
 from odradek.sim.world.host import Host

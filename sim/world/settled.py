@@ -67,6 +67,12 @@ def has_same_metadata(hosts: list[Host]) -> bool:
     return len(positions) == 1 and all(metadata.log.durable == metadata.log.end for metadata in logs)
 
 
+def has_dynamic_voters(host: Host) -> bool:
+    """Whether a node that has loaded its metadata takes the voters from its metadata log."""
+    raft = host.node.broker.metadata.raft if host.node is not None else None
+    return raft is not None and raft.history.level > 0
+
+
 def quorum_survives_wipe(lost: Host, hosts: Iterable[Host]) -> bool:
     """Whether the quorum can survive the loss of this machine's disk.  A voter with a directory id then cannot vote, so
     the other voters must be a majority, even if voters are added meanwhile."""

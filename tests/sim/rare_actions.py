@@ -7,6 +7,7 @@ are, because it arranges the faults that they need.
 from odradek.sim.canaries.scene_builder import Scene
 from odradek.sim.plans.draw import with_changing_voters
 from odradek.sim.workloads.controllers import dedicated
+from odradek.sim.workloads.table import extended
 
 
 def cluster(seed, ms, partitions=1):
@@ -120,6 +121,19 @@ def added_voters(seed):
     return scene
 
 
+def converted_voters(seed):
+    """The leader loses power just after it has received the request to convert the voters. Later a voter loses its
+    disk, and is replaced."""
+    scene = cluster(seed, 14_000)
+    scene.plan = with_changing_voters(scene.plan)
+    scene.change(clients=())
+    scene.client("registrar", 500, free_ms=scene.plan.safety_ms, direct=True)
+    scene.plan = extended(scene.plan, ["conversion"])
+    scene.aimed(0, "receives UpdateFeatures", scene.rng.choice((0, 5000, 20_000)), "power", down_ms=100)
+    scene.fault(11_000, "wipe", down_ms=100)
+    return scene
+
+
 def late_commits_and_expiry(seed):
     """Members commit with their previous generation, and the offsets of a group without members expire."""
     scene = cluster(seed, 15_000, partitions=8)
@@ -147,6 +161,7 @@ TARGETS = {
         "KRaftSnapshot.Diverge",
     },
     added_voters: {"KRaftReconfig.Update"},
+    converted_voters: {"KRaftReconfig.Convert", "KRaftReconfig.Lose"},
     late_commits_and_expiry: {"commits of an old generation refused", "committed offsets whose time was over"},
 }
 """What each scene is meant to reach: actions and branches as `Module.name`, and situations by their counters."""

@@ -60,6 +60,7 @@ COUNTS = {
     "KRaft_two": (15_276, 1763, 20),
     "KRaft_wipe": (53_017, 4032, 15),
     "KRaftReconfig": (5043, 2133, 18),
+    "KRaftReconfig_convert": (18_745, 6429, 20),
     "KRaftReconfig_crash": (37_407, 4545, 22),
     "KRaftReconfig_hear": (18_418, 4860, 17),
     "KRaftReconfig_lose": (12_245, 3446, 15),

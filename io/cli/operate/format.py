@@ -23,7 +23,7 @@ from odradek.core.metadata.snapshots import encode, file_of
 from odradek.core.quorum import features
 from odradek.core.quorum.identity import Identity, id_bytes, new_identity
 from odradek.core.raft.ports import SnapshotId
-from odradek.core.raft.voters import Endpoint, ReplicaKey, Voter, VoterSet, voter_set
+from odradek.core.raft.voters import DYNAMIC_VOTERS, Endpoint, ReplicaKey, Voter, VoterSet, voter_set
 from odradek.core.security.sasl.records import UserScramCredentialRecord
 from odradek.core.types import NodeId
 from odradek.io.base.errors import Failed, Usage
@@ -36,8 +36,6 @@ from odradek.io.cli.shared.configured import NodeFile
 from odradek.io.cli.shared.terminal import Parser, run
 
 BEGINNING = SnapshotId(0, 0)
-DYNAMIC_VOTERS = 1
-"""The lowest `kraft.version` in which voters may change."""
 
 
 def main(argv: list[str]) -> int:

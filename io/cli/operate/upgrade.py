@@ -27,6 +27,7 @@ def upgrade(argv: list[str]) -> int:
         "Enable the new features after all nodes were upgraded.  Levels are never lowered: after this, older nodes "
         "cannot join the cluster.",
         "examples:\n  odradek cluster upgrade                      # all levels that the nodes support\n"
+        "  odradek cluster upgrade kraft.version=1      # convert fixed voters into a dynamic quorum\n"
         "  odradek cluster upgrade metadata.version=25 --dry-run",
     )
     parser.add_argument("features", metavar="FEATURE=LEVEL", type=pair, nargs="*")

@@ -5,6 +5,7 @@ from contextlib import AbstractContextManager, suppress
 from itertools import islice
 from typing import NamedTuple
 
+from odradek.core.raft.reconfig import FEATURE as QUORUM_FEATURE
 from odradek.core.wire.trash import DescribeTrashRequest
 from odradek.io.base.text import lasting, shown
 from odradek.io.client import Client, TopicPartition
@@ -145,6 +146,8 @@ def unregistering(node: str) -> DestructiveStep:
 
 
 def raising_levels(features: Collection[str]) -> DestructiveStep:
+    if list(features) == [QUORUM_FEATURE]:
+        return DestructiveStep("This makes the quorum dynamic: a voter with a new disk must be added again.")
     return DestructiveStep(f"This raises {named('feature', features)}: a release that lacks the level cannot join.")
 
 

@@ -205,11 +205,13 @@ def _metadata_follows_the_leader(sandbox: Sandbox) -> None:
     follower.respond()
     update = follower.leader.take(quorum.UpdateRaftVoterRequest, SOON_MS)
     sandbox.expect("the port in UpdateRaftVoter", update.body.listeners[0].port, QUORUM_PORT)
-    successor = quorum.CurrentLeader(leader_id=2, leader_epoch=follower.epoch + 1, host="peer0", port=QUORUM_PORT)
+    successor = quorum.CurrentLeader(leader_id=9, leader_epoch=follower.epoch + 1, host="peer0", port=QUORUM_PORT)
     update.respond(quorum.UpdateRaftVoterResponse(error_code=ErrorCode.FENCED_LEADER_EPOCH, current_leader=successor))
     position = result_of(follower.leader.take(fetch.FetchRequest).body)
     sandbox.expect(
-        "the epoch of a fetch at the new leader's address", position.current_leader_epoch, follower.epoch + 1
+        "the epoch of a fetch at the address of a leader that is in no known voter set",
+        position.current_leader_epoch,
+        follower.epoch + 1,
     )
 
 

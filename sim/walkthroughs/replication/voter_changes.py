@@ -2,13 +2,17 @@
 
 from typing import Any
 
+from odradek.core.cluster.introduction import Introduction
 from odradek.core.errors import ErrorCode
+from odradek.core.quorum.era import EraRecord
 from odradek.core.wire import quorum
 from odradek.core.wire.cluster import DescribeClusterRequest
 from odradek.core.wire.features import UpdateFeaturesRequest
+from odradek.core.wire.structs import encode_struct
 from odradek.core.wire.versions import ApiVersionsRequest, SupportedFeatureKey
 from odradek.sim.plans.plan import QUORUM_PORT
 from odradek.sim.walkthroughs.replication.peers import (
+    CLUSTER_ID,
     NODE,
     SOON_MS,
     Caller,
@@ -104,6 +108,25 @@ def _refuse_unfit_newcomer(leader: ModelledLeader, newcomer: Newcomer, addition:
     leader.compare()
 
 
+def _follow_a_moved_voter(leader: ModelledLeader, admin: Caller, node: int) -> None:
+    """The voter reports a new address, where first another node responds, and then the voter itself."""
+    sandbox = leader.sandbox
+    new_machine = Newcomer(sandbox, 9)
+    update = _voter_change(quorum.UpdateRaftVoterRequest, node, current_leader_epoch=leader.epoch, host=host_of(9))
+    for responder, expected_host in ((0, host_of(node)), (node, host_of(9))):
+        introduction = Introduction(
+            cluster_id=CLUSTER_ID, node_id=responder, directory_id=directory_of(responder), era=EraRecord()
+        )
+        new_machine.versions.introduction = encode_struct(introduction, 0)
+        response = admin.expect(update, ErrorCode.REQUEST_TIMED_OUT)
+        sandbox.expect("the leader's host in an UpdateRaftVoter response", response.current_leader.host, host_of(NODE))
+        sandbox.sleep(SOON_MS)
+        hosts = [voter.host for voter in admin.expect(DescribeClusterRequest(endpoint_type=2)).brokers]
+        sandbox.expect("the addresses of the voters", hosts, [*map(host_of, range(node)), expected_host])
+    leader.read_log()
+    leader.compare()
+
+
 def _voters_come_and_go(sandbox: Sandbox) -> None:
     """A controller becomes a voter only if it responds, supports the quorum's version and has caught up. A new voter
     set counts at once, and no other change begins before it is committed. A leader that removes itself leads until
@@ -152,14 +175,7 @@ def _voters_come_and_go(sandbox: Sandbox) -> None:
         expect_delay(sandbox, "the response to AddRaftVoter", sent_ms, 400 if waits else SOON_MS)
         leader.catch_up(0, node)
 
-    begin(
-        _voter_change(quorum.UpdateRaftVoterRequest, 4, current_leader_epoch=leader.epoch, host="moved"), leader.voters
-    )
-    sandbox.expect(
-        "the leader's address in an UpdateRaftVoter response", admin.receive(0).current_leader.host, host_of(NODE)
-    )
-    hosts = [voter.host for voter in admin.expect(DescribeClusterRequest(endpoint_type=2)).brokers]
-    sandbox.expect("the addresses of the voters", hosts, [*map(host_of, range(4)), "moved"])
+    _follow_a_moved_voter(leader, admin, 4)
     leader.catch_up(0, 2)
     begin(_voter_change(quorum.RemoveRaftVoterRequest, 4), [0, 1, 2, 3])
     commit(4, 2, 3)

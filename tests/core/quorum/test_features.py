@@ -85,7 +85,7 @@ def test_a_level_is_raised_once_every_broker_knows_it(cluster: Any) -> None:
     ("wanted", "kind", "words"),
     [
         ([("g", 1), ("x", 1)], 1, "This release does not have the feature"),
-        ([("g", 1), ("quorum", 0)], 1, "It has level 1 since the cluster was formatted"),
+        ([("g", 1), ("quorum", 0)], 1, "is never lowered"),
         ([("g", 1), ("f", 6)], 1, "supports levels 3 to 5"),
         ([("f", 0)], 3, "supports levels 3 to 5"),
         ([("f", 3)], 2, "never lowered"),

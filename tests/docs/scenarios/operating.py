@@ -48,7 +48,7 @@ def cluster(page):
         for n in 2 3; do
             sed "s/node.id=1/node.id=$n/; /^listeners/s/127.0.0.1/127.0.0.$n/g; /^log.dirs/s/$/-$n/" \\
                 node1.properties > node$n.properties
-            odradek format --config node$n.properties --cluster-id "$CLUSTER_ID"
+            odradek format --config node$n.properties --cluster-id "$CLUSTER_ID" --initial-controllers "$VOTERS"
             odradek serve --config node$n.properties &
         done
     """)
@@ -58,6 +58,11 @@ def cluster(page):
     page.shell("kill -9 $(jobs -p | head -1); echo after | odradek produce events")
     assert "ReplicationFactor: 3" in page.shell("odradek topic describe events")
     assert page.shell("odradek consume events -e") == "before\nafter\n"
+    page.stop_servers()
+
+    page.cluster()
+    assert "kraft.version was upgraded to 1." in page.run("Converting fixed voters")
+    assert "Removed" in page.shell("odradek cluster remove-controller 3")
 
 
 def cores(page):

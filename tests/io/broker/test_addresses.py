@@ -69,3 +69,20 @@ def test_an_advertised_listener_gets_the_name_of_the_machine_and_the_port_of_its
 def test_a_single_node_advertises_the_host_name_of_its_listener(sockets, host, told):
     config = placed(parse_broker({"listeners": f"PLAINTEXT://{host}:0"}), sockets[:1], [])
     assert [one.host for one in config.advertised_listeners] == told
+
+
+@pytest.mark.parametrize(("host", "advertised"), [("", ("node1", 19093)), ("127.0.0.1", None)])
+def test_a_fixed_voter_without_a_host_advertises_its_entry_among_the_voters(host, advertised):
+    settings = {
+        "node.id": "1",
+        "process.roles": "controller",
+        "listeners": f"CONTROLLER://{host}:9093",
+        "controller.listener.names": "CONTROLLER",
+        "controller.quorum.voters": "1@node1:19093,2@node2:19093,3@node3:19093",
+    }
+
+    with socket.create_server(("127.0.0.1", 0)) as sock:
+        config = placed(parse_broker(settings), [], [sock])
+        bound = sock.getsockname()
+
+    assert controller_endpoints(config) == (Endpoint("CONTROLLER", *(advertised or bound)),)

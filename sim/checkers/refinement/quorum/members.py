@@ -10,7 +10,7 @@ from odradek.core.log.log import Log
 from odradek.core.metadata.metadata_log import MetadataLog
 from odradek.core.raft.ballot import ELECTION_FILE, VoteState, decode_election
 from odradek.core.raft.raft import Raft
-from odradek.core.raft.voters import ReplicaKey, VoterSet
+from odradek.core.raft.voters import NO_DIRECTORY, ReplicaKey, VoterSet
 from odradek.sim.checkers.refinement.past import Past
 from odradek.sim.checkers.refinement.quorum.messages import Message
 from odradek.sim.world.host import Host
@@ -120,7 +120,11 @@ class Members:
 
     def name_of(self, key: ReplicaKey) -> Value:
         """Return the name of a replica that the core identifies by its key."""
-        return key.id if self.are_voters_fixed else self._by_directory[key.directory]
+        if self.are_voters_fixed:
+            return key.id
+        if key.directory == NO_DIRECTORY:  # The voters are not converted yet.
+            return next(member.name for member in self if member.host.config().node_id == key.id)
+        return self._by_directory[key.directory]
 
     def names_of(self, keys: Iterable[ReplicaKey]) -> frozenset[Value]:
         return frozenset(map(self.name_of, keys))

@@ -61,7 +61,9 @@ class QuorumTie(Tie):
         """The end offset of the snapshot with which the quorum was last recovered, or 0."""
         self.mappings.append(RestoredVoterMapping(self.members, self.world))
         if plan.voters:
-            self.mappings.append(ReconfigMapping(self.members, self.world, frozenset(plan.voters)))
+            self.mappings.append(
+                ReconfigMapping(self.members, self.world, frozenset(plan.voters), plan.converts_voters)
+            )
         else:
             self.mappings.append(KRaftMapping(self.members, self.world))
         if plan.voters or any(SNAPSHOT_LIMIT in life.limits for node in plan.nodes for life in node.lives):

@@ -31,10 +31,11 @@ ACTS: Final = frozenset({"add", "remove", "update", "lose", "crash", "hear"})
 
 
 @lru_cache(maxsize=16)
-def module(replicas: frozenset[str], first: frozenset[str]) -> Spec:
+def module(replicas: frozenset[str], first: frozenset[str], begins_fixed: bool = False) -> Spec:
     """The specification for some replicas; its coverage counts over all runs of this process."""
     path = Path(specs.__path__[0]) / "KRaftReconfig.tla"
-    given = {"Replicas": replicas, "None": NOBODY, "First": first, "Runners": replicas, "Acts": ACTS}
+    acts = ACTS | {"convert"} if begins_fixed else ACTS
+    given = {"Replicas": replicas, "None": NOBODY, "First": first, "Runners": replicas, "Acts": acts}
     return Spec.load(path, read_config(path.with_suffix(".cfg")), given)
 
 
@@ -56,16 +57,20 @@ class Records(NamedTuple):
 
 
 class ReconfigMapping(LogMapping):
-    """This class compares all replicas with KRaftReconfig. `first_voters` are those with which the quorum began."""
+    """This class compares all replicas with KRaftReconfig. `first_voters` are those with which the quorum began.
+    With `begins_fixed`, they are in no log until they are converted."""
 
     module = "KRaftReconfig"
     promises = ("LeaderCompleteness", "ElectionSafety", "CommittedIsKept")
 
-    def __init__(self, members: Members, world: World, first_voters: frozenset[str]) -> None:
-        spec = module(members.names, first_voters)
+    def __init__(
+        self, members: Members, world: World, first_voters: frozenset[str], begins_fixed: bool = False
+    ) -> None:
+        spec = module(members.names, first_voters, begins_fixed)
         super().__init__(members, LabelledWalk(spec, "voters", world.count, ("led", "committed"), ("leads", "lost")))
         self._world = world
         self._first_voters = first_voters
+        self._begins_fixed = begins_fixed
         self._committed = Records((), ())
         self._winners: dict[Value, frozenset[Value]] = {}
         """The replicas that have won an election and not yet written their first record, each with its voters."""
@@ -96,7 +101,7 @@ class ReconfigMapping(LogMapping):
 
     def _read_records(self, member: Member) -> Records:
         """Return the first record of each leader, and the voter sets. The very first voter set counts as part of its
-        leader's first record."""
+        leader's first record, unless a conversion has written it."""
         log = member.log
         (superseded_at, _), *voter_sets = member.raft.history.entries
         begins = max(log.start, superseded_at + 1)  # The log may still have records that a snapshot covers.
@@ -109,7 +114,7 @@ class ReconfigMapping(LogMapping):
             if begins <= offset < log.end and epoch != last_epoch
         }
         written = [(offset, self.members.names_in(voters)) for offset, voters in voter_sets if offset >= begins]
-        if written and not values:
+        if written and not values and not self._begins_fixed:
             first_set_at, first_set = written.pop(0)
             leader_at = max([offset for offset in by_offset if offset < first_set_at])
             by_offset[leader_at] = record(by_offset[leader_at]["epoch"], first_set)
@@ -131,8 +136,8 @@ class ReconfigMapping(LogMapping):
                 self.perform(member, "Elect", self._winners.pop(member.name))
             case "Add" | "Remove", (key,):
                 self.perform(member, label, self.members.name_of(key))
-            case "Update", ():
-                self.perform(member, "Update")
+            case "Update" | "Convert", ():
+                self.perform(member, label)
             case "AdvanceHw", (offset, _) if below(offset) > self.entry(member, "high"):
                 self._commit(member, below(offset))
             case "HearHw", (offset,):
@@ -207,7 +212,7 @@ class ReconfigMapping(LogMapping):
     def replace(self, lost: Value, member: Member) -> None:
         """Take the action Lose for the replica `lost`, and add the member under its new name."""
         self.walk.perform(lost, "Lose", (lost,))
-        self.walk.add_node(module(self.members.names, self._first_voters), member.name)
+        self.walk.add_node(module(self.members.names, self._first_voters, self._begins_fixed), member.name)
 
     def recover_quorum(self, survivor: Member, snapshot: SnapshotId) -> None:
         """Take the action RecoverQuorum. The snapshot counts as one record, which has the new voter set."""
