@@ -76,10 +76,22 @@ RECOVERY_KEEPS_THE_LEVEL: Final = (
 )
 """With these edits, a recovery of the quorum raises no feature level."""
 
+READ_BACKS_TAKE_TURNS: Final = (
+    Edit("odradek.core.features.tiering.inspections", ">= self.goal or", ">= self.goal or self._chunks_read >= 64 or"),
+    Edit("odradek.core.features.tiering.read_backs", "is_first=not is_next_task", "is_first=False"),
+)
+"""With these edits, a partition goes to the back of its queue whenever 64 chunks of it were read from the bucket."""
+
 RELAPSES: Final[dict[str, Relapse]] = {
     "registration-is-always-late": _without(
         "core.cluster.links", "elif now.mono < request.close_at:", "elif False:", "NodeServes"
     ),
+    "move-of-many-partitions-never-ends": _without(
+        "core.features.tiering.read_backs",
+        "if self.is_idle else 0",
+        "if not self._is_running else 0",
+        "MovesEndOnASlowLine",
+    )._replace(later_fixes=READ_BACKS_TAKE_TURNS),
     "move-erases-what-the-bucket-lacks": _without(
         "core.kernel.discards", "if any(hooks.holds_log(", "if any(False and hooks.holds_log(", "LastCopyKept"
     )._replace(later_fixes=(Edit("odradek.core.quorum.gate", "if not state.removing or", "if True or"),)),

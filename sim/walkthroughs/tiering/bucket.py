@@ -19,7 +19,7 @@ from odradek.core.events import UNAVAILABLE, ObjectDone, ObjectFailed
 from odradek.core.features.tiering import formats, names
 from odradek.core.features.tiering.feature import TIERING
 from odradek.core.log.tier import CACHE, Tier
-from odradek.core.types import MS
+from odradek.core.types import MS, Instant
 from odradek.sim.walkthroughs.cluster import SandboxCluster, Settings
 from odradek.sim.walkthroughs.metrics import label_text
 from odradek.sim.walkthroughs.sandbox import Sandbox
@@ -79,6 +79,10 @@ class ScriptedBucket(SimulatedBucket):
         self.held: list[Callable[[], None]] = []
         """For each request that `hold` keeps back, the function that lets it go on."""
         self._holds = ("", "")
+        self.bytes_per_second = 0
+        """The bandwidth with which each node gets objects; 0 if it has no limit. The gets of a node wait for each
+        other, and that wait causes no timeout."""
+        self._line_free_at: dict[str, Instant] = {}
 
     def hold(self, operation: str, suffix: str) -> None:
         """Until `release`, keep back one operation on the names with this suffix."""
@@ -121,11 +125,21 @@ class ScriptedBucket(SimulatedBucket):
             return
         why = self.failure_of(request) if self.failure_of else ""
         if not why:
-            super().submit(effect, disk, timeout_ms)
+            self._submit_over_line(effect, disk, timeout_ms)
             return
         life = disk.life
         failure = ObjectFailed(effect.then, why)
         self.world.after(20 * MS, disk.name, lambda: disk.deliver(failure) if disk.life == life else None)
+
+    def _submit_over_line(self, effect: ObjectEffect, disk: TimedDisk, timeout_ms: int) -> None:
+        submit = partial(super().submit, effect, disk, timeout_ms)
+        if not self.bytes_per_second or not isinstance(effect, GetObject):
+            submit()
+            return
+        now, life = self.world.now, disk.life
+        begins_at = max(now, self._line_free_at.get(disk.name, 0))
+        ends_at = self._line_free_at[disk.name] = begins_at + effect.size * 1000 * MS // self.bytes_per_second
+        self.world.after(ends_at - now, disk.name, lambda: submit() if disk.life == life else None)
 
     def sent(self, operation: str, suffix: str = "", since_ms: int = 0) -> list[BucketRequest]:
         """Return the requests of one operation for the names with this suffix."""

@@ -7,6 +7,7 @@ from typing import Any, Final
 from odradek.core.errors import ErrorCode
 from odradek.core.events import DENIED
 from odradek.core.features.tiering import description, names
+from odradek.core.wire import placement
 from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.walkthroughs.tiering.bucket import LOST_LINE
 from odradek.sim.walkthroughs.tiering.client import (
@@ -19,6 +20,7 @@ from odradek.sim.walkthroughs.tiering.client import (
     TASKS_MS,
     TIERED_TOPIC,
     TOPIC,
+    UPLOAD_INTERVAL,
     TieredClient,
 )
 from odradek.sim.walkthroughs.tiering.recovery import ClusterWithController, objects_of
@@ -99,7 +101,7 @@ def _check_late_misses(client: TieredClient) -> None:
 
 
 def large_losses_are_followed_to_their_end(sandbox: Sandbox) -> None:
-    """A broker reads back more chunks than fit into one inspection, and notices when all of them have returned. It
+    """A broker reads back more chunks than one recheck does, and notices when all of them have returned. It
     deletes none of them during a dispute."""
     count = 80
     of_topic = {"segment.bytes": 20 * BATCH_BYTES}
@@ -160,3 +162,42 @@ def new_replicas_wait_for_producers(sandbox: Sandbox) -> None:
     client.move(("switched", 0), 3)
     client.append(("switched", 0), batch, None, **producer | {"base_sequence": 2})
     sandbox.expect("the log lines about lost producers", cluster.logged("uploaded producers are lost"), [])
+
+
+def moves_end_on_a_slow_line(sandbox: Sandbox) -> None:
+    """A reassignment of many partitions ends although some wait over 10 minutes for their reading. The new broker
+    downloads each record once, and reports the long wait."""
+    partitions, batches = 12, 66
+    settings = SLOW_TASKS | {"default.replication.factor": 1, "min.insync.replicas": 1, UPLOAD_INTERVAL: 5000}
+    settings |= {DESCRIPTION_INTERVAL: 0, "replica.fetch.wait.max.ms": 10_000}
+    client = TieredClient(sandbox, None, settings, 2, {"tier_chunk_bytes": BATCH_BYTES})
+    cluster, bucket = client.cluster, client.bucket
+
+    def reassign(broker: int) -> None:
+        moves = tuple(
+            placement.ReassignablePartition(partition_index=at, replicas=(broker,)) for at in range(partitions)
+        )
+        topics = (placement.ReassignableTopic(name=TOPIC, partitions=moves),)
+        client.succeed(placement.AlterPartitionReassignmentsRequest(topics=topics))
+
+    def replicas() -> set[tuple[int, ...]]:
+        return {state.replicas for state in cluster.image.topics[TOPIC].partitions}
+
+    client.create_topic(TOPIC, partitions)
+    reassign(1)
+    sandbox.eventually("the first replicas", replicas, {(1,)})
+    client.configure(TOPIC, {ENABLE: "true"})
+    for index in list(range(partitions)) * batches:
+        client.produce((TOPIC, index), 1, 330)
+    tiers = cluster.image.tiers
+    sandbox.eventually("the uploads", lambda: [tier.end for tier in tiers.values()], [batches] * partitions, MINUTE_MS)
+
+    bucket.bytes_per_second = 350
+    reassign(2)
+    sandbox.eventually("the replicas after the move", replicas, {(2,)}, 20 * MINUTE_MS)
+    downloads = [request for request in bucket.sent("get", ".log") if request.node == "w2"]
+    sandbox.expect("the chunks that the new broker has read", len(downloads), partitions * batches)
+    sandbox.require(cluster.logged("records stay on a disk until"), "the long wait is not logged")
+    bucket.bytes_per_second = 0
+    old_logs = cluster.running["w1"].broker.store.logs
+    sandbox.eventually("the old logs", lambda: [log for log in old_logs.values() if log.tier], [], 5 * MINUTE_MS)

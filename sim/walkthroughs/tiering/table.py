@@ -62,5 +62,6 @@ SCRIPTS: Final[ScriptsByFeature] = {
         partial_outages.reports_end_with_their_topics,
         partial_outages.restarted_broker_deletes_with_care,
         recovery.replaced_uploads_are_not_adopted,
+        long_problems.moves_end_on_a_slow_line,
     ),
 }
