@@ -62,7 +62,7 @@ class Inspection(ABC):
         self._downloads = Downloads(queue, for_inspection=True)
         self._window = 1
         """How many chunks are requested ahead of the one that holds `offset`."""
-        self._intact: set[ChunkEntry] = set()
+        self._intact: list[ChunkEntry] = []
         """The chunks that were read with the right checksum, and that `offset` has not passed."""
         self._chunks_read = 0
         self._dependent_offsets = (tier.start, tier.end)
@@ -144,7 +144,7 @@ class Inspection(ABC):
             if not download.failure:
                 self._read_ahead(OffsetInterval(chunk.next, upto))
             raise Awaited(download)
-        self._intact = {later for later in self._intact if later.next > chunk.next}
+        self._intact = [later for later in self._intact if later.next > chunk.next]
         self._chunks_read += 1
         self._window = next_window(self._window, self.evidence.checks.broker.limits)
         self.evidence.losses.remove(chunk.base, chunk.next)
@@ -160,7 +160,7 @@ class Inspection(ABC):
 
     def _check(self, chunk: ChunkEntry, download: ChunkDownload, data: Buffer, now: Now, out: Out) -> None:
         check_chunk(chunk, data)
-        self._intact.add(chunk)
+        self._intact.append(chunk)
         download.finish(now, out)
 
 
