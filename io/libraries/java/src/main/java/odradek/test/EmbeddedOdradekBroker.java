@@ -78,7 +78,7 @@ public final class EmbeddedOdradekBroker implements EmbeddedKafkaBroker {
         return this;
     }
 
-    @Override
+    /** Sets the time that {@code addTopics} may take. The interface of spring-kafka-test 3.1 lacks this method. */
     public EmbeddedOdradekBroker adminTimeout(int seconds) {
         adminTimeoutSeconds = seconds;
         return this;
