@@ -12,6 +12,7 @@ PORT_MAX: Final = 65_535
 
 _HOST: Final = r"[^\s\x00-\x1f/,\[\]]{1,255}"
 _FORM: Final = re.compile(rf"(?:\[({_HOST})\]|({_HOST}))?:0{{0,9}}([0-9]{{1,5}})")
+_NOT_IN_A_HOST: Final = re.compile(r"[^0-9a-zA-Z%._:-]")
 
 
 class Address(NamedTuple):
@@ -34,6 +35,17 @@ def parse_address(text: str, default_port: int | None = None) -> Address | None:
         return None
     host, port = match[1] or match[2] or "", int(match[3])
     return Address(host, port) if port <= PORT_MAX and host.count(":") != 1 else None
+
+
+def why_invalid_host(host: str) -> str:
+    """Return why Kafka would refuse this host in a setting or an option, or "" if it would not.
+
+    `parse_address` accepts more, because the metadata of a cluster may have any host that an earlier release accepted.
+    """
+    found = _NOT_IN_A_HOST.search(host)
+    if found is None:
+        return ""
+    return f"{host[:80]!a} cannot be a host, because it has {found[0]!a}: write a host name or an IP address"
 
 
 def without_protocol(text: str) -> str:

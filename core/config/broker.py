@@ -119,7 +119,7 @@ _NODE = (
         None,
         "The addresses that clients are told to connect to: NAME://host:port for any of the listeners. For a listener "
         "that is not named here, a client is told the host name in listeners, or else the address that it connected "
-        "to. An empty host is the name of this machine.",
+        "to. An empty host is the name of this machine; in a cluster it is the canonical name, as in Kafka.",
     ),
     _text(
         "listener.security.protocol.map",

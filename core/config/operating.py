@@ -5,7 +5,7 @@ Invariant: the HTTP listener is off unless it is set, and on the loopback addres
 
 from typing import Final
 
-from odradek.core.config.address import Address, parse_address
+from odradek.core.config.address import Address, parse_address, why_invalid_host
 from odradek.core.config.setting import ConfigError, ConfigType, Setting, shown
 
 LEVELS: Final = ("debug", "info", "warning", "error")
@@ -82,4 +82,6 @@ def http_address(text: str) -> Address:
         raise ConfigError(
             "http.listener", f"{shown(text)!a} is not PORT or HOST:PORT, such as 9404, 0.0.0.0:9404 or [::1]:9404"
         )
+    if why := why_invalid_host(found.host):
+        raise ConfigError("http.listener", why)
     return Address(found.host or "127.0.0.1", found.port)

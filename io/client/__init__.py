@@ -161,9 +161,8 @@ class Client(AdminMethods):
     def twin(self, deadline_s: float, patience_s: float, address: Address | None = None) -> "Client":
         """Make a client with the same credentials and its own connections, for use in another thread. With `address`,
         that broker is its only bootstrap server."""
-        twin = Client(
-            str(self._bootstrap_servers[0]), client_id=self.client_id, patience_s=patience_s, deadline_s=deadline_s
-        )
+        # The servers are set afterwards, because the constructor may refuse an address that a broker advertises.
+        twin = Client("localhost", client_id=self.client_id, patience_s=patience_s, deadline_s=deadline_s)
         twin.security, twin._security = self.security, self._security
         twin._bootstrap_servers = self._bootstrap_servers if address is None else (address,)
         twin.origin = self.origin

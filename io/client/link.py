@@ -16,7 +16,7 @@ from time import monotonic
 from typing import TYPE_CHECKING, Generic, NamedTuple, TypeVar, cast, overload
 
 from odradek.core.config.address import Address as Address  # noqa: PLC0414 - the client exports it
-from odradek.core.config.address import parse_address, without_protocol
+from odradek.core.config.address import parse_address, why_invalid_host, without_protocol
 from odradek.core.errors import ErrorCode
 from odradek.core.types import CLI_SOFTWARE, VERSION
 from odradek.core.wire.compile import decoder
@@ -27,6 +27,7 @@ from odradek.core.wire.refusal import entries
 from odradek.core.wire.registry import APIS, NAMES
 from odradek.core.wire.schema import shape
 from odradek.core.wire.versions import ApiVersionsRequest, ApiVersionsResponse
+from odradek.io.base.connecting import connect
 from odradek.io.base.errors import reason as reason  # noqa: PLC0414 - it is exported
 from odradek.io.base.notices import NOTICEABLE_S, notify
 from odradek.io.client.errors import ClientError, Garbled, NotAuthenticated, TimedOut, Unreachable, Unsupported, check
@@ -87,6 +88,8 @@ def _address(text: str) -> Address:
     address = parse_address(without_protocol(text), DEFAULT_PORT)
     if address is None or not address.port:
         raise ValueError(f"{text!r} is not the address of a broker: use HOST:PORT")
+    if why := why_invalid_host(address.host):
+        raise ValueError(why)
     return Address(address.host or "localhost", address.port)
 
 
@@ -160,7 +163,7 @@ class Link:
         the client checks whether the broker requires SASL."""
         try:
             wait_s = self._deadline.bound(min(CONNECT_TIMEOUT_S, self._deadline.wait_s_max), f"connecting to {address}")
-            self._socket = socket.create_connection(address, wait_s)
+            self._socket = connect(address, wait_s)
             self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         except UnicodeError:
             raise Unreachable(f"cannot connect to {address}: this is not a host name", retriable=False) from None

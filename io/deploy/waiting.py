@@ -6,12 +6,12 @@ Each exits with 0 as soon as its check passes, and with 1 and the last failure w
 
 import argparse
 import os
-import socket
 import sys
 from collections.abc import Callable
 from time import monotonic
 from urllib.parse import urlsplit
 
+from odradek.io.base.connecting import connect
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.http.endpoint import HttpEndpoint, Policy
 from odradek.io.base.http.exchange import NoResponse
@@ -87,7 +87,7 @@ def _check_variable(args: argparse.Namespace) -> None:
 
 
 def _check_port(args: argparse.Namespace) -> None:
-    socket.create_connection((args.host, args.port), ATTEMPT_S).close()
+    connect((args.host, args.port), ATTEMPT_S).close()
 
 
 def _check_web_server(args: argparse.Namespace) -> None:

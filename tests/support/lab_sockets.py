@@ -4,9 +4,7 @@ Whenever the client would wait, the cluster runs instead.  This works for one th
 """
 
 import errno
-import socket
 from importlib import import_module
-from types import SimpleNamespace
 
 import pytest
 
@@ -96,11 +94,7 @@ def wall_ms(cluster: LabCluster) -> int:
 def connect(monkeypatch: pytest.MonkeyPatch, cluster: LabCluster) -> Client:
     """Wait until the cluster is ready, lead all clients and commands of this test to it, and return a client."""
     assert cluster.run(60_000, lambda: cluster.ready)
-    sockets = SimpleNamespace(**vars(socket))
-    patch_for_own_threads(
-        monkeypatch, sockets, "create_connection", lambda address, _: LabSocket(cluster, address.port)
-    )
-    monkeypatch.setattr(link, "socket", sockets)
+    patch_for_own_threads(monkeypatch, link, "connect", lambda address, _: LabSocket(cluster, address.port))
     clock = {
         "monotonic": lambda: cluster.mono / 1e9,
         "time": lambda: wall_ms(cluster) / 1000,

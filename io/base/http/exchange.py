@@ -15,6 +15,7 @@ from http.client import HTTPConnection, HTTPException, HTTPResponse, HTTPSConnec
 from typing import Self
 from urllib.parse import SplitResult, urlsplit
 
+from odradek.io.base.connecting import connect
 from odradek.io.base.errors import reason
 from odradek.io.base.http.replies import RETRIABLE_STATUSES, Reply
 from odradek.io.base.http.urls import address_of, login_of, origin_of
@@ -112,10 +113,13 @@ def _connection(
 ) -> HTTPConnection:
     _, host, port = origin_of(proxy or server)
     if server.scheme != "https":
-        return HTTPConnection(host or "", port, timeout=timeout_s)
-    connection = HTTPSConnection(host or "", port, timeout=timeout_s, context=trust)
-    if proxy is not None:
-        connection.set_tunnel(address_of(server), headers=_proxy_login(proxy))
+        connection = HTTPConnection(host or "", port, timeout=timeout_s)
+    else:
+        connection = HTTPSConnection(host or "", port, timeout=timeout_s, context=trust)
+        if proxy is not None:
+            connection.set_tunnel(address_of(server), headers=_proxy_login(proxy))
+    # `http.client` has no public way to replace the function that opens its socket.
+    vars(connection)["_create_connection"] = lambda address, *_: connect(address, timeout_s)
     return connection
 
 

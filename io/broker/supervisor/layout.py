@@ -97,14 +97,16 @@ def _require_unsecured(config: BrokerConfig, properties: Mapping[str, str]) -> N
 def _own_settings(first: BrokerConfig, number: int, port_step: int, free_port: FreePort) -> dict[str, str]:
     node_id, shift = first.node_id + number * ID_STEP, number * port_step
     opened = [configured._replace(port=_moved(configured.port, shift, free_port)) for configured in first.listeners]
-    advertised = {bound.name: bound._replace(host=reachable(bound)) for bound in opened}
+    advertised = {bound.name: bound for bound in opened}
     for configured_listener in first.advertised_listeners:
         port = (
             _moved(configured_listener.port, shift, free_port)
             if configured_listener.port
             else advertised[configured_listener.name].port
         )
-        advertised[configured_listener.name] = Listener(configured_listener.name, reachable(configured_listener), port)
+        advertised[configured_listener.name] = configured_listener._replace(port=port)
+    for name, listener in advertised.items():
+        advertised[name] = listener._replace(host=reachable(listener, canonical=not first.alone))
     own = {"node.id": str(node_id), "log.dirs": first.log_dirs[0]}
     if number == 0:
         opened += first.controller_listeners

@@ -16,7 +16,7 @@ import re
 import sys
 from random import Random
 
-from odradek.core.config.address import parse_address
+from odradek.core.config.address import parse_address, why_invalid_host
 from odradek.core.config.node import CONTROLLER_ROLE
 from odradek.core.configs import BrokerConfig
 from odradek.core.metadata.snapshots import encode, file_of
@@ -214,6 +214,8 @@ def _initial_voters(text: str, listener: str) -> VoterSet:
         directory_id = id_bytes(directory)
         if not (_is_number(number, 2**31 - 1) and parsed and parsed.host and directory_id is not None):
             raise Usage(f"--initial-controllers: {entry[:80]!r} is not ID@HOST:PORT:DIRECTORY")
+        if why := why_invalid_host(parsed.host):
+            raise Usage(f"--initial-controllers: {why}")
         if int(number) in voters:
             raise Usage(f"--initial-controllers: node {number} is named twice")
         endpoint = Endpoint(listener, *parsed)

@@ -5,6 +5,7 @@ from random import Random
 import pytest
 
 from odradek.core.config.address import Address, parse_address, without_protocol
+from odradek.core.configs import ConfigError, parse_broker
 
 
 @pytest.mark.parametrize(
@@ -52,3 +53,32 @@ def test_any_text_is_refused_or_read_back_from_its_own_spelling():
     found = [one for text in texts for port in (None, 1) if (one := parse_address(text, port))]
     assert len(found) > 300
     assert all(isinstance(one, Address) and parse_address(str(one)) == one for one in found)
+
+
+@pytest.mark.parametrize("host", ["${HOST_IP}", "$(POD_IP)", "<your-host>", "{{host}}", "*", '"kafka"', "käfka"])
+@pytest.mark.parametrize(
+    ("setting", "form"),
+    [
+        ("listeners", "PLAINTEXT://{}:9092"),
+        ("advertised.listeners", "PLAINTEXT://{}:9092"),
+        ("controller.quorum.voters", "0@{}:9093"),
+        ("controller.quorum.bootstrap.servers", "{}:9093"),
+        ("http.listener", "{}:9404"),
+    ],
+)
+def test_a_setting_refuses_what_cannot_be_a_host(setting, form, host):
+    with pytest.raises(ConfigError, match="cannot be a host") as refusal:
+        parse_broker({setting: form.format(host)})
+
+    assert refusal.value.name == setting
+
+
+@pytest.mark.parametrize("host", ["", "kafka_1.Example-2.com.", "10.0.0.1", "[::1]", "[fe80::1%eth0]"])
+def test_a_setting_accepts_the_hosts_that_kafka_accepts(host):
+    (listener,) = parse_broker({"advertised.listeners": f"PLAINTEXT://{host}:9092"}).advertised_listeners
+
+    assert listener.host == host.strip("[]")
+
+
+def test_an_address_that_an_earlier_release_has_stored_can_still_be_read():
+    assert parse_address("${HOST_IP}:9093") == ("${HOST_IP}", 9093)

@@ -6,7 +6,9 @@ import pytest
 
 from odradek.core.configs import Listener, parse_broker
 from odradek.core.raft.voters import Endpoint
-from odradek.io.broker.addresses import controller_endpoints, introduction, placed
+from odradek.io.broker.addresses import canonical_name, controller_endpoints, introduction, placed
+from odradek.io.broker.supervisor.layout import layout
+from tests.support.patches import patch_for_own_threads
 
 SEVERAL = {
     "node.id": "1",
@@ -16,6 +18,40 @@ SEVERAL = {
     "controller.quorum.voters": "1@a:1,2@b:1",
     "advertised.listeners": "B://outside:9",
 }
+
+
+FULL_NAME = "kafka-1.kafka.example"
+
+
+class Resolver:
+    """The resolver of a machine with the host name `kafka-1`. It records the names that are looked up."""
+
+    def __init__(self):
+        self.addresses = {"kafka-1": ["fd00::1", "127.0.1.1"], FULL_NAME: ["127.0.1.1"]}
+        self.names = {"127.0.1.1": FULL_NAME}
+        self.looked_up = []
+
+    def getaddrinfo(self, name, port, **options):
+        self.looked_up.append(name)
+        if name not in self.addresses:
+            raise socket.gaierror
+        return [(0, 0, 0, "", (address, port)) for address in self.addresses[name]]
+
+    def getnameinfo(self, address, flags):
+        if address[0] not in self.names:
+            raise socket.gaierror
+        return self.names[address[0]], "0"
+
+
+@pytest.fixture(autouse=True)
+def resolver(monkeypatch):
+    canonical_name.cache_clear()
+    resolver = Resolver()
+    patch_for_own_threads(monkeypatch, socket, "gethostname", lambda: "kafka-1")
+    patch_for_own_threads(monkeypatch, socket, "getaddrinfo", resolver.getaddrinfo)
+    patch_for_own_threads(monkeypatch, socket, "getnameinfo", resolver.getnameinfo)
+    yield resolver
+    canonical_name.cache_clear()
 
 
 @pytest.fixture
@@ -28,7 +64,7 @@ def sockets():
 
 def test_one_of_several_tells_of_itself_what_the_others_do(sockets):
     config = placed(parse_broker(SEVERAL), sockets[:2], sockets[2:])
-    here = socket.gethostname()
+    here = FULL_NAME
     ports = [sock.getsockname()[1] for sock in sockets]
 
     assert config.listeners == (Listener("PLAINTEXT", here, ports[0]), Listener("B", "127.0.0.1", ports[1]))
@@ -61,8 +97,8 @@ def test_an_advertised_listener_gets_the_name_of_the_machine_and_the_port_of_its
     config = placed(
         parse_broker(SEVERAL | {"advertised.listeners": "B://:0,CONTROLLER://:7"}), sockets[:2], sockets[2:]
     )
-    assert config.advertised_listeners[1] == ("B", socket.gethostname(), sockets[1].getsockname()[1])
-    assert config.advertised_controller_listeners == (("CONTROLLER", socket.gethostname(), 7),)
+    assert config.advertised_listeners[1] == ("B", FULL_NAME, sockets[1].getsockname()[1])
+    assert config.advertised_controller_listeners == (("CONTROLLER", FULL_NAME, 7),)
 
 
 @pytest.mark.parametrize(("host", "told"), [("localhost", ["localhost"]), ("127.0.0.1", []), ("[::1]", [])])
@@ -86,3 +122,41 @@ def test_a_fixed_voter_without_a_host_advertises_its_entry_among_the_voters(host
         bound = sock.getsockname()
 
     assert controller_endpoints(config) == (Endpoint("CONTROLLER", *(advertised or bound)),)
+
+
+@pytest.mark.parametrize(
+    ("addresses", "names", "advertised"),
+    [
+        ({}, {}, "kafka-1"),
+        ({"kafka-1": ["192.0.2.1"]}, {}, "192.0.2.1"),
+        ({"kafka-1": ["192.0.2.1"], "other": ["192.0.2.2"]}, {"192.0.2.1": "other"}, "192.0.2.1"),
+        ({"kafka-1": ["127.0.1.1"]}, {}, "kafka-1"),
+        ({"kafka-1": ["127.0.0.1"], "localhost": ["127.0.0.1"]}, {"127.0.0.1": "localhost"}, "kafka-1"),
+    ],
+    ids=["no address", "no name", "the name of another machine", "only loopback", "an alias of localhost"],
+)
+def test_a_machine_without_a_usable_canonical_name_advertises(resolver, addresses, names, advertised):
+    resolver.addresses = addresses
+    resolver.names = names
+
+    assert canonical_name("kafka-1") == advertised
+
+
+def test_a_single_node_advertises_its_plain_host_name_without_a_look_up(sockets, resolver):
+    config = placed(parse_broker({"advertised.listeners": "PLAINTEXT://:0"}), sockets[:1], [])
+
+    assert (config.advertised_listeners[0].host, resolver.looked_up) == ("kafka-1", [])
+
+
+def test_a_node_of_a_cluster_that_advertises_all_its_hosts_needs_no_look_up(sockets, resolver):
+    advertised = {"advertised.listeners": "PLAINTEXT://a:1,CONTROLLER://a:2"}
+    config = placed(parse_broker(SEVERAL | advertised), sockets[:2], sockets[2:])
+
+    assert (controller_endpoints(config)[0].host, resolver.looked_up) == ("a", [])
+
+
+@pytest.mark.parametrize(("settings", "host"), [(SEVERAL, FULL_NAME), ({"listeners": "PLAINTEXT://:0"}, "kafka-1")])
+def test_the_nodes_of_one_machine_advertise_its_canonical_name_only_among_several_machines(settings, host):
+    nodes = layout(settings, 2, 10, iter(range(9000, 9100)).__next__)
+
+    assert [node.config.advertised_listeners[0].host for node in nodes] == [host, host]

@@ -129,6 +129,11 @@ def test_a_host_name_that_cannot_be_one_is_told(capsys):
     assert "this is not a host name" in capsys.readouterr().err
 
 
+def test_a_placeholder_is_refused_as_the_host_of_a_broker(capsys):
+    assert topic.main(["list", "-b", "${BROKER}:9092"]) == 2
+    assert "'${BROKER}' cannot be a host" in capsys.readouterr().err
+
+
 def test_all_of_a_large_output_is_written_where_a_write_takes_a_part_only(monkeypatch):
     """PYTHONUNBUFFERED makes standard output such a thing, and a pipe whose reader goes away (see `put`)."""
     taken = []
