@@ -8,6 +8,9 @@ with every check, so that the disks can be compared.
 Reads and all other operations in the driver's threads count too. The driver reports the age of the oldest one
 (`DiskMeasured`), because only it can tell a wait for the disk from a wait in its own queue, as during a backfill.
 
+A check that comes late cannot distinguish a blocked write from a process that was paused or got no processor time. Such
+a node is as useless as one with a slow disk, but its disk is not blamed: the node reports that it *stands still*.
+
 Invariant: one pause of the process, however long, makes at most one check slow.
 """
 
@@ -29,6 +32,8 @@ SLOW_CHECKS_MIN: Final = 4
 IDLE_CHECKS: Final = 7
 """An idle disk is probed after this many checks."""
 LOGS_PER_CHECK: Final = 5000
+LATE_DIVISOR: Final = 4
+"""A check is late if it is made at least `SLOW_MS` divided by this number after its time."""
 
 
 class DiskCheck(NamedTuple):
@@ -38,6 +43,8 @@ class DiskCheck(NamedTuple):
     """The longest wait for a write."""
     longest: DiskMeasured
     """The operation of any kind that has waited longest."""
+    late_ms: int
+    """How long after its time the check was made."""
 
 
 def described(wait: DiskMeasured, is_hung: bool) -> str:
@@ -60,6 +67,7 @@ class DiskWatch:
         "_voted_at",
         "is_slow",
         "measured",
+        "stands_still",
     )
 
     def __init__(self, broker: WatchdogServices) -> None:
@@ -78,6 +86,8 @@ class DiskWatch:
         """The counts of group commits and of appended bytes at the last check."""
         self._idle_checks = 0
         self.is_slow = False
+        self.stands_still = False
+        """Whether most of the checks that have made `is_slow` true were late themselves."""
 
     @property
     def slow_checks(self) -> int:
@@ -86,6 +96,10 @@ class DiskWatch:
     @property
     def longest_wait(self) -> DiskMeasured:
         return max((check.longest for check in self._checks), default=DiskMeasured())
+
+    @property
+    def longest_pause_ms(self) -> int:
+        return max((check.late_ms for check in self._checks), default=0)
 
     @property
     def is_hung(self) -> bool:
@@ -111,8 +125,12 @@ class DiskWatch:
         round_began_at = None if committer.round is None else committer.round.began_at
         starts = (due, round_began_at, self._voted_at, self._probed_at, *self._appends.values())
         write_ms = (now.mono - min(start for start in starts if start is not None)) // MS
-        self._checks.append(DiskCheck(write_ms, max(DiskMeasured(write_ms, "write"), self.measured)))
+        longest = max(DiskMeasured(write_ms, "write"), self.measured)
+        self._checks.append(DiskCheck(write_ms, longest, late_ms=(now.mono - due) // MS))
         self.is_slow = self.slow_checks >= (1 if self.is_slow else SLOW_CHECKS_MIN)
+        if self.slow_checks >= SLOW_CHECKS_MIN:  # The diagnosis does not change while the node recovers.
+            slow = [check for check in self._checks if check.longest.waited_ms >= SLOW_MS]
+            self.stands_still = 2 * sum(check.late_ms >= SLOW_MS // LATE_DIVISOR for check in slow) > len(slow)
         self._probe(has_slow_peer or self.slow_checks > 0, now, out)
 
     def _probe(self, is_suspected: bool, now: Now, out: Out) -> None:

@@ -52,6 +52,11 @@ OBSERVED_MS: Final = 3_600_000
 """The lifetime of an observation. The checks end it themselves: on a slow machine it would expire between two."""
 
 SLOW_DISK: Final = FaultKind("slow-disk", "Check the disk and the load of that machine, or replace the disk.")
+PAUSED: Final = FaultKind(
+    "paused",
+    "Check the load of that machine, and the limits on the processor time and the memory of the process. If they are "
+    "fine, a write may block the process: check its disk.",
+)
 WRONG_CLOCK: Final = FaultKind("wrong-clock", "Set the clock of that machine. Until then it deletes nothing by age.")
 FULL_DISK: Final = "disk-full"
 
@@ -291,11 +296,11 @@ class Watchdog:
         witnesses = self.peers.witnesses()
         count = sum(node in faster for node in witnesses)
         # A node that has given way stays aside while any witness is faster, so that the decision does not flap.
-        return count > 0 if self.impairment == SLOW_DISK.name else 2 * count > len(witnesses)
+        return count > 0 if self.impairment in (SLOW_DISK.name, PAUSED.name) else 2 * count > len(witnesses)
 
     def _judge(self, network_fault: str, now: Now, out: Out) -> None:
         faults = {
-            SLOW_DISK.name: self._is_slower_than_most(),
+            (PAUSED if self.disk.stands_still else SLOW_DISK).name: self._is_slower_than_most(),
             FULL_DISK: self._full_checks > PATIENCE_CHECKS,
             network_fault: bool(network_fault),
             WRONG_CLOCK.name: self.clock.state is ClockState.WRONG,
@@ -319,7 +324,9 @@ class Watchdog:
             self._observed[node, kind] = detail
             out.emit(Observed(node, kind, detail, OBSERVED_MS))
 
-        if self.disk.is_slow:
+        if self.disk.is_slow and self.disk.stands_still:
+            observe(own_id, PAUSED, f"stands still again and again, for up to {self.disk.longest_pause_ms} ms")
+        elif self.disk.is_slow:
             observe(own_id, SLOW_DISK, described(self.disk.longest_wait, self.disk.is_hung))
         for fault in network_faults:
             observe(*fault)

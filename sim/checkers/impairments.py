@@ -15,7 +15,7 @@ from odradek.core import events as ev
 from odradek.core.metadata.leader_reports import LEADERS_DEPOSED, STALLED_LEADER
 from odradek.core.quorum import level
 from odradek.core.types import MS, Instant
-from odradek.core.watchdog.watchdog import FULL_DISK, GIVES_WAY, SLOW_DISK, WRONG_CLOCK
+from odradek.core.watchdog.watchdog import FULL_DISK, GIVES_WAY, PAUSED, SLOW_DISK, WRONG_CLOCK
 from odradek.sim.checkers import excuses
 from odradek.sim.checkers.clocks import ClockFaults
 from odradek.sim.checkers.silences import LOST_QUORUM, without_majority
@@ -25,7 +25,7 @@ from odradek.sim.world.durations import at_watchdog_pace
 from odradek.sim.world.host import AMONG_NODES, Host
 from odradek.sim.world.spans import covered_ns
 
-OWN_DIAGNOSES: Final = (SLOW_DISK.name, FULL_DISK, WRONG_CLOCK.name)
+OWN_DIAGNOSES: Final = (SLOW_DISK.name, PAUSED.name, FULL_DISK, WRONG_CLOCK.name)
 """The impairments that a node finds by itself. All others concern its network."""
 EXCUSED: Final = "impairments excused by: "
 """The prefix of the counters, which continue with the fault."""
@@ -71,7 +71,7 @@ class Impairments:
         """Return the fault that explains why the running node `judge` finds `host` impaired now, or ""."""
         world = self._world
         since = world.now - at_watchdog_pace(excuses.IMPAIRED_MS_MAX) * MS
-        if diagnosis == SLOW_DISK.name:
+        if diagnosis in (SLOW_DISK.name, PAUSED.name):
             return excuses.slow_disk(world, host.name)
         if diagnosis == FULL_DISK:
             return excuses.full_disk(world, host.name)

@@ -54,6 +54,8 @@ class PassBackoff(NamedTuple):
 
     failures: int
     retry_at: Instant
+    disk_was_full: bool = False
+    """Whether the disk has been full since the last failure."""
 
 
 class Cleaner:
@@ -140,11 +142,18 @@ class Cleaner:
         return LOG_WORK + len(replica.log.segments)
 
     def _judge(self, log: Log, dirtiness: choice.Dirtiness, now: Now, out: Out) -> None:
-        """Update the backlog of a log, and log a warning when compaction falls behind in it."""
+        """Update the backlog of a log, and log a warning when compaction falls behind in it.
+
+        No pass can work on a full disk, which is reported by itself. So a log is not judged while the disk is full, nor
+        afterwards while it waits for its next pass.
+        """
         before = self._backlogs.pop(log.name, None)
-        if not dirtiness.due:
+        is_full = self._broker.store.committer.fullness.scarce
+        if is_full and log.name in self.backoffs:
+            self.backoffs[log.name] = self.backoffs[log.name]._replace(disk_was_full=True)
+        failures, _, disk_was_full = self.backoffs.get(log.name, PassBackoff(0, 0))
+        if not dirtiness.due or is_full or disk_was_full:
             return
-        failures = self.backoffs.get(log.name, PassBackoff(0, 0)).failures
         backlog = self._backlogs[log.name] = judged(before, log, dirtiness, failures, self._backoff // MS, now.mono)
         if backlog.reason is not None and (before is None or before.reason is None):
             out.note("compaction does not keep up", level="warning", log=log.name, why=backlog.reason.value)

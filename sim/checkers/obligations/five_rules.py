@@ -10,7 +10,7 @@ from typing import Final
 from odradek.core.log import watermarks
 from odradek.core.metadata.leader_reports import STALLED_LEADER
 from odradek.core.types import Instant
-from odradek.core.watchdog.watchdog import FULL_DISK, SLOW_DISK, WRONG_CLOCK
+from odradek.core.watchdog.watchdog import FULL_DISK, PAUSED, SLOW_DISK, WRONG_CLOCK
 from odradek.sim.checkers.obligations.deadlines import Pending
 from odradek.sim.checkers.obligations.storage import trusts_its_clock
 from odradek.sim.checkers.obligations.subject import Subject
@@ -96,7 +96,7 @@ def impairments(subject: Subject) -> Iterator[Pending]:
     host, broker = subject.host, subject.node.broker
     impairment = broker.watchdog.impairment
     what = f"is still impaired ({impairment})"
-    if impairment in (SLOW_DISK.name, FULL_DISK):
+    if impairment in (SLOW_DISK.name, PAUSED.name, FULL_DISK):
         parts = (Part.DISK_SPEED, Part.DISK_SPACE)
         yield Pending(impairment, what, 0, partial(host.world.disturbances.disturbed_until, host.name, parts))
     elif impairment and (impairment != WRONG_CLOCK.name or subject.has_right_clock):

@@ -148,12 +148,12 @@ def test_a_node_does_not_return_as_soon_as_its_peers_are_as_slow():
     assert cluster.run(4000, lambda: cluster.labs[bad].noted(RECOVERED))
 
 
-def test_a_node_whose_checks_all_come_late_logs_its_fault_once():
+def test_a_node_whose_checks_all_come_late_logs_once_that_it_is_paused_and_never_blames_its_disk():
     cluster, slow, _ = with_topic()
     lab = cluster.labs[slow]
 
     def logged():
-        texts = [note.text for note in lab.notes if note.fields.get("fault") == "slow-disk"]
+        texts = [note.text for note in lab.notes if note.fields.get("fault") == "paused"]
         return [text for text in texts if text in (FAULT_OBSERVED, FAULT_OVER)]
 
     for _ in range(15):
@@ -166,6 +166,7 @@ def test_a_node_whose_checks_all_come_late_logs_its_fault_once():
     cluster.run(25_000)
 
     assert logged() == [FAULT_OBSERVED, FAULT_OVER]
+    assert not any(note.fields.get("fault") == "slow-disk" for note in lab.notes)
 
 
 def test_no_node_gives_way_when_all_disks_are_slow():

@@ -2,10 +2,11 @@
 
 import pytest
 
-from odradek.core.effects import Clean
+from odradek.core.effects import Append, Clean
 from odradek.core.events import Failed
 from odradek.core.maintenance.compaction.backlog import BEHIND, WhyBehind
-from tests.support.compacting import LARGE, Compacted
+from tests.support.compacting import LARGE, Compacted, keyed
+from tests.support.exchanges import produce
 
 CHECK_MS = 15_000
 
@@ -65,3 +66,22 @@ def test_only_repeated_failures_are_reported(failures: int, reasons: list[WhyBeh
         topic.wait(5 * CHECK_MS)
 
     assert reported(topic) == reasons
+
+
+def test_a_full_disk_is_not_also_reported_as_slow_compaction_until_a_pass_fails_without_it() -> None:
+    topic = with_slow_passes()
+    fullness = topic.lab.node.broker.store.committer.fullness
+    topic.lab.fail = lambda effect: "ENOSPC" if type(effect) is Append else None
+    assert produce(topic.client, "t", bytes(keyed("a=1", topic.lab.wall))).error_code
+    for _ in range(4):
+        topic.lab.feed(Failed(topic.lab.held.pop().then, "ENOSPC"))
+        assert reported(topic.wait(9 * CHECK_MS)) == []
+    assert fullness.full
+
+    topic.lab.feed(Failed(topic.lab.held.pop().then, "ENOSPC"))
+    topic.wait(2 * CHECK_MS).lab.fail = lambda effect: None
+    assert reported(topic.wait(20 * CHECK_MS)) == []
+    assert not fullness.scarce
+
+    topic.lab.feed(Failed(topic.lab.held.pop().then, "EIO"))
+    assert reported(topic.wait(6 * CHECK_MS)) == [WhyBehind.FAILING]
