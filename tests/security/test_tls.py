@@ -22,6 +22,7 @@ from odradek.io.testing import Broker, BrokerFailed
 from tests.security.outside import ALIVE, PATIENCE_S, Peer, request, resident
 from tests.support.exchanges import batch, creation, fetched, fetching, produced, production, values
 from tests.support.pki import Authority
+from tests.support.scraping import wait_until
 
 LISTENER = {"listeners": "SSL://127.0.0.1:0"}
 
@@ -94,6 +95,21 @@ def test_each_side_is_told_why_a_handshake_failed_and_the_log_says_it_once(broke
             with pytest.raises(ClientError, match=told):
                 Client(broker.bootstrap_servers, security=security).any()
         assert logged(broker, noted) in (1, 2)  # A new minute may have begun.
+
+
+def test_a_peer_that_closes_during_its_handshake_gets_a_warning_only_if_it_keeps_doing_so(ca):
+    def begin_and_close():
+        with socket.create_connection((node.host, node.port), PATIENCE_S) as sock:
+            sock.sendall(b"\x16\x03\x01")
+        return node.log()
+
+    with Broker(config=LISTENER | ca.settings("closed"), log_level="debug") as node:
+        begin_and_close()
+        logged(node, "as it does when it stops")
+        assert "WARNING TLS handshake failed" not in node.log()
+
+        wait_until(lambda: "WARNING TLS handshake failed" in begin_and_close(), "no warning")
+        assert "keeps closing" in node.log()
 
 
 def test_an_expired_certificate_is_refused(broker, ca):

@@ -23,6 +23,7 @@ from odradek.io.base.system import Poller, system
 from odradek.io.base.tls.contexts import reason
 from odradek.io.base.tls.subjects import subject_of
 from odradek.io.broker.tls.certificates import Certificates
+from odradek.io.broker.tls.closings import Closings
 from odradek.io.broker.tls.stream import Engine, TlsStream
 
 if TYPE_CHECKING:
@@ -34,7 +35,8 @@ FAIR_MS = 1000
 """When a listener has its maximum of TLS handshakes in progress, a new client displaces the oldest handshake, but only
 if that one has run for at least this long."""
 
-CLOSED = "the other side closed the connection: it may not speak TLS, or refuse this side's certificate"
+CLOSED = "the other side closed the connection, as it does when it stops"
+KEEPS_CLOSING = "the other side keeps closing the connection: it may not speak TLS, or refuse this side's certificate"
 
 
 class Greeted(NamedTuple):
@@ -73,6 +75,12 @@ class Handshake:
         """Whether the handshake has failed. The alert is then sent, and the socket is read until the peer closes,
         because a reset could overtake the alert."""
 
+    @property
+    def is_failure_new(self) -> bool:
+        """Whether a failure is still to be reported. That of a client which has sent nothing is never reported: it is
+        a health check or a port scan."""
+        return not self.refused and (self.received > 0 or self.host is not None)
+
 
 class Handshakes:
     """`Handshakes` holds all handshakes of a node that are in progress. `ring()` wakes the hub, which then calls
@@ -105,6 +113,7 @@ class Handshakes:
         self._late_at: dict[Handshake, Instant] = {}
         """The deadlines of the handshakes that this node has begun, and of those that have failed, the earliest
         first."""
+        self._closings = Closings()
         self._thread = ThreadPoolExecutor(1, "tls")
         self._computed: deque[tuple[Handshake, Future[bool]]] = deque()
 
@@ -177,7 +186,7 @@ class Handshakes:
         except BlockingIOError:
             self._wait(handshake, system.WRITE if handshake.unsent else system.READ)
         except ConnectionError:
-            self._fail(handshake, CLOSED, now)
+            self._peer_closed(handshake, now)
         except OSError as error:
             self._fail(handshake, reason(error), now)
         except ValueError:
@@ -219,6 +228,7 @@ class Handshakes:
         while handshake.unsent:
             handshake.unsent = handshake.unsent[handshake.sock.send(handshake.unsent) :]
         if handshake.complete:
+            self._closings.forget(handshake.listener, handshake.peer)
             certificate = handshake.engine.tls.getpeercert(binary_form=True) if handshake.host is None else None
             subject = subject_of(certificate) if certificate else None
             stream = TlsStream(handshake.sock, handshake.engine, self.limits.tls_piece_bytes)
@@ -235,12 +245,19 @@ class Handshakes:
             self.poller.register(handshake.sock.fileno(), interest)
         handshake.interest = interest
 
-    def _report(self, handshake: Handshake, why: str, now: Instant) -> None:
-        """Mark the handshake as failed, and log that once. A client that has sent nothing is not logged: it is a health
-        check or a port scan."""
-        if not handshake.refused and (handshake.received or handshake.host is not None):
+    def _peer_closed(self, handshake: Handshake, now: Instant) -> None:
+        """End a handshake whose peer has closed the connection. That is a warning only if the peer keeps doing it."""
+        if handshake.is_failure_new and self._closings.record(handshake.listener, handshake.peer, now):
+            self._report(handshake, KEEPS_CLOSING, now)
+        else:
+            self._report(handshake, CLOSED, now, level="debug")
+        self._end(handshake, None, now)
+
+    def _report(self, handshake: Handshake, why: str, now: Instant, level: str = "warning") -> None:
+        """Mark the handshake as failed, and log that once."""
+        if handshake.is_failure_new:
             text = HANDSHAKE_FAILED if handshake.host is None else NODE_HANDSHAKE_FAILED
-            self.tell(text, level="warning", peer=handshake.peer, listener=handshake.listener, why=why)
+            self.tell(text, level=level, peer=handshake.peer, listener=handshake.listener, why=why)
             if handshake.host is None and self.on_failure is not None:
                 self.on_failure(HandshakeFailed(handshake.peer, handshake.listener, why))
         handshake.refused = True
