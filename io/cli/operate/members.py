@@ -20,6 +20,7 @@ from odradek.io.client.admin.cluster import (
 from odradek.io.client.link import Address
 from odradek.io.tools.destructive import steps
 from odradek.io.tools.destructive.steps import DestructiveStep
+from odradek.io.tools.destructive.unregistering import remaining_replicas, unregistering_broker
 
 PROG = "odradek cluster"
 NODES = int_range(0, 2**31 - 1)
@@ -118,7 +119,8 @@ def unregister(argv: list[str]) -> int:
     """Run `odradek cluster unregister ID`, which removes the registration of a broker or a controller."""
     parser = Parser(
         f"{PROG} unregister",
-        "Remove the registration of a broker that will not return.  It must have been stopped.",
+        "Remove the registration of a broker that will not return.  It must have been stopped.  A warning names "
+        "the partitions that it still has.",
         "examples:\n  odradek cluster unregister 4\n  odradek cluster unregister --controller 7",
     )
     parser.add_argument("node", metavar="ID", type=NODES)
@@ -129,9 +131,26 @@ def unregister(argv: list[str]) -> int:
     add_cluster_options(parser, controllers=True)
     args = parser.parse_args(argv)
     with client(args) as connected:
-        (unregister_controller if args.controller else unregister_broker)(connected, args.node)
-    role = "controller" if args.controller else "broker"
-    announce(connected, steps.unregistering(f"{role} {args.node}"))
-    text = f"{role.title()} {args.node} is no longer registered."
-    show_result(args.output, text, **{role: args.node}, result="unregistered")
+        if args.controller:
+            unregister_controller(connected, args.node)
+            announce(connected, steps.unregistering(f"controller {args.node}"))
+            text = f"Controller {args.node} is no longer registered."
+            show_result(args.output, text, controller=args.node, result="unregistered")
+        else:
+            remove_broker(connected, args.node, output=args.output)
     return 0
+
+
+def remove_broker(connected: Client, node: int, output: str = "text") -> None:
+    """Remove the registration of a broker, and print the result, with a warning that names its partitions."""
+    remaining = remaining_replicas(connected, node)
+    unregister_broker(connected, node)
+    announce(connected, unregistering_broker(node, remaining))
+    show_result(
+        output,
+        f"Broker {node} is no longer registered.",
+        broker=node,
+        result="unregistered",
+        partitions=None if remaining is None else list(map(str, remaining.partitions)),
+        only_copies=None if remaining is None else list(map(str, remaining.only_copies)),
+    )

@@ -16,7 +16,7 @@ from odradek.io.cli.shared.tables import table
 from odradek.io.cli.shared.terminal import put
 from odradek.io.cli.shims.options import INT, Options, connect, file_properties, required
 from odradek.io.client import Client
-from odradek.io.client.admin.cluster import Node, brokers, describe_cluster, unregister_broker, unregister_controller
+from odradek.io.client.admin.cluster import Node, brokers, describe_cluster, unregister_controller
 from odradek.io.client.errors import Unreachable
 from odradek.io.client.link import Link
 from odradek.io.client.tasks import await_earlier_tasks, together
@@ -74,9 +74,7 @@ def cluster(argv: list[str]) -> None:
             case "api-versions":
                 _api_versions(client)
             case "unregister":
-                unregister_broker(client, required(args, "id"))
-                announce(client, steps.unregistering(f"broker {args.id}"))
-                print(f"Broker {args.id} is no longer registered.")
+                members.remove_broker(client, required(args, "id"))
             case "unregister-controller":
                 unregister_controller(client, required(args, "id"))
                 announce(client, steps.unregistering(f"controller {args.id}"))

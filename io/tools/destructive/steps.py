@@ -34,9 +34,9 @@ def named(noun: str, items: Collection[object]) -> str:
     return f"{noun}{'' if len(items) == 1 else 's'} {listed(items)}"
 
 
-def listed(items: Collection[object]) -> str:
-    names = ", ".join(shown(str(item)) for item in islice(items, NAMED_MAX))
-    more = f" and {len(items) - NAMED_MAX:,} more" if len(items) > NAMED_MAX else ""
+def listed(items: Collection[object], named_max: int = NAMED_MAX) -> str:
+    names = ", ".join(shown(str(item)) for item in islice(items, named_max))
+    more = f" and {len(items) - named_max:,} more" if len(items) > named_max else ""
     return names + more
 
 
