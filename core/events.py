@@ -232,6 +232,20 @@ class CertificateLoaded(NamedTuple):
     listener: str
     begins: int
     expires: int
+    issuers: tuple[tuple[int, int, str], ...] = ()
+    """The beginning, the end and the subject of each other certificate on its path of trust."""
+
+    @property
+    def earliest_expiry(self) -> int:
+        return min([self.expires, *(expires for _, expires, _ in self.issuers)])
+
+
+class LoadsFailing(NamedTuple):
+    """The driver can no longer load some certificates, keys or passwords, so the node could not start again. The node
+    only reports this. Each event replaces the one before."""
+
+    failures: tuple[tuple[str, str, str], ...] = ()
+    """For each failure: the listener, or "" if it concerns all, the setting that names the file, and the reason."""
 
 
 class MemoryMeasured(NamedTuple):
@@ -280,6 +294,6 @@ class Stopping(NamedTuple):
 
 _OnConnections = Opened | Received | Offered | Transferring | InputEnded | Closed | Spent | HandshakeFailed
 _Measured = SpaceMeasured | DiskMeasured | TrafficMeasured | MemoryMeasured | ProcessorMeasured
-_OfTheMachine = Provided | _Measured | CertificateLoaded | StoresReloaded
+_OfTheMachine = Provided | _Measured | CertificateLoaded | LoadsFailing | StoresReloaded
 _OfEffects = Done | AllDone | Failed | ObjectDone | ObjectFailed | SchemaLookedUp | Unreadable
 Event = _OnConnections | _OfTheMachine | _OfEffects | Started | Woke | Stopping

@@ -158,6 +158,7 @@ class Node:
             ev.SpaceMeasured: self._space_measured,
             ev.DiskMeasured: self.broker.watchdog.disk_measured,
             ev.CertificateLoaded: self._certificate_loaded,
+            ev.LoadsFailing: self._loads_failing,
             ev.MemoryMeasured: self._memory_measured,
             ev.ProcessorMeasured: self._processor_measured,
             ev.Spent: self._spent,
@@ -366,6 +367,9 @@ class Node:
 
     def _certificate_loaded(self, event: ev.CertificateLoaded, now: Now, out: Out) -> None:
         self.broker.certificates[event.listener] = event
+
+    def _loads_failing(self, event: ev.LoadsFailing, now: Now, out: Out) -> None:
+        self.broker.loads_failing = event
 
     # Facts -------------------------------------------------------------------------------------------------------
 

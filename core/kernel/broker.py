@@ -32,7 +32,7 @@ from odradek.core.coordinator.host import ShardHost
 from odradek.core.coordinator.hosts import ShardHosts
 from odradek.core.coordinator.pacer import Pacer
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.events import CertificateLoaded, SpaceMeasured
+from odradek.core.events import CertificateLoaded, LoadsFailing, SpaceMeasured
 from odradek.core.limits import Limits
 from odradek.core.log.store import Store
 from odradek.core.metadata.metadata_log import MetadataLog
@@ -120,6 +120,7 @@ class Broker:
         "limits",
         "links",
         "links_files",
+        "loads_failing",
         "log_level",
         "metadata",
         "observations",
@@ -177,6 +178,8 @@ class Broker:
         self.store = store
         self.space = SpaceMeasured(-1, -1)
         """The space on the disk of the data directory; -1 until the driver reports it."""
+        self.loads_failing = LoadsFailing()
+        """The driver's latest report of files that no longer load."""
         self.certificates: dict[str, CertificateLoaded] = {}
         self.ready = False
         """Whether this broker serves clients: it is registered, and its partitions have their roles."""

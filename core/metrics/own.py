@@ -127,8 +127,8 @@ CERTIFICATES = Table(
     each=(
         Metric(
             "odradek_certificate_expiry_timestamp_seconds",
-            "When the certificate of a listener expires.",
-            attrgetter("expires"),
+            "When the certificate of a listener expires, or one of its issuers if that is earlier.",
+            attrgetter("earliest_expiry"),
         ),
     ),
 )

@@ -18,6 +18,7 @@ from itertools import islice
 from typing import Final
 
 from odradek.core.base.machine import Out
+from odradek.core.cluster.topic_defaults import topic_defaults
 from odradek.core.config.address import Address
 from odradek.core.config.node import CONTROLLER_ROLE
 from odradek.core.connections.session import Call, Session
@@ -95,7 +96,10 @@ def _state(broker: Broker, visible_name: Callable[[str], str], now: Now) -> dict
         "disk_full": broker.store.committer.fullness.full,
         "disk": [broker.config.log_dirs[0], *broker.space],
         "quarantined": [[visible_name(replicas[key].name), key.partition] for key in damaged[:QUARANTINED_MAX]],
-        "certificates": list(broker.certificates.values()),
+        "certificates": [[own.listener, own.begins, own.expires] for own in broker.certificates.values()],
+        "issuers": [[own.listener, *issuer] for own in broker.certificates.values() for issuer in own.issuers],
+        "load_failures": broker.loads_failing.failures,
+        "topic_defaults": topic_defaults(broker),
         "shortfalls": metadata.advice.shortfalls,
         "invalid_defaults": [violation.message for violation in violations_in_force(broker.config, metadata.image)],
         **_of_features(broker, visible_name),

@@ -2,7 +2,7 @@
 current.
 
 Invariant: what cannot be read at the start stops the node, unless an identity provider is merely unavailable.
-Later, the last good version stays in force.
+Later, the last good version stays in force, and the node reports that it could not start again.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from odradek.core.config.authentication import (
 )
 from odradek.core.config.secured import accepting, dialled, mechanisms, own_logins, unverified
 from odradek.core.configs import BrokerConfig, ConfigError
-from odradek.core.events import CertificateLoaded, Event, Provided, StoresReloaded
+from odradek.core.events import Event, Provided, StoresReloaded
 from odradek.core.limits import Limits
 from odradek.core.security.sasl.bearer import KEY_WANTED
 from odradek.io.base.errors import Failed
@@ -39,6 +39,7 @@ from odradek.io.base.secret_files import read_secret
 from odradek.io.broker.driver import Hub
 from odradek.io.broker.inbox import Receiver
 from odradek.io.broker.listening import Entrance
+from odradek.io.broker.load_failures import LoadFailures
 
 if TYPE_CHECKING:
     from odradek.io.broker.tls.certificates import Certificates
@@ -50,6 +51,7 @@ DOWNLOAD_S_MIN = 10.0
 """The minimum time between two downloads of an OAuth issuer's signing keys. It holds even if many tokens name keys that
 this node does not know."""
 
+NOT_RENEWED = "not renewed, the last version stays"
 PROVIDER_UNAVAILABLE = "the identity provider is unavailable, and is tried again"
 
 UNVERIFIED_NOTES = {
@@ -140,6 +142,7 @@ class Secured:
         self._config = config
         self._log = log
         self._certificates = _certificates(config)
+        self._failures = LoadFailures()
         self._reload_sender, self._reloads = trio.open_memory_channel[dict[str, Any]](RELOADS_QUEUED_MAX)
         bearers = [
             settings.of(OAUTHBEARER) for settings in accepting(config, "SASL") if OAUTHBEARER in mechanisms(settings)
@@ -203,17 +206,15 @@ class Secured:
         hub.on_note[LOGGED_IN] = lambda fields: net.admit(fields["conn"])
         hub.on_note[KEY_WANTED] = self._key_wanted
         hub.on_note[RELOAD_REQUESTED] = self._reload_requested
-        net.events += filter(None, (*self._first, *map(self._validity, self._certificates)))
+        net.events += filter(
+            None, (*self._first, *(certificates.loaded for certificates in self._certificates.values()))
+        )
 
-    def _feed(self, event: Event) -> None:
-        """Pass an event to the node, unless it has halted."""
-        if self._hub.why is None:
+    def _feed(self, event: Event | None) -> None:
+        """Pass an event to the node, unless there is none or the node has halted."""
+        if event is not None and self._hub.why is None:
             self._hub.net.events.append(event)
             self._hub.ring()
-
-    def _validity(self, listener: str) -> CertificateLoaded | None:
-        times = self._certificates[listener].validity
-        return None if times is None else CertificateLoaded(listener, *times)
 
     def _key_wanted(self, fields: dict[str, Any]) -> None:
         self._keys[fields["listener"]].wanted = True
@@ -227,13 +228,14 @@ class Secured:
             failure = None
             for listener in filter(self._certificates.__contains__, fields["listeners"]):
                 certificates = self._certificates[listener]
-                read = certificates.validate if fields["validate_only"] else certificates.load
                 try:
-                    await trio.to_thread.run_sync(read, abandon_on_cancel=True)
+                    if fields["validate_only"]:
+                        await trio.to_thread.run_sync(certificates.validate, abandon_on_cancel=True)
+                    else:
+                        await self._load(listener, certificates)
                 except ConfigError as error:
                     failure = f"{error.name}: {error.message}; the last version stays"
-                if validity := self._validity(listener):
-                    self._feed(validity)
+                self._feed(certificates.loaded)
             self._feed(StoresReloaded(fields["conn"], fields["request"], failure))
 
     async def run(self) -> None:
@@ -243,38 +245,64 @@ class Secured:
             for listener, source in self._sources:
                 nursery.start_soon(self._keep_current, listener, source)
             for listener, certificates in self._certificates.items():
-                nursery.start_soon(self._keep_current, listener, certificates)
+                nursery.start_soon(self._keep_certificates_current, listener, certificates)
                 nursery.start_soon(self._warn_of_expiry, listener, certificates)
+
+    async def _load(self, listener: str, source: Source) -> Provided | None:
+        """Load a source in a thread, and record whether that has worked. Raises `ConfigError`."""
+        try:
+            provided = await trio.to_thread.run_sync(source.load, abandon_on_cancel=True)
+        except ConfigError as error:
+            self._failures.failed(source, listener, error, monotonic())
+            raise
+        self._failures.loaded(source)
+        return provided
+
+    async def _wait_for_next_look(self) -> None:
+        """Report the failures that have begun to count or have ended, and sleep until the sources are checked again."""
+        self._feed(self._failures.changed_report(monotonic()))
+        await trio.sleep(LOOK_S)
 
     async def _keep_current(self, listener: str, source: Source) -> None:
         log, failure = partial(self._log, listener=listener), ""
         while True:
-            await trio.sleep(LOOK_S)
+            await self._wait_for_next_look()
             if not source.is_due():
                 continue
             try:
-                provided = await trio.to_thread.run_sync(source.load, abandon_on_cancel=True)
+                provided = await self._load(listener, source)
             except ConfigError as error:
                 if error.message != failure and isinstance(error, ProviderUnavailable):
                     log(PROVIDER_UNAVAILABLE, level="warning", setting=error.name, why=error.message)
                 elif error.message != failure:
-                    log("not renewed, the last version stays", level="error", setting=error.name, why=error.message)
+                    log(NOT_RENEWED, level="error", setting=error.name, why=error.message)
                 failure = error.message
                 continue
-            renewed = source is self._certificates.get(listener)
-            event = self._validity(listener) if renewed else provided
-            if event is not None:
-                self._feed(event)
-            if renewed:
-                log("certificates renewed", level="warning" if failure else "info")
-            elif provided is not None and provided.password:
+            self._feed(provided)
+            if provided is not None and provided.password:
                 self._log("the node's password has changed", level="warning", setting=PASSWORD_FILE)
             failure = ""
+
+    async def _keep_certificates_current(self, listener: str, certificates: Certificates) -> None:
+        """Unlike other sources, certificates have several files. So a failure is logged only when it has lasted."""
+        log, logged_failure = partial(self._log, listener=listener), ""
+        while True:
+            await self._wait_for_next_look()
+            if certificates.is_due():
+                with suppress(ConfigError):
+                    await self._load(listener, certificates)
+                    self._feed(certificates.loaded)
+                    log("certificates renewed", level="warning" if logged_failure else "info")
+            error = self._failures.lasting_error(certificates, monotonic())
+            if error is not None and error.message != logged_failure:
+                log(NOT_RENEWED, level="error", setting=error.name, why=error.message)
+            logged_failure = "" if error is None else error.message
 
     async def _warn_of_expiry(self, listener: str, certificates: Certificates) -> None:
         while True:
             if ending := certificates.ending:
-                self._log("the certificate must be renewed", level="warning", listener=listener, expires=ending)
+                fields = {"expires": ending.not_valid_after_utc, "subject": ending.subject.rfc4514_string()}
+                self._log("the certificate must be renewed", level="warning", listener=listener, **fields)
             await trio.sleep(86_400 if ending else 60)
 
 

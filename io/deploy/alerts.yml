@@ -207,6 +207,20 @@ groups:
         annotations:
           summary: "A certificate is about to expire."
           runbook: docs/operating/tls.md
+      - alert: OdradekRestartWouldFail
+        expr: max by (cluster) (odradek_health_findings{finding="restart-would-fail"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A node could not start again, because its certificates, keys or passwords no longer load."
+          runbook: docs/operating/tls.md
+      - alert: OdradekDefaultsDiffer
+        expr: max by (cluster) (odradek_health_findings{finding="defaults-differ"}) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The nodes have different defaults for topics."
+          runbook: docs/operating/health.md#defaults-differ
       - alert: OdradekUpgradeUnfinished
         expr: max by (cluster) (odradek_health_findings{finding="upgrade-unfinished"}) > 0
         for: 1d

@@ -11,6 +11,7 @@ from cryptography.hazmat.primitives.serialization import BestAvailableEncryption
 from odradek.core.config.authentication import ListenerSettings
 from odradek.core.configs import ConfigError
 from odradek.io.base.tls.stores import key_pair, trusted
+from odradek.io.broker.load_failures import NeedsRestart
 from odradek.io.broker.tls.certificates import Certificates
 from tests.support.pki import Authority
 
@@ -175,7 +176,7 @@ def test_a_renewed_certificate_keeps_its_names_unless_a_setting_allows_otherwise
     assert strict.is_due()
 
     lenient.load()
-    with pytest.raises(ConfigError, match=f"ssl.allow.{kind}"):
+    with pytest.raises(NeedsRestart, match=f"ssl.allow.{kind}"):
         strict.load()
 
     assert (strict.ending is None, lenient.ending is None) == (True, False)
@@ -189,3 +190,49 @@ def test_of_issuers_with_one_name_each_trusted_one_serves_and_no_other(tmp_path)
         assert loaded({STORE: issuer.issue("n", key_ids=False), TRUST: both})
     with pytest.raises(ConfigError, match="refused"):
         loaded({STORE: stranger.issue("n", key_ids=False), TRUST: both})
+
+
+def test_a_renewal_with_another_subject_that_would_not_start_either_is_refused_for_that(ca):
+    certificates = loaded(ca.settings("n"))
+    Authority(ca.folder, "other").issue("n", subject="CN=other name")
+
+    with pytest.raises(ConfigError, match="own certificate is refused"):
+        certificates.load()
+
+
+SOON = 0.1
+"""The days after which a certificate expires that is in the last tenth of its lifetime."""
+
+
+def ending_subject(issuer, sent, stored):
+    """Load a new certificate of `issuer` with the further certificates `sent`, and the trust store `stored`. Return the
+    subject of the certificate that must be renewed, or None."""
+
+    def pem(certificates):
+        return b"".join(certificate.public_bytes(Encoding.PEM) for certificate in certificates)
+
+    texts = {STORE: saved(issuer, "own", Path(issuer.issue("n")).read_bytes() + pem(sent))}
+    texts |= {TRUST: saved(issuer, "trust", pem(stored))} if stored else {}
+    certificates = Certificates(ListenerSettings(texts, "X"), accepts=True, dials=False, with_sasl=False, alone=True)
+    return certificates.ending and certificates.ending.subject.rfc4514_string()
+
+
+def test_an_issuer_that_ends_soon_is_found_in_either_store(tmp_path):
+    old_root, root = Authority(tmp_path, "root", days=SOON), Authority(tmp_path, "root")
+    issuer, old_issuer = Authority(tmp_path, "issuer", old_root), Authority(tmp_path, "issuer", root, days=SOON)
+
+    assert ending_subject(old_root, [], [old_root.certificate]) == "CN=root"
+    assert ending_subject(old_root, [old_root.certificate], []) == "CN=root"
+    assert ending_subject(issuer, [issuer.certificate], [root.certificate, old_root.certificate]) == "CN=root"
+    assert ending_subject(issuer, [], [issuer.certificate, old_root.certificate]) == "CN=root"
+    assert ending_subject(old_issuer, [old_issuer.certificate], [root.certificate]) == "CN=issuer"
+
+
+@pytest.mark.parametrize("days", [SOON, -1])
+def test_a_certificate_that_the_path_of_trust_does_not_need_may_end(ca, days):
+    stranger, namesake = Authority(ca.folder, "other", days=days), Authority(ca.folder, days=days)
+    earlier_copy, cross_signed = (signer._signed(ca.name, ca.key, days) for signer in (ca, stranger))
+
+    assert ending_subject(ca, [], [stranger.certificate, namesake.certificate, earlier_copy, ca.certificate]) is None
+    assert ending_subject(ca, [earlier_copy], [ca.certificate]) is None
+    assert ending_subject(ca, [cross_signed], [stranger.certificate, ca.certificate]) is None

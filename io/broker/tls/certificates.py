@@ -12,12 +12,18 @@ from time import monotonic
 from cryptography import x509
 
 from odradek.core.config.authentication import ListenerSettings
+from odradek.core.configs import ConfigError
+from odradek.core.events import CertificateLoaded
 from odradek.io.base.reloading import RETRY_S, file_stamps
+from odradek.io.base.tls.chains import path_of_trust
 from odradek.io.base.tls.contexts import client_context, reason, server_context
-from odradek.io.base.tls.stores import FILES, TRUST_STORE, KeyPair, key_pair
+from odradek.io.base.tls.stores import FILES, TRUST_STORE, KeyPair, key_pair, trusted
+from odradek.io.broker.load_failures import NeedsRestart
 from odradek.io.broker.tls.stream import Engine
 
 ROUNDS = 4
+PATH_LENGTH_MAX = 20
+SUBJECT_CHARS_MAX = 200
 
 
 class Certificates:
@@ -40,7 +46,8 @@ class Certificates:
         self._dials = dials
         self._with_sasl = with_sasl
         self._alone = alone
-        self._own: KeyPair | None = None
+        self._path: list[x509.Certificate] = []
+        """The listener's own certificate and its issuers; empty if it has no certificate."""
         self._loading = Lock()
         self.load()
 
@@ -61,49 +68,70 @@ class Certificates:
     def _read(self) -> tuple[KeyPair | None, ssl.SSLContext | None, ssl.SSLContext | None]:
         """Read and check the files. Returns the node's key pair, and the values for `server` and `client`."""
         settings, own = self._settings, key_pair(self._settings)
-        if own is not None and self._own is not None:
-            _check_renewal(settings, self._own.chain[0], own)
         server = server_context(settings, own, self._with_sasl) if self._accepts else None
         client = client_context(settings, own) if self._dials else None
         if server is not None and client is not None and not self._alone:
             _check_trust(settings, server, client)
+        if own is not None and self._path:  # This comes last, because a start would make only the other checks.
+            _check_renewal(settings, self._path[0], own)
         return own, server, client
 
     def _load(self) -> None:
         self._stamps, self._retry_at = self._file_stamps(), monotonic() + RETRY_S
         own, server, client = self._read()
-        self._own, self._retry_at = own, float("inf")
+        self._path = [] if own is None else _path_of_trust(self._settings, own)
+        self._retry_at = float("inf")
         if server is not None:
             self.server = server
         if client is not None:
             self.client = client
 
     @property
-    def validity(self) -> tuple[int, int] | None:
-        """The start and the end of the certificate's validity period, in seconds since 1970, or None if the listener
-        has no certificate."""
-        if self._own is None:
+    def loaded(self) -> CertificateLoaded | None:
+        """The event that reports the certificates in force to the node, or None if the listener has no certificate."""
+        if not self._path:
             return None
-        own = self._own.chain[0]
-        return int(own.not_valid_before_utc.timestamp()), int(own.not_valid_after_utc.timestamp())
+        own, *issuers = self._path
+        named = [(*_validity(issuer), issuer.subject.rfc4514_string()[:SUBJECT_CHARS_MAX]) for issuer in issuers]
+        return CertificateLoaded(self._settings.listener, *_validity(own), tuple(named))
 
     @property
-    def ending(self) -> datetime | None:
-        """The expiry time of the certificate if nine tenths of its validity period are over, otherwise None."""
-        if self._own is None:
-            return None
-        begin, end = self._own.chain[0].not_valid_before_utc, self._own.chain[0].not_valid_after_utc
-        return end if datetime.now(UTC) > end - (end - begin) / 10 else None
+    def ending(self) -> x509.Certificate | None:
+        """The certificate on the path of trust that expires first, among those that have used up nine tenths of their
+        validity period; None if there is none."""
+        for certificate in sorted(self._path, key=lambda certificate: certificate.not_valid_after_utc):
+            begin, end = certificate.not_valid_before_utc, certificate.not_valid_after_utc
+            if datetime.now(UTC) > end - (end - begin) / 10:
+                return certificate
+        return None
 
     def _file_stamps(self) -> list[tuple[int, int, int]]:
         return file_stamps(self._settings[name] for name in FILES)
 
 
+def _validity(certificate: x509.Certificate) -> tuple[int, int]:
+    return int(certificate.not_valid_before_utc.timestamp()), int(certificate.not_valid_after_utc.timestamp())
+
+
+def _path_of_trust(settings: ListenerSettings, own: KeyPair) -> list[x509.Certificate]:
+    """The trust store is consulted even if this listener verifies no certificates, because its clients most likely
+    trust the same issuers. The path is only reported, so a trust store that cannot be read is left out."""
+    try:
+        path = path_of_trust(own.chain, trusted(settings))
+    except (ConfigError, ValueError):
+        path = own.chain
+    return path[:PATH_LENGTH_MAX]
+
+
 def _check_renewal(settings: ListenerSettings, old: x509.Certificate, new: KeyPair) -> None:
     if old.subject != new.subject and not settings["ssl.allow.dn.changes"]:
-        raise settings.error(new.setting, "the subject has changed: restart the node, or use ssl.allow.dn.changes")
-    if not _names(old) <= _names(new.chain[0]) and not settings["ssl.allow.san.changes"]:
-        raise settings.error(new.setting, "a host name is missing now: restart the node, or use ssl.allow.san.changes")
+        why = "the subject has changed: restart the node, or use ssl.allow.dn.changes"
+    elif not _names(old) <= _names(new.chain[0]) and not settings["ssl.allow.san.changes"]:
+        why = "a host name is missing now: restart the node, or use ssl.allow.san.changes"
+    else:
+        return
+    error = settings.error(new.setting, why)
+    raise NeedsRestart(error.name, error.message)
 
 
 def _names(certificate: x509.Certificate) -> set[x509.GeneralName]:

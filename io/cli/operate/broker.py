@@ -11,9 +11,13 @@ from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_errors, show_gaps, show_result, show_rows
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, run, verbs
 from odradek.io.cli.shared.value_types import setting_pair
-from odradek.io.client.admin.cluster import brokers
+from odradek.io.client import Client
+from odradek.io.client.admin.cluster import Node, brokers
 from odradek.io.client.admin.configs import ALL_BROKERS, BROKER, change_configs, read_configs
+from odradek.io.client.admin.identity import reaches_another_node
 from odradek.io.client.admin.logs import read_log_dirs
+from odradek.io.client.errors import ClientError
+from odradek.io.client.tasks import both, together
 from odradek.io.tools.destructive.settings import changing_settings
 
 PROG = "odradek broker"
@@ -37,10 +41,14 @@ def listing(argv: list[str]) -> int:
     args = parser.parse_args(argv)
     with client(args) as connected:
         nodes = brokers(connected)
-        topics = connected.metadata().topics
-        log_dirs = read_log_dirs(connected, [node.id for node in nodes])
+        cluster = connected.metadata()
+        log_dirs, misdirected = both(
+            lambda: read_log_dirs(connected, [node.id for node in nodes]),
+            lambda: _misdirected(connected, nodes, cluster.id),
+        )
+    log_dirs.update(misdirected)  # The directories of another node are not shown as those of this broker.
     dirs = log_dirs.succeeded
-    partitions = [partition for topic in topics.values() for partition in topic.partitions]
+    partitions = [partition for topic in cluster.topics.values() for partition in topic.partitions]
     replicas = Counter(node for partition in partitions for node in partition.replicas)
     leaders = Counter(partition.leader for partition in partitions)
     rows = []
@@ -51,6 +59,19 @@ def listing(argv: list[str]) -> int:
         rows.append((node.id, str(node.address), node.rack, *counts, size, sum(free) if free else None))
     show_rows(args.output, "BROKER ADDRESS RACK REPLICAS LEADERS BYTES FREE-BYTES", rows)
     return show_gaps("sizes", log_dirs.errors.values())
+
+
+def _misdirected(connected: Client, nodes: list[Node], cluster_id: str | None) -> dict[int, ClientError]:
+    """Return an error for each broker at whose advertised address another node responds."""
+    is_other = together(nodes, lambda node: reaches_another_node(connected.at(node.address), node.id, cluster_id))
+    return {
+        node.id: ClientError(
+            f"another node answers at {node.address}, the address that broker {node.id} advertises: "
+            "give each broker an address of its own in advertised.listeners"
+        )
+        for node in nodes
+        if is_other.succeeded.get(node)
+    }
 
 
 def describe(argv: list[str]) -> int:

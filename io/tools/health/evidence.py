@@ -44,6 +44,8 @@ class Certificate(NamedTuple):
     listener: str
     begins: int
     expires: int
+    issuer: str | None = None
+    """The subject, if this is the certificate of an issuer on the path of trust, and not the listener's own."""
 
 
 class UnreadableOffsets(NamedTuple):
@@ -160,6 +162,10 @@ class NodeState(NamedTuple):
     holds: Sequence[HeldRecords] = ()
     invalid_defaults: Sequence[str] = ()
     """A sentence for each rule of topics or groups that the node's defaults break."""
+    load_failures: Sequence[tuple[str, str, str]] = ()
+    """The listener, the setting and the reason for each file with which the node could not start again."""
+    topic_defaults: Mapping[str, str] = MappingProxyType({})
+    """The defaults that the node applies to topics, by their broker setting; empty before release 0.9."""
 
 
 def parse_state(text: str) -> NodeState | None:
@@ -176,7 +182,7 @@ def parse_state(text: str) -> NodeState | None:
             {int(node): parse_address(str(address)) if address else None for node, address in fields["voters"]},
             Disk(str(path), int(total), int(usable), bool(fields["disk_full"])),
             [TopicPartition(str(topic), int(number)) for topic, number in fields["quarantined"]],
-            [Certificate(str(name), int(begins), int(expires)) for name, begins, expires in fields["certificates"]],
+            _certificates(fields),
             [ReplicaShortfall(str(topic), int(has), int(wanted)) for topic, has, wanted in fields["shortfalls"]],
             _bucket(fields["bucket"]) if fields.get("bucket") else None,
             losses=[Loss._make(loss[: len(Loss._fields)]) for loss in fields.get("losses", ())],
@@ -189,6 +195,8 @@ def parse_state(text: str) -> NodeState | None:
             invalid_defaults=[str(text) for text in fields.get("invalid_defaults", ())],
             stalled_leaders=[int(node) for node in fields.get("stalled_leaders", ())],
             holds=[_held_records(*hold[: len(HeldRecords._fields)]) for hold in fields.get("holds", ())],
+            load_failures=[(str(name), str(key), str(why)) for name, key, why, *_ in fields.get("load_failures", ())],
+            topic_defaults={str(name): str(value) for name, value in dict(fields.get("topic_defaults", ())).items()},
             observations=[
                 Observation(int(node), str(kind), str(detail), str(advice))
                 for node, kind, detail, advice, *_ in fields.get("observations", ())
@@ -196,6 +204,16 @@ def parse_state(text: str) -> NodeState | None:
         )
     except (ValueError, TypeError, LookupError, OverflowError, RecursionError):
         return None
+
+
+def _certificates(fields: Any) -> list[Certificate]:
+    own = [
+        Certificate(str(listener), int(begins), int(expires)) for listener, begins, expires in fields["certificates"]
+    ]
+    return own + [
+        Certificate(str(listener), int(begins), int(expires), str(subject))
+        for listener, begins, expires, subject, *_ in fields.get("issuers", ())
+    ]
 
 
 def _held_records(*fields: Any) -> HeldRecords:

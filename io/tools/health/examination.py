@@ -21,8 +21,9 @@ from odradek.core.wire.configs import DescribeConfigsRequest, DescribeConfigsRes
 from odradek.core.wire.log_dirs import DescribeLogDirsRequest
 from odradek.core.wire.node_state import DescribeNodeStateRequest
 from odradek.io.client import Client, Topic, TopicPartition, replication_factor
-from odradek.io.client.admin.cluster import Described, Quorum, describe_cluster, features_at, quorum_at
+from odradek.io.client.admin.cluster import Described, Feature, Quorum, describe_cluster, features_at, quorum_at
 from odradek.io.client.admin.configs import BROKER, TOPIC, describe_configs, read_configs
+from odradek.io.client.admin.identity import reaches_another_node
 from odradek.io.client.admin.partitions import reassignments
 from odradek.io.client.admin.releases import release_at
 from odradek.io.client.admin.txns import find_hanging
@@ -144,7 +145,7 @@ class _Examination:
     def _request_states(self, nodes: list[NodeEvidence]) -> None:
         self._nodes |= {evidence.id: evidence._replace(failure="its address is not known") for evidence in nodes}
         tasks = {
-            evidence.id: (evidence.address, partial(_node, evidence))
+            evidence.id: (evidence.address, partial(_node, evidence, self.found.cluster_id))
             for evidence in nodes
             if evidence.address is not None
         }
@@ -281,12 +282,17 @@ def _addresses(quorum: Quorum) -> dict[int, Address | None]:
     }
 
 
-def _node(node: NodeEvidence, client: Client) -> NodeEvidence:
+def _node(node: NodeEvidence, cluster_id: str | None, client: Client) -> NodeEvidence:
     """Collect the evidence about one node. Raises `ClientError` if the node does not respond at all."""
     assert node.address is not None
     link, gaps = client.at(node.address), list[Gap]()
     shown = link.certificate
-    release, features = both(lambda: release_at(link), lambda: features_at(link)[0])
+    versions, is_another = both(
+        lambda: _versions_at(link), lambda: node.broker and reaches_another_node(link, node.id, cluster_id)
+    )
+    if is_another:
+        return node._replace(failure=f"{_responder(link, node.id)} answers at its address {node.address}")
+    release, features = versions
     node = node._replace(release=release, features=features, gaps=gaps)
     with _noting(gaps, OWN_FACTS):
         state = state_at(link, node.id)
@@ -299,6 +305,20 @@ def _node(node: NodeEvidence, client: Client) -> NodeEvidence:
         with _noting(gaps, "disks"):
             node = node._replace(disks=list(_disks(client.at(link.address))))
     return node._replace(certificates=[] if shown is None else [Certificate(str(node.address), *shown)])
+
+
+def _versions_at(link: Link) -> tuple[str, tuple[Feature, ...]]:
+    """Return the release and the features of a node."""
+    return both(lambda: release_at(link), lambda: features_at(link)[0])
+
+
+def _responder(link: Link, expected: int) -> str:
+    """Name the node that responds on this connection in place of the expected one, as far as it reveals itself."""
+    with suppress(ClientError):
+        state = state_at(link)
+        if state is not None and state.node != expected:
+            return f"node {state.node}"
+    return "another node"
 
 
 def state_at(link: Link, node: int = 0) -> NodeState | None:

@@ -63,6 +63,8 @@ DISK_NEARLY_FULL = Kind("disk-nearly-full", Status.WARNING, "disk-full.md")
 HANGING_TRANSACTION = Kind("hanging-transaction", Status.WARNING, "health.md#a-transaction-hangs")
 MIRROR_STOPPED = Kind("mirror-stopped", Status.WARNING, "moving-from-kafka.md#a-partition-stands-still")
 CERTIFICATE_EXPIRING = Kind("certificate-expiring", Status.WARNING, "tls.md")
+RESTART_WOULD_FAIL = Kind("restart-would-fail", Status.WARNING, "tls.md")
+DEFAULTS_DIFFER = Kind("defaults-differ", Status.WARNING, "health.md#defaults-differ")
 UPGRADE = Kind("upgrade-unfinished", Status.WARNING, "upgrades.md")
 
 KINDS = (
@@ -82,7 +84,9 @@ KINDS = (
         DISK_NEARLY_FULL,
         HANGING_TRANSACTION,
         MIRROR_STOPPED,
+        RESTART_WOULD_FAIL,
         CERTIFICATE_EXPIRING,
+        DEFAULTS_DIFFER,
         UPGRADE,
     ),
 )

@@ -6,7 +6,6 @@ Invariant: `judge` is pure. What is not known gives a gap, never a finding and n
 
 import shlex
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from datetime import UTC, datetime
 
 from odradek.core.events import DENIED
 from odradek.core.quorum.level import FEATURE
@@ -21,6 +20,7 @@ from odradek.io.tools.health.evidence import Evidence, Gap, NodeEvidence
 from odradek.io.tools.health.findings import KINDS, Finding, Health, Kind, TroubledPartition
 from odradek.io.tools.health.holds import held_records
 from odradek.io.tools.health.machines import blamed_nodes, machine_faults, stalled_leaders
+from odradek.io.tools.health.next_start import expiring_certificates, load_failures
 from odradek.io.tools.mirror.status import STOPPED
 from odradek.io.tools.topics.topic_order import is_internal
 
@@ -34,10 +34,6 @@ FULL_SHARE = 0.01
 """A disk counts as full, even if no write has failed on it yet, if its free space is below both this fraction of its
 size and `FULL_BYTES`."""
 
-CERTIFICATE_SHARE = 0.1
-"""A certificate is reported as about to expire during this last fraction of its validity period. A node uses the same
-fraction for the warning in its log."""
-
 NAMED_MAX = 3
 UPGRADED_FEATURES = (FEATURE, "metadata.version")
 
@@ -48,7 +44,9 @@ def judge(evidence: Evidence) -> Health:
     troubled = _troubled_partitions(evidence)
     findings = [*_quorum(evidence), *_nodes_down(evidence), *_partitions(evidence, troubled), *_upgrade(nodes)]
     for node in nodes:
-        findings += [*_disks(node), *_certificates(node, evidence.at), *_quarantine(node), *_bucket(node)]
+        findings += [*_disks(node), *_quarantine(node), *_bucket(node)]
+        findings += [*expiring_certificates(node, evidence.at), *load_failures(node)]
+    findings += _different_defaults(nodes)
     for shortfall in evidence.shortfalls:
         replicas = _some(shortfall.replicas, "replica")
         text = f"{shortfall.topic} has {replicas} of a partition, and should have {shortfall.wanted}"
@@ -181,6 +179,8 @@ def _nodes_down(evidence: Evidence) -> Iterator[Finding]:
     for number in sorted({*evidence.nodes, *assigned}):
         if why := _why_down(evidence, number):
             advice = "Start it, or read its log. If it will not return, remove it from the cluster."
+            if (node := evidence.nodes.get(number)) and node.broker and node.failure and not node.fenced:
+                advice += " If it runs, correct its advertised.listeners: clients use that address too."
             if number in faulty:
                 advice = f"See the finding {kinds.MACHINE_FAULT.name}, and read the node's log."
             role = "controller" if number in evidence.nodes and not evidence.nodes[number].broker else "broker"
@@ -223,17 +223,6 @@ def _disks(node: NodeEvidence) -> Iterator[Finding]:
             yield Finding(kinds.DISK_NEARLY_FULL, text, advice, [node.id])
 
 
-def _certificates(node: NodeEvidence, now: float) -> Iterator[Finding]:
-    for listener, begins, expires in node.certificates:
-        if now > expires - CERTIFICATE_SHARE * (expires - begins):
-            kind, verb = (
-                (kinds.CERTIFICATE_EXPIRED, "expired") if now > expires else (kinds.CERTIFICATE_EXPIRING, "expires")
-            )
-            when = f"{datetime.fromtimestamp(expires, UTC):%Y-%m-%d %H:%M} UTC"
-            text = f"the certificate of node {node.id} for {listener} {verb} at {when}"
-            yield Finding(kind, text, "Renew it. Odradek reads the new files without a restart.", [node.id])
-
-
 def _quarantine(node: NodeEvidence) -> Iterator[Finding]:
     if node.state is not None and (partitions := node.state.quarantined):
         text = f"node {node.id} does not serve {_some(len(partitions), 'damaged log')}: {_first(partitions)}"
@@ -274,6 +263,25 @@ def _bucket(node: NodeEvidence) -> Iterator[Finding]:
         text = f"the uploads of node {node.id} are behind by {lasting(bucket.behind_ms / 1000)}; {backlog}"
         advice = "Check the way to the bucket and the limit of uploads, or slow the producers."
         yield Finding(kinds.BUCKET_BEHIND, text, advice, [node.id])
+
+
+def _different_defaults(nodes: Sequence[NodeEvidence]) -> Iterator[Finding]:
+    """Yield a finding for each default of topics that has several values. A node that is fenced, or has no contact with
+    the quorum, is left out: it may not know the cluster's dynamic settings yet."""
+    nodes_by_value: dict[str, dict[str, list[int]]] = {}
+    for node in nodes:
+        if node.state is not None and node.state.leader >= 0 and not node.fenced:
+            for setting, value in node.state.topic_defaults.items():
+                nodes_by_value.setdefault(setting, {}).setdefault(value, []).append(node.id)
+    for setting, values in sorted(nodes_by_value.items()):
+        if len(values) > 1:
+            listing = "; ".join(f"{value or 'empty'} on {_named('node', ids)}" for value, ids in values.items())
+            advice = (
+                "Give it the same value in the files of all nodes, and restart those that you have changed, one at a "
+                "time. `odradek broker describe` shows where the value of each broker comes from."
+            )
+            text = f"the nodes have different defaults for topics in {setting}: {listing}"
+            yield Finding(kinds.DEFAULTS_DIFFER, text, advice, min(values.values(), key=len))
 
 
 def _upgrade(nodes: Sequence[NodeEvidence]) -> Iterator[Finding]:

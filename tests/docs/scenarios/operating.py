@@ -282,6 +282,7 @@ def _quorum_that_can_change(page):
         for n in 1 2 3; do
             printf '%s\\n' node.id=$n listeners=PLAINTEXT://node$n:9092,CONTROLLER://node$n:9093 log.dirs=data$n \\
                 controller.listener.names=CONTROLLER controller.quorum.election.timeout.ms=300 \\
+                default.replication.factor=3 min.insync.replicas=2 \\
                 controller.quorum.bootstrap.servers=node1:9093,node2:9093,node3:9093 > node$n.properties
             odradek format -c node$n.properties -t "$CLUSTER_ID" $( ((n == 1)) && echo --standalone || echo -N)
             odradek serve --config node$n.properties
@@ -305,7 +306,7 @@ def add_remove_nodes(page):
     assert "leads 4 voters" in page.run("Adding a voter")
     page.lines("odradek cluster unregister")  # Too early: node 3 runs, votes and has replicas.
     page.shell("kill ${servers[2]}; wait ${servers[2]}")
-    page.lines("odradek cluster unregister")  # Still too early: it has the only copy of a topic.
+    assert "the only copy of 1 partition (lone-0)" in page.lines("odradek cluster unregister")  # Still too early.
     page.shell("odradek serve --config node3.properties")
     page.lines("odradek cluster rebalance --remove-broker", "odradek cluster rebalance --remove-broker")
     page.run("Removing a voter")

@@ -97,6 +97,18 @@ CASES = {
     "space that is not reported": (cluster(node(1, disks=[Disk("/d", -1, -1)])), "healthy"),
     "a young certificate": (cluster(node(1, certificates=[Certificate("L", NOW - 10, NOW + 10)])), "healthy"),
     "an expired one": (cluster(node(1, certificates=[Certificate("L", 0, NOW - 1)])), "critical certificate-expired"),
+    "a young certificate of an old issuer": (
+        cluster(node(1, certificates=[Certificate("L", NOW - 10, NOW + 10), Certificate("L", 0, NOW + 99, "CN=ca")])),
+        "warning certificate-expiring",
+    ),
+    "an issuer that has expired before its certificate": (
+        cluster(node(1, certificates=[Certificate("L", 0, NOW + 10), Certificate("L", 0, NOW - 1, "CN=ca")])),
+        "critical certificate-expired",
+    ),
+    "a damaged key of two listeners": (
+        cluster(reporting(3, load_failures=[(listener, "ssl.key.location", "damaged") for listener in "AB"])),
+        "warning restart-would-fail",
+    ),
     "two releases": (cluster(node(1, release="0.3.0"), node(2, release="0.2.0")), "warning upgrade-unfinished"),
     "a level to raise": (
         cluster(node(1, features=[Feature("metadata.version", 7, 25, 24)])),
