@@ -130,8 +130,20 @@ def _bound_listeners(
     bound = []
     for listener, sock in zip(listeners, sockets, strict=True):
         host = reachable(listener, canonical=not config.alone and listener.name not in advertised)
+        if config.alone and listener.host in WILDCARD_HOSTS:
+            host = _as_in_quorum(config, host)
         bound.append(Listener(listener.name, host, sock.getsockname()[1]))
     return tuple(bound)
+
+
+def _as_in_quorum(config: BrokerConfig, host_name: str) -> str:
+    """Return the full name of this machine if the settings of the quorum have it, and otherwise its host name.
+
+    Brokers may join a node whose settings name no other node, and they pass on the name with which it has registered.
+    Such a node looks up no name, but the name at which they reach its controller needs no look-up.
+    """
+    own = (*config.controller_quorum_voters, *config.advertised_controller_listeners, *config.controller_listeners)
+    return next((address.host for address in own if address.host.startswith(f"{host_name}.")), host_name)
 
 
 def introduction(config: BrokerConfig, clients: Sequence[socket.socket], quorum: Sequence[socket.socket]) -> str:

@@ -148,6 +148,15 @@ def test_a_single_node_advertises_its_plain_host_name_without_a_look_up(sockets,
     assert (config.advertised_listeners[0].host, resolver.looked_up) == ("kafka-1", [])
 
 
+@pytest.mark.parametrize(("voter", "registered"), [(FULL_NAME, FULL_NAME), ("localhost", "kafka-1")])
+def test_a_sole_voter_registers_with_the_full_name_that_its_settings_have(sockets, resolver, voter, registered):
+    settings = SEVERAL | {"controller.quorum.voters": f"1@{voter}:9093"}
+    config = placed(parse_broker(settings), sockets[:2], sockets[2:])
+
+    assert (config.listeners[0].host, resolver.looked_up) == (registered, [])
+    assert [listener.name for listener in config.advertised_listeners] == ["B"]
+
+
 def test_a_node_of_a_cluster_that_advertises_all_its_hosts_needs_no_look_up(sockets, resolver):
     advertised = {"advertised.listeners": "PLAINTEXT://a:1,CONTROLLER://a:2"}
     config = placed(parse_broker(SEVERAL | advertised), sockets[:2], sockets[2:])
