@@ -143,7 +143,7 @@ def _as_in_quorum(config: BrokerConfig, host_name: str) -> str:
     Such a node looks up no name, but the name at which they reach its controller needs no look-up.
     """
     own = (*config.controller_quorum_voters, *config.advertised_controller_listeners, *config.controller_listeners)
-    return next((address.host for address in own if address.host.startswith(f"{host_name}.")), host_name)
+    return next((host for _, host, _ in own if host.startswith(f"{host_name}.")), host_name)
 
 
 def introduction(config: BrokerConfig, clients: Sequence[socket.socket], quorum: Sequence[socket.socket]) -> str:

@@ -175,6 +175,7 @@ FILLED_IN = {
 
 RUN_ELSEWHERE = (
     "odradek cluster add-controller",  # The scenarios add_remove_nodes and replace_disk.
+    "odradek cluster rebalance --remove-broker {}",  # tests/io/cli/test_unregister.py
     "odradek cluster remove-controller",  # The scenario replace_disk.
     "odradek compile",  # It takes minutes, and changes the installation: tests/io/cli/test_compile_command.py
     "odradek mirror promote",  # The scenario moving_from_kafka.

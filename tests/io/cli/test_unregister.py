@@ -1,7 +1,10 @@
 """`odradek cluster unregister` names the partitions that the broker still has."""
 
+import shlex
+
 import pytest
 
+from odradek.io.base.advice import recommended_commands
 from tests.support.lab_cluster import CONTROLLERS, LabCluster
 from tests.support.lab_sockets import connect
 
@@ -33,6 +36,15 @@ def test_the_only_copies_are_named_first_and_the_broker_is_unregistered_all_the_
     ]
     assert f"the only copy of 7 partitions ({', '.join(lone)})" in ran.err
     assert "It also has a replica of 1 partition (copied-0)." in ran.err
+
+
+def test_the_recommended_command_replaces_the_replicas_of_the_unregistered_broker(odradek, stop_with):
+    stop_with(copied="3,1")
+    (command,) = recommended_commands(odradek.ok("cluster", "unregister", 3).err)
+
+    odradek.ok(*shlex.split(command)[1:])
+
+    assert sorted(odradek.ok("partition", "list", "copied", "-o", "json").objects[0]["isr"]) == [1, 2]
 
 
 def test_an_empty_broker_gets_no_warning_about_partitions(odradek, stop_with):
