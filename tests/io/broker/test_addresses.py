@@ -69,7 +69,7 @@ def test_one_of_several_tells_of_itself_what_the_others_do(sockets):
 
     assert config.listeners == (Listener("PLAINTEXT", here, ports[0]), Listener("B", "127.0.0.1", ports[1]))
     assert config.advertised_listeners == (Listener("PLAINTEXT", here, ports[0]), Listener("B", "outside", 9))
-    assert controller_endpoints(config) == (Endpoint("CONTROLLER", here, ports[2]),)
+    assert controller_endpoints(config) == (Endpoint("CONTROLLER", "a", 1),)
 
 
 def test_a_node_of_its_own_leaves_open_what_clients_dial(sockets):
