@@ -57,11 +57,11 @@ OTHER_HISTORY: Final = FaultKind(
     "other-history",
     "The two were founded, recovered or copied separately, and exchange no data. If they are meant to be two clusters, "
     "correct the addresses in their settings. Otherwise find out which side has the data that you need, and give the "
-    "nodes of the other side empty data directories.",
+    "nodes of the other side new data directories. Keep their old ones, which may have the only copies of records.",
 )
 SECOND_PROCESS: Final = FaultKind(
     "second-process",
-    "Stop the second process, or give it a node.id and an empty data directory of its own. To move a node, stop it "
+    "Stop the second process, or give it a node.id and a new data directory of its own. To move a node, stop it "
     "first. To make copied disks a cluster of their own, run `odradek log fork` on each.",
 )
 

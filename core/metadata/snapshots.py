@@ -81,15 +81,22 @@ def encoding(snapshot: SnapshotId, voters: VoterSet, level: int, image: Iterable
     return _HEAD.pack(_MAGIC, snapshot.end, snapshot.epoch, level, count, crc32c(body)) + body
 
 
+def why_damaged(data: Buffer) -> str:
+    """Return why this is not the file as it was written, or "" if it is."""
+    if len(data) < _HEAD.size:
+        return "the metadata snapshot is cut short"
+    magic, *_, crc = _HEAD.unpack_from(data)
+    is_intact = magic == _MAGIC and crc32c(memoryview(data)[_HEAD.size :]) == crc
+    return "" if is_intact else "the metadata snapshot is damaged"
+
+
 def decode(data: Buffer) -> tuple[SnapshotId, SnapshotContent]:
     """Decode the file.  Raises `Refused(CORRUPT_MESSAGE)` for a file that is incomplete, damaged, or of another
     release."""
-    if len(data) < _HEAD.size:
-        raise Refused(ErrorCode.CORRUPT_MESSAGE, "the metadata snapshot is cut short")
-    magic, end, epoch, level, count, crc = _HEAD.unpack_from(data)
+    if why := why_damaged(data):
+        raise Refused(ErrorCode.CORRUPT_MESSAGE, why)
+    _, end, epoch, level, count, _ = _HEAD.unpack_from(data)
     body = memoryview(data)[_HEAD.size :]
-    if magic != _MAGIC or crc32c(body) != crc:
-        raise Refused(ErrorCode.CORRUPT_MESSAGE, "the metadata snapshot is damaged")
     try:
         parts = _parts(body)
         voters = voters_of(decode_versioned(VotersRecord, next(parts))[0])

@@ -40,8 +40,7 @@ class Fork:
         self._survey = survey
         self._era_id = era_id
         self._known = known = survey.metadata()
-        if not known.last.end:
-            raise Unusable(f"{survey.node.path} has no metadata: an empty node joins the copy without this command")
+        new_era.require_metadata(survey, known, "an empty node joins the copy without this command")
         self._is_repeated = known.image.era.is_proposed_copy and known.last.end == known.covered
         """Whether the disk was forked and has not been used since, so that its id and voters can be corrected."""
         used = known.image.era.lineage if self._is_repeated else known.image.era.history
@@ -58,7 +57,7 @@ class Fork:
     def _new_voters(self, config: BrokerConfig | None, named: Sequence[QuorumVoter]) -> VoterHistory:
         node, known = self._survey.node, self._known
         if config is None:
-            if named or {*known.voter_ids, *known.image.brokers} - {node.node_id}:
+            if named or known.voters.has_others or {*known.image.brokers} - {node.node_id}:
                 raise Unusable(f"node {node.node_id} is one of several: name its new settings with --config")
             return VoterHistory(voter_set(Voter(ReplicaKey(node.node_id, node.identity.directory_id))), DYNAMIC_VOTERS)
         if config.node_id != node.node_id:

@@ -19,10 +19,22 @@ from odradek.core.quorum import records as r
 from odradek.core.quorum.era import Origin
 from odradek.core.quorum.image import NO_LEADER, Image, PartitionImage
 from odradek.core.quorum.jumps import EPOCH_JUMP, OFFSET_JUMP, PRODUCER_ID_JUMP, SKIPS_JUMPED
+from odradek.core.quorum.names import METADATA_TOPIC
 from odradek.core.quorum.producer_blocks import longest_skip
 from odradek.core.raft.ballot import ELECTION_FILE, decode_election
 from odradek.core.raft.history import VoterHistory
 from odradek.core.raft.ports import SnapshotId
+
+
+def require_metadata(survey: Survey, known: KnownMetadata, advice: str) -> None:
+    """Raise `Unusable` if an era cannot begin from this disk. `advice` is for a node that has never had metadata."""
+    if not known.last.end and not known.complete:
+        raise Unusable(
+            f"{survey.node.path} has no metadata before its first damaged record: keep the directory, and use another "
+            f"node. While other voters run, `odradek log repair --topic {METADATA_TOPIC}` lets this one follow them"
+        )
+    if not known.last.end:
+        raise Unusable(f"{survey.node.path} has no metadata: {advice}")
 
 
 def metadata_rows(survey: Survey, known: KnownMetadata, voter_ids: Iterable[int]) -> list[Row]:
@@ -111,7 +123,7 @@ def first_snapshot(survey: Survey, known: KnownMetadata, origin: Origin) -> Snap
 def store(survey: Survey, snapshot: SnapshotId, voters: VoterHistory, image: Image, files: WritableDisk) -> str:
     """Write the snapshot.  Returns the folder with the old metadata files."""
     data = snapshots.encode(snapshot, voters.current, voters.level, image.records())
-    old = [file for file in survey.files.files if snapshots.snapshot_in(file)]
+    old = survey.snapshots()
     folder = files.set_aside((*old, ELECTION_FILE, *survey.segments(METADATA_LOG)), (), survey.node.now)
 
     files.replace(snapshots.file_of(snapshot), (data,))

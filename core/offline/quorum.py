@@ -34,8 +34,7 @@ class QuorumRecovery:
     def __init__(self, survey: Survey, config: BrokerConfig | None) -> None:
         self._survey = survey
         self._known = known = survey.metadata()
-        if not known.last.end:
-            raise Unusable(f"{survey.node.path} has no metadata: choose the controller that has the most")
+        new_era.require_metadata(survey, known, "choose the controller that has the most")
         self._me, voters = self._voters(config)
         voter_ids = list(voters.ids)
         if not known.history.current.ids and config is not None and not config.controller_quorum_voters:

@@ -16,7 +16,9 @@ from typing import NamedTuple
 
 from odradek.core.base.machine import Out
 from odradek.core.base.offset_ranges import between, union, widened
+from odradek.core.configs import BrokerConfig
 from odradek.core.errors import Unusable
+from odradek.core.kernel.machine_settings import DYNAMIC_VOTERS
 from odradek.core.log import journal, state
 from odradek.core.log.commit import Committer
 from odradek.core.log.config import LogConfig
@@ -28,6 +30,7 @@ from odradek.core.log.producers import MAY_SKIP
 from odradek.core.log.recovery import open_log
 from odradek.core.log.store import partition_of
 from odradek.core.log.tier import Tier
+from odradek.core.metadata import snapshots
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.offline.completion import Completion, DamagedLog, LogPart, purged_end_of
 from odradek.core.offline.other_replicas import OtherReplica
@@ -44,12 +47,12 @@ from odradek.core.offline.survey import (
     extent_of,
     inventory,
     recovered,
-    stored_election,
 )
 from odradek.core.quorum import level
 from odradek.core.quorum.image import TOPIC_RESOURCE
 from odradek.core.quorum.names import METADATA_TOPIC
-from odradek.core.raft.voters import NO_NODE
+from odradek.core.raft.ports import SnapshotId
+from odradek.core.raft.voters import VoterSet
 from odradek.core.types import NO_EPOCH, FileName, NodeId, Offset
 
 INTERRUPTED = "a repair was interrupted: run `odradek log repair` again"
@@ -60,9 +63,31 @@ EFFECTS = {
 }
 COMPACTED = "the topic is compacted: a key whose last value or tombstone is lost has an older value again, or none"
 FETCHED_AGAIN = "the node fetches the metadata from offset {} again: start it only while the other voters have a leader"
+PARTITION_ELSEWHERE = "other nodes have a copy: start the node; if they are lost for good, name the topic with --topic"
+METADATA_ELSEWHERE = (
+    "other nodes have a copy, which this node can fetch again: keep the data directory, because it may have the only"
+    f" copies of partitions, and repair with --topic {METADATA_TOPIC}"
+)
 NO_OTHER_VOTER = (
     "no other voter is known from which the node could fetch the metadata again: keep its directory, and name the topic"
     " with --topic"
+)
+FETCH_FIRST = (
+    f"records of the metadata are lost: repair with --topic {METADATA_TOPIC}, let the node fetch them, and then repair"
+    " again; without a quorum, see `odradek log recover-quorum`"
+)
+RECOVER_FIRST = (
+    "records of the metadata are lost: see `odradek log recover-quorum`, and then repair again; the intact records name"
+    " no other voter"
+)
+VOTERS_UNKNOWN = (
+    "the damage has taken the records that describe the quorum, so its voters are unknown: keep the data directory, and"
+    f" repair with --topic {METADATA_TOPIC} --config FILE, where FILE has the settings of this node, and names the"
+    " other voters if there are any"
+)
+NOTHING_TO_RECOVER = (
+    "the beginning of the metadata is lost, and no other voter is known: restore a backup into another directory,"
+    " and keep this one, whose records `odradek log dump` still reads"
 )
 JOURNAL_LOST = (
     "the commit journal is damaged: the last records may be missing without a trace, and records that DeleteRecords"
@@ -83,8 +108,8 @@ OUTCOME_ELSEWHERE = (
     " directories with --from; if they are lost for good, name the topic with --topic"
 )
 OUTCOME_MAY_DIFFER = (
-    "the replicas on the nodes {} may have another outcome for the transactions in doubt: start these nodes only with"
-    " empty data directories"
+    "the replicas on the nodes {} may have another outcome for the transactions in doubt: reassign this partition to"
+    " other brokers before you start these nodes, and keep their data directories for their other partitions"
 )
 
 
@@ -99,6 +124,8 @@ class RepairChoice(NamedTuple):
     """Whether transactions whose marker may have been lost in the damage are committed rather than aborted."""
     replicas: tuple[OtherReplica, ...] = ()
     """The files of other nodes, from which lost batches are copied."""
+    config: BrokerConfig | None = None
+    """The settings of the node. They are needed if the damage has taken the records that describe the quorum."""
 
 
 class _LogOwner(NamedTuple):
@@ -125,7 +152,14 @@ class Repair:
 
     def __init__(self, survey: Survey, choice: RepairChoice) -> None:
         self._survey = survey
-        self._metadata = survey.metadata()
+        self._config = choice.config
+        if choice.config is not None and choice.config.node_id != survey.node.node_id:
+            node = survey.node
+            raise Unusable(f"{node.path} belongs to node {node.node_id}, and --config to node {choice.config.node_id}")
+        self._lacks_snapshot = _quarantine_for_snapshot(survey)
+        self._metadata = survey.metadata(self._lacks_snapshot)
+        self._new_snapshots: dict[FileName, bytes] | None = None
+        """The files that replace all metadata snapshots; None if the snapshots stay."""
         self.patches: dict[str, LogPatch] = {}
         self.rows: list[Row] = []
         self._former_metadata_end: Offset | None = None
@@ -164,7 +198,7 @@ class Repair:
     def _owner_of(self, name: str) -> _LogOwner:
         image, me = self._metadata.image, self._survey.node.node_id
         if name == METADATA_LOG:
-            nodes = sorted({*image.brokers, *image.controllers, *self._other_voters} - {me})
+            nodes = sorted({*image.brokers, *image.controllers, *self._metadata.voters.others} - {me})
             return _LogOwner(METADATA_TOPIC, 0, self._survey.metadata_epoch_max, tuple(nodes))
         partition = partition_of(name)
         assignment = None if partition is None else image.partition(partition)
@@ -189,21 +223,21 @@ class Repair:
     def _plan(self, log: Log, owner: _LogOwner, choice: RepairChoice) -> None:
         identity: Row = {"topic": owner.topic, "partition": owner.partition}
         self.rows.append({"kind": "damaged", **identity, "log": log.name, "why": log.quarantined})
-        if owner.copies and choice.topic is None:
-            how = "empty this node's directory" if log.name == METADATA_LOG else "start the node"
-            why = f"other nodes have a copy: {how}; if they are lost for good, name the topic with --topic"
-            if log.name == METADATA_LOG and not self._other_voters:
+        is_metadata = log.name == METADATA_LOG
+        if choice.topic is None and (owner.copies or (is_metadata and self._has_other_voters)):
+            why = METADATA_ELSEWHERE if is_metadata else PARTITION_ELSEWHERE
+            if is_metadata and not self._has_other_voters:
                 why = NO_OTHER_VOTER
             self.rows.append({"kind": "skipped", **identity, "copies": list(owner.copies), "why": why})
             return
         extent = extent_of(log)
-        if log.name == METADATA_LOG and not self._metadata.complete and self._other_voters:
-            self._shorten_metadata(list(self._salvage(log)), extent)
-            self.rows.append({"kind": "note", **identity, "text": FETCHED_AGAIN.format(self._metadata.last.end)})
+        if is_metadata and not self._metadata.complete and self._can_fetch_metadata:
+            end = self._shorten_metadata(list(self._salvage(log)), extent)
+            self.rows.append({"kind": "note", **identity, "text": FETCHED_AGAIN.format(end)})
             return
-        has_replicas = bool(choice.replicas) and log.name != METADATA_LOG
+        has_replicas = bool(choice.replicas) and not is_metadata
         parts = self._completed(log, owner, choice.replicas) if has_replicas else self._salvage(log)
-        is_replicated = bool(owner.copies or owner.behind) and log.name != METADATA_LOG
+        is_replicated = bool(owner.copies or owner.behind) and not is_metadata
         marks_gaps = is_replicated and level.reached(self._metadata.image, level.GATE)
         patch = LogPatch(parts, extent[0], owner.epoch, choice.commit, owner.tier, marks_gaps)
         why = self._obstacle(log.name, patch)
@@ -230,31 +264,54 @@ class Repair:
         return Completion(damaged, replicas).parts(self._salvage(log))
 
     @property
-    def _other_voters(self) -> list[NodeId]:
-        """The other nodes that are known to be voters of the quorum. If the damage has taken every record that names
-        the voters, the vote file may still name the leader that this node has followed."""
-        voters = self._metadata.voter_ids or (stored_election(self._survey.disk).leader,)
-        return [NodeId(voter) for voter in voters if voter not in (self._survey.node.node_id, NO_NODE)]
+    def _has_other_voters(self) -> bool:
+        """Whether the quorum is known to have a voter other than this node. The settings count only if the records do
+        not name the voters, because the quorum may have changed since they were written."""
+        voters = self._metadata.voters
+        return voters.has_others or (not voters.ids and self._config is not None and not self._config.alone)
 
-    def _shorten_metadata(self, salvaged: list[IntactBatch | DamagedRange], extent: tuple[Offset, Offset]) -> None:
-        """Plan to end the metadata log before its first lost record. The quorum has the rest, so the node keeps its
-        partitions, of which it may have the only copies."""
+    @property
+    def _can_fetch_metadata(self) -> bool:
+        """Whether the node can fetch lost metadata again. Without its snapshot it must be known whether the quorum is
+        dynamic (see `_shorten_metadata`)."""
+        is_described = not self._lacks_snapshot or self._metadata.voters.dynamic is not None or self._config is not None
+        return self._has_other_voters and is_described
+
+    def _shorten_metadata(self, salvaged: list[IntactBatch | DamagedRange], extent: tuple[Offset, Offset]) -> Offset:
+        """Plan to end the metadata log before its first lost record, and return that offset. The quorum has the rest,
+        so the node keeps its partitions, of which it may have the only copies.
+
+        A dynamic quorum often began with this node as its only voter. With the metadata of that time, the node would
+        elect itself and serve as a second cluster. It then keeps no metadata at all, but only the last known voters.
+        """
+        known, me = self._metadata, self._survey.node.node_id
+        self._former_metadata_end = max(extent[1], known.last.end + 1)
+        has_dynamic_settings = self._config is not None and not self._config.controller_quorum_voters
+        is_dynamic = known.voters.dynamic is not None or has_dynamic_settings
+        if self._lacks_snapshot or (is_dynamic and known.history.current.ids in ((), (me,))):
+            self.patches[METADATA_LOG] = LogPatch((), 0, EPOCH_MAX, False, None)
+            self._new_snapshots = _initial_snapshot(known.voters.dynamic, me) if is_dynamic else {}
+            return 0
         ends = [item.header.next_offset if isinstance(item, IntactBatch) else item.end for item in salvaged]
-        kept = [item for item, end in zip(salvaged, ends, strict=True) if end <= self._metadata.last.end]
+        kept = [item for item, end in zip(salvaged, ends, strict=True) if end <= known.last.end]
         patch = self.patches[METADATA_LOG] = LogPatch(kept, extent[0], EPOCH_MAX, False, None)
         if kept:
             patch.changed[kept[-1].source.file] = None
-        self._former_metadata_end = max(extent[1], self._metadata.last.end + 1)
+        return known.last.end
+
+    def _remedy_for_lost_metadata(self) -> str:
+        if self._can_fetch_metadata:
+            return FETCH_FIRST
+        # The first node of a dynamic quorum may name only itself as its bootstrap server, however many have joined.
+        settings_name_all = self._config is not None and not self._config.controller_quorum_bootstrap_servers
+        if self._has_other_voters or not (self._metadata.voter_ids or settings_name_all):
+            return VOTERS_UNKNOWN
+        return RECOVER_FIRST if self._metadata.last.end and not self._lacks_snapshot else NOTHING_TO_RECOVER
 
     def _obstacle(self, name: str, patch: LogPatch) -> str:
         """Return why the log `name` must not be repaired with this patch, or an empty string if it may."""
-        if not self._metadata.complete and self._other_voters:
-            return (
-                f"records of the metadata are lost: repair with --topic {METADATA_TOPIC}, let the node fetch them, and "
-                "then repair again; without a quorum, see `odradek log recover-quorum`"
-            )
         if not self._metadata.complete:
-            return "records of the metadata are lost: see `odradek log recover-quorum`, and then repair again"
+            return self._remedy_for_lost_metadata()
         # A node cannot start without its metadata log, so the cluster could never be upgraded before that repair.
         if self._excludes_first_release(patch) and name != METADATA_LOG:
             return (
@@ -292,6 +349,8 @@ class Repair:
         }
         changing = [file for name, patch in self.patches.items() for file in (*patch.changed, *spare[name])]
         changing += [file for tail in survey.dropped_tails.values() for file in tail.removed_files]
+        old_snapshots = [] if self._new_snapshots is None else survey.snapshots()
+        changing += old_snapshots
         folder = files.set_aside([*_journals(survey.files.files), *changing], self.rows, survey.node.now)
         for tail in survey.dropped_tails.values():
             if tail.file not in tail.removed_files:
@@ -301,6 +360,7 @@ class Repair:
 
         _checkpoint(files, survey.node, self.patches)
 
+        _replace_snapshots(files, old_snapshots, self._new_snapshots or {})
         sizes = inventory(files)
         for name, patch in self.patches.items():
             # New files come first. After an interruption, the damaged bytes that confirm their batches might be gone.
@@ -317,6 +377,31 @@ class Repair:
         _describe(files, survey.node, self.patches)
         _checkpoint(files, survey.node, ())
         return folder
+
+
+def _quarantine_for_snapshot(survey: Survey) -> bool:
+    """Quarantine the metadata log in the survey if the snapshot before it is damaged, and return whether it is."""
+    log = survey.store.logs.get(METADATA_LOG)
+    why = "" if log is None else survey.snapshot_damage()
+    if log is not None and why:
+        log.quarantine(why, Out())
+    return bool(why)
+
+
+def _initial_snapshot(last_known: VoterSet | None, me: NodeId) -> dict[FileName, bytes]:
+    """Return the snapshot of a member of a dynamic quorum that has no metadata. If no voter set with another node is
+    known, it has no voters, so that the node waits for a leader."""
+    voters = VoterSet() if last_known is None or last_known.ids == (me,) else last_known
+    beginning = SnapshotId(0, 0)
+    return {snapshots.file_of(beginning): snapshots.encode(beginning, voters, DYNAMIC_VOTERS, ())}
+
+
+def _replace_snapshots(files: WritableDisk, old: Iterable[FileName], new: dict[FileName, bytes]) -> None:
+    for file, data in new.items():
+        files.replace(file, (data,))
+    for file in old:
+        if file not in new:
+            files.remove(file)
 
 
 def _not_compared(nodes: Iterable[NodeId], choice: RepairChoice) -> list[NodeId]:

@@ -22,9 +22,9 @@ from odradek.core.offline.overlay import Overlay
 from odradek.core.offline.ports import OfflineDisk, StoppedNode
 from odradek.core.offline.recovering import perform_all
 from odradek.core.offline.salvage import IntactBatch, salvage
+from odradek.core.offline.voter_evidence import VoterEvidence
 from odradek.core.quorum.image import Image
 from odradek.core.raft.ballot import ELECTION_FILE, VoteState, decode_election
-from odradek.core.raft.control import LeaderChangeMessage, VotersRecord, read_control
 from odradek.core.raft.history import VoterHistory
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.types import FileName, Now, Offset
@@ -52,10 +52,14 @@ class KnownMetadata(NamedTuple):
     complete: bool
     """Whether the metadata log was read to its end, so that no durable record after the offset `last.end` was lost to
     damage."""
-    voter_ids: tuple[int, ...]
-    """The voters that the last intact record about them names, even if it follows damage; empty if there is none."""
+    voters: VoterEvidence
     written_at: int | None = None
     """The timestamp of the last batch that was read, in milliseconds; None if no batch follows the snapshot."""
+
+    @property
+    def voter_ids(self) -> tuple[int, ...]:
+        """The voters that the last intact record about them names, even if it follows damage; empty if unknown."""
+        return self.voters.ids
 
 
 def recovered(disk: OfflineDisk, node: StoppedNode) -> Store:
@@ -142,15 +146,31 @@ class Survey:
         """The sizes of a log's segment files."""
         return segment_sizes(self.files, name)
 
-    def metadata(self) -> KnownMetadata:
+    def snapshots(self) -> list[FileName]:
+        """The names of the metadata snapshots."""
+        return [file for file in self.files.files if snapshots.snapshot_in(file)]
+
+    def snapshot_damage(self) -> str:
+        """Return why the newest snapshot is damaged, or "" if it is intact or there is none."""
+        newest = self._newest_snapshot()
+        if newest is None:
+            return ""
+        file = snapshots.file_of(newest)
+        return snapshots.why_damaged(self.disk.read(file, 0, self.files[file]))
+
+    def _newest_snapshot(self) -> SnapshotId | None:
+        return max(filter(None, map(snapshots.snapshot_in, self.files.files)), default=None)
+
+    def metadata(self, without_snapshot: bool = False) -> KnownMetadata:
+        """Read the metadata. `without_snapshot` is for a damaged snapshot; the result then counts as incomplete."""
         try:
-            return self._metadata()
+            known = self._metadata(None if without_snapshot else self._newest_snapshot())
         except (Refused, WireError) as error:
             raise Unusable(f"the metadata in {self.node.path} cannot be read: {error}") from None
+        return known._replace(complete=False) if without_snapshot else known
 
-    def _metadata(self) -> KnownMetadata:
+    def _metadata(self, newest: SnapshotId | None) -> KnownMetadata:
         image, history = Image(self.node.identity.cluster_id), VoterHistory()
-        newest = max(filter(None, map(snapshots.snapshot_in, self.files.files)), default=None)
         if newest is not None:
             file = snapshots.file_of(newest)
             content = snapshots.decode(self.disk.read(file, 0, self.files[file]))[1]
@@ -163,7 +183,7 @@ class Survey:
         extent = (0, 0) if log is None else extent_of(log)
         former_end = self.disk.read(METADATA_END_FILE, 0, 20)
         end = max(extent[1], int(former_end) if former_end.isdigit() else 0)
-        voter_ids: tuple[int, ...] = tuple(history.current.ids)
+        voters = VoterEvidence(self.node.node_id, history)
         damaged_end = 0
         written_at = None
         for item in salvage(self.disk, METADATA_LOG, self.segments(METADATA_LOG), extent):
@@ -173,7 +193,9 @@ class Survey:
             source, at, header = item
             end = max(end, header.next_offset)
             if header.is_control and header.base_offset >= covered:
-                voter_ids = _voters_in(source.read(at, header.size)) or voter_ids
+                voters.learn_control(source.read(at, header.size))
+            elif not voters.ids:
+                voters.learn_founding(source.read(at, header.size))
             if header.base_offset == last.end:
                 batch = memoryview(source.read(at, header.size))
                 history.learn_batch(batch, header)
@@ -181,16 +203,9 @@ class Survey:
                     image.apply(record)
                 last = SnapshotId(header.next_offset, max(last.epoch, header.leader_epoch))
                 written_at = header.max_timestamp if header.max_timestamp > 0 else written_at
-        if {*voter_ids, *image.brokers, *image.controllers} - {self.node.node_id}:
+        voters.learn_election(stored_election(self.disk), last.epoch)
+        if voters.has_others or {*image.brokers, *image.controllers} - {self.node.node_id}:
             # If the journal is damaged, nothing shows whether broken bytes at the end of the log were durable. Other
             # nodes may have those records, so a repair must not put an empty batch at their offsets.
             end = max(end, damaged_end)
-        return KnownMetadata(image, history, last, covered, last.end >= end, voter_ids, written_at)
-
-
-def _voters_in(batch: bytes) -> tuple[int, ...]:
-    """Return the ids of the voters that a control batch names. A new leader names them even if they are static."""
-    for record in read_control(batch):
-        if isinstance(record.body, LeaderChangeMessage | VotersRecord):
-            return tuple(voter.voter_id for voter in record.body.voters)
-    return ()
+        return KnownMetadata(image, history, last, covered, last.end >= end, voters, written_at)

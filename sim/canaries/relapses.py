@@ -281,6 +281,15 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "repair-advises-emptying-the-only-voter": _without(
         "core.offline.repair", "why = NO_OTHER_VOTER", "pass", "SurvivorRebuildsTheQuorum"
     ),
+    "repair-advises-erasing-the-only-copy": _without(
+        "core.offline.repair",
+        "why = METADATA_ELSEWHERE if",
+        "why = 'other nodes have a copy: empty the directory of this node' if",
+        "RepairRespectsOtherNodes",
+    ),
+    "first-leader-taken-for-the-only-voter": _without(
+        "core.offline.voter_evidence", "self._founded_by_several = True", "pass", "RepairRespectsOtherNodes"
+    ),
     "uploads-that-the-metadata-forgot": _without(
         "core.features.tiering.reconciler",
         "if inventory is None or image.partition(partition) is None:",

@@ -148,6 +148,8 @@ def repair(argv: list[str]) -> int:
     parser.add_argument("--in-doubt", choices=("abort", "commit"), default="abort", help=text)
     text = "copy lost records from this data directory of another node, which is only read; may be repeated"
     parser.add_argument("--from", dest="sources", action="append", default=[], type=Path, metavar="DIR", help=text)
+    text = "the node's server.properties; needed if the damage has taken the records that name the voters"
+    parser.add_argument("-c", "--config", metavar="FILE", help=text)
     args = _parsed(parser, argv)
     if args.partition is not None and args.topic is None:
         raise Usage("--partition needs --topic")
@@ -155,7 +157,9 @@ def repair(argv: list[str]) -> int:
     choice = RepairChoice(args.topic, args.partition, args.in_doubt == "commit")
     for source in args.sources:
         _require_data_directory(source)
-    plans = [_repair(root, choice, args) for root in _node_directories(args.directory)]
+    config = None if args.config is None else NodeFile(args.config).topology()
+    first, *further = _node_directories(args.directory)
+    plans = [_repair(first, choice._replace(config=config), args), *(_repair(root, choice, args) for root in further)]
     if args.topic is not None and not any(plan.selected for plan in plans):
         raise Failed(f"{args.directory} has no such log: `odradek log verify {args.directory} -v` lists its logs")
     if not args.execute and any(plan.patches for plan in plans):

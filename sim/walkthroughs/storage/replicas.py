@@ -5,7 +5,9 @@ from typing import Final
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.offline.repair import Repair, RepairChoice
 from odradek.core.quorum.names import METADATA_TOPIC
+from odradek.core.raft.ballot import ELECTION_FILE, VoteState, decode_election, encode_election
 from odradek.core.records.batch import HEADER_BYTES, place
+from odradek.core.types import NodeId
 from odradek.core.wire.placement import ElectLeadersRequest
 from odradek.core.wire.topics import CreatableReplicaAssignment
 from odradek.sim.clients.scripted.requests import topic_creation
@@ -132,6 +134,7 @@ def repair_respects_other_nodes(sandbox: Sandbox) -> None:
     cluster.rest()
     cluster.end(Ending.KILL)
     _plan_beside_replicas(shared, ahead)
+    _plan_for_the_first_leader(cluster)
     lost = inflict(alone, alone.batches[1], "a changed record")
     _shorten_the_metadata(cluster)
     cluster.hosts["w3"].start()
@@ -169,6 +172,22 @@ def _plan_beside_replicas(shared: LogModel, ahead: LogModel) -> None:
         cluster.rewrite(file, content)
 
 
+def _plan_for_the_first_leader(cluster: StorageCluster) -> None:
+    """If no intact record names the voters, and the vote file names only this node, it is not the only voter."""
+    intact = cluster.files(METADATA_LOG, ".log") | cluster.files(ELECTION_FILE)
+    [(file, content)] = cluster.files(METADATA_LOG, ".log").items()
+    for batch in batches_in(content):
+        if batch.header.is_control:
+            content = flipped(content, content.index(batch.data) + HEADER_BYTES)
+    cluster.rewrite(file, content)
+    election = decode_election(intact[ELECTION_FILE])
+    cluster.rewrite(ELECTION_FILE, encode_election(VoteState(election.epoch, NodeId(1))))
+    plan = plan_repair(cluster, RepairChoice(METADATA_TOPIC))
+    cluster.sandbox.expect("the plan without the records of the voters", _kinds(plan), [(METADATA_TOPIC, "note")])
+    for file, content in intact.items():
+        cluster.rewrite(file, content)
+
+
 def _shorten_the_metadata(cluster: StorageCluster) -> None:
     """Damage the batch that creates the topic `alone`, or the one after it."""
     expect = cluster.sandbox.expect
@@ -181,6 +200,9 @@ def _shorten_the_metadata(cluster: StorageCluster) -> None:
     refusal = ("alone" if knows_topic else "None", "skipped")
     plan = plan_repair(cluster)
     expect("the plan with lost metadata", _kinds(plan), sorted([refusal, (METADATA_TOPIC, "skipped")]))
+    [advice] = [row["why"] for row in plan.rows if (row["topic"], row["kind"]) == (METADATA_TOPIC, "skipped")]
+    keeps_directory = "keep the data directory" in advice and f"--topic {METADATA_TOPIC}" in advice
+    cluster.sandbox.require(keeps_directory, f"a repair says of a node with the only copy of a partition: {advice}")
     repair = execute_repair(cluster, RepairChoice(METADATA_TOPIC))
     expect("the rows of a repair of the metadata", _kinds(repair), [(METADATA_TOPIC, "note")])
     expect("the repaired metadata log", cluster.files(METADATA_LOG, ".log"), {file: content[:position]})

@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from odradek.core.configs import parse_broker
+from odradek.core.errors import Unusable
 from odradek.core.log.journal import frame, journal_file
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.offline.quorum import QuorumRecovery
@@ -14,6 +15,8 @@ from odradek.core.quorum.identity import id_text
 from odradek.core.quorum.names import METADATA_TOPIC
 from odradek.core.raft.ballot import ELECTION_FILE
 from odradek.core.records.batch import HEADER_BYTES, place, scan
+from odradek.io.broker.datadir import FORMAT
+from odradek.io.cli.recover import log as log_command
 from odradek.io.tools.offline.durable import DurableFiles, survey_of
 from tests.io.tools.offline.stored_files import flip
 from tests.support.exchanges import creation
@@ -71,7 +74,41 @@ def test_the_log_is_not_shortened_if_nothing_shows_another_voter(root: Path) -> 
     damage_batch(root, 0)
     (root / ELECTION_FILE).unlink()
 
-    assert Repair(survey_of(root), RepairChoice(METADATA_TOPIC)).refused == 1
+    repair = Repair(survey_of(root), RepairChoice(METADATA_TOPIC))
+
+    assert repair.refused == 1
+    assert "voters are unknown" in repair.rows[-1]["why"]
+
+
+def test_the_command_takes_unknown_voters_from_the_file_of_the_node(root: Path, capfd) -> None:
+    damage_batch(root, 0)
+    (root / ELECTION_FILE).unlink()
+    marker = root / "meta.properties"
+    marker.write_text(f"{marker.read_text()}format={FORMAT}\n")
+    file = root / "server.properties"
+    command = ["repair", str(root), "--topic", METADATA_TOPIC, "--config", str(file)]
+
+    for node, exit_code in ((2, 1), (1, 0)):
+        properties = settings(node, {1: "broker", 2: "controller"}, dynamic=False)
+        file.write_text("".join(f"{name}={value}\n" for name, value in properties.items()))
+        assert log_command.main(command) == exit_code
+
+    output = capfd.readouterr()
+    assert "--config to node 2" in output.err
+    assert "from offset 0 again" in output.out
+
+
+@pytest.mark.parametrize("root", [{1: "broker,controller", 2: "broker"}], indirect=True)
+def test_the_only_voter_keeps_its_metadata_log_although_the_first_record_is_lost(root: Path) -> None:
+    damage_batch(root, 0)
+    config = parse_broker(settings(1, {1: "broker,controller", 2: "broker"}, dynamic=False))
+
+    for choice, advice in ((RepairChoice(), "unknown"), (RepairChoice(METADATA_TOPIC, config=config), "a backup")):
+        repair = Repair(survey_of(root), choice)
+        assert not repair.patches
+        assert advice in repair.rows[-1]["why"]
+    with pytest.raises(Unusable, match="before its first damaged record"):
+        QuorumRecovery(survey_of(root), config)
 
 
 @pytest.mark.parametrize("root", [{1: "broker,controller", 2: "broker"}], indirect=True)
