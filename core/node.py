@@ -244,14 +244,14 @@ class Node:
         if session is None:
             if conn < 0:
                 self.broker.links.received(conn, frame, now, out)
-        elif session.closing or self.broker.outdated:
+        elif session.closing or session.is_draining or self.broker.outdated:
             return
         elif session.gate is None or session.gate.admits(frame, now, out):
             receive(self.broker, session, frame, now, out)
 
     def _receive_kept(self, session: Session, frame: memoryview, now: Now, out: Out) -> None:
         """Serve a request that has arrived while its connection waited for a rate."""
-        if not (session.closing or self.broker.outdated):
+        if not (session.closing or session.is_draining or self.broker.outdated):
             receive(self.broker, session, frame, now, out)
 
     def _offered(self, event: ev.Offered, now: Now, out: Out) -> None:

@@ -24,6 +24,7 @@ from odradek.sim.checkers.early import Early
 from odradek.sim.checkers.excused_time import ExcusedTime
 from odradek.sim.checkers.fencing import Fencings
 from odradek.sim.checkers.forgotten_calls import ForgottenCalls
+from odradek.sim.checkers.waiting_producers import WaitingProducers
 from odradek.sim.checkers.impairments import Impairments
 from odradek.sim.checkers.leaders import LeaderChecks
 from odradek.sim.checkers.model import Model
@@ -105,7 +106,7 @@ class Simulation:
         self.obligations = self._add_obligations(clocks)
         self._add_verdict_checks(clocks)
         self.trials = TrialRecoveries(self.watch)
-        self.watch.others += [ForgottenCalls(), self.trials]
+        self.watch.others += [ForgottenCalls(), WaitingProducers(), self.trials]
         self._watch_windows()
         self._expectations()
         self.waits = Waits(world, list(self.model.partitions), plan.next_ack_ms, lambda: not self._unsettled())

@@ -116,6 +116,7 @@ class Acceptor:
             return
         idle_ms = self._broker.limits.idle_ms_max
         close_for_bound(session, f"the connection was idle for {idle_ms} ms", out, "connections.max.idle.ms")
+        session.close_at_once(out)  # A Produce can wait here only after the end of the input. Kafka closes it too.
 
     def _check_idle_at(self, when: Instant) -> None:
         self._idle_check_set = True

@@ -93,7 +93,7 @@ class Login:
         self._frames += 1
         if self.stage is LoginStage.REFUSED:
             if self._frames > FRAMES_MAX:
-                self._session.close(out)
+                self._session.close_at_once(out)
             return False
         key = AUTHENTICATE if self._raw else int.from_bytes(frame[:2])
         expected = (AUTHENTICATE,) if self.stage is LoginStage.EXCHANGING else (API_VERSIONS, HANDSHAKE)
@@ -200,7 +200,7 @@ class Login:
             self._broker.timers.set(self, now.mono + LINGER_MS * MS)
             self._broker.reply(*refusal, out)
         elif self.stage is LoginStage.REFUSED:
-            self._session.close(out)
+            self._session.close_at_once(out)  # The requests before the login have responses, and later ones get none.
         elif self._logins:
             self._session.gate = self
         else:

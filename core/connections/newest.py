@@ -16,6 +16,8 @@ from odradek.core.types import ConnId
 
 ID_CHARS_MAX = 255
 
+DELAYED_REQUEST_DROPPED = "request that may be of an earlier transaction dropped"
+
 
 def sender_of(txn_id: str, producer_id: int, epoch: int) -> Hashable:
     """Return the key under which the node remembers a producer's newest connection, in order to close its older ones.
@@ -60,6 +62,7 @@ class NewestConnections:
 
 
 def drop_delayed(call: Call, out: Out) -> None:
-    """Close the connection of a call that may belong to an earlier transaction."""
-    out.note("request that may be of an earlier transaction dropped", conn=call.session.conn, key=call.api_key)
-    call.session.close(out)
+    """Close the connection of a call that may belong to an earlier transaction. Its sender has given up waiting for
+    the responses on that connection."""
+    out.note(DELAYED_REQUEST_DROPPED, conn=call.session.conn, key=call.api_key)
+    call.session.close_at_once(out)

@@ -3,6 +3,10 @@ many of them or they take too many bytes.
 
 Invariant: responses are sent in the order of their requests (Kafka's guarantee for one connection), whatever the order
 in which they become ready.
+
+A Produce whose batch may be in the log waits for its outcome or its timeout, also if a later request makes the node
+close the connection (`Session.close`).  Kafka does the same, because it reads no request before it has responded to the
+previous one.  A producer that gets no response sends the batch again, and it may then be stored twice.
 """
 
 from collections import deque
@@ -14,6 +18,7 @@ from odradek.core.connections.served import ServedApi
 from odradek.core.connections.throttling import Account
 from odradek.core.effects import Chunks, Close, Pause, Resume, Send
 from odradek.core.types import ConnId, Instant, Now, made
+from odradek.core.wire.keys import ApiKey
 
 if TYPE_CHECKING:
     from odradek.core.connections.login import Login
@@ -121,6 +126,7 @@ class Session:
         "has_moved_offsets",
         "held",
         "in_flight_max",
+        "is_draining",
         "is_from_node",
         "last_commit",
         "last_seen",
@@ -163,6 +169,8 @@ class Session:
         """The connection's quota allowances."""
         self.has_input_ended = False
         """Whether the client has shut down its sending side. The session then counts as paused, until it closes."""
+        self.is_draining = False
+        """Whether the node reads no further request, and closes the connection as soon as no Produce waits on it."""
         self.closing = False
         self.opened: Instant = 0
         self.last_seen: Instant = 0
@@ -266,6 +274,8 @@ class Session:
         if self.timed is not None and self.timed.call not in calls:
             backlog.timed.append((self.timed.name, self.timed.call.received))
             self.timed = None
+        if self.is_draining and not self._has_waiting_produce():
+            self.close_at_once(out)
         if self.held and not self.waits_for_clock:
             self._release(out)
         if self.paused and not self.closing:
@@ -299,7 +309,23 @@ class Session:
         self.paused = True
 
     def close(self, out: Out) -> None:
-        """Close this connection; responses that are not sent yet are dropped."""
+        """Read no further request, and close this connection when each Produce that is being served has its response.
+        Other responses that are not ready by then are dropped."""
+        if self.closing or not self._has_waiting_produce():
+            self.close_at_once(out)
+            return
+        self.is_draining = True
+        self.backlog.starved.pop(self.conn, None)
+        if not self.paused:
+            self.paused = True
+            out.do(Pause(self.conn))
+
+    def _has_waiting_produce(self) -> bool:
+        return any(call.api_key == ApiKey.PRODUCE and call not in self.held for call in self.calls)
+
+    def close_at_once(self, out: Out) -> None:
+        """Close this connection, and drop all responses that are not ready. This is for a client that no longer waits
+        for them, and for requests that will never get one."""
         if not self.closing:
             self.closing = True
             out.do(Close(self.conn))
@@ -326,7 +352,7 @@ class Session:
             if not self.calls:
                 self.close(out)
             return
-        if not self.paused or self.muted_until or len(self.calls) * 2 > self.in_flight_max:
+        if not self.paused or self.muted_until or self.is_draining or len(self.calls) * 2 > self.in_flight_max:
             return
         if self.backlog.full and (self.calls or not (self.is_from_node or self.may_be_node)):
             self.backlog.starved[self.conn] = self

@@ -347,9 +347,10 @@ class Life:
         broker.store.close(now, out, intact)
 
     def directory_closed(self, fact: log_facts.DirectoryClosed, now: Now, out: Out) -> None:
-        """Close all client connections and halt, now that everything is durable."""
+        """Close all client connections and halt, now that everything is durable. A Produce still waits only if the
+        hand-over of its partition has failed or was turned off, and a stop must end all the same."""
         for session in list(self._broker.sessions.values()):
-            session.close(out)
+            session.close_at_once(out)
         self.halt("", out)
 
     def directory_failed(self, fact: log_facts.DirectoryFailed, now: Now, out: Out) -> None:

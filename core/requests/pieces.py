@@ -233,9 +233,9 @@ class PieceSession(Session):
         if not self.closing:
             self.whole.add_response(encoded)
 
-    def close(self, out: Out) -> None:
-        """Close the client's connection."""
-        self.whole.call.session.close(out)
+    def close_at_once(self, out: Out) -> None:
+        """Close the client's connection. No Produce waits on it, because this request has waited for those."""
+        self.whole.call.session.close_at_once(out)
 
 
 def _grouped(entries: Sequence[Any], list_fields: ListPair, key: int, entry_work: int) -> deque[list[Any]]:

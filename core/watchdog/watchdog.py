@@ -29,7 +29,7 @@ from odradek.core.replica.context import NO_BROKER_EPOCH
 from odradek.core.types import MS, Instant, NodeId, Now, Offset
 from odradek.core.watchdog import reachability, superseded
 from odradek.core.watchdog.clock import ClockState, WallClock
-from odradek.core.watchdog.disk import HUNG_MS, SLOW_MS, DiskWatch, described
+from odradek.core.watchdog.disk import HUNG_MS, DiskWatch, described
 from odradek.core.watchdog.network_faults import CUT_OFF, LOGIN_REFUSED, UNREACHABLE, Fault
 from odradek.core.watchdog.peers import PATIENCE_CHECKS, PeerChecks, PeerProbe
 from odradek.core.watchdog.ports import WatchdogServices
@@ -417,5 +417,3 @@ class Watchdog:
         if broker.metadata.applied < self._fenced_below and not self.is_superseded:
             self.is_superseded = True
             superseded.end_roles(broker, now, out)
-        if self._quorum_checks >= PATIENCE_CHECKS and not self.peers.known:
-            superseded.disconnect_waiting_producers(broker, now.mono - SLOW_MS * MS, out)

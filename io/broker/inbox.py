@@ -75,7 +75,9 @@ class OversizedFrame(NamedTuple):
 class Inbox:
     """An `Inbox` holds the received part of the unfinished frame of one connection."""
 
-    __slots__ = ("body", "filled", "gone", "hungry", "oversized", "rest", "size", "started", "undelivered_bytes")
+    __slots__ = (
+        "body", "filled", "gone", "hungry", "is_refused", "oversized", "rest", "size", "started", "undelivered_bytes",
+    )  # fmt: skip
 
     def __init__(self) -> None:
         self.rest = b""
@@ -92,6 +94,8 @@ class Inbox:
         """The size of the whole frames that were read from the connection, and that the node has not got yet."""
         self.gone = ""
         """The reason why nothing more is read; '' while the connection is usable."""
+        self.is_refused = False
+        """Whether that reason is the node's own choice, so that the socket can still carry responses."""
         self.oversized: OversizedFrame | None = None
         """The frame whose announced size is the reason why nothing more is read, if there is one."""
 
@@ -250,7 +254,8 @@ class Receiver:
             inbox.gone = f"a frame of {size} bytes"
             if size > self.frame_bytes_max:
                 inbox.oversized = OversizedFrame(size, peek_client_id(received))
-        return bool(inbox.gone)
+        inbox.is_refused = bool(inbox.gone)
+        return inbox.is_refused
 
     def _allocate_buffer(self, inbox: Inbox, prefix: memoryview) -> None:
         received = len(prefix)

@@ -348,18 +348,28 @@ class Network:
     def end_input(self, conn: Connection) -> None:
         """Handle a connection from which nothing more can be read, after its frames were delivered.
 
-        A client that has only shut down its sending side still gets its responses: the node closes that connection.
+        A client still gets the responses to its earlier requests if it has only shut down its sending side, or if its
+        next frame is refused. The node then closes that connection.
         """
-        if conn.inbox.gone != END_OF_INPUT or conn.id < 0:
-            self._log_rejected_frame(conn)
-            self.drop(conn, conn.inbox.gone)
-        elif conn.backlog:
-            conn.inbox.gone = ""  # The end is read again after the frames that precede it.
+        inbox = conn.inbox
+        self._log_rejected_frame(conn)
+        if conn.id < 0 or not (inbox.is_refused or inbox.gone == END_OF_INPUT):
+            self.drop(conn, inbox.gone)
+        elif conn.backlog and not inbox.is_refused:
+            inbox.gone = ""  # The end is read again after the frames that precede it.
         else:
+            conn.backlog.clear()
+            conn.receiver.count_undelivered(inbox, 0)
             self._drop_unfinished_frame(conn)
             self.unread.pop(conn, None)
             self.events.append(InputEnded(conn.id))
             self._register(conn)
+
+    def _refuse_input(self, conn: Connection, why: str) -> None:
+        """Discard a client's unfinished request, and let the node close the connection after the earlier ones."""
+        conn.inbox.gone = why
+        conn.inbox.is_refused = True
+        self.end_input(conn)
 
     def _log_rejected_frame(self, conn: Connection) -> None:
         """Log why a frame is not read, if the peer's or the node's settings can change that."""
@@ -585,7 +595,10 @@ class Network:
         for conn, why in stalled:
             stall_ms = self.limits.send_timeout_ms if conn.outbox.queue else self.limits.partial_grace_ms
             self._log_bound(conn, f"{why} for {stall_ms} ms", "connections.max.stall.ms")
-            self.drop(conn, why)
+            if conn.outbox.queue:
+                self.drop(conn, why)
+            else:
+                self._refuse_input(conn, why)
         for receiver in self._receivers():
             for conn in self.progress.slowest_senders(receiver):
                 held_bytes = conn.inbox.buffer_bytes

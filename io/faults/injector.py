@@ -164,7 +164,7 @@ class _Blockage:
             broker.timers.set(self, min(until, now.mono + CLOSED_LOOK_NS))
             return
         if self._fault.kind != "clog":
-            session.close(out)
+            session.close_at_once(out)
         if self._plug is None:
             for handler, call in self._injector.clogged.pop(session):
                 if not session.closing:

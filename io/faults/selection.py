@@ -50,7 +50,7 @@ def reject(broker: Broker, call: Call, fault: Fault, out: Out) -> bool:
     assert fault.error is not None
     code, body = ErrorCode[fault.error], call.body
     if call.api_key == PRODUCE and body.acks == 0:  # Nothing else can inform such a client.
-        call.session.close(out)
+        call.session.close_at_once(out)
         return False
     if call.api_key not in DIVISIBLE or call.version == 0:
         broker.reply(call, _refusal(call, code), out)

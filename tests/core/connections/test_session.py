@@ -119,7 +119,7 @@ def test_closing_twice_asks_the_driver_once() -> None:
 def test_answers_ready_after_the_end_was_asked_for_are_dropped() -> None:
     out, one = Out(), session()
     (late,) = begun(one, 1, out)
-    one.close(out)
+    one.close_at_once(out)
     one.finish(late, (b"x",), out)
     assert sent(out) == []
 

@@ -223,14 +223,29 @@ def test_a_replaced_leader_that_cannot_read_the_metadata_sends_its_clients_on(fa
     assert client.is_closed
 
 
-def test_a_leader_that_hears_from_no_node_disconnects_only_its_waiting_producers():
+def test_a_produce_at_a_leader_that_hears_from_no_node_waits_for_its_timeout():
     cluster, bad, others = with_topic()
     cluster.cut |= {(bad, other) for other in others}
-    producer, reader = cluster.client(bad), cluster.client(bad)
-    producer.send(production("led", batch(b"x"), timeout_ms=60_000), 12)
+    producer = cluster.client(bad)
+    producer.send(production("led", batch(b"x"), timeout_ms=30_000), 12)
 
-    assert cluster.run(25_000, lambda: producer.is_closed)
-    assert reader.request(MetadataRequest()).brokers
+    assert not cluster.run(29_999, producer.responses_waiting)
+    assert cluster.run(1, producer.responses_waiting)
+    assert produced(producer.take()).error_code == ErrorCode.REQUEST_TIMED_OUT
+    assert not producer.is_closed
+
+
+def test_a_produce_is_acknowledged_when_the_other_nodes_return_from_a_stall():
+    cluster, leader, others = with_topic()
+    stalled = {node: cluster.labs.pop(node) for node in others}
+    producer = cluster.client(leader)
+    producer.send(production("led", batch(b"x"), timeout_ms=30_000), 12)
+    cluster.run(20_000)
+    cluster.labs.update(stalled)
+
+    assert cluster.run(5000, producer.responses_waiting)
+    assert produced(producer.take()).error_code == ErrorCode.NONE
+    assert not producer.is_closed
 
 
 def test_a_leader_reports_the_follower_that_it_cannot_do_without():

@@ -79,11 +79,12 @@ def test_a_client_that_just_leaves_is_no_warning(serve):
     assert not {CLOSED_FOR_BOUND, TLS_ON_PLAIN_LISTENER} & dict(hub.notes).keys()
 
 
-def test_frames_before_a_bad_length_are_still_answered_or_lost_with_the_connection_but_delivered(serve):
+def test_frames_before_a_bad_length_get_their_responses(serve):
     hub = serve()
     client = hub.client()
     client.sock.sendall((8).to_bytes(4, "big") + b"append  " + b"\xff" * 8)
 
+    assert client.answer() == b"done"
     assert client.answer() is None
     received = [bytes(event.frame) for event in hub.node.seen if isinstance(event, ev.Received)]
     assert received == [b"append  "]

@@ -124,6 +124,22 @@ def test_a_request_may_trickle_but_not_fall_silent_however_much_of_it_has_arrive
     assert ev.Transferring([trickling.conn]) in bench.node.seen
 
 
+@pytest.mark.parametrize(
+    "later_bytes", [framed("note", KIB)[:100], (2 * MIB).to_bytes(4, "big")], ids=["stalled", "too large"]
+)
+def test_a_request_gets_its_response_although_the_next_one_cannot_be_read(start, later_bytes):
+    bench = start(frame_bytes_max=MIB)
+    peer = Peer(bench).send(framed("later   3600000", 15) + later_bytes)
+    bench.wait(STALL_S + 1)
+    assert bench.node.ended == [peer.conn]
+    assert peer.is_open
+
+    bench.hub._round([], ev.Woke())
+
+    assert peer.read(KIB) == len(framed("later", 5))
+    assert not peer.is_open
+
+
 def test_only_further_bytes_of_a_response_are_reported_as_its_progress(start):
     bench = start()
     server = bench.stack.enter_context(socket.create_server(("127.0.0.1", 0)))
