@@ -46,7 +46,7 @@ class Placer:
     """A placer assigns the new partitions of one request, and counts each of them in the load of its brokers."""
 
     __slots__ = (
-        "_fenced",
+        "_absent",
         "_leader_counts",
         "_leaders",
         "_live",
@@ -62,15 +62,13 @@ class Placer:
         self._live = image.live_brokers()
         self._leaders = [node_id for node_id in self._live if node_id not in impaired] or self._live
         """The brokers that may lead a new partition."""
-        fenced = [
-            broker.node_id for broker in image.brokers.values() if broker.fenced and not broker.in_controlled_shutdown
-        ]
-        self._fenced = frozenset(fenced)
-        """The fenced brokers that are not shutting down. They can become followers, but not leaders."""
+        self._absent = frozenset(image.brokers).difference(self._live)
+        """The brokers that are stopping, stopped or starting. They can become followers, but not leaders."""
+        absent = [node_id for node_id in image.brokers if node_id in self._absent]
         self._replica_counts = image.replica_counts.copy()
         """The number of replicas on each broker."""
         self._leader_counts = image.preferred_leader_counts.copy()
-        self._racks = {node_id: image.brokers[node_id].rack for node_id in (*self._live, *fenced)}
+        self._racks = {node_id: image.brokers[node_id].rack for node_id in (*self._live, *absent)}
         self._rack_count = len(set(self._racks.values()))
         self._machines = {node_id: _machine(image.brokers[node_id]) for node_id in self._racks}
 
@@ -136,13 +134,13 @@ class Placer:
 
     def _follower(self, rotation: deque[NodeId], taken: list[int], used: dict[str | None, int]) -> NodeId:
         """Choose the next follower of a new partition: the first broker in the queue `rotation` whose host
-        (`broker.machine`) is not in `taken`, and whose rack has the fewest replicas in `used`. Among those, an unfenced
+        (`broker.machine`) is not in `taken`, and whose rack has the fewest replicas in `used`. Among those, a live
         broker is preferred."""
         ideal = (0 if len(used) < self._rack_count else min(used.values()), False)
         ranks = {}
         for node_id in rotation:
             if self._machines[node_id] not in taken:
-                ranks[node_id] = (used.get(self._racks[node_id], 0), node_id in self._fenced)
+                ranks[node_id] = (used.get(self._racks[node_id], 0), node_id in self._absent)
                 if ranks[node_id] == ideal:
                     return node_id
         return min(ranks, key=ranks.__getitem__)

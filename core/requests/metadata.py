@@ -409,7 +409,8 @@ def _explain(
         return
     factor, brokers = default_shape(name, broker.config)[1], len(broker.metadata.image.brokers)
     if brokers >= factor > len(broker.metadata.image.live_brokers()):
-        for coordinator in coordinators:  # As in a rolling restart: clients must retry.
+        # No broker is live, or a controller of release 0.8.0 does not count a stopped one. Clients must retry.
+        for coordinator in coordinators:
             coordinator.error_message = f"{name} is created when {factor} brokers run: start those that are stopped"
         return
     why = TOO_FEW.format(feature, prefix)

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.quorum.image import Image, PartitionImage, partition_record
 from odradek.core.quorum.placement import Placer, assigned, machine_feature
-from odradek.core.quorum.records import BrokerRegistrationChangeRecord, RegisterBrokerRecord, TopicRecord
+from odradek.core.quorum.records import FENCE, BrokerRegistrationChangeRecord, RegisterBrokerRecord, TopicRecord
 from odradek.core.types import NodeId
 
 
@@ -91,12 +91,20 @@ def test_new_partitions_go_where_the_topic_is_not_yet() -> None:
         assert sorted(one.leader for one in (*first, *more)) == [0, 1, 2]
 
 
-def test_a_broker_that_is_shutting_down_gets_nothing() -> None:
-    image = up(None, None)
-    image.apply(BrokerRegistrationChangeRecord(broker_id=0, broker_epoch=1, in_controlled_shutdown=1))
-    assert {one.replicas for one in Placer(image, Random(1)).place(5, 1)} == {(1,)}
-    with pytest.raises(Refused, match="only 1 broker"):
-        Placer(image, Random(1)).place(1, 2)
+@pytest.mark.parametrize(
+    ("fenced", "in_controlled_shutdown"), [(0, 1), (FENCE, 1), (FENCE, 0)], ids=["stopping", "stopped", "killed"]
+)
+def test_an_absent_broker_gets_only_the_followers_that_need_it(fenced: int, in_controlled_shutdown: int) -> None:
+    image = up(None, None, None)
+    image.apply(
+        BrokerRegistrationChangeRecord(
+            broker_id=0, broker_epoch=1, fenced=fenced, in_controlled_shutdown=in_controlled_shutdown
+        )
+    )
+
+    assert all(0 not in partition.replicas for partition in Placer(image, Random(1)).place(6, 2))
+    for partition in Placer(image, Random(1)).place(6, 3):
+        assert (sorted(partition.replicas), sorted(partition.isr)) == ([0, 1, 2], [1, 2])
 
 
 def test_too_few_brokers_are_named_as_kafka_does() -> None:
