@@ -268,12 +268,15 @@ class Catalog:
 
     def _log_shrunken_isr(self, topic: Topic, index: int, state: PartitionImage, out: Out) -> None:
         """Log the replicas that have left the ISR of a partition, unless they were reassigned. The leader does this,
-        also if it was just elected. Without a leader, every replica does."""
+        also if it was just elected. Without a leader, every replica does. A clean stop is no reason for a warning."""
         removed = [node for node in topic.isrs.pop(index, ()) if node in state.replicas and node not in state.isr]
         if len(state.replicas) > 1:
             topic.isrs[index] = state.isr
         if removed and self._broker.ready and state.leader in (self._context.id, NO_LEADER):
-            out.note(ISR_SHRUNK, level="warning", topic=topic.name, partition=index, removed=removed, isr=[*state.isr])
+            brokers = self._image.brokers
+            is_clean_stop = all(node in brokers and brokers[node].in_controlled_shutdown for node in removed)
+            severity = "info" if is_clean_stop else "warning"
+            out.note(ISR_SHRUNK, level=severity, topic=topic.name, partition=index, removed=removed, isr=[*state.isr])
 
     def _drop_forgotten_partitions(self, topic: Topic, count: int, out: Out) -> None:
         """Stop serving the partitions of a topic from the index `count` on.
