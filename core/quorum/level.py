@@ -127,6 +127,10 @@ it, and loses an expiry time that is stored with it."""
 VOTER_CONVERSION: Final = 9
 """The level from which fixed voters can be converted into a dynamic quorum (`kraft.version=1`)."""
 
+STARTING_WITNESSES: Final = 9
+"""The level from which a voter tests and reports its links before its broker has started. A node of level 8 would
+blame it for its closed inter-broker listener."""
+
 
 def current(image: Image) -> int:
     """Return the cluster's level of the feature `odradek.version`, or `FIRST` if it has none. `FIRST` is never written

@@ -5,7 +5,10 @@ Each node reports what it observes of its links (`link_observer`) in the status 
 all reports (`blame`), so a new controller knows the verdict at once. Only the active controller deposes other nodes.
 
 Invariant: a link counts only if the reports of both its ends have arrived without a gap for `SETTLED_CHECKS`. So a node
-that is stopped, starting or paused is neither a witness nor a suspect. Broker sessions deal with such nodes.
+that is stopped or paused is neither a witness nor a suspect. Broker sessions deal with such nodes.
+
+A voter whose broker has not started yet takes part like a dedicated controller. Its start may be waiting for an active
+controller with a faulty network, against which it is then the second witness.
 """
 
 from __future__ import annotations
@@ -20,6 +23,7 @@ from odradek.core.cluster.neighbours import Neighbour
 from odradek.core.config.address import Address
 from odradek.core.metadata.leader_reports import STALLED_LEADER
 from odradek.core.quorum.sites import Site, broker_sites
+from odradek.core.replica.context import NO_BROKER_EPOCH
 from odradek.core.types import MS, Instant, NodeId, Now
 from odradek.core.watchdog.blame import (
     BUSY_FAILED_CHECKS,
@@ -94,7 +98,7 @@ class NetworkWatch:
         self._id = NodeId(peers.broker.config.node_id)
         self._observer = LinkObserver(peers)
         self._own_links: list[ObservedLink] | None = None
-        """What the last check has observed; None while this node starts or stops."""
+        """What the last check has observed; None while this node takes no part."""
         self._traffic: deque[tuple[Instant, int]] = deque(maxlen=TRAFFIC_CHECKS + 1)
         """The times of the recent checks, each with the bytes that this node had moved by then."""
         self._turned_away: deque[int] = deque(maxlen=FULL_CHECKS + 1)
@@ -115,11 +119,11 @@ class NetworkWatch:
         self._observer = LinkObserver(self._peers)
         self._running_checks = {}
 
-    def check(self, is_serving: bool, now: Now, out: Out) -> None:
-        """Observe this node's links, judge all links, and begin the next tests."""
+    def check(self, takes_part: bool, now: Now, out: Out) -> None:
+        """Observe this node's links, judge all links, and begin the next tests. A node that takes no part reports nothing."""
         self._traffic.append((now.mono, self._broker.links.moved_bytes))
         self._turned_away.append(self._broker.connections_turned_away)
-        if not is_serving:
+        if not takes_part:
             self._own_links = None
             self.settled = frozenset()
             self.forget_observations()
@@ -215,11 +219,15 @@ class NetworkWatch:
         for node, report in reports.items():
             sites[node] = Site(None if report.machine < 0 else report.machine, report.rack)
         sites[self._id] = Site(config.broker_machine, config.broker_rack)
-        self._sites = sites | broker_sites(image)
-        voters = frozenset(node for node in self._peers.voters if node in reports or node == self._id)
-        brokers = frozenset(
-            node for node in (*image.live_brokers(), *sorted(voters), self._id) if node in image.brokers
-        )
+        # Without the metadata, a starting node cannot verify the requests of brokers. It then lacks the report of a
+        # voter that accepts no connections, so it tests all voters.
+        is_starting = not (self._broker.ready or self._broker.metadata.has_quorum_leader)
+        voters = frozenset(node for node in self._peers.voters if is_starting or node in reports or node == self._id)
+        self._sites = dict.fromkeys(sorted(voters), Site(None, "")) | sites | broker_sites(image)
+        # What a node reports is newer than the metadata.
+        serves = {node: self._peers.known[node].status.broker_epoch != NO_BROKER_EPOCH for node in reports}
+        serves[self._id] = self._broker.ready
+        brokers = frozenset(node for node in (*image.live_brokers(), *voters, self._id) if serves.get(node, True))
         return Members(brokers, voters, self._sites)
 
     # The verdict -------------------------------------------------------------------------------------------------

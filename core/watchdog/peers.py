@@ -214,11 +214,27 @@ class PeerChecks:
     # Conclusions -------------------------------------------------------------------------------------------------
 
     def witnesses(self) -> list[NodeId]:
-        """Return the peers with which this node compares itself: its unfenced neighbours, or else the other voters."""
+        """Return the peers that should be running: this node's unfenced neighbours, or else the other voters."""
         neighbours = [probe.target.node for probe in self.probes if probe.target.listener]
         if not neighbours:
             return [probe.target.node for probe in self.probes]
         return [node for node in neighbours if self.broker.replicas.context.is_live(node)]
+
+    def comparable(self) -> set[NodeId]:
+        """Return the responding peers that could take over a role of this node: its neighbours, and the other voters
+        if it is a voter or has no neighbours.
+
+        Whether they are fenced does not matter. A node with a hung disk cannot follow the metadata, and as the active
+        controller it can neither fence a dead broker nor unfence a new one.
+        """
+        nodes = {probe.target.node for probe in self.probes if probe.target.listener}
+        if not nodes or self.broker.config.node_id in self.voters:
+            nodes.update(self.voters)
+        return nodes & (self.known.keys() | self.older())
+
+    def responding_voters(self) -> list[NodeId]:
+        """Return the voters that have responded to the last check at their controller listeners."""
+        return [probe.target.node for probe in self.probes if not probe.target.listener and probe.misses <= 1]
 
     def silent(self, checks: int = PATIENCE_CHECKS) -> dict[NodeId, Target]:
         """Return the peers with a listener that has not responded for this many checks."""

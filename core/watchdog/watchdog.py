@@ -13,6 +13,10 @@ A blamed node may be unable to do so. Therefore the controller also deposes it (
 
 Invariant: the watchdog uses only changes that are safe at any time: of an ISR, a fencing, and a resignation. So a wrong
 judgement costs no record. A node without peers is never woken for it.
+
+The decision to give way waits for nothing that only the impaired node can bring about. A starting broker needs the
+active controller before it opens its listeners, and may need a leader before it is in sync. So peers count by what they
+report, and not by their state in the metadata, and voters count at their controller listeners.
 """
 
 from __future__ import annotations
@@ -74,6 +78,7 @@ class Watchdog:
         "_full_checks",
         "_impaired_until",
         "_is_running",
+        "_level_in_log",
         "_observed",
         "_quorum_checks",
         "_quorum_epoch",
@@ -100,6 +105,9 @@ class Watchdog:
         """For how many checks `_quorum_epoch` has not changed."""
         self._fenced_below: Offset = 0
         """A peer has reported that the metadata below this offset shows this broker as fenced."""
+        self._level_in_log: int | None = None
+        """The feature level in this node's metadata log, read once. Its image lacks that log until a leader of the
+        quorum has responded."""
         self._impaired_until: Instant = 0
         """The earliest time at which the current impairment may end."""
         self._observed: dict[tuple[int, FaultKind], str] = {}
@@ -229,13 +237,15 @@ class Watchdog:
 
         broker = self._broker
         registration = broker.metadata.image.brokers.get(receiver)
+        silent = self.peers.silent(checks=1)
         return PeerStatus(
             cluster_id=broker.cluster_id,
             node_id=broker.config.node_id,
             broker_epoch=broker.epoch if broker.ready else NO_BROKER_EPOCH,
             is_impaired=bool(self.impairment),
             slow_checks=self.disk.slow_checks,
-            silent_nodes=tuple(self.peers.silent(checks=1)),
+            silent_nodes=tuple(silent),
+            reached_voters=tuple(node for node in self.peers.responding_voters() if node in silent),
             cannot_reach_receiver=receiver in self.peers.one_way(),
             metadata_offset=broker.metadata.applied,
             fenced_receiver_epoch=registration.epoch if registration and registration.fenced else NO_BROKER_EPOCH,
@@ -263,7 +273,9 @@ class Watchdog:
         broker, registration = self._broker, self._registration
         if was_paused:
             broker.replicas.following.resumed_at = now.mono
-        if not level.reached(broker.metadata.image, level.LINK_JUDGEMENT):
+        is_serving = registration is None or (broker.ready and registration.state is RegistrationState.IN)
+        is_witness = not broker.ready and self._is_witness_as_voter()
+        if not (is_witness or level.reached(broker.metadata.image, level.LINK_JUDGEMENT)):
             quorum_checks = 0 if self._quorum_epoch is None else self._quorum_checks
             faults = list(reachability.faults(self.peers, quorum_checks, self._interval_ms))
             return next((kind.name for node, kind, _ in faults if node == broker.config.node_id), ""), faults
@@ -274,9 +286,17 @@ class Watchdog:
             self.network = NetworkWatch(self.peers)
         if was_paused:
             self.network.forget_observations()
-        is_serving = registration is None or (broker.ready and registration.state is RegistrationState.IN)
-        self.network.check(is_serving, now, out)
+        self.network.check(is_serving or is_witness, now, out)
         return self.network.own_fault(), list(self.network.faults())
+
+    def _is_witness_as_voter(self) -> bool:
+        """Return whether this node reports its links although it serves no clients yet."""
+        metadata = self._broker.metadata
+        if self._broker.config.node_id not in self.peers.voters:
+            return False
+        if self._level_in_log is None:
+            self._level_in_log = level.current(metadata.expected(elections=False))
+        return max(self._level_in_log, level.current(metadata.image)) >= level.STARTING_WITNESSES
 
     def _refused_logins(self, now: Now) -> list[Fault]:
         """Return a fault if other nodes keep refusing the logins of this one. It may then exchange no reports with
@@ -286,17 +306,17 @@ class Watchdog:
         return [(self._broker.config.node_id, LOGIN_REFUSED, f"has its login refused at {addresses}")] if links else []
 
     def _is_slower_than_most(self) -> bool:
-        """Return whether this node's disk is slow, and that of most witnesses is clearly faster."""
+        """Return whether this node's disk is slow, and that of most comparable peers is clearly faster."""
         if not self.disk.is_slow:
             return False
         most = self.disk.slow_checks // FASTER_FACTOR
         faster = self.peers.older() | {
             node for node, status in self.peers.sound().items() if status.slow_checks <= most
         }
-        witnesses = self.peers.witnesses()
-        count = sum(node in faster for node in witnesses)
-        # A node that has given way stays aside while any witness is faster, so that the decision does not flap.
-        return count > 0 if self.impairment in (SLOW_DISK.name, PAUSED.name) else 2 * count > len(witnesses)
+        comparable = self.peers.comparable()
+        count = len(faster & comparable)
+        # A node that has given way stays aside while any peer is faster, so that the decision does not flap.
+        return count > 0 if self.impairment in (SLOW_DISK.name, PAUSED.name) else 2 * count > len(comparable)
 
     def _judge(self, network_fault: str, now: Now, out: Out) -> None:
         faults = {
@@ -342,7 +362,8 @@ class Watchdog:
         broker, raft = self._broker, self._broker.metadata.raft
         assert raft is not None
         context = broker.replicas.context
-        context.is_better_as_follower = self.impairment in (UNREACHABLE.name, WRONG_CLOCK.name)
+        only_reads_hang = self.disk.is_hung and not self.disk.writes_hang  # No follower can catch up with this leader.
+        context.is_better_as_follower = only_reads_hang or self.impairment in (UNREACHABLE.name, WRONG_CLOCK.name)
         self._publish_impaired(now, out)
         if context.impaired and broker.ready:
             broker.replicas.review(now, out)  # An election or a new topic may have added leaders since the last check.
@@ -379,11 +400,20 @@ class Watchdog:
                 broker.replicas.review(now, out)
 
     def _other_voters_suffice(self) -> bool:
-        """Return whether a majority of the voters is not impaired, and they reach each other."""
+        """Return whether the voters that are not impaired can elect a leader: one of them and those that it reaches
+        are a majority. Two voters reach each other if each gets responses at the controller listener of the other."""
         voters = self.peers.voters
-        sound = {node: status for node, status in self.peers.sound().items() if node in voters}
-        connected = {node for node, status in sound.items() if sound.keys().isdisjoint(status.silent_nodes)}
-        return 2 * len(connected | self.peers.older().intersection(voters)) > len(voters)
+        unreached = {
+            node: set(status.silent_nodes).difference(status.reached_voters)
+            for node, status in self.peers.sound().items()
+            if node in voters
+        }
+        unreached |= {node: set() for node in self.peers.older() if node in voters}
+
+        def votes_for(candidate: NodeId) -> int:
+            return sum(node not in unreached[candidate] and candidate not in unreached[node] for node in unreached)
+
+        return any(2 * votes_for(candidate) > len(voters) for candidate in unreached)
 
     def _needs_fencing(self) -> bool:
         """Return whether this impaired broker cannot give way by changing ISRs, so that the controller must fence it.

@@ -56,7 +56,10 @@ class PeerStatus:
     fenced_receiver_epoch: int = int64(default=-1)
     """The receiver's broker epoch if that metadata shows it as fenced; otherwise -1."""
     link_report: LinkReport | None = nested(LinkReport, default=None, nullable=True, tag=0)
-    """None while the sender starts or stops, and below the feature level `LINK_JUDGEMENT`."""
+    """None below the feature level `LINK_JUDGEMENT`, and while the sender starts or stops. From the level
+    `STARTING_WITNESSES` on, a voter also reports while it starts."""
+    reached_voters: tuple[int, ...] = array(int32, tag=1)
+    """Those of `silent_nodes` that did respond at their controller listeners. Release 0.8.0 names none."""
 
 
 @body_of(ApiKey.CHECK_PEER)

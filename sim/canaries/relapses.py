@@ -138,6 +138,27 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "leader-that-loses-large-messages": _without(
         "core.watchdog.blame", "len(evidence.witnesses_against(suspects)) >= WITNESSES_MIN", "False", "WorkingLeader"
     ),
+    "waiting-producer-disconnected": _without(
+        "core.watchdog.watchdog",
+        "        for peer in self.peers.known.values():\n",
+        "        for session in () if self.peers.known else broker.sessions.values():\n"
+        "            if session.calls and session.calls[0].api_key == ApiKey.PRODUCE:\n"
+        "                session.close_at_once(out)\n"
+        "        for peer in self.peers.known.values():\n",
+        "ProduceAnswered",
+    ),
+    "no-topic-while-a-broker-is-stopped": _without(
+        "core.quorum.placement",
+        "if node_id in self._absent]",
+        "if node_id in self._absent and not image.brokers[node_id].in_controlled_shutdown]",
+        "GroupsBeginWithEnoughBrokers",
+    ),
+    "hung-controller-stays-during-a-restart": _without(
+        "core.watchdog.watchdog", ".difference(status.reached_voters)", "", "WorkingLeader"
+    ),
+    "deaf-controller-stays-during-a-restart": _without(
+        "core.watchdog.watchdog", "not broker.ready and self._is_witness_as_voter()", "False", "WorkingLeader"
+    ),
     "leader-whose-reads-hang": _without(
         "core.watchdog.watchdog", "self.disk.measured = event", "pass", "WorkingLeader"
     ),

@@ -22,9 +22,10 @@ from odradek.sim.canaries.scene_builder import CLIENT_OPTIONS, CRASH, TOPIC, Sce
 from odradek.sim.clients.compacted_topics import TABLE
 from odradek.sim.plans.draw import with_changing_voters
 from odradek.sim.plans.plan import FaultPlan, Options, Plan, TopicPlan
-from odradek.sim.workloads import namesakes, operator, tiering
+from odradek.sim.workloads import bad_machine, namesakes, operator, tiering
 from odradek.sim.workloads.controllers import dedicated
 from odradek.sim.workloads.rot import JOURNALS
+from odradek.sim.workloads.table import extended
 from odradek.sim.world.randomness import between, chosen, stream
 
 DATA: Final = "*[2-9a-f]*-0/*.log"
@@ -834,7 +835,30 @@ def _repaired_before_a_retry(plan: Plan) -> Plan:
     return scene.plan
 
 
+def _others_stand_still(plan: Plan) -> Plan:
+    """Return a plan in which n1 hears from no other node for longer than the watchdog remembers their status."""
+    scene = Scene(plan.seed, 3, 20_000, 3)
+    scene.change(short_ending=True)
+    for partition in range(3):
+        scene.client("steady", 1, ops=1, start_ms=14_000, at=partition, **CLIENT_OPTIONS["plain"])
+    for name in ("n2", "n3"):
+        scene.fault(3000, "pause", name, ms=16_000)
+    return scene.plan
+
+
+def _controller_with(plan: Plan, fault: str) -> Plan:
+    """Return a plan of three idle nodes, in which the active controller has this fault of `machine_faults`."""
+    scene = Scene(plan.seed, 3, 4000)
+    scene.configure({"broker.heartbeat.interval.ms": "2000", "broker.session.timeout.ms": "9000"})
+    plan = extended(scene.plan, [bad_machine.NAME])
+    (injector,) = plan.clients
+    return attrs.evolve(plan, clients=(attrs.evolve(injector, options={"episodes": [[fault, "controller"]]}),))
+
+
 SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
+    "waiting-producer-disconnected": _others_stand_still,
+    "hung-controller-stays-during-a-restart": partial(_controller_with, fault="hung disk during a restart"),
+    "deaf-controller-stays-during-a-restart": partial(_controller_with, fault="no new connections during a restart"),
     "damaged-journal-without-any-log": _journal_damaged_before_any_log,
     "expected-after-an-unclean-election": _returns_after_a_loss,
     "fetch-waits-at-a-dead-process": _leads_again_after_a_power_cut,

@@ -78,9 +78,9 @@ def hangs(episode: Episode) -> Program:
         host.end_pause()
 
 
-def disk_hangs(episode: Episode) -> Program:
+def disk_hangs(episode: Episode, only_syncs_share: float = 0.5) -> Program:
     """Let no operation of the disk complete, or only no sync."""
-    only_syncs = episode.client.rng.random() < 0.5
+    only_syncs = episode.client.rng.random() < only_syncs_share
     for host in episode.hosts:
         host.timed_disk.suspend(only_syncs=only_syncs)
     yield from episode.endure()
@@ -245,6 +245,15 @@ def accepts_no_connections(episode: Episode) -> Program:
     client.net.heal()
 
 
+def meets_a_restart(episode: Episode, fault: Callable[[Episode], Program]) -> Program:
+    """Kill and start a node of another machine at the moment at which the fault begins."""
+    client, operator, _, _ = episode
+    other = chosen(client.rng, [host for host in operator.hosts if host not in episode.hosts])
+    operator.stop([other])
+    operator.start([other])
+    yield from fault(episode)
+
+
 LINK_FAULTS: Final[dict[str, Callable[[Episode], Program]]] = {
     "large messages lost both ways": partial(loses_large_messages, is_outbound=True, is_inbound=True),
     "large messages lost inbound": partial(loses_large_messages, is_outbound=False, is_inbound=True),
@@ -257,6 +266,12 @@ READ_FAULTS: Final[dict[str, Callable[[Episode], Program]]] = {
     "hung reads of one file": partial(reads_hang, files=NEXT_FILE),
 }
 """The faults that no producer notices. A plan draws them separately too."""
+
+RESTART_FAULTS: Final[dict[str, Callable[[Episode], Program]]] = {
+    "hung disk during a restart": partial(meets_a_restart, fault=partial(disk_hangs, only_syncs_share=0)),
+    "no new connections during a restart": partial(meets_a_restart, fault=accepts_no_connections),
+}
+"""These faults go beyond the promise, because a second node is not in sync. Only stored plans and tests have them."""
 
 FAULTS: Final[dict[str, Callable[[Episode], Program]]] = {
     "death": dies,
@@ -275,6 +290,7 @@ FAULTS: Final[dict[str, Callable[[Episode], Program]]] = {
     "no new connections": accepts_no_connections,
     **LINK_FAULTS,
     **READ_FAULTS,
+    **RESTART_FAULTS,
 }
 
 

@@ -29,7 +29,7 @@ from odradek.sim.clients.consumer import Consumer
 from odradek.sim.clients.options import ClientOptions
 from odradek.sim.clients.producer import write_one
 from odradek.sim.operating.acts import REQUEST_MS, Operator, wait_until
-from odradek.sim.operating.machine_faults import CLOCK_JUMP_WAIT_MS, FAULTS, LINK_FAULTS, READ_FAULTS, Episode
+from odradek.sim.operating.machine_faults import CLOCK_JUMP_WAIT_MS, FAULTS, LINK_FAULTS, READ_FAULTS, RESTART_FAULTS, Episode
 from odradek.sim.plans.plan import ClientPlan, Plan, TopicPlan, configured
 from odradek.sim.simulation import Simulation
 from odradek.sim.world import TOOK_EFFECT, Violation
@@ -68,7 +68,8 @@ def fits(plan: Plan) -> bool:
 
 def extend(plan: Plan, rng: Random) -> Plan:
     """Draw the episodes, and give the plan what the promise requires: three voters and replicas, and `sync`."""
-    faults = rng.sample([fault for fault in FAULTS if fault not in LINK_FAULTS | READ_FAULTS], EPISODES_MAX)
+    special_faults = LINK_FAULTS | READ_FAULTS | RESTART_FAULTS
+    faults = rng.sample([fault for fault in FAULTS if fault not in special_faults], EPISODES_MAX)
     episodes = [[fault, chosen(rng, ROLES)] for fault in faults]
     if rng.random() < LINK_FAULT_SHARE:
         episodes.insert(0, [chosen(rng, list(LINK_FAULTS)), chosen(rng, ROLES)])

@@ -3,8 +3,10 @@
 
 from typing import Final
 
+from odradek.core.requests.metadata import TRANSACTION_KEY
 from odradek.core.wire.membership import FindCoordinatorRequest
 from odradek.core.wire.registry import NAMES
+from odradek.sim.clients.scripted.requests import topic_creation, topic_growth
 from odradek.sim.walkthroughs.client import SandboxClient
 from odradek.sim.walkthroughs.cluster import SandboxCluster
 from odradek.sim.walkthroughs.connections import errors_in
@@ -18,7 +20,8 @@ REQUEST: Final = FindCoordinatorRequest(coordinator_keys=("readers",))
 
 def groups_begin_with_enough_brokers(sandbox: Sandbox) -> None:
     """While a cluster has fewer brokers than the offsets topic needs, consumers get an error that names the setting.
-    When a further broker joins, groups work without a restart, and the node logs that once."""
+    When a further broker joins, groups work without a restart, and the node logs that once. A broker that
+    is only stopped still counts, so the first transaction and other new topics need not wait for it."""
     cluster = SandboxCluster(sandbox, nodes=3)
     cluster.stop("w3")
     cluster.settle()
@@ -37,3 +40,10 @@ def groups_begin_with_enough_brokers(sandbox: Sandbox) -> None:
     consumer.expect(REQUEST)
     reports = sum(count for text, count in sandbox.notes.items() if text.endswith("can be used now"))
     sandbox.expect("the reports that groups can be used", reports, 1)
+
+    cluster.stop("w3")
+    cluster.settle()
+    consumer.expect(topic_creation("orders", 1, {}, replicas=3))
+    consumer.expect(topic_growth("orders", 2))
+    consumer.expect(FindCoordinatorRequest(key_type=TRANSACTION_KEY, coordinator_keys=("billing",)))
+    cluster.start()
