@@ -52,6 +52,8 @@ FASTER_FACTOR: Final = 4
 """A peer's disk is clearly faster if this node's disk was found slow at least this many times as often."""
 IMPAIRED_MS_MIN: Final = 30_000
 """A node that has given way stays impaired for at least this long, so that its roles do not move back and forth."""
+ISOLATED_CHECKS: Final = 20
+"""After this many checks without the quorum's leader, other brokers lead this node's partitions, if they run."""
 OBSERVED_MS: Final = 3_600_000
 """The lifetime of an observation. The checks end it themselves: on a slow machine it would expire between two."""
 
@@ -125,6 +127,12 @@ class Watchdog:
     @property
     def _interval_ms(self) -> int:
         return max(CHECK_MS_MIN, self._broker.config.broker_heartbeat_interval_ms)
+
+    @property
+    def is_isolated(self) -> bool:
+        """Whether this node has long been without the quorum's leader, and hears from no other node. It cannot know
+        whether it was replaced, or the others are down."""
+        return self._quorum_epoch is None and self._quorum_checks >= ISOLATED_CHECKS and not self.peers.known
 
     @property
     def _deposed(self) -> frozenset[NodeId]:

@@ -163,12 +163,21 @@ class ProduceCall:
 
     def expire(self, now: Now, out: Out) -> None:
         """Fail the awaited partitions with REQUEST_TIMED_OUT. As in Kafka, their records stay, and may still be
-        committed."""
+        committed.
+
+        An isolated broker then closes the connection, so that the client requests metadata from another one. In Kafka,
+        the client closes it, because its further requests wait unread. Here each of them gets a response in time, and
+        librdkafka would retry at this broker for five minutes.
+        """
         for result in self.outstanding.values():
             _fail(result, ErrorCode.REQUEST_TIMED_OUT, None)
         out.note("produce timed out", partitions=len(self.outstanding))
         self.outstanding.clear()
         self.respond(out)
+        session = self.call.session
+        if self.broker.watchdog.is_isolated and session.conn in self.broker.sessions:
+            out.note("no other node responds, connection closed after a produce has timed out", conn=session.conn)
+            session.close(out)
 
     def respond(self, out: Out) -> None:
         """All results are known: send the response."""

@@ -235,6 +235,28 @@ def test_a_produce_at_a_leader_that_hears_from_no_node_waits_for_its_timeout():
     assert not producer.is_closed
 
 
+@pytest.mark.parametrize("is_isolated", [True, False], ids=["isolated", "only its followers are slow"])
+def test_a_leader_that_is_isolated_for_long_closes_a_connection_after_its_produces_have_timed_out(is_isolated):
+    cluster, leader, others = with_topic(replica_lag_time_max_ms="300000")
+    cluster.create("synced", [leader, *others], durability="sync")
+    cluster.run(1000)
+    if is_isolated:
+        cluster.cut |= {(leader, other) for other in others}
+    else:
+        for other in others:
+            cluster.slow_disk(other, None)
+    cluster.run(PROMISED_MS)
+    producer = cluster.client(leader)
+    for timeout_ms in (1000, 5000):
+        producer.send(production("synced", batch(b"x"), timeout_ms=timeout_ms), 12)
+
+    assert not cluster.run(4999, lambda: producer.is_closed)
+    cluster.run(1)
+
+    assert [produced(producer.take()).error_code for _ in range(2)] == [ErrorCode.REQUEST_TIMED_OUT] * 2
+    assert producer.is_closed == is_isolated
+
+
 def test_a_produce_is_acknowledged_when_the_other_nodes_return_from_a_stall():
     cluster, leader, others = with_topic()
     stalled = {node: cluster.labs.pop(node) for node in others}
