@@ -24,7 +24,6 @@ from odradek.sim.checkers.early import Early
 from odradek.sim.checkers.excused_time import ExcusedTime
 from odradek.sim.checkers.fencing import Fencings
 from odradek.sim.checkers.forgotten_calls import ForgottenCalls
-from odradek.sim.checkers.waiting_producers import WaitingProducers
 from odradek.sim.checkers.impairments import Impairments
 from odradek.sim.checkers.leaders import LeaderChecks
 from odradek.sim.checkers.model import Model
@@ -37,6 +36,7 @@ from odradek.sim.checkers.refinement.tied import Tied
 from odradek.sim.checkers.refinement.ties import Ties
 from odradek.sim.checkers.trial_recoveries import TrialRecoveries
 from odradek.sim.checkers.unpacked import unpacked
+from odradek.sim.checkers.waiting_producers import WaitingProducers
 from odradek.sim.checkers.waits import Waits
 from odradek.sim.checkers.watch import Watch
 from odradek.sim.clients.admins import admin

@@ -267,7 +267,9 @@ def _unfence(view: View, broker: RegisteredBroker) -> tuple[r.Metadata, ...]:
     return (change, *changes.records())
 
 
-def fence(view: View, broker: RegisteredBroker, why: str = "Fence", is_stopping: bool = False) -> tuple[r.Metadata, ...]:
+def fence(
+    view: View, broker: RegisteredBroker, why: str = "Fence", is_stopping: bool = False
+) -> tuple[r.Metadata, ...]:
     """Return the records that fence a broker: it leaves every ISR, and other brokers take over its leaderships. `why`
     is the name of the action (see `view.DecisionAction`).
 

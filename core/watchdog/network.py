@@ -120,7 +120,7 @@ class NetworkWatch:
         self._running_checks = {}
 
     def check(self, takes_part: bool, now: Now, out: Out) -> None:
-        """Observe this node's links, judge all links, and begin the next tests. A node that takes no part reports nothing."""
+        """Observe this node's links, judge all links, and begin the next tests, if this node takes part."""
         self._traffic.append((now.mono, self._broker.links.moved_bytes))
         self._turned_away.append(self._broker.connections_turned_away)
         if not takes_part:

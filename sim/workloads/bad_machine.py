@@ -29,7 +29,14 @@ from odradek.sim.clients.consumer import Consumer
 from odradek.sim.clients.options import ClientOptions
 from odradek.sim.clients.producer import write_one
 from odradek.sim.operating.acts import REQUEST_MS, Operator, wait_until
-from odradek.sim.operating.machine_faults import CLOCK_JUMP_WAIT_MS, FAULTS, LINK_FAULTS, READ_FAULTS, RESTART_FAULTS, Episode
+from odradek.sim.operating.machine_faults import (
+    CLOCK_JUMP_WAIT_MS,
+    FAULTS,
+    LINK_FAULTS,
+    READ_FAULTS,
+    RESTART_FAULTS,
+    Episode,
+)
 from odradek.sim.plans.plan import ClientPlan, Plan, TopicPlan, configured
 from odradek.sim.simulation import Simulation
 from odradek.sim.world import TOOK_EFFECT, Violation

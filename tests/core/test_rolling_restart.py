@@ -62,8 +62,12 @@ def test_an_absent_broker_gets_new_replicas_and_copies_them_when_it_is_back(make
     new_topic.topics[0].replication_factor = 3
     assert cluster.request(running, new_topic).topics[0].error_code == ErrorCode.NONE
     growth = CreatePartitionsTopic(name="grown", count=2, assignments=None)
-    assert not cluster.request(running, CreatePartitionsRequest(topics=(growth,), timeout_ms=5000)).results[0].error_code
-    move = filled(AlterPartitionReassignmentsRequest, 0, name="moved", replicas=(running, third, absent), timeout_ms=5000)
+    assert (
+        not cluster.request(running, CreatePartitionsRequest(topics=(growth,), timeout_ms=5000)).results[0].error_code
+    )
+    move = filled(
+        AlterPartitionReassignmentsRequest, 0, name="moved", replicas=(running, third, absent), timeout_ms=5000
+    )
     assert not cluster.request(running, move).responses[0].partitions[0].error_code
     for key_type, key in enumerate(COORDINATOR_KEYS.values()):
         cluster.request(running, coordinating(key, 6, key_type), 6)
