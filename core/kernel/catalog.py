@@ -274,7 +274,7 @@ class Catalog:
             topic.isrs[index] = state.isr
         if removed and self._broker.ready and state.leader in (self._context.id, NO_LEADER):
             brokers = self._image.brokers
-            is_clean_stop = all(node in brokers and brokers[node].in_controlled_shutdown for node in removed)
+            is_clean_stop = all(node in brokers and brokers[NodeId(node)].in_controlled_shutdown for node in removed)
             severity = "info" if is_clean_stop else "warning"
             out.note(ISR_SHRUNK, level=severity, topic=topic.name, partition=index, removed=removed, isr=[*state.isr])
 
