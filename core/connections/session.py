@@ -192,11 +192,9 @@ class Session:
         """A template of the client's earlier Produce requests, with which further requests of the same layout are
         served without being decoded in full. It belongs to `requests/produce/single_partition.py`."""
         self.tail_fetch: Any = None
-        """The object that serves the client's next fetches without decoding them in full, if there is one. It belongs
-        to `requests/fetch/tail.py`."""
+        """If set, it serves the client's next fetches without decoding them in full (`requests/fetch/tail.py`)."""
         self.sessionless_fetch: Any = None
-        """The object that serves the client's next fetches without a fetch session, if there is one. It belongs to
-        `requests/fetch/sessionless.py`."""
+        """If set, it serves the client's next fetches without a fetch session (`requests/fetch/sessionless.py`)."""
         self.decoded_produces = 0
         """The number of produce requests that took the general path, and were decoded in full."""
         self.has_moved_offsets = False

@@ -227,7 +227,8 @@ class NetworkWatch:
         # What a node reports is newer than the metadata.
         serves = {node: self._peers.known[node].status.broker_epoch != NO_BROKER_EPOCH for node in reports}
         serves[self._id] = self._broker.ready
-        brokers = frozenset(node for node in (*image.live_brokers(), *voters, self._id) if serves.get(node, True))
+        running = (*image.live_brokers(), *sorted(voters), self._id)
+        brokers = frozenset(node for node in running if serves.get(node, True))
         return Members(brokers, voters, self._sites)
 
     # The verdict -------------------------------------------------------------------------------------------------
