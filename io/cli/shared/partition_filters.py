@@ -23,14 +23,14 @@ def filtered_partitions(
     with Coverage(connected, None if topic is None else (), show_vanished) as coverage:
         topics = coverage.listing.topics if topic is None else connected.topics([topic])
         replicas = {TopicPartition(name, p.number): p.replicas for name in topics for p in topics[name].partitions}
-        where = "any topic" if topic is None else f"topic {topic}"
         numbered = [partition for partition in replicas if number in (None, partition.partition)]
         if number is not None and not numbered:
+            where = "any topic" if topic is None else f"topic {topic}"
             raise Failed(f"there is no partition {number} in {where}: `odradek partition list` shows the partitions")
         partitions = [partition for partition in numbered if broker in (None, *replicas[partition])]
         is_empty_broker = topic is None and number is None and broker in coverage.listing.nodes
         if broker is not None and not partitions and not is_empty_broker:
-            raise Failed(f"broker {broker} has no such replica of {where}: `odradek partition list` shows the replicas")
+            raise Failed(f"no partition to examine has a replica on broker {broker}: see `odradek partition list`")
         if not topics:
             _require_visible_topics(connected)
         yield partitions

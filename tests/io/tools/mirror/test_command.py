@@ -124,7 +124,8 @@ def test_status_names_a_topic_that_the_target_refuses_to_create(sides, odradek, 
     status = partial(odradek, "mirror", "status", "--topic=wide", *sides.new.admin)
 
     with MirrorProcess(tmp_path, *sides.both("admin"), "--topic=wide", "-r", "3"):
-        wait_until(lambda: status().code == 1, "the refusal")
+        wait_until(lambda: "stopped" in status().out, "the refusal")
+        assert status().code == 1
         assert re.search(r"wide .* stopped .*INVALID_REPLICATION_FACTOR", status().out)
         assert "could not create wide" in status("--by-topic", "--wait=0.1").err
 
