@@ -216,7 +216,7 @@ groups:
           runbook: docs/operating/tls.md
       - alert: OdradekDefaultsDiffer
         expr: max by (cluster) (odradek_health_findings{finding="defaults-differ"}) > 0
-        for: 1h
+        for: 15m
         labels: {severity: warning}
         annotations:
           summary: "The nodes have different defaults for topics."
