@@ -9,13 +9,17 @@ from odradek.io.base.advice import recommended_commands
 from odradek.io.base.text import shown
 from odradek.io.cli.shared.listings import output_option, show_result
 from odradek.io.cli.shared.progress import StatusLine
-from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, connection_options, positive
-from odradek.io.tools.health.findings import KINDS, Health, Status
+from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, connection_options, positive, warn
+from odradek.io.tools.health.findings import DEFAULTS_DIFFER, INVALID_DEFAULTS, KINDS, Health, Status
 from odradek.io.tools.health.watch import HealthWatch
 
 TIMEOUT_S = 10.0
 WAIT_S = 300.0
 PAUSE_S = 0.5
+
+NOT_WAITED_FOR = (DEFAULTS_DIFFER, INVALID_DEFAULTS)
+"""With `--wait`, these findings are only warnings on stderr. They end with a rolling restart that corrects the nodes'
+files, and such a restart waits for health between its steps."""
 
 
 def health(argv: list[str]) -> int:
@@ -59,13 +63,15 @@ def _wait_until_healthy(watch: HealthWatch, wait_s: float, ignored: list[str]) -
     with StatusLine() as status:
         while True:
             report = watch.examined()
-            report = report._replace(
-                findings=[finding for finding in report.findings if finding.kind.name not in ignored]
-            )
+            findings = [finding for finding in report.findings if finding.kind.name not in ignored]
+            passed_over = [finding for finding in findings if wait_s and finding.kind in NOT_WAITED_FOR]
+            report = report._replace(findings=[finding for finding in findings if finding not in passed_over])
             if report.status is Status.HEALTHY or monotonic() + PAUSE_S > deadline:
-                return report
+                break
             status.show(shown(f"waiting: {report.findings[0].text if report.findings else report.summary}"))
             sleep(PAUSE_S)
+    warn(f"{finding.kind.name}: {finding.text}" for finding in passed_over)
+    return report
 
 
 def _text(report: Health) -> str:

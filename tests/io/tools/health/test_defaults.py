@@ -4,8 +4,9 @@ import pytest
 
 from odradek.core.wire.node_state import DescribeNodeStateRequest
 from odradek.io.client.admin.configs import ALL_BROKERS, BROKER, change_configs
+from odradek.io.testing import Cluster
 from odradek.io.tools.health.evidence import Evidence, NodeEvidence, parse_state
-from odradek.io.tools.health.findings import DEFAULTS_DIFFER
+from odradek.io.tools.health.findings import DEFAULTS_DIFFER, Status
 from odradek.io.tools.health.judgement import judge
 from tests.docs.markdown import ROOT
 from tests.support.lab_cluster import LabCluster
@@ -84,3 +85,17 @@ def test_the_manuals_file_for_a_new_node_is_a_copy_of_that_of_an_old_one():
         return {line for line in lines if not line.startswith(("node.id=", "listeners=", "controller.quorum."))}
 
     assert shared_lines("add-remove-nodes.md", "node.id=4\n") == shared_lines("cluster.md", "node.id=1\n")
+
+
+def test_a_rolling_restart_that_changes_a_default_is_not_held_up_by_health(odradek):
+    with Cluster() as cluster:
+        cluster.nodes[2].stop()
+        cluster.nodes[2].config["num.partitions"] = "6"
+        cluster.nodes[2].start()
+
+        waited = odradek.ok(
+            "cluster", "health", "--wait", 120, "--ignore", "machine-fault", "-b", cluster.bootstrap_servers
+        )
+
+        assert "defaults-differ" in waited.err
+        assert odradek("cluster", "health", "-b", cluster.bootstrap_servers).code == Status.WARNING.value
