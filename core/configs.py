@@ -68,7 +68,8 @@ class BrokerConfig(NamedTuple):
 
     node_id: int
     alone: bool
-    """Whether this node is the only member of its quorum."""
+    """Whether the settings name no other node. A cluster may have grown from this one all the same, so a running node
+    reads `MetadataLog.is_alone`."""
     secured: Mapping[str, str]
     """The protocol of each listener with TLS or SASL, by name. Their settings are read from `properties`."""
     process_roles: tuple[str, ...]

@@ -78,7 +78,7 @@ class Simulation:
         self.watch = Watch(world, False, alone)
         self.hosts = {node.name: Host(world, self.net, node, plan.disk, self.watch) for node in plan.nodes}
         if not plan.converts_voters:
-            format_disks([self.hosts[name] for name in plan.voters])
+            format_disks(self.hosts, plan.voters)
         self.faults = Faults(world, self.net, self.hosts, plan)
         evidence = Evidence(world, plan.topics, self.hosts, self.watch.marks)
         self.ledger = Ledger(evidence)

@@ -1,10 +1,12 @@
 -------------------------------- MODULE Eras --------------------------------
 (* Going back in time: foundings, recoveries and copies of a cluster, and second processes of one node.
 
-   The module has three parts that share no variable.  The constant Part chooses one.
+   The module has four parts.  The constant Part chooses one.
 
    "history"    Disks take their metadata from each other.  An era is the sequence of its ancestors and itself.  Raft is
                 left out: a founding is proposed, and then committed or replaced.
+   "founding"   The steps of "history", but some disks must not found a cluster, and a sole voter that has founded one
+                stops when it meets a larger quorum.  What a disk knows of the voters may be arbitrarily stale.
    "inventory"  A recovered quorum chooses the leader of one partition.  A log is a sequence of leader epochs.  The
                 metadata is arbitrarily old, so any replicas may be eligible in it.
    "process"    One node has two processes at different addresses, and another node admits one of them.              *)
@@ -16,6 +18,11 @@ VARIABLES era,        \* For each disk, its era; <<>> if it is empty.
           proposed,   \* The disks whose founding is not committed.
           issued,     \* The number of era ids so far.
           merged,     \* Whether a disk has lost its history without a recovery that replaces it.
+          marked,     \* The disks that were formatted with --no-initial-controllers.
+          founders,   \* The disks that have founded a cluster.
+          larger,     \* The disks that know several voters.
+          stopped,    \* The sole voters that have met a larger quorum.
+          wronged,    \* Whether one of them was stopped by a descendant of its own founding.
           log, committed, eligible, reported,
           outcome,    \* "inventory", "waiting", "held" or "led"
           leader,     \* The elected replica, as a set.
@@ -24,9 +31,11 @@ VARIABLES era,        \* For each disk, its era; <<>> if it is empty.
           displaced   \* Whether a running process has lost its place.
 
 history == <<era, proposed, issued, merged>>
+founding == <<marked, founders, larger, stopped, wronged>>
 inventory == <<log, committed, eligible, reported, outcome, leader>>
 process == <<running, known, displaced>>
-vars == <<era, proposed, issued, merged, log, committed, eligible, reported, outcome, leader, running, known, displaced>>
+vars == <<era, proposed, issued, merged, marked, founders, larger, stopped, wronged, log, committed, eligible, reported,
+          outcome, leader, running, known, displaced>>
 
 StartsWith(long, short) == Len(short) <= Len(long) /\ \A i \in 1..Len(short) : long[i] = short[i]
 
@@ -70,6 +79,28 @@ NeverMerged == ~merged
 MembersMayJoin ==
     \A d, other \in Disks :
         (HasHistory(other) /\ (~HasHistory(d) \/ Replaces(era[other], era[d]))) => MayJoin(Introduced(d), era[other])
+
+-----------------------------------------------------------------------------
+FoundAlone(d) ==
+    /\ Bug = "mark" \/ d \notin marked
+    /\ Found(d)
+    /\ founders' = founders \union {d}
+    /\ UNCHANGED <<marked, larger, stopped, wronged>>
+
+ChangeVoters == larger' \in SUBSET Disks /\ UNCHANGED <<marked, founders, stopped, wronged>> /\ UNCHANGED history
+
+GiveWay(d, other) ==
+    /\ HasHistory(d) /\ HasHistory(other)
+    /\ Len(era[d]) = 1 /\ d \notin larger /\ other \in larger
+    /\ ~MayJoin(era[d], era[other])
+    /\ Bug = "original" \/ \A i \in 1..Len(era[other]) : era[other][i].id # era[d][1].id
+    /\ stopped' = stopped \union {d}
+    /\ wronged' = (wronged \/ StartsWith(era[other], era[d]))
+    /\ UNCHANGED <<marked, founders, larger>> /\ UNCHANGED history
+
+MarkedNeverFounds == founders \intersect marked = {}
+
+RightfulVoterStays == ~wronged
 
 -----------------------------------------------------------------------------
 (* Epoch 2 began at offset 1.  If three records of epoch 1 were committed, that election was unclean. *)
@@ -117,6 +148,8 @@ NeverDisplaced == ~displaced
 -----------------------------------------------------------------------------
 Init ==
     /\ era = [d \in Disks |-> <<>>] /\ proposed = {} /\ issued = 0 /\ merged = FALSE
+    /\ marked \in (IF Part = "founding" THEN SUBSET Disks ELSE {{}})
+    /\ founders = {} /\ larger = {} /\ stopped = {} /\ wronged = FALSE
     /\ log \in [Disks -> IF Part = "inventory" THEN Logs ELSE {<<1>>}]
     /\ committed \in {c \in [Disks -> 1..3] : \A d \in Disks : c[d] \in {1, Len(log[d])}}
     /\ eligible \in (IF Part = "inventory" THEN SUBSET Disks ELSE {Disks})
@@ -127,17 +160,26 @@ Next ==
     \/ /\ Part = "history"
        /\ \E d \in Disks : \/ Found(d) \/ Confirm(d) \/ GoBack(d, "recovery") \/ GoBack(d, "copy")
                            \/ \E other \in Disks : Join(d, other)
+       /\ UNCHANGED founding /\ UNCHANGED inventory /\ UNCHANGED process
+    \/ /\ Part = "founding"
+       /\ \/ ChangeVoters
+          \/ \E d \in Disks \ stopped :
+                \/ FoundAlone(d)
+                \/ \E other \in Disks : GiveWay(d, other)
+                \/ /\ Confirm(d) \/ GoBack(d, "recovery") \/ GoBack(d, "copy") \/ \E other \in Disks : Join(d, other)
+                   /\ UNCHANGED founding
        /\ UNCHANGED inventory /\ UNCHANGED process
     \/ /\ Part = "inventory"
        /\ Reconcile \/ \E d \in Disks : Report(d)
-       /\ UNCHANGED history /\ UNCHANGED process
+       /\ UNCHANGED history /\ UNCHANGED founding /\ UNCHANGED process
     \/ /\ Part = "process"
        /\ StartOrStop \/ \E address \in Addresses : Admit(address)
-       /\ UNCHANGED history /\ UNCHANGED inventory
+       /\ UNCHANGED history /\ UNCHANGED founding /\ UNCHANGED inventory
 
 Spec == Init /\ [][Next]_vars
 
 Rejoined == \E d, other \in Disks : d # other /\ era[d] = era[other] /\ Len(era[d]) > 1
+GaveWay == stopped # {}
 Held == outcome = "held"
 LedWithoutAbsent == outcome = "led" /\ ~(eligible \subseteq reported)
 Moved == known = "new"

@@ -5,6 +5,7 @@ Both sides of a connection between nodes send one, in a tagged field of ApiVersi
 
 from enum import IntEnum
 
+from odradek.core.config.setting import shown
 from odradek.core.quorum.era import EraRecord, era_in, have_one_history
 from odradek.core.types import Buffer
 from odradek.core.wire.primitives import WireError
@@ -45,6 +46,9 @@ class Introduction:
     """In a response: the `NodeVerdict` on the sender of the request."""
     probed_address: str = string(tag=0, default="")
     """In a probe: the address to which the sender has connected, as HOST:PORT."""
+    voter_count: int = int32(tag=1)
+    """The number of voters that this process knows; 0 in releases before 0.9.0."""
+    is_voter: bool = boolean(tag=2)
 
 
 def read_introduction(data: Buffer) -> Introduction | None:
@@ -66,3 +70,8 @@ def may_meet(first: Introduction, second: Introduction) -> bool:
     if not (first.has_history and second.has_history):
         return True
     return have_one_history(era_in(first.era), era_in(second.era))
+
+
+def shown_address(process: Introduction) -> str:
+    """Return the first address of a process, for a message."""
+    return shown(process.addresses[0]) if process.addresses else "an unknown address"

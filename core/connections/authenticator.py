@@ -155,7 +155,7 @@ class Authenticator:
         broker = self.broker
         user = ListenerSettings(broker.config.properties).user_of_password_file
         previous = self._accounts.own_passwords.get(user, "")
-        if previous and broker.config.alone and broker.metadata.image.brokers.keys() <= {broker.config.node_id}:
+        if previous and broker.ready and broker.metadata.is_alone:
             previous = ""  # No other node needs it.
         self._accounts.own_passwords[user] = password
         self._accounts.previous_password = previous

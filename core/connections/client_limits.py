@@ -63,7 +63,7 @@ class ClientLimits:
     @property
     def has_peers(self) -> bool:
         """Whether the cluster has other nodes."""
-        return not self._broker.config.alone or len(self._broker.metadata.image.brokers) > 1
+        return not self._broker.metadata.is_alone
 
     @property
     def has_dynamic_limit(self) -> bool:

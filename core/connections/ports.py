@@ -67,6 +67,8 @@ class LoginServices(ImageServices, Protocol):
 
     identity: Identity
     """The identity of the data directory, with the users that it was formatted with."""
+    ready: bool
+    """Whether this node serves as a broker."""
 
     @property
     def metadata(self) -> CredentialMetadata: ...

@@ -17,13 +17,13 @@ from odradek.core import events as ev
 from odradek.core.base.disk_faults import FAILED_SYNC, HEALED_FAULT_MS
 from odradek.core.base.facts import LeaderDisputed
 from odradek.core.base.machine import Out
-from odradek.core.base.notes import JOINING_QUORUM, READY
+from odradek.core.base.notes import JOINING_QUORUM, NOT_ALONE, READY
 from odradek.core.base.observations import Observed
 from odradek.core.cluster.catch_up import CatchUp
 from odradek.core.cluster.controller_registration import ControllerRegistration
 from odradek.core.cluster.log_reports import leaves_no_leader
 from odradek.core.cluster.registration import BrokerRegistration, registration
-from odradek.core.config.node import BROKER_ROLE
+from odradek.core.config.node import BROKER_ROLE, WILDCARD_HOSTS
 from odradek.core.effects import Halt
 from odradek.core.kernel.broker import Broker
 from odradek.core.kernel.catalog import Catalog
@@ -34,6 +34,7 @@ from odradek.core.log.trash_names import TOPICS_FILE
 from odradek.core.maintenance.retention import Retention
 from odradek.core.maintenance.scrub import Scrub
 from odradek.core.metadata.admission import NodeAdmission
+from odradek.core.metadata.founding import SECOND_CLUSTER_FILE, STOPPED_EARLIER
 from odradek.core.metadata.metadata_log import METADATA_LOG, MetadataLog
 from odradek.core.metadata.stored_voters import contradiction
 from odradek.core.quorum import level
@@ -164,7 +165,7 @@ class Life:
         assert store.directory is not None
         files = store.directory.files
         sizes = [(file, files[file]) for file in files.files]
-        broker.metadata.load(sizes, first_voters(config, me), now, out)
+        broker.metadata.load(sizes, first_voters(config, me, self._identity.may_found_quorum), now, out)
 
     def loaded(self, now: Now, out: Out) -> None:
         """The metadata on the disk was read (see `Publisher`): open every log that may belong to a topic of it."""
@@ -173,8 +174,13 @@ class Life:
         if why := contradiction(metadata.raft.history, metadata.image.era, metadata.me, self._broker.config):
             self.halt(why, out)
             return
-        self.stage = Stage.RECOVERING
         store = self._broker.store
+        assert store.directory is not None
+        # A fork begins a later era, and so makes the disk a cluster of its own.
+        if SECOND_CLUSTER_FILE in store.directory.files and not metadata.image.era.number:
+            self.halt(STOPPED_EARLIER, out)
+            return
+        self.stage = Stage.RECOVERING
         for name, config in self._catalog.expected_logs():
             self._opening_logs[name] = None
             store.open(name, config, now, out)
@@ -206,6 +212,15 @@ class Life:
         out.note(JOINING_QUORUM)
         broker.metadata.begin(NodeAdmission(broker, broker.metadata, incarnation, self), now, out)
         broker.watchdog.start(self._broker_registration, now, out)
+
+    def peers_found(self, out: Out) -> None:
+        """Act as a node of a cluster from now on (see `Publisher`). Such a node gives clients the address that the
+        other nodes report for it, and not the one that they have connected to."""
+        broker = self._broker
+        out.note(NOT_ALONE)
+        for listener in broker.config.listeners:
+            if listener.host not in WILDCARD_HOSTS and broker.config.controller_listeners:
+                broker.advertised.setdefault(listener.name, (listener.host, listener.port))
 
     def controller_known(self, now: Now, out: Out) -> None:
         """There is an active controller (see `Publisher`): register with it at once."""

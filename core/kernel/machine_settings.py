@@ -58,14 +58,17 @@ def own_voter(config: BrokerConfig, directory_id: bytes) -> Voter:
     )
 
 
-def first_voters(config: BrokerConfig, me: Voter) -> VoterHistory:
+def first_voters(config: BrokerConfig, me: Voter, may_found_quorum: bool = True) -> VoterHistory:
     """Return the voters that apply until the metadata log names others.
 
     They are the voters in the settings, or this node alone.  If the settings name none, the node must discover them
-    from other nodes.
+    from other nodes. So must a node without fixed voters whose data directory forbids it to found a quorum
+    (`Identity.may_found_quorum`), whatever its bootstrap servers are.
     """
-    if config.alone:
+    if config.alone and (may_found_quorum or config.controller_quorum_voters):
         return VoterHistory(voter_set(me), DYNAMIC_VOTERS)
+    if not config.controller_quorum_voters:
+        return VoterHistory()
     name = config.controller_listener_names[0]
     voters = [
         Voter(ReplicaKey(NodeId(voter.id)), (Endpoint(name, voter.host, voter.port),))

@@ -11,8 +11,8 @@ nothing else until it is admitted, and introduces itself again when its era has 
 Introductions precede the login, so they guard against mistakes and grant no rights. Nodes of earlier releases send no
 introduction, and are admitted. A *clone* is a second process that has a copy of the first one's data directory.
 
-Invariant: no request stops a node. A node stops only before it has joined its cluster, and only because of responses
-from addresses that its own settings or metadata name.
+Invariant: these rules stop a node only before it has joined its cluster, and only because of responses from addresses
+that its own settings or metadata name. `founding` has the one case in which a node stops later.
 """
 
 from __future__ import annotations
@@ -25,15 +25,15 @@ from typing import TYPE_CHECKING, Final, Protocol
 from odradek.core.base.machine import Out
 from odradek.core.base.observations import FaultKind, Observed
 from odradek.core.cluster.identity_probe import IdentityProbe, ProbeDone
-from odradek.core.cluster.introduction import Introduction, NodeVerdict, may_meet, read_introduction
+from odradek.core.cluster.introduction import Introduction, NodeVerdict, may_meet, read_introduction, shown_address
 from odradek.core.cluster.links import versions_request
 from odradek.core.cluster.neighbours import Neighbour
-from odradek.core.config.setting import shown
 from odradek.core.connections.session import Session
 from odradek.core.metadata.addresses import address_of, address_text
+from odradek.core.metadata.founding import FoundingGuard
 from odradek.core.metadata.ports import MetadataServices
 from odradek.core.quorum import records as r
-from odradek.core.quorum.era import Era, EraRecord, era_in, era_record
+from odradek.core.quorum.era import Era, EraRecord, Origin, era_in, era_record
 from odradek.core.quorum.image import ListenerAddress
 from odradek.core.raft.voters import Endpoint
 from odradek.core.types import Buffer, ConnId, NodeId, Now
@@ -75,6 +75,9 @@ class AdmissionHost(Protocol):
     def not_admitted(self, why: str, out: Out) -> None:
         """Stop the node with this message, unless it has already joined its cluster."""
 
+    def halt(self, why: str, out: Out) -> None:
+        """Stop the node with this message."""
+
 
 class NodeAdmission:
     """This machine introduces one process to other nodes, and judges their introductions. The node's outgoing
@@ -85,11 +88,13 @@ class NodeAdmission:
         "_broker",
         "_foreign_voters",
         "_host",
+        "_is_founding",
         "_last_addresses",
         "_metadata",
         "_own",
         "_probes_sent",
         "_waiting",
+        "founding",
         "generation",
     )
 
@@ -108,6 +113,7 @@ class NodeAdmission:
         self._probes_sent = 0
         self._waiting = 0
         """The number of connections that wait for a probe."""
+        self.founding = FoundingGuard(broker, metadata, self, host)
         self.generation = 0
         """Counts the changes of this node's history."""
         # After a restart, most of the metadata is not yet known to be committed. `certain` leaves out the part of
@@ -115,6 +121,11 @@ class NodeAdmission:
         stored = [era_in(record) for record in metadata.tail if type(record) is EraRecord]
         era = stored[-1].certain() if stored else metadata.image.era
         has_topics = bool(metadata.image.topics) or any(type(record) is r.TopicRecord for record in metadata.tail)
+        self._is_founding = not has_topics and not _is_history(era) and _is_new_sole_voter(metadata)
+        """Whether this node is about to found a cluster by itself. It leads before its era has an id, so it introduces
+        a provisional one. Nodes that have a history would otherwise take it for an empty disk, and follow it."""
+        if self._is_founding:
+            era = Era(id=incarnation, origin=Origin.FOUNDING)
         self._own = Introduction(
             cluster_id=broker.cluster_id,
             node_id=broker.config.node_id,
@@ -135,8 +146,17 @@ class NodeAdmission:
             endpoints.append(Endpoint(listener.name, listener.host, listener.port))
         return tuple(map(address_text, endpoints))
 
-    def _encoded(self, verdict: NodeVerdict = NodeVerdict.ADMITTED, probed: Endpoint | None = None) -> bytes:
+    def own(self) -> Introduction:
+        """Return the present introduction of this process."""
+        raft = self._metadata.raft
+        assert raft is not None
         introduction = copy(self._own)
+        introduction.voter_count = len(raft.voters.voters)
+        introduction.is_voter = raft.is_voter
+        return introduction
+
+    def _encoded(self, verdict: NodeVerdict = NodeVerdict.ADMITTED, probed: Endpoint | None = None) -> bytes:
+        introduction = self.own()
         introduction.verdict = int(verdict)
         if probed is not None:
             introduction.is_probe = True
@@ -146,6 +166,10 @@ class NodeAdmission:
     def image_changed(self, out: Out) -> None:
         """Take over the era of the committed metadata, and close the connections of nodes that do not share it."""
         image, own = self._metadata.image, self._own
+        if self._is_founding and (image.era.has_id or not _is_new_sole_voter(self._metadata)):
+            self._is_founding = False
+            own.era = era_record(Era())
+            own.has_history = False
         is_new_era = image.era.number > own.era.number or (image.era.has_id and image.era.id != own.era.era_id)
         if not is_new_era and (own.has_history or not image.topics):
             return
@@ -158,7 +182,7 @@ class NodeAdmission:
         """If this broker was last registered at another address, find out whether it still runs there. Copies of all
         disks with static voters would otherwise form a quorum without ever meeting their original."""
         config = self._broker.config
-        if config.alone:
+        if self._metadata.is_alone:
             return
         previous = self._metadata.expected(elections=False).brokers.get(NodeId(config.node_id))
         if previous is None:
@@ -194,7 +218,9 @@ class NodeAdmission:
             return False
         if peer.verdict == NodeVerdict.OTHER_HISTORY or not may_meet(self._own, peer):
             self._refused_by_other_history(peer, out)
+            self.founding.on_refusal(peer, out)
             return False
+        self.founding.on_admitted(peer, out)
         self._foreign_voters.discard(peer.node_id)
         if peer.verdict != NodeVerdict.ADMITTED:
             self._refused_as_second_process(peer, out)
@@ -213,14 +239,14 @@ class NodeAdmission:
     def _refused_as_second_process(self, peer: Introduction, out: Out) -> None:
         """Stop a clone, which would otherwise take its original's place when the original restarts. A process with a
         directory of its own goes on trying, as in Kafka, because it may be meant as a replacement."""
-        detail = f"already runs in another process, so node {peer.node_id} at {_where(peer)} refuses this one"
+        detail = f"already runs in another process, so node {peer.node_id} at {shown_address(peer)} refuses this one"
         out.emit(Observed(self._own.node_id, SECOND_PROCESS, detail, REPORTED_MS))
         if peer.verdict == NodeVerdict.CLONE:
             self._host.not_admitted(f"node {self._own.node_id} {detail}. {SECOND_PROCESS.advice}", out)
 
     def _report_other_history(self, peer: Introduction, out: Out) -> str:
         own = self._own
-        detail = f"at {_where(peer)} is in {era_in(peer.era)}, but node {own.node_id} is in {era_in(own.era)}"
+        detail = f"at {shown_address(peer)} is in {era_in(peer.era)}, but node {own.node_id} is in {era_in(own.era)}"
         out.emit(Observed(peer.node_id, OTHER_HISTORY, detail, REPORTED_MS))
         return detail
 
@@ -259,7 +285,7 @@ class NodeAdmission:
         if peer.is_probe or node == self._own.node_id or not may_meet(self._own, peer):
             return None
         connected = [other.incarnation_id for other in self._admitted.values() if other.node_id == node]
-        address = self._known_address(node)
+        address = self.known_address(node)
         if address is None or peer.incarnation_id in connected:
             return None
         broker = image.brokers.get(node)
@@ -268,7 +294,7 @@ class NodeAdmission:
         has_moved = address_text(address) not in peer.addresses
         return address if connected or is_other_registered or has_moved else None
 
-    def _known_address(self, node: NodeId) -> Endpoint | None:
+    def known_address(self, node: NodeId) -> Endpoint | None:
         """Return the address of a node as a voter, or else as a broker."""
         assert self._metadata.raft is not None
         voters = self._metadata.raft.voters
@@ -294,12 +320,15 @@ class NodeAdmission:
             verdict = NodeVerdict.OTHER_HISTORY
             if not peer.is_probe:
                 self._report_other_history(peer, out)
+            self.founding.on_refused_request(session, peer, out)
         elif running is not None and _are_rivals(peer, running):
             verdict = NodeVerdict.CLONE if peer.directory_id == running.directory_id else NodeVerdict.SECOND_PROCESS
-            detail = f"runs at {_where(running)}, and a second process with its id, at {_where(peer)}, was refused"
+            first, second = shown_address(running), shown_address(peer)
+            detail = f"runs at {first}, and a second process with its id, at {second}, was refused"
             out.emit(Observed(peer.node_id, SECOND_PROCESS, f"{detail} (from {session.peer[0]})", REPORTED_MS))
         elif not peer.is_probe:
             self._admitted[session.conn] = peer
+            self.founding.on_admitted(peer, out)
         respond(self._encoded(verdict), out)
         return verdict
 
@@ -338,10 +367,14 @@ def _is_history(era: Era) -> bool:
     return era.has_id or era.number > 0
 
 
+def _is_new_sole_voter(metadata: MetadataLog) -> bool:
+    """Whether this node is the only voter of a cluster in which no broker has registered."""
+    assert metadata.raft is not None
+    if len(metadata.raft.voters.voters) != 1 or not metadata.raft.is_voter or metadata.image.brokers:
+        return False
+    return not any(type(record) is r.RegisterBrokerRecord for record in metadata.tail)
+
+
 def _are_rivals(first: Introduction, second: Introduction) -> bool:
     """Whether these are two processes of one node."""
     return first.node_id == second.node_id and first.incarnation_id != second.incarnation_id and may_meet(first, second)
-
-
-def _where(process: Introduction) -> str:
-    return shown(process.addresses[0]) if process.addresses else "an unknown address"

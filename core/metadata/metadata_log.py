@@ -34,6 +34,7 @@ from odradek.core.metadata.backing import Backing
 from odradek.core.metadata.controller_tasks import ControllerTasks
 from odradek.core.metadata.era_opening import EraOpening
 from odradek.core.metadata.first_election import FirstElection
+from odradek.core.metadata.founding import SECOND_CLUSTER_FILE
 from odradek.core.metadata.leaderless import LeaderlessWarning
 from odradek.core.metadata.loading import Loading, StoredMetadata
 from odradek.core.metadata.ports import MetadataServices
@@ -114,6 +115,9 @@ class Publisher(Protocol):
         """The image now has all records that are known to be committed.  This follows `replaced`, and the last of
         several calls of `publish`."""
 
+    def peers_found(self, out: Out) -> None:
+        """This node is not the whole cluster, although its settings name no other node."""
+
     def controller_known(self, now: Now, out: Out) -> None:
         """An active controller is known: this node or another."""
 
@@ -161,6 +165,7 @@ class MetadataLog:
         "era_opening",
         "first_election",
         "image",
+        "is_alone",
         "leaderless",
         "log",
         "me",
@@ -186,6 +191,9 @@ class MetadataLog:
         """This node as a voter."""
         self.image = Image(broker.cluster_id, broker.access)
         """The committed metadata."""
+        self.is_alone = False
+        """Whether this node is the whole cluster: the metadata has no other voter, broker or controller, and the
+        settings name none that is yet to join. It is false until the metadata is loaded."""
         self.viewer = Controller(self.image, broker.config, broker.limits, Random(rng.getrandbits(64)))
         """A `Controller` over the committed image, for read-only queries. It must not decide anything."""
         self.controller: Controller | None = None
@@ -259,7 +267,29 @@ class MetadataLog:
         self._torn_at = stored.torn_at
         # What earlier processes appended counts as growth, or a node that often restarts would never take a snapshot.
         self.snapshot_at = sum(segment.size for segment in self.log.segments if segment.base < self._snapshot_end)
+        self.is_alone = self._has_no_peers() and not any(map(self._registers_peer, self.tail))
+        if self._broker.config.alone and not self.is_alone:
+            self._publisher.peers_found(out)
         self._publisher.loaded(now, out)
+
+    def _has_no_peers(self) -> bool:
+        """Whether neither the settings, nor the voters, nor the image have another node."""
+        raft, image, own = self.raft, self.image, {self.me.key.id}
+        assert raft is not None
+        is_sole_voter = self._broker.config.alone and len(raft.voters.voters) == 1 and raft.is_voter
+        return is_sole_voter and image.brokers.keys() <= own and image.controllers.keys() <= own
+
+    def _registers_peer(self, record: Metadata) -> bool:
+        if type(record) is r.RegisterBrokerRecord:
+            return record.broker_id != self.me.key.id
+        return type(record) is r.RegisterControllerRecord and record.controller_id != self.me.key.id
+
+    def _review_peers(self, out: Out) -> None:
+        """Let `is_alone` follow the image."""
+        was_alone = self.is_alone
+        self.is_alone = self._has_no_peers()
+        if was_alone and not self.is_alone:
+            self._publisher.peers_found(out)
 
     def lost(self, why: str, now: Now, out: Out) -> None:
         """Report to the publisher that the metadata cannot be read (see `loading.MetadataWaiter`)."""
@@ -275,6 +305,7 @@ class MetadataLog:
         self._address_probes = AddressProbes(self.raft, admission)
         admission.look_for_original(now, out)
         self.raft.start(now, out)
+        admission.founding.start(now, out)
         self.first_election.expire(now, out)
         if self.controller_address is not None:
             # The controller was known before the restart, so the quorum does not report it as new.
@@ -425,6 +456,7 @@ class MetadataLog:
                 self._publisher.publish(batch.records, now, out)
         if len(self.raft.voters.ids) > 1 and self.log.committed < self.applied <= self.log.end:
             self.log.commit(self.applied)
+        self._review_peers(out)
         self._publisher.image_changed()
         if self.admission is not None:
             self.admission.image_changed(out)
@@ -528,6 +560,7 @@ class MetadataLog:
             self.image.apply(record)
         self.applied = self.names_changed_at = fact.id.end
         self.snapshot_at = self.log.size
+        self._review_peers(out)
         self._publisher.replaced(now, out)
         self._publisher.image_changed()
 
@@ -562,7 +595,7 @@ class MetadataLog:
         """
         assert self.raft is not None
         assert self.controller is not None
-        if self._broker.config.alone or not self.raft.history.level:
+        if self.is_alone or not self.raft.history.level:
             return
         records = self.controller.rewrite_levels().records
         if not records and self.snapshots.latest is not None:
@@ -634,7 +667,7 @@ class MetadataLog:
 
 def is_metadata(file: FileName) -> bool:
     """Whether a file of the data directory belongs to the quorum."""
-    return file == ELECTION_FILE or snapshot_in(file) is not None
+    return file in (ELECTION_FILE, SECOND_CLUSTER_FILE) or snapshot_in(file) is not None
 
 
 def known_topics(metadata: MetadataLog) -> dict[TopicId, str]:

@@ -1,20 +1,29 @@
 """This module declares the protocol that lists what the metadata log and the active controller may use of their node
 (see `services.py`)."""
 
+from collections.abc import Callable
 from typing import Protocol
 
 from odradek.core.base.machine import Out
+from odradek.core.base.observations import Observations
 from odradek.core.cluster.ports import PeerServices
 from odradek.core.connections.session import Call, Session
+from odradek.core.quorum.identity import Identity
 from odradek.core.security.access import AccessRules
+from odradek.core.security.authorizer import Authorizer
 from odradek.core.services import DiskServices
-from odradek.core.types import ConnId
+from odradek.core.types import ConnId, Now
 
 
 class MetadataServices(PeerServices, DiskServices, Protocol):
     """What is needed to keep the metadata log, to take part in its quorum, and to answer the requests of the quorum."""
 
     cluster_id: str
+    identity: Identity
+    outdated: bool
+    """Whether this node accepts no more requests."""
+    observations: Observations
+    authorizer: Authorizer
     ready: bool
     """Whether this node serves as a broker."""
     access: AccessRules
@@ -26,3 +35,6 @@ class MetadataServices(PeerServices, DiskServices, Protocol):
 
     def unpark(self, call: Call) -> None:
         """End the waiting of a call."""
+
+    def soon(self, action: Callable[[Now, Out], None], out: Out) -> None:
+        """Call `action` after the caller has returned."""

@@ -21,6 +21,12 @@ FORK_ADVICE: Final = (
 def contradiction(stored: VoterHistory, era: Era, me: Voter, config: BrokerConfig) -> str | None:
     """Return the message with which the node must stop, or None if its settings fit the stored voters."""
     voters = stored.current
+    if not voters.ids and not config.controller_listener_names:
+        return (
+            "the data directory is that of a node which joins a quorum, as after --no-initial-controllers, but the "
+            "settings name none: set controller.listener.names and controller.quorum.bootstrap.servers. To begin a "
+            "new cluster instead, empty the directory, and format it without that option."
+        )
     listed = voters.of(me.key.id)
     if listed is None:
         return None

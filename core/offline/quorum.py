@@ -66,7 +66,7 @@ class QuorumRecovery:
         if CONTROLLER_ROLE not in config.process_roles:
             raise Unusable(f"node {key.id} is no controller: add that to its process.roles, with a listener for it")
         me = own_voter(config, key.directory)
-        return me, voters if voters.ids else first_voters(config, me).current
+        return me, voters if voters.ids else first_voters(config, me, survey.node.identity.may_found_quorum).current
 
     def apply(self, files: WritableDisk) -> str:
         """Write the snapshot.  Returns the folder with the old snapshots and the old vote."""

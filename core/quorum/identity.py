@@ -22,6 +22,12 @@ class Identity(NamedTuple):
     users_at_any_start: bool = False
     """Whether the SCRAM users in `users` are also created in an existing cluster that has no users, and not only in a
     new cluster."""
+    may_found_quorum: bool = True
+    """Whether a node without fixed voters makes itself the only voter, if its settings name no other controller."""
+
+    def without_initial_controllers(self) -> "Identity":
+        """Return the identity that `odradek format --no-initial-controllers` gives a directory."""
+        return self._replace(may_found_quorum=False)
 
 
 def new_topic_id(rng: Random, taken: Container[TopicId], suffix: bytes = b"") -> TopicId:

@@ -12,6 +12,8 @@ class CommittedMetadata(Protocol):
     metadata log."""
 
     image: Image
+    is_alone: bool
+    """Whether this node is the whole cluster."""
 
 
 class ImageServices(NodeServices, Protocol):

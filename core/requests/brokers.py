@@ -71,6 +71,9 @@ def _first_users(broker: Broker, image: Image, levels: tuple[Metadata, ...], out
     identity = broker.identity
     if not identity.users or image.credentials.users or (image.brokers and not identity.users_at_any_start):
         return ()
+    if image.brokers and not broker.metadata.is_alone:
+        out.note("--add-scram is for a single node, and is ignored: use odradek user create", level="warning")
+        return ()
     levelled = image.copy()
     for record in levels:
         levelled.apply(record)

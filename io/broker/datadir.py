@@ -26,6 +26,8 @@ from odradek.io.broker.own_names import NODE_FILE_NAME, link_in_place_of_data
 MARKER = "meta.properties"
 LOCK = ".lock"
 FORMAT = "odradek-1"
+INITIAL_CONTROLLERS = "initial.controllers"
+"""A key of the marker. It has the value `none` if the node must not found a quorum. Releases before 0.9.0 ignore it."""
 INITIAL_SNAPSHOT = "00000000000000000000-0000000000.checkpoint"
 INITIAL_SNAPSHOT_BYTES_MAX = 1024 * 1024
 EMPTY_ONE = "choose an empty one with --data-dir or log.dirs"
@@ -72,6 +74,8 @@ class DataDir:
             "cluster.id": identity.cluster_id,
             "directory.id": id_text(identity.directory_id),
         }
+        if not identity.may_found_quorum:
+            marker[INITIAL_CONTROLLERS] = "none"
         if identity.users:
             marker["scram.users"] = " ".join(encode_struct(user, 0).hex() for user in identity.users)
         _write(self.path, MARKER, "".join(f"{name}={value}\n" for name, value in marker.items()).encode())
@@ -93,9 +97,10 @@ def read_identity(path: str, node_id: int) -> Identity | None:
     cluster_id = marker.get("cluster.id", "")
     if directory_id is None or not cluster_id:
         raise Unusable(f"{os.path.join(path, MARKER)} is incomplete: restore it, {ANOTHER}")
+    identity = Identity(cluster_id, directory_id, may_found_quorum=INITIAL_CONTROLLERS not in marker)
     try:
         users = [bytes.fromhex(user_hex) for user_hex in marker.get("scram.users", "").split()]
-        return Identity(cluster_id, directory_id, tuple(decode_struct(UserScramCredentialRecord, 0, u) for u in users))
+        return identity._replace(users=tuple(decode_struct(UserScramCredentialRecord, 0, user) for user in users))
     except (ValueError, WireError):
         raise Unusable(f"scram.users in {os.path.join(path, MARKER)} is damaged: restore it, {ANOTHER}") from None
 

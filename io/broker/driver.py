@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 
 import trio
 
-from odradek.core.base.notes import JOINING_QUORUM, NODE_CLAIMED, NODE_CONNECTED, READY
+from odradek.core.base.notes import JOINING_QUORUM, NODE_CLAIMED, NODE_CONNECTED, NOT_ALONE, READY
 from odradek.core.connections.throttling import MEASURE
 from odradek.core.effects import Clean, Effect, Halt, Note, StopCleaning, Taken
 from odradek.core.events import AllDone, Event, Offered, Received, SpaceMeasured, Started, Stopping, Woke
@@ -488,6 +488,8 @@ class Hub:
         try:
             if note.text == JOINING_QUORUM:
                 self.net.listeners.join()
+            elif note.text == NOT_ALONE:
+                self.net.listeners.refuse_until_ready()
             elif note.text == FULL:
                 self._report_missing_inodes()
             elif note.text == NODE_CLAIMED:

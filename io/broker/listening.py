@@ -5,6 +5,7 @@ ready.  The sockets for clients accept while the node can serve.  Until then the
 them if the socket does not listen yet.
 """
 
+import errno
 import socket
 from typing import NamedTuple
 
@@ -54,6 +55,20 @@ class Listeners:
         """Start accepting clients, when the node is ready to serve."""
         for sock in self._clients:
             self._open(sock)
+
+    def refuse_until_ready(self) -> None:
+        """Make the kernel refuse the clients that it would queue, because other nodes can serve them meanwhile. Only
+        Linux lets a socket stop listening. Raises OSError if another process has taken a port."""
+        for sock in self._clients:
+            if sock.fileno() in self.open:
+                continue
+            address = sock.getsockname()
+            try:
+                sock.shutdown(socket.SHUT_RDWR)
+                sock.bind(address)  # The shutdown releases a port that the kernel has chosen, and no other.
+            except OSError as error:
+                if error.errno not in (errno.ENOTCONN, errno.EINVAL):
+                    raise
 
     def no_more_clients(self) -> None:
         """Close the sockets for clients, when the node begins to stop."""

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 import attrs
 import trio
 
-from odradek.core.base.notes import LOGGED_IN, RELOAD_REQUESTED
+from odradek.core.base.notes import LOGGED_IN, NOT_ALONE, RELOAD_REQUESTED
 from odradek.core.config.authentication import (
     EXPECTED,
     KEYS_URL,
@@ -52,6 +52,7 @@ DOWNLOAD_S_MIN = 10.0
 this node does not know."""
 
 NOT_RENEWED = "not renewed, the last version stays"
+UNFIT_FOR_PEERS = "this node has peers, but cannot connect to them securely: correct the setting, and restart it"
 PROVIDER_UNAVAILABLE = "the identity provider is unavailable, and is tried again"
 
 UNVERIFIED_NOTES = {
@@ -200,15 +201,33 @@ class Secured:
 
             net.handshakes = Handshakes(net.poller, hub.limits, hub.ring, self._log, self._certificates)
             if not config.alone:
-                net.handshakes.expect_nodes((config.inter_broker_listener_name, *config.controller_listener_names))
+                self._expect_handshakes_of_nodes()
             if config.audit_log_enable:
                 net.handshakes.on_failure = self._feed
         hub.on_note[LOGGED_IN] = lambda fields: net.admit(fields["conn"])
+        hub.on_note[NOT_ALONE] = self._peers_found
         hub.on_note[KEY_WANTED] = self._key_wanted
         hub.on_note[RELOAD_REQUESTED] = self._reload_requested
         net.events += filter(
             None, (*self._first, *(certificates.loaded for certificates in self._certificates.values()))
         )
+
+    def _expect_handshakes_of_nodes(self) -> None:
+        config, handshakes = self._config, self._hub.net.handshakes
+        if handshakes is not None:
+            handshakes.expect_nodes((config.inter_broker_listener_name, *config.controller_listener_names))
+
+    def _peers_found(self, fields: dict[str, Any]) -> None:
+        """Make the checks that a node omits at its start if its settings name no other node. The node runs already, so
+        what they find is only logged."""
+        self._expect_handshakes_of_nodes()
+        checks: list[Callable[[], object]] = [partial(own_logins, self._config._replace(alone=False))]
+        checks += [certificates.expect_nodes for certificates in self._certificates.values()]
+        for check in checks:
+            try:
+                check()
+            except ConfigError as error:
+                self._log(UNFIT_FOR_PEERS, level="warning", setting=error.name, why=error.message)
 
     def _feed(self, event: Event | None) -> None:
         """Pass an event to the node, unless there is none or the node has halted."""

@@ -236,8 +236,9 @@ def serve(args: argparse.Namespace, create: Callable[[str, bool], list[str]] | N
 
                 FirstClientWatch(runner.hub, runner.node, args.first_client_file)
             if create is not None:
-                runner.populate = partial(
-                    _create_declared, args, create, own_address(config, clients), config.alone, notes
+                brokers = own_address(config, clients)
+                runner.populate = lambda: _create_declared(
+                    args, create, brokers, runner.node.broker.metadata.is_alone, notes
                 )
             if args.ready_json:
                 runner.json = _ready_json(config, clients, claim, http)
@@ -583,7 +584,8 @@ def _limits(config: BrokerConfig) -> Limits:
     spare = fd_max - FILES_RESERVED - (FILES_FOR_BUCKET if config.remote_storage_url else 0)
     links = min(base.links_max, max(LINKS_MIN, spare // 8))
     wanted = max(_explicit_connection_limits(config).values(), default=0)
-    files = min(max(base.open_files, wanted * 4 // 3 + 1), spare if config.alone else spare - links)
+    may_have_peers = not config.alone or bool(config.controller_listeners)
+    files = min(max(base.open_files, wanted * 4 // 3 + 1), spare - links if may_have_peers else spare)
     if files < FILES_MIN:
         raise CannotStart(
             f"this process may open only {fd_max} files, but needs {fd_max - files + FILES_MIN}: raise the limit with "
@@ -594,7 +596,7 @@ def _limits(config: BrokerConfig) -> Limits:
     base = attrs.evolve(
         base, connections_ceiling=ceiling, connections_max=connections, connections_per_host=connections * 5 // 6
     )
-    return bounded_by(_with_reserve(attrs.evolve(base, open_files=files, links_max=links), config), config)
+    return bounded_by(_with_reserve(attrs.evolve(base, open_files=files, links_max=links)), config)
 
 
 def _bound_clients(hub: Hub, limits: Limits, backlog: Backlog) -> None:
@@ -627,16 +629,15 @@ def _within_file_limit(config: BrokerConfig, limits: Limits) -> BrokerConfig:
     return config
 
 
-def _with_reserve(limits: Limits, config: BrokerConfig) -> Limits:
-    """Fit the connections beyond those of clients into an eighth of the descriptors. Neither TLS handshakes nor the
-    clients that are accepted together may crowd out a node before its first request is read."""
+def _with_reserve(limits: Limits) -> Limits:
+    """Fit the connections beyond those of clients into an eighth of the descriptors. The clients that are accepted
+    together must not crowd out a node before its first request is read."""
     reserved = min(limits.reserved_connections, max(1, limits.open_files // 32))
     return attrs.evolve(
         limits,
         reserved_connections=reserved,
         node_connections_max=min(limits.node_connections_max, limits.open_files // 16),
         accepts_per_round=min(limits.accepts_per_round, max(1, reserved // 4)),
-        handshakes_max=limits.handshakes_max if config.alone else min(limits.handshakes_max, reserved),
     )
 
 

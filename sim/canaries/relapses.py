@@ -82,6 +82,9 @@ READ_BACKS_TAKE_TURNS: Final = (
 )
 """With these edits, a partition goes to the back of its queue whenever 64 chunks of it were read from the bucket."""
 
+SECOND_CLUSTER_SERVES: Final = Edit("odradek.core.metadata.founding", "if self._why_stopped:", "if True:")
+"""With this edit, a sole voter that meets a larger quorum goes on."""
+
 RELAPSES: Final[dict[str, Relapse]] = {
     "registration-is-always-late": _without(
         "core.cluster.links", "elif now.mono < request.close_at:", "elif False:", "NodeServes"
@@ -415,6 +418,14 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "copied-behind-old-records": _without(
         "core.log.recovery", "if log.quarantined:  # The scan ended", "if False:  #", "CommittedStable"
     ),
+    "replaced-disk-founds-a-second-cluster": _without(
+        "core.kernel.machine_settings",
+        "(may_found_quorum or config.controller_quorum_voters)",
+        "True",
+        "ElectionSafety",
+        "NotLeaderAfterRestartSameEpoch",
+    )._replace(later_fixes=(SECOND_CLUSTER_SERVES,)),
+    "second-cluster-keeps-serving": Relapse(SECOND_CLUSTER_SERVES, ("VoterClaimsOnlyWhatItHas",)),
     "created-while-stopping": _without("core.node", " or self.broker.outdated:", ":", "AckedTopicSurvives"),
     "cut-after-a-damaged-journal": _without(
         "core.log.scanner", "if self.directory.damaged:", "if False:", "CommitFencedByGen", "EvictedForAReason"

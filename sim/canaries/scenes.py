@@ -21,7 +21,7 @@ from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.sim.canaries.scene_builder import CLIENT_OPTIONS, CRASH, TOPIC, Scene
 from odradek.sim.clients.compacted_topics import TABLE
 from odradek.sim.plans.draw import with_changing_voters
-from odradek.sim.plans.plan import FaultPlan, Options, Plan, TopicPlan
+from odradek.sim.plans.plan import QUORUM_PORT, FaultPlan, Options, Plan, TopicPlan
 from odradek.sim.workloads import bad_machine, namesakes, operator, tiering
 from odradek.sim.workloads.controllers import dedicated
 from odradek.sim.workloads.rot import JOURNALS
@@ -638,6 +638,21 @@ def _killed_while_voters_change(plan: Plan) -> Plan:
     return scene.plan
 
 
+def _first_controller_replaced(plan: Plan) -> Plan:
+    """Return a plan in which the disk of n1 is replaced, while its settings name no other controller. Its next restart
+    has the settings with which it can join."""
+    scene = _voters(plan.seed, 9000)
+    first, *others = scene.plan.nodes
+    life = first.lives[0]
+    only_itself = attrs.evolve(life, config=life.config | {"controller.quorum.bootstrap.servers": f"n1:{QUORUM_PORT}"})
+    first = attrs.evolve(first, lives=(only_itself, only_itself, life, life, life))
+    scene.change(clients=(), voters=tuple(scene.names), nodes=(first, *others))
+    scene.client("plain", 100)
+    scene.fault(3000, "wipe", down_ms=300)
+    scene.fault(7000, "kill")
+    return scene.plan
+
+
 def _killed_before_its_first_fetch(plan: Plan) -> Plan:
     """Return a plan in which node n3 is killed after it has stored who leads the quorum, but before it has stored any
     of the metadata log. After its restart it therefore knows no voter."""
@@ -871,6 +886,7 @@ SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
     "last-leader-with-the-shortest-log": _only_a_follower_keeps_its_cache,
     "partition-that-the-quorum-forgot": _grown_on_brokers_that_outlive_the_quorum,
     "added-again-after-a-recovery": _grown_before_and_after_a_recovery,
+    "replaced-disk-founds-a-second-cluster": _first_controller_replaced,
     "second-quorum-with-a-new-machine": _lost_voter_meets_a_new_machine,
     "ahead-of-a-deposed-leader": _leaders_cut_off,
     "alone-with-a-damaged-journal": _damaged_new_journal_and_log,

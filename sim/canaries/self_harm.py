@@ -65,7 +65,7 @@ SELF_HARM_CANARIES: Final = (
         nodes=3,
         workloads=("dense", "fast-ending", "full-nodes"),
         edit=Edit(
-            "odradek.core.connections.client_limits", "return not self._broker.config.alone or", "return False and"
+            "odradek.core.connections.client_limits", "return not self._broker.metadata.is_alone", "return False"
         ),
     ),
     Canary(

@@ -19,6 +19,7 @@ from odradek.sim.world.aiming import AFTER_US, HOLD, TARGET, Aiming
 from odradek.sim.world.bucket import BUCKET_FAULTS
 from odradek.sim.world.disturbances import RESOLVER, Part
 from odradek.sim.world.error_responses import ErrorResponses
+from odradek.sim.world.formatting import format_for_joining
 from odradek.sim.world.host import Host
 from odradek.sim.world.hung_reads import HANG_READS, NEXT_FILE
 from odradek.sim.world.net import ACCEPT_NONE, LOSE_LARGE, PROXY_RESTART, Net, ResolverFault
@@ -259,6 +260,7 @@ class Faults:
             return
         self.world.took_effect("wipe")
         self.replace_disk(host)
+        format_for_joining(host)
         self.world.after(int(options["down_ms"]) * MS, "fault", lambda: self.up(host))
 
     def replace_disk(self, host: Host) -> None:

@@ -1,11 +1,12 @@
-"""This module formats the disks of the initial voters, as `odradek format --initial-controllers` does.
+"""This module formats the disks of a dynamic quorum: those of the initial voters as `odradek format
+--initial-controllers` does, and all others as `--no-initial-controllers` does.
 
 The snapshot also contains the feature levels, which the command wrote up to release 0.3.0.
 
 Invariant: every initial voter starts with the same snapshot, which names these voters and ends where the log begins.
 """
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from odradek.core.limits import Limits
@@ -21,10 +22,19 @@ from odradek.sim.world.host import Host
 BEGINNING: Final = SnapshotId(0, 0)
 
 
-def format_disks(hosts: Sequence[Host]) -> None:
-    """Format the disks of the initial voters, if there are any."""
-    if not hosts:
+def format_for_joining(host: Host) -> None:
+    """Format an empty disk for a cluster that exists already."""
+    host.identity = host.identity.without_initial_controllers()
+
+
+def format_disks(all_hosts: Mapping[str, Host], initial_voters: Sequence[str]) -> None:
+    """Format the disks of a new cluster, if it has initial voters."""
+    if not initial_voters:
         return
+    for name, host in all_hosts.items():
+        if name not in initial_voters:
+            format_for_joining(host)
+    hosts = [all_hosts[name] for name in initial_voters]
     voters = voter_set(
         *(
             Voter(

@@ -335,11 +335,11 @@ class Host:
         self.timed_disk.fsync_failed = False
 
     def wipe(self) -> None:
-        """Cut the power, and give the machine an empty disk with a new directory id."""
+        """Cut the power, and give the machine an empty disk with a new directory id, which may found a quorum."""
         self.power(1)
         self.disk.wipe()
         self.recovered_damaged_journal = False
-        self.identity = self.identity._replace(directory_id=self.rng.randbytes(16))
+        self.identity = self.identity._replace(directory_id=self.rng.randbytes(16), may_found_quorum=True)
         self.world.step(self.name, "has an empty disk")
 
     def _die(self, power: bool) -> None:

@@ -126,6 +126,15 @@ def test_what_cannot_be_used_is_refused_with_what_to_do(ca):
             loaded(good | texts)
 
 
+def test_a_single_node_must_trust_its_own_certificate_once_it_has_peers(ca):
+    texts = {STORE: ca.issue("n"), TRUST: Authority(ca.folder, "other").file}
+    certificates = Certificates(ListenerSettings(texts, "X"), accepts=True, dials=True, with_sasl=False, alone=True)
+
+    for check in (certificates.expect_nodes, certificates.load):
+        with pytest.raises(ConfigError, match="own certificate is refused"):
+            check()
+
+
 @pytest.mark.parametrize("form", ["PEM", "PKCS12"])
 def test_the_chain_is_built_by_signatures_and_has_nothing_else(ca, form):
     namesake, issuer = (Authority(ca.folder, "issuer", ca) for _ in range(2))

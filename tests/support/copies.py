@@ -3,9 +3,10 @@
 from copy import deepcopy
 
 from odradek.core.configs import parse_broker
-from odradek.core.quorum.identity import Identity, id_text
+from odradek.core.quorum.identity import id_text
 from odradek.core.wire.quorum import AddRaftVoterRequest, AddRaftVoterRequestListener
 from odradek.core.wire.topics import CreatableTopic, CreateTopicsRequest
+from odradek.io.broker.datadir import INITIAL_CONTROLLERS
 from odradek.io.tools.offline.durable import DurableFiles, survey_of
 from tests.support.exchanges import batch, production
 from tests.support.lab_cluster import CONTROLLERS, LabCluster, settings
@@ -81,7 +82,7 @@ class CopyingCluster(LabCluster):
     def offline(self, machine, root, plan):
         """Apply `plan(survey, config)` to the files of a stopped machine, and return its rows."""
         config = parse_broker(self.config(machine))
-        identity = Identity("town", self.directory_id(machine))
+        identity = self.identity(machine)
         rows = []
         self.files[machine] = changed_offline(self.files[machine], root, identity, config, plan, rows)
         return rows
@@ -93,7 +94,8 @@ def changed_offline(files, root, identity, config, plan, rows=None):
         (root / name).parent.mkdir(parents=True, exist_ok=True)
         (root / name).write_bytes(data)
     ids = f"node.id={config.node_id}\ncluster.id={identity.cluster_id}\ndirectory.id={id_text(identity.directory_id)}"
-    (root / "meta.properties").write_text(f"version=1\n{ids}\n")
+    mark = "" if identity.may_found_quorum else f"{INITIAL_CONTROLLERS}=none\n"
+    (root / "meta.properties").write_text(f"version=1\n{ids}\n{mark}")
     planned = plan(survey_of(root), config)
     planned.apply(DurableFiles(root))
     if rows is not None:

@@ -88,9 +88,12 @@ class LabCluster:
     def directory_id(self, node: int) -> bytes:
         return b"directory of %3d" % node
 
+    def identity(self, node: int) -> Identity:
+        return Identity("town", self.directory_id(node))
+
     def up(self, node: int) -> Lab:
         """Start a process of the node, on the files that its last process left."""
-        identity = Identity("town", self.directory_id(node))
+        identity = self.identity(node)
         config = self.config(node)
         limits = Limits(level_max=level.FIRST) if node in self.older else self.limits
         lab = Lab(self.files[node], config, limits, self.mono + node, identity, self.objects)

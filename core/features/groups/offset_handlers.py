@@ -208,7 +208,7 @@ def _fail_successes(outcomes: Iterable[PartitionOutcome], code: ErrorCode) -> No
 
 def _may_mistake_topics(broker: Broker, call: Call) -> bool:
     """Return whether an OffsetCommit needs the check of `CommitByName`. A single node has no outdated metadata."""
-    if call.version >= TOPIC_IDS_SINCE or call.body.generation_id_or_member_epoch >= 0 or broker.config.alone:
+    if call.version >= TOPIC_IDS_SINCE or call.body.generation_id_or_member_epoch >= 0 or broker.metadata.is_alone:
         return False
     return level.reached(broker.metadata.image, level.OFFSET_TOPIC_IDS)
 

@@ -180,7 +180,7 @@ class Admissions:
         topic = broker.metadata.image.topics.get(TRANSACTIONS_TOPIC)
         if topic is None:
             # Only in a cluster can a coordinator exist that this node has not heard of.
-            unknown = admission.pending if broker.config.alone else ()
+            unknown = admission.pending if broker.metadata.is_alone else ()
             admission.settle(dict.fromkeys(unknown, ErrorCode.INVALID_PRODUCER_ID_MAPPING), out)
             return
         node = topic.partitions[txn_shard_of(admission.txn_id, len(topic.partitions))].leader

@@ -208,7 +208,7 @@ def serve(broker: Broker, call: Call, now: Now, out: Out, guard: TxnGuard | None
     if body.transactional_id is not None and guard is None:
         broker.delegates[call.api_key](broker, call, now, out)
         return
-    if call.size >= broker.limits.bulk_request_bytes and body.acks == -1 and not broker.config.alone:
+    if call.size >= broker.limits.bulk_request_bytes and body.acks == -1 and not broker.metadata.is_alone:
         _yield_to_commits(broker, call, now, out)
     task = ProduceTask(broker, call, guard)
     if broker.scheduler.run(call.session.conn, task, now, out):

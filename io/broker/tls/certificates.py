@@ -60,6 +60,13 @@ class Certificates:
         with self._loading:
             self._load()
 
+    def expect_nodes(self) -> None:
+        """From now on, accept only a certificate that other nodes with the same files would trust. Raises `ConfigError`
+        if the present one is not, which stays in use."""
+        if self._alone:
+            self._alone = False
+            self.validate()
+
     def validate(self) -> None:
         """Raise the `ConfigError` that `load` would raise, and change nothing."""
         with self._loading:

@@ -98,6 +98,7 @@ class Handshakes:
         """The certificates of each listener that uses TLS."""
         self.poller = poller
         self.limits = limits
+        self._handshakes_max = limits.handshakes_max
         self.ring = ring
         self.tell = log
         self.on_failure: Callable[[HandshakeFailed], None] | None = None
@@ -119,14 +120,18 @@ class Handshakes:
 
     def expect_nodes(self, listeners: Iterable[str]) -> None:
         """Count silent clients apart on these listeners. They cost only a descriptor, and a node that waited behind
-        them in the kernel's queue would time out. A node sends its first bytes at once."""
-        self._silent = {listener: {} for listener in listeners}
+        them in the kernel's queue would time out. A node sends its first bytes at once.
+
+        From now on the handshakes also fit into the reserve of connections, so that they crowd out no node.
+        """
+        self._silent = {listener: {} for listener in listeners} | self._silent
+        self._handshakes_max = min(self.limits.handshakes_max, self.limits.reserved_connections)
 
     def make_way(self, listener: str, now: Instant) -> bool:
         """Return whether a listener may accept another client; at its limit, this ends its oldest handshake if that has
         had `FAIR_MS`. Each listener has its own limit."""
         accepted = self._accepted.setdefault(listener, {})
-        while len(accepted) >= self.limits.handshakes_max:
+        while len(accepted) >= self._handshakes_max:
             oldest = next(iter(accepted))
             if now - oldest.began < FAIR_MS * MS or not oldest.interest:
                 return False

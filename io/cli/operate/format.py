@@ -2,7 +2,7 @@
 
 It behaves like Kafka's `kafka-storage.sh format`. If the voters may change (KIP-853), the first voters are in a
 snapshot that ends where the log begins; it is the same on every node. If they never change, the settings name them, and
-the directory has only its ids.
+the directory has only its ids. With `--no-initial-controllers`, its identity forbids the node to found a quorum.
 
 The snapshot has no feature levels, because this command cannot know whether the cluster is new: the disk may replace
 that of a voter in a cluster with lower levels. The first active controller of a new cluster writes them to the log.
@@ -53,6 +53,8 @@ def format_as(args: argparse.Namespace) -> int:
     config = NodeFile(args.config).topology()
     drawn = new_identity(Random(os.urandom(32)))
     identity = drawn._replace(cluster_id=args.cluster_id or drawn.cluster_id, users=_users(args))
+    if args.no_initial_controllers:
+        identity = identity.without_initial_controllers()
     voters = _voters(args, config, identity)
     _check_levels(args, config, voters)
     own = None if voters is None else voters.of(NodeId(config.node_id))
@@ -62,6 +64,7 @@ def format_as(args: argparse.Namespace) -> int:
         claim = DataDir(config.log_dirs[0], config.node_id, allows_other_files=True)
         try:
             _format(claim, identity, voters, args)
+            _warn_if_it_would_wait(claim, identity, config)
         finally:
             claim.release()
     except Unusable as error:
@@ -125,7 +128,9 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         metavar="ID@HOST:PORT:DIRECTORY,…",
         help="the first voters; the same text for every node",
     )
-    first.add_argument("-N", "--no-initial-controllers", action="store_true", help="the quorum already exists")
+    first.add_argument(
+        "-N", "--no-initial-controllers", action="store_true", help="the quorum already exists: this node founds none"
+    )
 
 
 def _check_levels(args: argparse.Namespace, config: BrokerConfig, voters: VoterSet | None) -> None:
@@ -178,6 +183,17 @@ def _format(claim: DataDir, identity: Identity, voters: VoterSet | None, args: a
     print(
         f"Formatting {kind} directory {claim.path} with metadata.version {version}, cluster id {identity.cluster_id}."
     )
+
+
+def _warn_if_it_would_wait(claim: DataDir, identity: Identity, config: BrokerConfig) -> None:
+    """Warn if the directory has just got this identity, with which the node neither founds a quorum nor finds one."""
+    is_new = claim.identity == identity
+    if is_new and not identity.may_found_quorum and config.alone and not config.controller_quorum_voters:
+        print(
+            "odradek: warning: with --no-initial-controllers this node founds no quorum, and its settings name no "
+            "other controller: add the running ones to controller.quorum.bootstrap.servers before you start it",
+            file=sys.stderr,
+        )
 
 
 # The first voters -----------------------------------------------------------------------------------------------------

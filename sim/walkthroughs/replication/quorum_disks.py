@@ -6,6 +6,7 @@ from typing import Final
 
 from odradek.core.errors import Broken, ErrorCode
 from odradek.core.metadata import snapshots
+from odradek.core.metadata.founding import STOPPED_EARLIER
 from odradek.core.quorum import level, records
 from odradek.core.raft.ballot import ELECTION_FILE
 from odradek.core.raft.control import KRaftVersionRecord, build_control
@@ -15,6 +16,7 @@ from odradek.core.records.build import Record, build
 from odradek.core.security.records import AccessControlEntryRecord
 from odradek.core.wire import fetch, quorum
 from odradek.sim.plans.plan import QUORUM_PORT
+from odradek.sim.walkthroughs.cluster import SandboxCluster
 from odradek.sim.walkthroughs.replication.disk_faults import delay_file, make_unreadable
 from odradek.sim.walkthroughs.replication.peers import HOST, NODE, ONLY_CONTROLLER, SOON_MS, Caller, RealNode, in_turn
 from odradek.sim.walkthroughs.replication.quorum_follower import FETCH_MS, LEADER, OTHERS, ModelledFollower
@@ -39,6 +41,8 @@ from odradek.sim.walkthroughs.replication.scripted_quorum import (
 from odradek.sim.walkthroughs.sandbox import Sandbox
 
 SLOW_MS: Final = 500
+MEETING_MS: Final = 6_000
+"""The time in which a quorum, which has just started, connects to all its voters."""
 
 
 class SnapshotFollower(ModelledFollower):
@@ -308,6 +312,27 @@ def _empty_node_is_no_static_voter(sandbox: Sandbox) -> None:
     sandbox.require(result_of(response).vote_granted, "a new node refuses a candidate that names its directory")
 
 
+def _replaced_disk_serves_no_second_cluster(sandbox: Sandbox) -> None:
+    """The first voter of three gets an empty disk, and settings that name no other node. It founds a cluster, halts
+    when the others reach it, and does not start again."""
+    cluster = SandboxCluster(sandbox, name="grown", nodes=3)
+    first, *others = cluster.hosts.values()
+    first.wipe()
+    cluster.reconfigure({"controller.quorum.voters": f"1@{first.name}:{QUORUM_PORT}"}, first.name)
+    for host in others:
+        host.kill()  # A leader could otherwise make the empty node its follower, before that has founded anything.
+    cluster.may_halt = True
+    first.start()
+    sandbox.eventually("whether the empty node serves", lambda: first.ready)
+    for host in others:
+        host.start()
+    has_halted = sandbox.run_until(lambda: first.node is None, MEETING_MS)
+    sandbox.require(has_halted, "a second cluster serves beside a larger quorum with its id")
+    first.start()
+    sandbox.eventually("why the next start fails", lambda: first.halted, STOPPED_EARLIER)
+    sandbox.eventually("whether the larger quorum serves", lambda: all(host.ready for host in others))
+
+
 def voter_claims_only_what_it_has(sandbox: Sandbox) -> None:
     """A voter neither votes nor leads with records that its disk lacks, and never gives up committed ones."""
     in_turn(
@@ -318,4 +343,5 @@ def voter_claims_only_what_it_has(sandbox: Sandbox) -> None:
         _truncation_takes_back_the_version,
         _unreadable_files_stop_the_start,
         _empty_node_is_no_static_voter,
+        _replaced_disk_serves_no_second_cluster,
     )

@@ -1,6 +1,7 @@
 """When the listeners of a node accept connections."""
 
 import socket
+import sys
 from contextlib import closing
 
 import pytest
@@ -83,3 +84,21 @@ def test_a_port_that_another_took_meanwhile_is_an_error():
         with pytest.raises(OSError, match="in use"):
             listeners.serve()
         listeners.close()
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux lets a socket stop listening")
+@pytest.mark.parametrize("is_port_chosen", [False, True])
+def test_a_node_that_finds_peers_refuses_clients_until_it_is_ready_and_keeps_its_port(is_port_chosen):
+    with closing(system.poller()) as poller, closing(Listeners(poller)) as listeners:
+        with bind("127.0.0.1", 0, queues=False) as reservation:
+            sock = bind("127.0.0.1", reservation.getsockname()[1] if is_port_chosen else 0)
+        address = sock.getsockname()
+        listeners.add(sock)
+
+        listeners.refuse_until_ready()
+        with pytest.raises(ConnectionRefusedError):
+            socket.create_connection(address, timeout=10)
+
+        listeners.serve()
+        listeners.refuse_until_ready()
+        socket.create_connection(address, timeout=10).close()

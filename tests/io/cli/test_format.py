@@ -13,6 +13,7 @@ SNAPSHOT = "00000000000000000000-0000000000.checkpoint"
 CONTROLLER = "listeners=PLAINTEXT://:9092,CONTROLLER://:9093\ncontroller.listener.names=CONTROLLER\n"
 STATIC = f"{CONTROLLER}controller.quorum.voters=1@a:9093,2@b:9093\n"
 DYNAMIC = f"{CONTROLLER}controller.quorum.bootstrap.servers=a:9093,b:9093\n"
+ONLY_ITSELF = f"{CONTROLLER}controller.quorum.bootstrap.servers=localhost:9093\n"
 BROKER = "process.roles=broker\ncontroller.listener.names=CONTROLLER\ncontroller.quorum.bootstrap.servers=a:9093\n"
 IDS = ("JEXY6aqzQY-32P5TStzaFg", "MvDxzVmcRsaTz33bUuRU6A")
 TWO = f"1@a:9093:{IDS[0]},2@[::1]:9094:{IDS[1]}"
@@ -91,6 +92,31 @@ def test_a_controller_can_begin_as_the_whole_quorum(format_node):
 def test_who_joins_a_quorum_or_is_alone_needs_no_voters(format_node, settings, options):
     assert format_node(settings, *options).code == 0
     assert not format_node.snapshot.exists()
+
+
+@pytest.mark.parametrize(
+    ("settings", "options", "may_found", "warns"),
+    [
+        (DYNAMIC, ["--no-initial-controllers"], False, False),
+        (STATIC, ["--no-initial-controllers"], False, False),
+        (ONLY_ITSELF, ["--no-initial-controllers"], False, True),
+        (ONLY_ITSELF, ["--standalone"], True, False),
+        (ONLY_ITSELF, [], True, False),
+    ],
+)
+def test_the_directory_says_whether_its_node_may_found_a_quorum(format_node, settings, options, may_found, warns):
+    done = format_node(settings, *options)
+
+    assert (done.code, format_node.identity().may_found_quorum) == (0, may_found)
+    assert ("add the running ones to controller.quorum.bootstrap.servers" in done.err) == warns
+
+
+def test_a_formatted_directory_keeps_its_right_to_found_a_quorum(format_node):
+    assert format_node(ONLY_ITSELF).code == 0
+
+    done = format_node(ONLY_ITSELF, "--no-initial-controllers", "--ignore-formatted")
+
+    assert (done.code, done.err, format_node.identity().may_found_quorum) == (0, "", True)
 
 
 def test_a_formatted_directory_is_never_changed(format_node):
