@@ -89,6 +89,12 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "registration-is-always-late": _without(
         "core.cluster.links", "elif now.mono < request.close_at:", "elif False:", "NodeServes"
     ),
+    "untested-address-of-a-voter": _without(
+        "core.raft.reconfig",
+        "if has_new_address(endpoints, raft.voters.endpoints_of(key.id)):",
+        "if False:",
+        "VotersChangeOneAtATime",
+    ),
     "move-of-many-partitions-never-ends": _without(
         "core.features.tiering.read_backs",
         "if self.is_idle else 0",
