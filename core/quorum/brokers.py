@@ -233,7 +233,7 @@ def heartbeat(view: View, request: BrokerHeartbeatRequest, followed: bool) -> De
             records, fenced = _unfence(view, broker), False
     elif request.want_fence or (leaves and _may_shut_down(view, broker, followed)):
         in_order = leaves and broker.in_controlled_shutdown
-        records, fenced = fence(view, broker, "Go" if in_order else "Fence", is_stopping=leaves), True
+        records, fenced = fence(view, broker, "Go" if in_order else "Fence"), True
     elif leaves and not broker.in_controlled_shutdown and not request.is_handing_over:
         records = _begin_shutdown(view, broker)
     response = BrokerHeartbeatResponse(is_caught_up=caught_up, is_fenced=fenced, should_shut_down=fenced and leaves)
@@ -267,21 +267,11 @@ def _unfence(view: View, broker: RegisteredBroker) -> tuple[r.Metadata, ...]:
     return (change, *changes.records())
 
 
-def fence(
-    view: View, broker: RegisteredBroker, why: str = "Fence", is_stopping: bool = False
-) -> tuple[r.Metadata, ...]:
+def fence(view: View, broker: RegisteredBroker, why: str = "Fence") -> tuple[r.Metadata, ...]:
     """Return the records that fence a broker: it leaves every ISR, and other brokers take over its leaderships. `why`
-    is the name of the action (see `view.DecisionAction`).
-
-    A broker that leads nothing stops in this one step. `is_stopping` then shows the leaders that this is no fault.
-    """
+    is the name of the action (see `view.DecisionAction`)."""
     view.label(None, why, broker.node_id)
-    change = r.BrokerRegistrationChangeRecord(
-        broker_id=broker.node_id,
-        broker_epoch=broker.epoch,
-        fenced=r.FENCE,
-        in_controlled_shutdown=int(is_stopping and not broker.in_controlled_shutdown),
-    )
+    change = r.BrokerRegistrationChangeRecord(broker_id=broker.node_id, broker_epoch=broker.epoch, fenced=r.FENCE)
     return (*_remove_from_isrs(view, Withdrawal(broker.node_id)), change)
 
 

@@ -85,6 +85,7 @@ def test_an_absent_broker_gets_new_replicas_and_copies_them_when_it_is_back(make
 def test_an_isr_that_shrinks_is_a_warning_unless_a_clean_stop_is_the_cause(end, severity, leads):
     cluster = BadMachines()
     first, second, third = sorted(cluster.labs, key=lambda node: node == cluster.controller)
+    cluster.create("single", [first])  # A broker that leads nothing is fenced without a controlled shutdown.
     cluster.create("t", [first, second, third] if leads else [second, first, third])
     cluster.run(1000)
 

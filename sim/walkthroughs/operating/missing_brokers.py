@@ -41,6 +41,7 @@ def groups_begin_with_enough_brokers(sandbox: Sandbox) -> None:
     reports = sum(count for text, count in sandbox.notes.items() if text.endswith("can be used now"))
     sandbox.expect("the reports that groups can be used", reports, 1)
 
+    SandboxClient(cluster).create_topic("led-by-all", partitions=3)  # Only a leader needs a controlled shutdown.
     cluster.stop("w3")
     cluster.settle()
     consumer.expect(topic_creation("orders", 1, {}, replicas=3))
