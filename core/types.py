@@ -1,6 +1,6 @@
 """This module defines the basic types and constants that all parts of the core share."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from itertools import islice
 from typing import Final, NamedTuple, NewType, TypeVar
 
@@ -89,3 +89,9 @@ def batched(items: Iterable[T], size: int) -> Iterator[tuple[T, ...]]:
     remaining = iter(items)
     while batch := tuple(islice(remaining, size)):
         yield batch
+
+
+def replication_factor(replicas: Collection[int], adding: Collection[int] = ()) -> int:
+    """Return the replication factor of a partition. During a reassignment, its `replicas` are the old and the new ones
+    together (KIP-455). As in Kafka's tool, those that the reassignment is `adding` do not count."""
+    return len(replicas) - len(adding)

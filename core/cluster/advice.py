@@ -79,10 +79,7 @@ def _finding(text: str, **fields: Any) -> Finding:
 def _shortfalls(image: Image, config: BrokerConfig) -> list[ReplicaShortfall]:
     topics = [image.topics[name] for name in FACTOR_SETTINGS if name in image.topics]
     # A replica that a reassignment is adding does not count: it lacks records, and may never get them.
-    replicas = {
-        topic.name: [len(partition.replicas) - len(partition.adding) for partition in topic.partitions]
-        for topic in topics
-    }
+    replicas = {topic.name: [partition.replication_factor for partition in topic.partitions] for topic in topics}
     return shortfalls(replicas, config.properties, machine_count(image)) if replicas else []
 
 

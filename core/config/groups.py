@@ -97,6 +97,7 @@ broker setting, with the prefix `group.`."""
 _WITHOUT_EFFECT: Final = (
     Setting("streams.num.warmup.replicas", ConfigType.INT, "2", "No effect: there are no warm-up tasks.", 0, 20),
     Setting("streams.assignor.name", ConfigType.STRING, None, "No effect: there is one assignor.", choices=("sticky",)),
+    Setting("consumer.assignor.offload.enable", ConfigType.BOOLEAN, "true", "No effect: the coordinator assigns."),
     Setting("streams.assignor.offload.enable", ConfigType.BOOLEAN, "true", "No effect: the coordinator assigns."),
 )
 """Kafka's group settings that have no effect here. Their ranges are those of a Kafka broker with default settings."""

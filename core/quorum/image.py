@@ -29,7 +29,7 @@ from odradek.core.quorum.tier_records import (
 from odradek.core.security.access import AccessRules
 from odradek.core.security.records import AccessRecord
 from odradek.core.security.sasl.records import CredentialRecord, Credentials
-from odradek.core.types import NO_TOPIC_ID, NodeId, TopicId, TopicPartition, WallMs
+from odradek.core.types import NO_TOPIC_ID, NodeId, TopicId, TopicPartition, WallMs, replication_factor
 
 TOPIC_RESOURCE = 2
 BROKER_RESOURCE = 4
@@ -73,6 +73,11 @@ class PartitionImage(NamedTuple):
     last_leader_returned: bool = False
     """Whether the last unclean election (that of `unclean_epoch`) merely re-elected the previous leader after a power
     cut, while no replica had lost its log."""
+
+    @property
+    def replication_factor(self) -> int:
+        """The number of replicas, without those that a reassignment is adding."""
+        return replication_factor(self.replicas, self.adding)
 
 
 class TopicImage:

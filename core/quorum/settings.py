@@ -186,7 +186,7 @@ def _base_settings(view: View, kind: int, name: str) -> dict[str, str]:
     """Return the overrides that a resource has even if no client sets any. Only internal topics have such overrides."""
     if kind != TOPIC_RESOURCE:
         return {}
-    return internal_settings(name, view.config, len(view.image.topics[name].partitions[0].replicas))
+    return internal_settings(name, view.config, view.image.topics[name].partitions[0].replication_factor)
 
 
 def _check_request(resource: Replacement | ResourceChange) -> None:

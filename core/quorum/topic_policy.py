@@ -54,7 +54,7 @@ def check_new_partitions(view: View, name: str, factor: int) -> None:
 def check_reassignment(view: View, name: str, partition: PartitionImage, factor: int) -> None:
     """Check the move of a partition of topic `name` to `factor` replicas.  A partition with too few replicas may move
     if it loses none, or its broker could never be removed."""
-    if name not in INTERNAL_TOPICS and factor < len(partition.replicas) - len(partition.adding):
+    if name not in INTERNAL_TOPICS and factor < partition.replication_factor:
         _check_factor(view.config, f"A partition of topic '{name}'", factor, "Use")
 
 

@@ -116,7 +116,7 @@ def _create_one(
     overrides, configs = _overrides(view, topic, batch)
     partitions = _partitions_of_new(view, topic, batch.placer)
     _check_partition_limits(view, len(partitions), batch, topic.name in INTERNAL_TOPICS)
-    topic_policy.check_new_topic(view, topic.name, len(partitions[0].replicas), overrides)
+    topic_policy.check_new_topic(view, topic.name, partitions[0].replication_factor, overrides)
 
     batch.partitions += len(partitions)
     if collides(topic.name):
@@ -140,7 +140,7 @@ def _created(
         error_code=ErrorCode.NONE,
         error_message=None,
         num_partitions=len(partitions),
-        replication_factor=len(partitions[0].replicas),
+        replication_factor=partitions[0].replication_factor,
         configs=configs,
     )
 
@@ -479,7 +479,7 @@ def _add_to_one(view: View, wanted: CreatePartitionsTopic, batch: _Batch) -> Non
             f"were specified.",
         )
     _check_partition_limits(view, added, batch)
-    factor = len(topic.partitions[0].replicas)
+    factor = topic.partitions[0].replication_factor
     if wanted.assignments is None:
         partitions = batch.placer.place(added, factor, topic.partitions)
     else:

@@ -49,6 +49,8 @@ from odradek.core.wire.schema import maker
 
 GROUP_KEY, TRANSACTION_KEY, SHARE_KEY = 0, 1, 2
 SHARE_KEY_SINCE, SHARE_KEY_FORM = 6, r"(?s).+:[A-Za-z0-9_-]{22}:[0-9]{1,10}"
+LISTENER_ERROR_SINCE = 6
+"""The first version of Metadata whose clients know the error LISTENER_NOT_FOUND."""
 TOO_FEW_MS = 3_000
 """How long clients retry FindCoordinator while there are too few brokers for the coordinator's topic, before they get a
 final error."""
@@ -229,14 +231,15 @@ def _existing_topic(broker: Broker, call: Call, topic: Topic) -> MetadataRespons
         name=topic.name,
         topic_id=topic.id,
         is_internal=topic.internal,
-        partitions=_partitions(broker, topic, range(len(topic.leaders))),
+        partitions=_partitions(broker, call, topic, range(len(topic.leaders))),
         topic_authorized_operations=_on_topic(broker, call, topic.name),
     )
 
 
-def _partitions(broker: Broker, topic: Topic, indexes: range) -> tuple[MetadataResponsePartition, ...]:
+def _partitions(broker: Broker, call: Call, topic: Topic, indexes: range) -> tuple[MetadataResponsePartition, ...]:
     """Describe some partitions of a topic. One whose leader has failed on this node has no leader, and all its replicas
-    are offline."""
+    are offline. A broker that lacks the client's listener counts as offline too, and is not named as the leader."""
+    unreachable = broker.brokers_without_listener(call.session.listener)
     image = broker.metadata.image
     brokers = image.brokers
     states = image.topics_by_id[topic.id].partitions
@@ -246,13 +249,19 @@ def _partitions(broker: Broker, topic: Topic, indexes: range) -> tuple[MetadataR
         local_leader = topic.leaders[index]
         has_failed = local_leader is not None and local_leader.failure is not None
         leader = NO_LEADER if has_failed else state.leader
+        code = ErrorCode.LEADER_NOT_AVAILABLE if leader == NO_LEADER else NO_ERROR
+        if leader in unreachable:
+            leader = NO_LEADER
+            code = (
+                ErrorCode.LISTENER_NOT_FOUND if call.version >= LISTENER_ERROR_SINCE else ErrorCode.LEADER_NOT_AVAILABLE
+            )
         offline: tuple[int, ...] = ()
         for node in state.replicas:
-            if has_failed or node not in brokers or brokers[node].fenced:
+            if has_failed or node not in brokers or brokers[node].fenced or node in unreachable:
                 offline += (node,)
         partitions.append(
             _shown_partition(
-                error_code=ErrorCode.LEADER_NOT_AVAILABLE if leader == NO_LEADER else NO_ERROR,
+                error_code=code,
                 partition_index=index,
                 leader_id=leader,
                 leader_epoch=state.leader_epoch,
@@ -331,7 +340,7 @@ def _unknown(name: str, code: ErrorCode, operations: int = OPERATIONS_OMITTED) -
 def _described(broker: Broker, call: Call, topic: Topic, indexes: range) -> DescribeTopicPartitionsResponseTopic:
     states = broker.metadata.image.topics_by_id[topic.id].partitions
     partitions = []
-    for index, partition in zip(indexes, _partitions(broker, topic, indexes), strict=True):
+    for index, partition in zip(indexes, _partitions(broker, call, topic, indexes), strict=True):
         partitions.append(
             DescribeTopicPartitionsResponsePartition(
                 error_code=ErrorCode.NONE,  # Unlike in Metadata, a partition without a leader has no error.

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
 from odradek.core.errors import ErrorCode
 from odradek.core.types import NO_TOPIC_ID
+from odradek.core.types import replication_factor as replication_factor
 from odradek.core.wire.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponseTopic
 from odradek.io.client import tasks
 from odradek.io.client.coverage import UNKNOWN_TOPIC, Coverage, coverage_of, vanished_among
@@ -54,12 +55,6 @@ class TopicPartition(NamedTuple):
 Place = TopicPartition
 Patience = Backoff
 """`Patience` and `Place` are the names that `Backoff` and `TopicPartition` had in release 0.2."""
-
-
-def replication_factor(replicas: Collection[int], adding: Collection[int] = ()) -> int:
-    """Return the replication factor of a partition. During a reassignment, its `replicas` are the old and the new ones
-    together (KIP-455). As in Kafka's tool, those that the reassignment is `adding` do not count."""
-    return len(replicas) - len(adding)
 
 
 class Partition(NamedTuple):

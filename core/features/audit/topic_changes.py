@@ -34,7 +34,7 @@ def _existing_topic(image: Image, topic: TopicImage | None) -> Value:
     if topic is None:
         return None
     settings = image.settings(TOPIC_RESOURCE, topic.name)
-    return _topic_value(len(topic.partitions), len(topic.partitions[0].replicas), settings)
+    return _topic_value(len(topic.partitions), topic.partitions[0].replication_factor, settings)
 
 
 def _requested_topic(entry: Any) -> dict[str, Value]:

@@ -37,6 +37,7 @@ def test_a_value_outside_the_brokers_bounds_is_refused(settings):
         ("streams.acceptable.recovery.lag", "10000", ("0", str(2**63 - 1)), ("-1", str(2**63))),
         ("streams.rack.aware.assignment.tags", "", ("", "zone,rack"), ("zone, zone", "zone,,rack")),
         ("streams.assignor.name", None, ("sticky",), ("range", "")),
+        ("consumer.assignor.offload.enable", "true", ("false",), ("no",)),
         ("streams.assignor.offload.enable", "true", ("false",), ("no",)),
     ],
 )

@@ -71,7 +71,7 @@ def join(ctx: ShardContext, group: ConsumerGroup, joining: Join) -> None:
     epochs.rearm(ctx, group, member)
     ctx.arm(Timer(epochs.REVOKE, group.id, member_id), metadata.rebalance_timeout_ms)
     if instance_id is not None and not request.member_id:
-        migration.downgrade_if_due(ctx, group)
+        migration.downgrade_if_due(ctx, group, chosen)
 
 
 def _policy_admits(ctx: ShardContext, group: ConsumerGroup, joining: Join) -> bool:

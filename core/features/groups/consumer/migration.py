@@ -4,6 +4,7 @@
 Invariant: a conversion is one batch. Every partition that a member may be reading stays with that member.
 """
 
+from collections import Counter
 from collections.abc import Iterable
 from typing import Any
 
@@ -98,8 +99,9 @@ def upgraded(ctx: ShardContext, group_id: str, old: AnyGroup | None) -> tuple[Dr
     """Build the consumer group that replaces `old`, which is a classic group, an empty group or None. Returns its
     unwritten records and the group. Raises `Refused`.
 
-    Nothing changes until the caller passes both to `write`. The new group has no hash of its topics yet, so
-    `Membership.refresh` raises the group epoch, unless the joining member has already raised it.
+    Nothing changes until the caller passes both to `write`. A stable group that has assigned all its partitions keeps
+    that assignment, so a static member can change its protocol without a rebalance. Any other group gets no hash of its
+    topics, so that `Membership.refresh` raises the group epoch, unless the joining member has already raised it.
     """
     if old is None:
         ctx.table.check_capacity(group_id)
@@ -114,10 +116,20 @@ def upgraded(ctx: ShardContext, group_id: str, old: AnyGroup | None) -> tuple[Dr
             raise epochs.no_group(CONSUMER, group_id, exists=True)
         epoch = max(old.generation, FIRST_EPOCH)
         _take_over(draft, old, epoch)
-    draft.put(schema.GROUP, "", schema.ConsumerGroupMetadataValue(epoch=epoch))
+    is_settled = isinstance(old, Group) and old.state is GroupState.STABLE and _has_whole_assignment(ctx, group)
+    digest = ctx.cluster.digest(group.known_topics()) if is_settled else 0
+    draft.put(schema.GROUP, "", schema.ConsumerGroupMetadataValue(epoch=epoch, metadata_hash=digest))
     if group.members:
         epochs.put_target_epoch(draft, group, 0)
     return draft, group
+
+
+def _has_whole_assignment(ctx: ShardContext, group: ConsumerGroup) -> bool:
+    """Return whether the members' targets have exactly the partitions of the subscribed topics. They do not between the
+    two rounds of a cooperative rebalance, or if the classic leader has not yet seen new partitions."""
+    topics = filter(None, map(ctx.cluster.topic, group.known_topics()))
+    targets = Counter([partition.topic_id for member in group.members.values() for partition in member.target])
+    return dict(targets) == {topic.id: topic.partitions for topic in topics}
 
 
 def _cannot_upgrade(ctx: ShardContext, old: AnyGroup, why: str) -> Refused:
@@ -204,17 +216,22 @@ def write(draft: Draft, group: ConsumerGroup, replies: list[tuple[Ticket, Any]])
 # Down ----------------------------------------------------------------------------------------------------------------
 
 
-def downgrade_if_due(ctx: ShardContext, group: ConsumerGroup) -> None:
+def downgrade_if_due(ctx: ShardContext, group: ConsumerGroup, successor_protocol: str | None = None) -> None:
     """Convert a consumer group that has only classic members left to a classic group, and begin a rebalance.
 
-    The stored record of the classic group names no leader. A coordinator that loads such a record after a fail-over
-    begins the rebalance again.
+    The stored record of the classic group then names no leader. A coordinator that loads such a record after a
+    fail-over begins the rebalance again.
+
+    `successor_protocol` is given if a static member has just replaced its predecessor, and has been sent this protocol.
+    As in Kafka, no rebalance begins if every member has its target then.
     """
     if not 0 < len(group.members) == group.classic_members or not allows(ctx, "downgrade"):
         return
     new = _as_classic(ctx, group)
     stored = new.stored()
-    stored.leader = None
+    stays_stable = successor_protocol is not None and new.protocol == successor_protocol and _is_reconciled(group)
+    if not stays_stable:
+        stored.leader = None
     changes = [*ctx.ledger.membership_tombstones(group.id), group_change(GroupKey(group.id), stored)]
     if new.protocol is None or len(new.members) > ctx.config.group_max_size or not ctx.fits(changes):
         ctx.ledger.memory_budget.take(-new.weight)
@@ -224,7 +241,15 @@ def downgrade_if_due(ctx: ShardContext, group: ConsumerGroup) -> None:
     ctx.table.enter(ctx, new)
     for member in new.members.values():
         rebalance.rearm(ctx, new, member)
-    rebalance.prepare(ctx, new, "group became classic")
+    if not stays_stable:
+        rebalance.prepare(ctx, new, "group became classic")
+
+
+def _is_reconciled(group: ConsumerGroup) -> bool:
+    """Return whether the target assignment is current, and every member has reached it."""
+    return group.epoch == group.target_epoch and all(
+        member.epoch == group.epoch and member.state == schema.STABLE for member in group.members.values()
+    )
 
 
 def _as_classic(ctx: ShardContext, group: ConsumerGroup) -> Group:

@@ -7,6 +7,7 @@ from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.shard import NEVER
 from odradek.core.limits import Limits
+from odradek.sim.clients.scripted import requests
 from tests.support.consumers import ClassicConsumer, Consumer, Scene, owned_by
 from tests.support.exchanges import commit, committed
 
@@ -41,6 +42,54 @@ def test_a_group_whose_assignor_stores_data_is_not_upgraded():
 
     assert member.send_heartbeat() == ErrorCode.GROUP_ID_NOT_FOUND
     assert "custom assignor" in member.response.error_message and scene.listed() == [("classic", "Stable")]
+
+
+def static_pair(scene):
+    members = [ClassicConsumer(scene, "stays"), ClassicConsumer(scene, "moves")]
+    scene.settle(*members, rounds=8)
+    return members
+
+
+def test_a_static_member_changes_its_protocol_in_both_directions_without_a_rebalance():
+    scene = Scene()
+    stays, moves = static_pair(scene)
+    generation = scene.group.generation
+
+    upgraded = scene.joined("a", instance_id="moves")
+    assert (scene.listed(), scene.group.epoch) == ([("consumer", "Stable")], generation)
+    assert set(upgraded.owned) == moves.owned
+    downgraded = ClassicConsumer(scene, "moves")
+    scene.settle(stays, downgraded)
+    scene.restart()
+    scene.settle(stays, downgraded)
+
+    assert (scene.listed(), scene.group.generation) == ([("classic", "Stable")], generation)
+    assert downgraded.owned == moves.owned
+
+
+def test_partitions_that_the_classic_leader_has_missed_are_assigned_when_a_static_member_upgrades():
+    scene = Scene()
+    stays, _ = static_pair(scene)
+    assert not scene.client.request(requests.topic_growth("t", 6)).results[0].error_code
+
+    upgraded = scene.joined("a", instance_id="moves")
+    scene.settle(stays, upgraded, rounds=8)
+
+    assert owned_by(stays, upgraded) == list(range(6))
+
+
+def test_a_static_member_that_downgrades_an_unreconciled_group_begins_a_rebalance():
+    scene = Scene()
+    stays, _ = static_pair(scene)
+    scene.joined("a", instance_id="moves")
+    assert not scene.client.request(requests.topic_growth("t", 6)).results[0].error_code
+
+    downgraded = ClassicConsumer(scene, "moves")
+    downgraded.poll()
+    assert scene.listed() == [("classic", "PreparingRebalance")]
+    scene.settle(stays, downgraded, rounds=8)
+
+    assert owned_by(stays, downgraded) == list(range(6))
 
 
 @pytest.mark.parametrize("seed", range(12))
