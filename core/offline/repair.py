@@ -18,7 +18,6 @@ from odradek.core.base.machine import Out
 from odradek.core.base.offset_ranges import between, union, widened
 from odradek.core.configs import BrokerConfig
 from odradek.core.errors import Unusable
-from odradek.core.kernel.machine_settings import DYNAMIC_VOTERS
 from odradek.core.log import journal, state
 from odradek.core.log.commit import Committer
 from odradek.core.log.config import LogConfig
@@ -52,7 +51,7 @@ from odradek.core.quorum import level
 from odradek.core.quorum.image import TOPIC_RESOURCE
 from odradek.core.quorum.names import METADATA_TOPIC
 from odradek.core.raft.ports import SnapshotId
-from odradek.core.raft.voters import VoterSet
+from odradek.core.raft.voters import DYNAMIC_VOTERS, VoterSet
 from odradek.core.types import NO_EPOCH, FileName, NodeId, Offset
 
 INTERRUPTED = "a repair was interrupted: run `odradek log repair` again"
