@@ -9,8 +9,9 @@ rules:
    It first writes `SECOND_CLUSTER_FILE`, so that it does not serve after a restart either.
 
 The two meet when a node of the larger quorum connects to the address that it has for the sole voter, or when the sole
-voter probes its bootstrap servers. Introductions precede the login, so one in a request counts only if its connection
-has the rights of a node. With SASL, the node of the larger quorum therefore repeats it in a probe, which logs in.
+voter probes its bootstrap servers. Each side then sends an *introduction*, with its node id, its era and its number of
+voters. Any client could send one before its login, so an introduction in a request counts only if the connection has
+the rights of a node. With SASL, the node of the larger quorum therefore sends it again in a probe, which logs in first.
 
 Invariant: only a sole voter of era 0 is stopped, and never by its own history or by a copy of it.
 """
@@ -49,12 +50,12 @@ REPORTED_MS: Final = 3_600_000
 WAITS_FOR_QUORUM: Final = (
     "this node founds no quorum, because its data directory was formatted with --no-initial-controllers, and it has"
     " found none to join: name the running controllers in controller.quorum.bootstrap.servers, and restart it. To begin"
-    " a new cluster instead, empty the directory, and format it with --standalone"
+    " a new cluster instead, empty the directory, and format it with --standalone and a new cluster id"
 )
 SECOND_CLUSTER: Final = FaultKind(
     "second-cluster",
-    "The larger quorum lacks all that this node has acknowledged, so keep its data directory if you need those "
-    "records. To let the node join, give it an empty directory, run `odradek format --no-initial-controllers`, and "
+    "The larger quorum has none of the records that this node has acknowledged: keep its data directory if you need "
+    "them. To let the node join, give it an empty directory, run `odradek format --no-initial-controllers`, and "
     "name the other controllers in controller.quorum.bootstrap.servers. If it is meant to be a cluster of its own, "
     f"correct the addresses in the settings, and delete the file {SECOND_CLUSTER_FILE} in its data directory.",
 )
@@ -69,12 +70,12 @@ def is_sole_founder(node: Introduction) -> bool:
     return node.is_voter and node.voter_count == 1 and node.era.origin == Origin.FOUNDING
 
 
-def must_give_way(node: Introduction, other: Introduction) -> bool:
+def must_halt(node: Introduction, other: Introduction) -> bool:
     """Whether `node` has founded a second cluster beside the larger quorum of `other`."""
     if not is_sole_founder(node) or other.voter_count <= 1 or node.cluster_id != other.cluster_id:
         return False
-    is_original = any(ancestor.id == node.era.era_id for ancestor in era_in(other.era).history)
-    return not is_original and not may_meet(node, other)
+    is_ancestor_of_other = any(ancestor.id == node.era.era_id for ancestor in era_in(other.era).history)
+    return not is_ancestor_of_other and not may_meet(node, other)
 
 
 class FoundingGuard:
@@ -138,7 +139,7 @@ class FoundingGuard:
         self._broker.timers.set(self, now.mono + PROBE_MS * MS)
 
     def _server_probed(self, found: Introduction | None, now: Now, out: Out) -> None:
-        if found is not None and must_give_way(self._admission.own(), found):
+        if found is not None and must_halt(self._admission.own(), found):
             self._stop(found, out)
 
     # Other histories that this node meets ------------------------------------------------------------------------
@@ -146,9 +147,9 @@ class FoundingGuard:
     def on_refused_request(self, session: Session, peer: Introduction, out: Out) -> None:
         """Handle the introduction of a node of another history that has connected to this one."""
         own = self._admission.own()
-        if must_give_way(own, peer) and self._has_rights_of_a_node(session):
+        if must_halt(own, peer) and self._has_rights_of_a_node(session):
             self._stop(peer, out)
-        elif must_give_way(peer, own) and self._has_rights_of_a_node(session):
+        elif must_halt(peer, own) and self._has_rights_of_a_node(session):
             self._report(peer, out)
 
     def _has_rights_of_a_node(self, session: Session) -> bool:
@@ -162,7 +163,7 @@ class FoundingGuard:
 
     def on_refusal(self, peer: Introduction, out: Out) -> None:
         """Handle the introduction of a node of another history to which this one has connected."""
-        if not must_give_way(peer, self._admission.own()):
+        if not must_halt(peer, self._admission.own()):
             return
         self._report(peer, out)
         address = self._admission.known_address(NodeId(peer.node_id))
@@ -202,5 +203,5 @@ class FoundingGuard:
 
     def write_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
         """Halt although the file is missing (see `FileWriter`)."""
-        warning = f"Do not restart the node as it is: that file cannot be written ({why})."
+        warning = f"Do not restart the node as it is: the file {SECOND_CLUSTER_FILE} cannot be written ({why})."
         self._host.halt(f"{self._why_stopped} {warning}", out)

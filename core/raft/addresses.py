@@ -7,8 +7,8 @@ address until that very node has responded to the probe.  There are three kinds 
 * A follower reports its address with UpdateRaftVoter.  The leader probes it, and then writes it into the voter set.
 * The leader's address is in its responses.  Each follower probes it, and then fetches from there.  If the voters are
   fixed, a follower does so only when the leader does not respond at its configured address.
-* The leader writes its own address into the voter set when such a probe has reached it there.  The only voter of a
-  quorum sends that probe itself.
+* The leader writes its own address into the voter set when it responds to such a probe at that address.  The only voter
+  of a quorum sends that probe itself.
 
 Invariant: an address replaces a known one only after the node has responded there (KAFKA-20380, KAFKA-20661).
 """
@@ -35,11 +35,11 @@ def needs_update(raft: Raft) -> bool:
     return raft.history.level > 0 and raft.is_voter and listed is not None and listed._replace(key=raft.key) != raft.me
 
 
-def confirmed(raft: Raft, voter: Voter, now: Now, out: Out) -> None:
+def on_confirmed(raft: Raft, voter: Voter, now: Now, out: Out) -> None:
     """Handle the evidence that `voter` responds at its endpoints."""
     if isinstance(raft.role, RaftLeader):
         raft.role.voter_updates[voter.key.id] = voter
-    elif voter.key.id == raft.leader != raft.key.id:
+    elif voter.key.id == raft.leader and voter.key.id != raft.key.id:
         _leader_has_moved(raft, voter.endpoints, now, out)
 
 
@@ -47,7 +47,8 @@ def confirmed(raft: Raft, voter: Voter, now: Now, out: Out) -> None:
 
 
 def begin_own_update(raft: Raft, leader: RaftLeader, out: Out) -> None:
-    """Begin to correct the new leader's own entry in the voter set, if that is outdated."""
+    """Begin to correct the new leader's own entry in the voter set, if that is outdated. If the entry lacks one
+    of its addresses and there are other voters, nothing happens until one of them probes that address."""
     if not raft.me.endpoints or not needs_update(raft):
         return
     if not has_new_address(raft.me.endpoints, raft.voters.endpoints_of(raft.key.id)):
@@ -67,7 +68,7 @@ def known_endpoints(raft: Raft, leader: NodeId, epoch: int) -> Endpoints:
     return raft.voters.endpoints_of(leader)
 
 
-def note_announcement(raft: Raft, role: RaftFollower, announced: Endpoints, now: Now) -> None:
+def remember_announced(raft: Raft, role: RaftFollower, announced: Endpoints, now: Now) -> None:
     """Remember the endpoints that a message gives for the leader, if they need a probe."""
     are_voters_fixed = raft.history.level == 0
     if not has_new_address(announced, role.endpoints) or (are_voters_fixed and role.leader_responded):

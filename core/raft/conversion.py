@@ -37,19 +37,19 @@ def convert(raft: Raft, now: Now, out: Out) -> None:
 
 def converted_voters(raft: Raft, now: Now) -> VoterSet:
     """Return the fixed voters with their directory ids. Raises `Refused`: NOT_CONTROLLER, or INVALID_UPDATE_VERSION
-    if the directory of a voter is not known."""
+    if the directory of a voter is not known. The caller must have checked that the voters are still fixed."""
     assert raft.history.level == 0
     leader = raft.role
     if not isinstance(leader, RaftLeader) or not reconfig.own_epoch_committed(raft, leader):
-        raise Refused(ErrorCode.NOT_CONTROLLER, "this node does not lead the metadata quorum")
+        raise Refused(ErrorCode.NOT_CONTROLLER, "this node is not the active controller")
     return voter_set(
         *(voter._replace(key=_running_replica(raft, leader, voter.key.id, now)) for voter in raft.voters.voters)
     )
 
 
 def _running_replica(raft: Raft, leader: RaftLeader, node: NodeId, now: Now) -> ReplicaKey:
-    """Return the replica that runs on a node now. An earlier fetch does not count: the node's disk may have been
-    replaced since, and the quorum would then begin with a voter that no longer exists."""
+    """Return the replica that runs on a node now. A fetch that is older than the fetch timeout does not count: the
+    node's disk may have been replaced since, and the quorum would then begin with a voter that no longer exists."""
     if node == raft.key.id:
         return raft.key
     since = now.mono - raft.config.fetch_timeout_ms * MS
@@ -62,6 +62,6 @@ def _running_replica(raft: Raft, leader: RaftLeader, node: NodeId, now: Now) -> 
         raise Refused(
             ErrorCode.INVALID_UPDATE_VERSION,
             f"{reconfig.FEATURE} cannot be raised, because the data directory of voter {node} is not known. "
-            "Every voter must run, and fetch from the leader.",
+            "Every voter must run, and have fetched from the leader with one directory for some seconds.",
         )
     return fetching[0]

@@ -160,7 +160,7 @@ def on_fetch_response(raft: Raft, token: Token, response: f.FetchResponse, now: 
     out.label(QUORUM, "HearLeader")
     role.leader_responded = True
     role.connection_failures = 0
-    addresses.note_announcement(raft, role, endpoints, now)
+    addresses.remember_announced(raft, role, endpoints, now)
     role.deadline = now.mono + raft.config.fetch_timeout_ms * MS
     diverging = part.diverging_epoch
     snapshot = part.snapshot_id

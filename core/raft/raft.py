@@ -376,7 +376,7 @@ class Raft:
 
     def address_confirmed(self, voter: Voter, now: Now, out: Out) -> None:
         """Handle the evidence that `voter`, which may be this replica, has responded at its endpoints."""
-        addresses.confirmed(self, voter, now, out)
+        addresses.on_confirmed(self, voter, now, out)
         self._drive(now, out)
 
     # The controller ----------------------------------------------------------------------------------------------
@@ -434,7 +434,7 @@ class Raft:
             now.mono + self.config.fetch_timeout_ms * MS,
             now.mono + self.config.update_voter_ms * MS,
         )
-        addresses.note_announcement(self, role, endpoints, now)
+        addresses.remember_announced(self, role, endpoints, now)
         self._become(role, election._replace(leader=leader), out)
 
     def prospect(self, now: Now, out: Out) -> None:

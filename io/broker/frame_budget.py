@@ -2,9 +2,10 @@
 
 A frame requests memory each time that its buffer must grow. It gets the first of these that is available:
 
-1. *Its next step*, while at most half of the budget is in use. So a frame that announces much and sends little costs
-   little, and many such frames show their pace at the same time.
-2. *A reservation* of its whole size, if that fits into the budget. It then never waits again.
+1. *Its next increment*, while at most half of the budget is in use. So a frame that announces much and sends little
+   costs little, and the pace of many such frames can be measured at the same time.
+2. *A reservation* of its whole size, if that fits into the budget. It then never waits again, unless the node
+   stops reading its connection (`suspend`).
 3. *The overdraft*, which is the right to grow beyond the budget. One frame has it at a time, so a frame that is larger
    than the budget gets through, and ordinary frames pass it meanwhile.
 
@@ -27,7 +28,7 @@ class Need(NamedTuple):
     """The memory that a frame requests."""
 
     buffer_bytes: int
-    """The size of its buffer after the next step of growth."""
+    """The size of its buffer after the next increment."""
     frame_bytes: int
     """The size of the whole frame."""
 
@@ -62,12 +63,12 @@ class WaitingFrames(Generic[Frame]):
 
 
 class FrameBudget(Generic[Frame]):
-    """The memory for the frames of one `Receiver` that the node has not got yet."""
+    """The memory for the frames of one `Receiver` that are still being received, or not yet passed to the node."""
 
     def __init__(self, total_bytes: int) -> None:
         self.total_bytes = total_bytes
         self.used_bytes = 0
-        """The sum of `_granted`, and of the whole frames that their connections have not delivered yet."""
+        """The sum of `_granted`, and of the whole frames that are not yet passed to the node, which the caller adds."""
         self.backlog = Backlog(bytes_max=1)
         """The requests that the node is serving, if these frames must wait for them. The default is never full."""
         self._granted: dict[Frame, int] = {}
@@ -93,7 +94,7 @@ class FrameBudget(Generic[Frame]):
         return frame is self._overdrawn or self._granted.get(frame, 0) >= buffer_bytes
 
     def request(self, frame: Frame, need: Need) -> bool:
-        """Return whether a frame may grow now. It does not pass frames that wait."""
+        """Return whether a frame may grow now. While frames wait, it must join them, and `grant_waiting` decides."""
         if self.allows(frame, need.buffer_bytes):
             return True
         return not (self._large.needs or self._ordinary.needs) and self._grant(frame, need)

@@ -5,7 +5,8 @@ or partitions leave out of their `Results` each covered topic that has *vanished
 
 One error does not prove that a topic has vanished, because the broker may not have learnt of a new topic yet. But the
 metadata of one broker only moves forward. So the *witness* is the connection on which the topic was listed: if that
-broker no longer has the topic's id, the topic was deleted. Without that connection, all live brokers must agree.
+broker now reports the topic as unknown, or with another id, the topic was deleted. Without that connection, all live
+brokers must agree.
 
 Invariant: a topic is left out only on this evidence, and is then reported once. A denied request is no evidence.
 """
@@ -57,7 +58,8 @@ ReportVanished = Callable[[Vanished], object]
 
 
 class Coverage:
-    """The topics on which a command works although its user has not named them: all topics, or those in `names`.
+    """The topics on which a command works although its user has not named them: all topics, or else `names`, which the
+    command has derived itself, for example from a group's offsets.
 
     The constructor requests their metadata, and raises `ClientError`. `report` gets each topic that vanishes.
     """
@@ -99,7 +101,8 @@ class Coverage:
 
     def remaining(self) -> dict[str, "Topic"]:
         """Examine all covered topics once more, and return the listed topics that have not vanished, sorted by name.
-        Call this after the last request: one that names a topic without its id may have reached a newer topic."""
+        Call this after the last request: one that names a topic without its id may have reached a newer topic. A
+        topic that cannot be examined now is returned too, because only evidence leaves one out."""
         self.examine(self._covered)
         return {name: topic for name, topic in sorted(self.listing.topics.items()) if name not in self.vanished}
 
@@ -134,7 +137,8 @@ class Coverage:
         """Request the metadata of these topics from the witness, or else from all live brokers. The witness proves
         nothing about a topic that it did not have."""
         client = self._client
-        if self._witness.usable and all(self._covered[name].partitions for name in names):
+        did_witness_have_all = all(self._covered[name].partitions for name in names)
+        if self._witness.usable and did_witness_have_all:
             with suppress(ClientError):
                 return [client.cluster(names, through=self._witness)]
         nodes = client.cluster(()).nodes

@@ -78,7 +78,7 @@ RECOVERY_KEEPS_THE_LEVEL: Final = (
 
 READ_BACKS_TAKE_TURNS: Final = (
     Edit("odradek.core.features.tiering.inspections", ">= self.goal or", ">= self.goal or self._chunks_read >= 64 or"),
-    Edit("odradek.core.features.tiering.read_backs", "is_first=not is_next_task", "is_first=False"),
+    Edit("odradek.core.features.tiering.read_backs", "is_first=not has_reached_retention_goal", "is_first=False"),
 )
 """With these edits, a partition goes to the back of its queue whenever 64 chunks of it were read from the bucket."""
 

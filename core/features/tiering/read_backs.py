@@ -1,12 +1,15 @@
 """This module keeps the progress of reading uploaded records back from the bucket, and decides which partition is next.
 
-A *read-back* is the reading of one range of a partition's uploaded records for one `Purpose`. Whatever waits for it
-requests it again and again, until it is complete. A read-back is idle, queued, or running. It runs as a `Confirmation`
-(`inspections.py`), which keeps its slot until it has read all that was wanted when it began, or until a request fails.
+Before records leave a disk, a broker verifies their copy in the bucket by reading it. A *read-back* is that reading for
+one range of a partition's records and one `Purpose`. Whatever waits for it requests it again and again, until it is
+complete. A read-back is idle, queued, or running. Each attempt is a `Confirmation` (`inspections.py`), which keeps its
+slot until it has read all that was wanted when it began, or until a request fails.
 
 Each purpose has its own queue and its own downloads, so a large reassignment never delays local retention.
 
-Invariant: the time that a read-back spends in its queue does not add to the age of what it has read.
+What was read expires if the read-back stays idle for too long (`idle_ns`), because the bucket may have lost it since.
+
+Invariant: the time that a read-back waits for its slot does not count as idle, unless it is withdrawn meanwhile.
 """
 
 from __future__ import annotations
@@ -44,7 +47,7 @@ class Purpose(Enum):
     RETENTION = "retention"
     """Local retention wants to delete segments."""
     MOVE = "move"
-    """A reassignment will remove records, which this replica lacks, from the disks of other brokers."""
+    """A reassignment will delete other brokers' copies of records that this replica does not have on its disk."""
     MOVED_AWAY = "moved-away"
     """The partition has moved away, and this broker wants to discard its log."""
 
@@ -63,7 +66,8 @@ class ReadBack:
         self.is_requested = False
         """Whether `request` was called since `ReplicaEvidence` last looked whether anything still waits."""
         self.waiting_since: Instant | None = None
-        """Since when the wanted records have been waited for; None if all of them are read."""
+        """Since when the wanted records have been waited for. None once they are read, and for local retention also
+        once those that were wanted at the start of an attempt are."""
         self.failure = ""
         """Why the last attempt has failed without reading anything; empty if it has not."""
         self._failing_since: Instant = 0
@@ -158,18 +162,18 @@ class ReadBack:
     def attempt_ended(self, attempt: Confirmation, now: Now, out: Out) -> None:
         """Free the slot of an attempt. If it has advanced and records are left, the read-back is the next to go on.
 
-        Only local retention goes to the back of the queue with what it has come to want during the attempt, because a
-        busy partition would otherwise keep its slot for ever.
+        Only local retention goes to the back of the queue for the records that were requested after the attempt began,
+        because a busy partition would otherwise keep its slot for ever.
         """
         self._is_running = False
         self.queue.free_slot(self)
         if not self.evidence.is_current:
             return
-        is_next_task = self.purpose is Purpose.RETENTION and self.next >= attempt.goal
-        if is_next_task or self.next >= self.wanted:
+        has_reached_retention_goal = self.purpose is Purpose.RETENTION and self.next >= attempt.goal
+        if has_reached_retention_goal or self.next >= self.wanted:
             self.waiting_since = None
         if attempt.has_advanced and self.can_advance:
-            self._enqueue(now, is_first=not is_next_task)
+            self._enqueue(now, is_first=not has_reached_retention_goal)
         elif attempt.failure and self.wanted:
             self._failing_since = self._failing_since if self.failure else now.mono
             self.failure = attempt.failure
@@ -196,9 +200,9 @@ class ReadBackQueue:
         self._checks = checks
         self._small = Lane(SMALL_AT_ONCE)
         self._large = Lane(LARGE_AT_ONCE)
-        ahead = LARGE_AT_ONCE * checks.broker.limits.tier_downloads
+        read_ahead_slots = LARGE_AT_ONCE * checks.broker.limits.tier_downloads
         needed = SMALL_AT_ONCE + LARGE_AT_ONCE
-        self.downloads = DownloadQueue(checks.broker, checks.calls, ahead + needed, reserved=needed)
+        self.downloads = DownloadQueue(checks.broker, checks.calls, read_ahead_slots + needed, reserved=needed)
         """The downloads of all attempts. One slot is reserved for each, so that requests which hang for one partition
         do not stop the others."""
 
