@@ -41,6 +41,7 @@ BROKEN: Final = system.BROKEN
 NEVER: Final[Instant] = 1 << 62
 OUT_OF_FILES: Final = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
 CLOSED_FOR_MEMORY: Final = "memory is short, slowest connection closed"
+MEMORY_NEEDED: Final = "its memory is needed"
 
 Address = tuple[str, int]
 
@@ -528,15 +529,15 @@ class Network:
             self.progress.moved[conn] = None
         if self.memory > self.limits.send_bytes_total:
             for slowest in self.progress.slowest_readers():
-                self._drop_for_memory(slowest, "unsent responses", slowest.counted, self.limits.send_bytes_total)
+                self._log_memory(slowest, "unsent responses", slowest.counted, self.limits.send_bytes_total)
+                self.drop(slowest, MEMORY_NEEDED)
                 if self.memory <= self.limits.send_bytes_total:
                     break
 
-    def _drop_for_memory(self, conn: Connection, held_for: str, held_bytes: int, total_bytes: int) -> None:
+    def _log_memory(self, conn: Connection, held_for: str, held_bytes: int, total_bytes: int) -> None:
         peer = f"{conn.peer[0]}:{conn.peer[1]}"
         held = {"held_for": held_for, "held_bytes": held_bytes}
         self.tell(CLOSED_FOR_MEMORY, level="warning", peer=peer, **held, bound=total_bytes, setting=NO_SETTING)
-        self.drop(conn, "its memory is needed")
 
     def drop(self, conn: Connection, why: str, level: str = "debug") -> None:
         """Close a connection at once, discarding its queued responses."""
@@ -602,7 +603,8 @@ class Network:
         for receiver in self._receivers():
             for conn in self.progress.slowest_senders(receiver):
                 held_bytes = conn.inbox.buffer_bytes
-                self._drop_for_memory(conn, "an unfinished request", held_bytes, receiver.budget.total_bytes)
+                self._log_memory(conn, "an unfinished request", held_bytes, receiver.budget.total_bytes)
+                self._refuse_input(conn, MEMORY_NEEDED)
 
     def close(self) -> None:
         """Close all listeners and connections, without reporting events to the node."""

@@ -140,6 +140,19 @@ def test_a_request_gets_its_response_although_the_next_one_cannot_be_read(start,
     assert not peer.is_open
 
 
+def test_a_request_gets_its_response_although_the_next_one_loses_its_memory(start):
+    bench = start(partial_bytes_total=100_000)
+    slow = Peer(bench).send(framed("later   3600000", 15) + framed("note", MIB)[:600_000])
+    working = Peer(bench).send(framed("note", 200_000))
+    bench.wait(4)
+    assert (working.frames, CLOSED_FOR_MEMORY in bench.notes) == ([200_000], True)
+
+    bench.hub._round([], ev.Woke())
+
+    assert slow.read(KIB) == len(framed("later", 5))
+    assert not slow.is_open
+
+
 def test_only_further_bytes_of_a_response_are_reported_as_its_progress(start):
     bench = start()
     server = bench.stack.enter_context(socket.create_server(("127.0.0.1", 0)))
