@@ -479,7 +479,9 @@ def _add_to_one(view: View, wanted: CreatePartitionsTopic, batch: _Batch) -> Non
             f"were specified.",
         )
     _check_partition_limits(view, added, batch)
-    factor = topic.partitions[0].replication_factor
+    first = topic.partitions[0]
+    # If a reassignment is raising the replication factor, the new partitions get the higher one.
+    factor = max(first.replication_factor, len(first.replicas) - len(first.removing))
     if wanted.assignments is None:
         partitions = batch.placer.place(added, factor, topic.partitions)
     else:
