@@ -260,7 +260,7 @@ def test_a_second_cluster_also_stops_on_a_full_disk():
     cluster = sole_voter()
     cluster.labs[1].fail = lambda effect: "ENOSPC" if type(effect) is ef.Replace else None
     cluster.request(1, versions_request(encode_struct(LARGER_QUORUM, 0)), 4, among_nodes=True)
-    assert "that file cannot be written (ENOSPC)" in cluster.labs[1].halted
+    assert "second-cluster cannot be written (ENOSPC)" in cluster.labs[1].halted
 
 
 # Rightful sole voters -------------------------------------------------------------------------------------------------

@@ -193,12 +193,16 @@ def test_the_offsets_topic_survives_a_restart() -> None:
     assert len(GROUPS.of(again.node.broker).hosts) == again.node.broker.config.offsets_topic_num_partitions
 
 
-def test_clients_retry_while_a_broker_for_the_first_coordinator_is_stopped() -> None:
+def test_the_first_coordinator_is_found_while_a_broker_is_stopped() -> None:
     cluster = LabCluster()
     assert cluster.run(20_000, lambda: cluster.ready)
     cluster.request(1, creation("t", 3))
     cluster.stop(3)
-    for _ in range(3):
-        cluster.run(2 * TOO_FEW_MS)
-        told = cluster.request(1, coordinating("g", 3), 3)
-        assert (told.error_code, "stopped" in told.error_message) == (ErrorCode.COORDINATOR_NOT_AVAILABLE, True)
+    cluster.run(2 * TOO_FEW_MS)
+
+    cluster.request(1, coordinating("g", 3), 3)
+    cluster.run(1_000)
+
+    assert cluster.request(1, coordinating("g", 3), 3).error_code == ErrorCode.NONE
+    offsets = cluster.labs[1].node.broker.metadata.image.topics["__consumer_offsets"]
+    assert {len(partition.replicas) for partition in offsets.partitions} == {3}
