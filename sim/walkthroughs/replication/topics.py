@@ -266,7 +266,7 @@ def topics_change_by_the_rules(sandbox: Sandbox) -> None:
 def replicas_are_spread(sandbox: Sandbox) -> None:
     """The replicas of a new partition are on different machines, and on as many racks as possible. Live brokers lead
     equally many partitions of a topic, also after it has grown, and a new topic never begins on the broker that leads
-    the most. A fenced broker follows only where it is needed, and one that shuts down gets no replica."""
+    the most. A fenced broker follows only where its rack or its machine is needed, however it has stopped."""
     node = RealNode(sandbox, ONLY_CONTROLLER)
     admin = Caller(node)
     racks = {2: "a", 3: "a", 4: "b", 5: "b", 6: "c", 7: "c", 8: "d"}
@@ -280,24 +280,23 @@ def replicas_are_spread(sandbox: Sandbox) -> None:
     brokers[8].heartbeat(want_shut_down=True)
     brokers[8].heartbeat(want_fence=True)
     live = [brokers[number].join().node for number in range(2, 7)]
-    _create(admin, "too-few-machines", 1, 6, ErrorCode.INVALID_REPLICATION_FACTOR)
+    _create(admin, "too-few-machines", 1, 7, ErrorCode.INVALID_REPLICATION_FACTOR)
     admin.expect(assigned_topic("one-machine", [(2, 3)]), ErrorCode.INVALID_REPLICA_ASSIGNMENT)
     led = Counter(dict.fromkeys(live, 0))
     for number in range(30):
         name = f"topic{number}"
-        factor = 1 + number % 5
+        factor = 1 + number % 6
         count = sandbox.rng.choice((1, 1, 2, 7, 13))
         _create(admin, name, count, factor)
         admin.expect(topic_growth(name, count + sandbox.rng.randint(1, 2)))
         partitions = node.image.topics[name].partitions
         for partition in partitions:
             replicas = partition.replicas
-            sandbox.expect(f"the racks of {replicas}", len({racks[replica] for replica in replicas}), min(factor, 3))
+            sandbox.expect(f"the racks of {replicas}", len({racks[replica] for replica in replicas}), min(factor, 4))
             machines = {max(replica, 3) for replica in replicas}
             sandbox.expect(f"the machines of {replicas}", len(machines), factor)
-            sandbox.expect(
-                f"the brokers of {replicas} that are down", set(replicas) - set(live), {7} if factor == 5 else set()
-            )
+            needed = {broker for broker, least_factor in ((8, 4), (7, 6)) if factor >= least_factor}
+            sandbox.expect(f"the brokers of {replicas} that are down", set(replicas) - set(live), needed)
             sandbox.expect(f"the ISR of {replicas}", set(partition.isr), set(replicas) & set(live))
         leaders = [int(partition.replicas[0]) for partition in partitions]
         shares = [leaders.count(broker) for broker in live]

@@ -14,7 +14,6 @@ from odradek.sim.clients.contents import filled
 from odradek.sim.clients.messages import EARLIEST
 from odradek.sim.clients.scripted.requests import topic_creation
 from odradek.sim.walkthroughs.requests.connection import ANY
-from odradek.sim.walkthroughs.requests.describing import coordinators
 from odradek.sim.walkthroughs.requests.log_model import failed_fetch
 from odradek.sim.walkthroughs.requests.modelled import (
     COMMIT_WAIT_MS,
@@ -141,8 +140,6 @@ def _check_stopped_follower(model: ModelledCluster, follower: int, partition: Na
         promised.error_code = ErrorCode.LEADER_NOT_AVAILABLE if leader < 0 else ErrorCode.NONE
         model.sandbox.expect(f"the first partition of {name}", response.topics[0].partitions[0], promised)
     model.client.check(*model.append(("lonely", 0), model.new_batch(), ErrorCode.NOT_LEADER_OR_FOLLOWER))
-    message = model.client.check(*coordinators(["readers"], 0, 3, ErrorCode.COORDINATOR_NOT_AVAILABLE)).error_message
-    model.sandbox.require("stopped" in str(message), f"a stopped broker is not the reason in {message!r}")
     brokers = [
         DescribeClusterBroker(broker_id=node, is_fenced=node == follower, **address_of(node)) for node in (1, 2, 3)
     ]

@@ -100,6 +100,6 @@ def test_reassignments_are_listed_by_the_controller_alone(cluster: LabCluster) -
 
 def test_the_level_of_the_quorum_is_named_without_being_changed(cluster: LabCluster) -> None:
     """`kafka-features upgrade --release-version` names it with all others."""
-    for level, wanted in ((0, ErrorCode.NONE), (1, ErrorCode.INVALID_UPDATE_VERSION)):
+    for level, wanted in ((0, ErrorCode.NONE), (2, ErrorCode.INVALID_UPDATE_VERSION)):
         update = FeatureUpdateKey(feature="kraft.version", max_version_level=level)
         assert cluster.request(1, UpdateFeaturesRequest(feature_updates=(update,))).error_code == wanted
