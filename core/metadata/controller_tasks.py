@@ -216,8 +216,12 @@ class ControllerTasks:
         return any(conn in sessions and not sessions[conn].has_input_ended for conn in conns)
 
     def process_died(self, node: NodeId, now: Now, out: Out) -> None:
-        """End the session of a broker whose probe has found that it is dead."""
-        out.note(NODE_GONE, level="warning", node=node)
+        """End the session of a broker whose probe has found that it is dead. That is no fault if the broker had the
+        permission to stop."""
+        registration = self.elections.controller.image.brokers.get(node)
+        leaving_epoch, _ = self._leaving.get(node, (None, None))
+        is_clean_stop = registration is not None and registration.fenced and registration.epoch == leaving_epoch
+        out.note(NODE_GONE, level="info" if is_clean_stop else "warning", node=node)
         self._liveness.discount_pause(now.mono)
         self._liveness.end(node, now.mono)
         self._schedule()

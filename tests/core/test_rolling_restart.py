@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.base.notes import ISR_SHRUNK
+from odradek.core.base.notes import ISR_SHRUNK, NODE_GONE
 from odradek.core.errors import ErrorCode
 from odradek.core.quorum.names import OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC
 from odradek.core.wire.placement import AlterPartitionReassignmentsRequest
@@ -94,3 +94,17 @@ def test_an_isr_that_shrinks_is_a_warning_unless_a_clean_stop_is_the_cause(end, 
 
     notes = [note for lab in cluster.labs.values() for note in lab.notes if note.text == ISR_SHRUNK]
     assert [(note.fields["removed"], note.fields["level"]) for note in notes] == [([first], severity)]
+
+
+@pytest.mark.parametrize("leads", [True, False])
+@pytest.mark.parametrize(("end", "severity"), [(stop, "info"), (BadMachines.kill, "warning")], ids=["stop", "kill"])
+def test_the_end_of_a_process_is_a_warning_unless_it_has_stopped_cleanly(end, severity, leads):
+    cluster = BadMachines()
+    broker = next(node for node in cluster.labs if node != cluster.controller)
+    cluster.create("t", [broker, cluster.controller] if leads else [cluster.controller, broker])
+
+    end(cluster, broker)
+    cluster.run(SETTLE_MS)
+
+    notes = [note for lab in cluster.labs.values() for note in lab.notes if note.text == NODE_GONE]
+    assert [(note.fields["node"], note.fields["level"]) for note in notes] == [(broker, severity)]
