@@ -49,7 +49,7 @@ class Session:
         self._log = self.home / "servers.log"
         self._log.touch()
         pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True, "start_new_session": True}
-        self._bash = stack.enter_context(subprocess.Popen(["bash"], cwd=self.directory, env=self._variables(), **pipes))
+        self._bash = stack.enter_context(subprocess.Popen(["bash"], cwd=self.directory, env=self.variables(), **pipes))
         stack.callback(self._kill)
         self._bash.stdin.write(Path(__file__).with_name("session.bash").read_text("utf-8"))
         self._bash.stdin.flush()
@@ -88,7 +88,8 @@ class Session:
         )
         return output
 
-    def _variables(self) -> dict[str, str]:
+    def variables(self) -> dict[str, str]:
+        """The environment of the session's commands."""
         foreign = ("ODRADEK_", "KAFKA_", "PYTEST_", "CLUSTER_ID", "XDG_CONFIG_HOME")
         kept = {name: value for name, value in os.environ.items() if not name.startswith(foreign)}
         return kept | {

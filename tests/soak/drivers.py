@@ -5,7 +5,8 @@ Invariant: a driver is used by one thread, and discarded after the first operati
 
 import importlib
 import importlib.util
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from types import MappingProxyType
 from typing import NamedTuple, Protocol
 
 from tests.soak.scribe import Key
@@ -23,6 +24,8 @@ class Settings(NamedTuple):
     delivery_s: float
     request_s: float
     session_s: float = 6.0
+    security: Mapping[str, str] = MappingProxyType({})
+    """The settings for TLS and SASL.  Only the driver of librdkafka takes them."""
 
 
 class Record(NamedTuple):

@@ -46,6 +46,7 @@ class Librdkafka:
             "reconnect.backoff.max.ms": 500,
             "log_level": 0,
             "error_cb": lambda _: None,
+            **settings.security,
         }
         self.producer = Producer(
             {
