@@ -72,9 +72,13 @@ class Target:
         for name, topic in manifest.topics.items():
             if name in cluster.topics:
                 self._check_existing(name, topic, len(cluster.topics[name].partitions))
-            elif topic.replicas > (count := len(cluster.nodes)):
-                raise Failed(f"topic {name} has {topic.replicas} replicas, but {count} brokers run: use -r {count}")
-        return self.refusals({name: topic for name, topic in manifest.topics.items() if name not in cluster.topics})
+        errors = self.refusals({name: topic for name, topic in manifest.topics.items() if name not in cluster.topics})
+        # Only the cluster can decide this: a broker that is restarting counts for replicas, but the metadata lacks it.
+        for name, error in errors.items():
+            replicas, count = manifest.topics[name].replicas, len(cluster.nodes)
+            if error.code == ErrorCode.INVALID_REPLICATION_FACTOR and replicas > count:
+                raise Failed(f"topic {name} has {replicas} replicas, but {count} brokers run: use -r {count}")
+        return errors
 
     def refusals(self, topics: Mapping[str, SavedTopic]) -> dict[str, ClientError]:
         """Return the error of each topic that the cluster would not create. Nothing is changed."""

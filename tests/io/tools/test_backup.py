@@ -16,7 +16,7 @@ from odradek.io.client import Client, Place
 from odradek.io.client.admin.groups import commit, commits_at, committed_offsets
 from odradek.io.client.admin.quotas import alter_quotas
 from odradek.io.client.fetcher import Fetcher
-from odradek.io.testing import Broker
+from odradek.io.testing import Broker, Cluster
 from odradek.io.tools.backup import appending, copying, renumbering
 from odradek.io.tools.backup.archive import SavedPart, read_manifest
 from odradek.io.tools.backup.rules import SavedRules, as_rows
@@ -55,6 +55,19 @@ def test_another_cluster_gets_the_records_settings_and_positions(odradek, name, 
         assert commits_at(client.any(), [name])[name] == {Place(name, 0): (0, ""), Place(name, 1): (first + 2, "ü")}
         assert stored_topic_ids(other, client) == {name: client.topics([name])[name].id}
         assert odradek.ok("consume", name, "-g", name, "-n", 1, "-f", "%k", *at).out == "k5"
+
+
+def test_a_broker_that_is_stopped_counts_for_the_replicas_of_a_restored_topic(odradek, name, saved):
+    with Cluster(3) as cluster:
+        cluster.nodes[2].stop()
+        at = ("-b", cluster.nodes[0].bootstrap_servers)
+
+        assert "has 4 replicas, but 2 brokers run" in odradek("restore", saved, "-r", 4, *at).err
+        odradek.ok("restore", saved, "-r", 3, *at)
+
+        assert odradek.ok("consume", name, *WHOLE, *at).bytes == odradek.ok("consume", name, *WHOLE).bytes
+        partitions = odradek.ok("partition", "list", name, "-o", "json", *at).objects
+        assert [sorted(partition["replicas"]) for partition in partitions] == [[1, 2, 3]] * 2
 
 
 def test_an_interrupted_restore_continues_without_duplicates(odradek, name, saved, monkeypatch):
