@@ -6,7 +6,7 @@ Invariant: while the quorum moves to another listener, a node connects to the on
 """
 
 from odradek.core.configs import BrokerConfig
-from odradek.core.raft.voters import Endpoint, Endpoints, VoterSet
+from odradek.core.raft.voters import NO_DIRECTORY, Endpoint, Endpoints, VoterSet
 from odradek.core.types import NodeId
 
 
@@ -19,7 +19,9 @@ def address_of(node: NodeId, reported: Endpoints, voters: VoterSet, config: Brok
     """Return the address of controller `node` for this node's listener, or else the first of `reported`.
 
     `reported` are the endpoints that the quorum has learned.  They are not enough, because responses give an address
-    without its listener, and a snapshot may have the endpoints of earlier settings.
+    without its listener, and a snapshot may have the endpoints of earlier settings.  So the address in
+    `controller.quorum.voters` comes first for a fixed voter.  After a conversion it comes last, because the node runs
+    on with that setting while the voters may move.
     """
     names = config.controller_listener_names
     if not names or (len(names) == 1 and not config.secured):
@@ -27,7 +29,7 @@ def address_of(node: NodeId, reported: Endpoints, voters: VoterSet, config: Brok
     configured = [
         Endpoint(names[0], voter.host, voter.port) for voter in config.controller_quorum_voters if voter.id == node
     ]
-    return next(
-        (endpoint for endpoint in (*configured, *reported, *voters.endpoints_of(node)) if endpoint.name == names[0]),
-        reported[0],
-    )
+    learned = [*reported, *voters.endpoints_of(node)]
+    is_dynamic = any(voter.key.directory != NO_DIRECTORY for voter in voters.voters)
+    candidates = learned + configured if is_dynamic else configured + learned
+    return next((endpoint for endpoint in candidates if endpoint.name == names[0]), reported[0])

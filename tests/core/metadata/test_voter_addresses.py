@@ -7,6 +7,7 @@ import pytest
 from odradek.core import events as ev
 from odradek.core.metadata.address_probes import WRONG_VOTER_ADDRESS
 from odradek.core.raft.raft import Raft
+from odradek.core.wire.features import FeatureUpdateKey, UpdateFeaturesRequest
 from tests.support.exchanges import creation
 from tests.support.lab_cluster import BROKERS, CONTROLLERS, LabCluster
 
@@ -55,6 +56,14 @@ class NamingCluster(LabCluster):
 def advertising(node, host, port=None):
     controller = f"CONTROLLER://{host}:{port or CONTROLLERS + node}"
     return {"advertised.listeners": f"PLAINTEXT://{FIRST_HOST}:{BROKERS + node},{controller}"}
+
+
+def with_spare_listener(node, controller_host):
+    controllers = f"CONTROLLER://{controller_host}:{CONTROLLERS + node},SPARE://{FIRST_HOST}:{CONTROLLERS + 100 + node}"
+    return {
+        "listeners": f"PLAINTEXT://{FIRST_HOST}:{BROKERS + node},{controllers}",
+        "controller.listener.names": "CONTROLLER,SPARE",
+    }
 
 
 def dynamic_cluster(count=3):
@@ -162,3 +171,25 @@ def test_a_fixed_voter_that_has_moved_can_lead_before_the_settings_of_the_others
     assert (cluster.controller, cluster.raft(leader).epoch) == (leader, epoch)
     assert cluster.request(leader % 3 + 1, creation("orders")).topics[0].error_code == 0
     assert cluster.stored_hosts(leader) == {FIRST_HOST}
+
+
+@pytest.mark.parametrize("is_converted", [False, True])
+def test_nodes_with_two_controller_listeners_use_their_configured_voters_only_until_the_conversion(is_converted):
+    """The nodes of a secured quorum choose among addresses in the same way."""
+    cluster = NamingCluster(own={node: with_spare_listener(node, FIRST_HOST) for node in NODES})
+    assert cluster.run(20_000, lambda: cluster.ready)
+    cluster.run(1_000)
+    follower = next(node for node in NODES if node != cluster.controller)
+    if is_converted:
+        update = FeatureUpdateKey(feature="kraft.version", max_version_level=1)
+        assert cluster.request(follower, UpdateFeaturesRequest(feature_updates=(update,))).error_code == 0
+        cluster.unresolved = lambda node, host, port: (host, port) == (FIRST_HOST, CONTROLLERS + follower)
+
+    cluster.node_settings[follower] = with_spare_listener(follower, "moved")
+    cluster.kill(follower)
+    cluster.up(follower)
+    cluster.run(UPDATED_MS)
+
+    assert cluster.stored_hosts(follower) == {"moved" if is_converted else FIRST_HOST}
+    assert ((cluster.controller, "moved") in cluster.dialled) == is_converted
+    assert cluster.wrong_addresses() == set()
