@@ -202,6 +202,11 @@ class Refused(Exception):
         self.message = message
 
 
+class RoutineRefusal(Refused):
+    """A request is rejected for a reason that passes by itself, although its error code may also stand for a fault. The
+    client retries, so the node logs no warning."""
+
+
 NO_SETTING = "none"
 """The value of `BoundExceeded.setting` for a fixed bound."""
 

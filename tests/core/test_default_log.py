@@ -5,7 +5,9 @@ import struct
 import pytest
 
 from odradek.core.base import notes
+from odradek.core.errors import ErrorCode
 from odradek.core.features.groups import resets
+from odradek.core.features.transactions.admission import Admission
 from odradek.core.wire import share_offsets
 from odradek.core.wire.groups import DeleteGroupsRequest
 from odradek.core.wire.sasl import SaslHandshakeRequest
@@ -46,6 +48,29 @@ def test_each_rejected_producer_gets_one_line(acks):
         (name, "127.0.0.1", "t", "INVALID_RECORD") for name in ("noisy", "quiet")
     ]
     assert "needs a key" in default_log(lab, notes.RECORDS_REJECTED)[0]["why"]
+
+
+@pytest.mark.interpreted
+@pytest.mark.parametrize(
+    ("result", "is_logged"),
+    [
+        (ErrorCode.NOT_COORDINATOR, False),
+        (ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, False),
+        (ErrorCode.COORDINATOR_NOT_AVAILABLE, True),
+    ],
+)
+def test_a_transactional_write_is_retried_without_a_warning_while_its_coordinator_moves(monkeypatch, result, is_logged):
+    lab, producer = with_producer(v2=True)
+    check = Admission.check
+
+    def check_with_result(admission, leader, *arguments, **options):
+        admission.codes[leader] = result
+        check(admission, leader, *arguments, **options)
+
+    monkeypatch.setattr(Admission, "check", check_with_result)
+
+    assert producer.produce(b"v") == ErrorCode.NOT_ENOUGH_REPLICAS
+    assert bool(default_log(lab, notes.RECORDS_REJECTED)) == is_logged
 
 
 @pytest.mark.parametrize(

@@ -19,7 +19,7 @@ from odradek.core.base.machine import Out
 from odradek.core.connections.newest import sender_of
 from odradek.core.connections.session import Call
 from odradek.core.coordinator.routing import txn_shard_of
-from odradek.core.errors import ErrorCode, Refused
+from odradek.core.errors import ErrorCode, Refused, RoutineRefusal
 from odradek.core.features.transactions.batching import Batcher
 from odradek.core.features.transactions.feature import TRANSACTIONS
 from odradek.core.features.transactions.rules import TxnAddRequest, TxnResponse
@@ -50,6 +50,13 @@ FINAL: Final[dict[int, tuple[ErrorCode, str]]] = {
     ErrorCode.INVALID_REQUEST: (ErrorCode.INVALID_REQUEST, "the transactional id is empty"),
 }
 """The coordinator's errors that are not retriable, each with the code and the message that the producer gets."""
+ROUTINE: Final = (
+    ErrorCode.NOT_COORDINATOR,
+    ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
+    ErrorCode.NOT_LEADER_OR_FOLLOWER,
+    ErrorCode.CONCURRENT_TRANSACTIONS,
+)
+"""The results of a check during which the coordinator or the leader changes, or the previous transaction ends."""
 
 
 class Admission:
@@ -98,7 +105,8 @@ class Admission:
             code, (again, f"the transaction cannot be checked now (error {code:d}); try again")
         )
         unknown = client_code is ErrorCode.TRANSACTION_ABORTABLE and not abortable
-        raise Refused(ErrorCode.INVALID_TXN_STATE if unknown else client_code, why)
+        refusal = RoutineRefusal if code in ROUTINE else Refused
+        raise refusal(ErrorCode.INVALID_TXN_STATE if unknown else client_code, why)
 
     def _would_adopt_earlier_records(self, leader: Leader) -> bool:
         """Return whether an earlier transaction of the producer is still open here, because it has ended while the

@@ -17,7 +17,7 @@ from odradek.core.base.machine import Out
 from odradek.core.base.notes import RECORDS_REJECTED
 from odradek.core.base.work import Interrupted, Sliced
 from odradek.core.connections.session import NO_RESPONSE, Call
-from odradek.core.errors import ErrorCode, InvalidRecords, Refused
+from odradek.core.errors import ErrorCode, InvalidRecords, Refused, RoutineRefusal
 from odradek.core.kernel.broker import Broker
 from odradek.core.kernel.features import SchemaCheck
 from odradek.core.log.producers import Duplicate
@@ -416,7 +416,7 @@ class ProduceTask:
                 for error in refused.errors
             )
         _count_refusal(topic, data, refused.code)
-        if pending.acks == 0 or refused.code not in ROUTINE:
+        if pending.acks == 0 or not (refused.code in ROUTINE or isinstance(refused, RoutineRefusal)):
             self._log_rejection(topic, data.index, refused, out)
         pending.misdirected |= refused.code is ErrorCode.NOT_LEADER_OR_FOLLOWER
         if refused.code in FINAL and pending.acks != 0:
