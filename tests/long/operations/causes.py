@@ -22,6 +22,8 @@ STOPPED_NODE = Cause(
         r"health: node-down of \[{subject}\]",
         r"health: quorum-at-risk",
         r"health: partitions-under-replicated",
+        # The node stops during a health check that has chosen it.  A node's ports end with its id.
+        r"health: not checked: .* 127\.0\.0\.\d:\d+{subject}\b",
         r"command: odradek: broker {subject} has replicas but is down",
         r"command: odradek: orders-\d cannot have 3 replicas: only 2 brokers",
         r"command: (odradek: .*PREFERRED_LEADER_NOT_AVAILABLE.*\n?)+$",
