@@ -52,7 +52,7 @@ GUARD_RAIL_CANARIES: Final = (
     _protection("TR1", "AlterConfigs removes the protection of a topic", "TopicRulesHold",
                 "quorum.settings", "declared[name].kept_when_replaced", "name.startswith('topic.policy.')"),
     _minimums("TR2", "a reassignment escapes the minimum of replicas", "TopicRulesHold",
-              "quorum.topic_policy", "and factor < len(partition.replicas)", "and factor > len(partition.replicas)"),
+              "quorum.topic_policy", "and factor < partition.", "and factor > partition."),
     _changes("AU1", "a forwarded request is taken for that of a node", "ChangeAuditedOnce",
              "features.audit.handlers", "call.is_node_traffic",
              "type(call.session).__name__ == 'EnvelopeSession'"),
