@@ -382,7 +382,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.log.write_back", "if self._directory.whole:", "if True:", "AckedSurvives"
     ),
     "last-copy-behind-lost-metadata": _without(
-        "core.offline.repair", "METADATA_LOG and not self._metadata.complete", "METADATA_LOG and False", "AckedSurvives"
+        "core.offline.repair", "is_metadata and not self._metadata.complete", "is_metadata and False", "AckedSurvives"
     ),
     "led-beside-its-own-files": _without(
         "core.kernel.catalog",
