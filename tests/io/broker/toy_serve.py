@@ -3,10 +3,11 @@
 import os
 import signal
 import sys
-from types import ModuleType
+from types import ModuleType, SimpleNamespace
 
 from toy_node import ToyNode
 
+from odradek.core.connections.session import Backlog
 from odradek.core.events import Stopping
 from odradek.io.broker.serve import main
 
@@ -22,7 +23,9 @@ def node(*given):
     early = os.environ.get("TOY_SIGNALLED")
     if early:
         signal.raise_signal(int(early))  # A signal arrives before the node has started.
-    return Stubborn() if os.environ.get("TOY_STUBBORN") else ToyNode()
+    toy = Stubborn() if os.environ.get("TOY_STUBBORN") else ToyNode()
+    toy.broker = SimpleNamespace(backlog=Backlog(bytes_max=1))  # No request of the toy counts, so it is never full.
+    return toy
 
 
 stand_in = ModuleType("odradek.core.node")
