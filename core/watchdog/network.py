@@ -5,7 +5,9 @@ Each node reports what it observes of its links (`link_observer`) in the status 
 all reports (`blame`), so a new controller knows the verdict at once. Only the active controller deposes other nodes.
 
 Invariant: a link counts only if the reports of both its ends have arrived without a gap for `SETTLED_CHECKS`. So a node
-that is stopped or paused is neither a witness nor a suspect. Broker sessions deal with such nodes.
+that is stopped or paused is neither a witness nor a suspect. Broker sessions deal with such nodes. The
+exception is a node whose reports stall and resume again and again (`RESUMPTIONS_MIN`), as on a link that carries only a
+trickle. Its heartbeats keep its session alive, so it would otherwise never be judged.
 
 A voter whose broker has not started yet takes part like a dedicated controller. Its start may be waiting for an active
 controller with a faulty network, against which it is then the second witness.
@@ -52,6 +54,9 @@ FRESH_CHECKS: Final = 2
 """A report is used for this many checks. If the next one comes later, that is a gap."""
 SETTLED_CHECKS: Final = 9
 """In this time, a test that began while its target did not run has timed out, and the next one is reported."""
+RESUMPTIONS_MIN: Final = 3
+"""A process also counts once its reports have resumed after this many gaps, if they never arrived for `SETTLED_CHECKS`
+in between, and no gap was so long that its status was forgotten."""
 TRAFFIC_CHECKS: Final = 5
 """A node's traffic is averaged over this many checks."""
 FULL_CHECKS: Final = 7
@@ -111,6 +116,8 @@ class NetworkWatch:
         """The blamed nodes, and the ends of the links that are in doubt."""
         self._doublings: dict[NodeId, int] = {}
         self.blamed: dict[NodeId, Blame] = {}
+        self._resumptions: dict[tuple[NodeId, int], int] = {}
+        """By node id and broker epoch: how often the reports of a process have resumed after a gap."""
         self.settled: frozenset[NodeId] = frozenset()
         """The nodes whose links count."""
 
@@ -118,6 +125,7 @@ class NetworkWatch:
         """Discard what this process may have mistaken for a fault of its peers while it was paused."""
         self._observer = LinkObserver(self._peers)
         self._running_checks = {}
+        self._resumptions = {}
 
     def check(self, takes_part: bool, now: Now, out: Out) -> None:
         """Observe this node's links, judge all links, and begin the next tests, if this node takes part."""
@@ -210,7 +218,23 @@ class NetworkWatch:
         epochs = {node: self._peers.known[node].status.broker_epoch for node in reports}
         epochs[self._id] = self._broker.epoch
         self._running_checks = {process: self._running_checks.get(process, 0) + 1 for process in epochs.items()}
-        self.settled = frozenset(node for (node, _), checks in self._running_checks.items() if checks >= SETTLED_CHECKS)
+        self._count_resumptions()
+        self.settled = frozenset(
+            node
+            for (node, epoch), checks in self._running_checks.items()
+            if checks >= SETTLED_CHECKS or self._resumptions.get((node, epoch), 0) >= RESUMPTIONS_MIN
+        )
+
+    def _count_resumptions(self) -> None:
+        resumptions = {}
+        for node, peer in self._peers.known.items():
+            process = (node, peer.status.broker_epoch)
+            checks = self._running_checks.get(process, 0)
+            if process not in self._resumptions or checks >= SETTLED_CHECKS or peer.status.link_report is None:
+                resumptions[process] = 0
+            else:
+                resumptions[process] = self._resumptions[process] + (checks == 1)
+        self._resumptions = resumptions
 
     def _members(self, reports: Mapping[NodeId, LinkReport]) -> Members:
         """Update the sites, and return the running nodes. The metadata lacks the site of a dedicated controller."""

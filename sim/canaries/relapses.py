@@ -147,6 +147,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "leader-that-loses-large-messages": _without(
         "core.watchdog.blame", "len(evidence.witnesses_against(suspects)) >= WITNESSES_MIN", "False", "WorkingLeader"
     ),
+    "leader-whose-reports-stutter": _without("core.watchdog.network", " + (checks == 1)", "", "WorkingLeader"),
     "waiting-producer-disconnected": _without(
         "core.watchdog.watchdog",
         "        for peer in self.peers.known.values():\n",

@@ -197,6 +197,20 @@ def test_a_pause_of_all_nodes_counts_against_none(level_max):
     assert not cluster.faults(*cluster.labs)
 
 
+@pytest.mark.parametrize(("away_ms", "back_ms"), [(6000, 2500), (8000, 1000), (7000, 7000)])
+def test_a_node_that_is_away_again_and_again_is_not_blamed_for_its_working_links(away_ms, back_ms):
+    cluster = BadMachines(broker_session_timeout_ms="60000")
+    cluster.create("led", [1, 2, 3])
+    cluster.run(20_000)
+    for _ in range(6):
+        lab = cluster.labs.pop(1)
+        cluster.run(away_ms)
+        cluster.labs[1] = lab
+        cluster.run(back_ms)
+
+    assert not has_blamed(cluster)
+
+
 @pytest.mark.parametrize("away_ms", [5000, 13_000, 30_000])
 def test_a_node_that_returns_is_not_blamed_for_the_time_in_which_it_was_away(away_ms):
     cluster = BadMachines(broker_session_timeout_ms="60000")
