@@ -6,8 +6,8 @@ all reports (`blame`), so a new controller knows the verdict at once. Only the a
 
 Invariant: a link counts only if the reports of both its ends have arrived without a gap for `SETTLED_CHECKS`. So a node
 that is stopped or paused is neither a witness nor a suspect. Broker sessions deal with such nodes. The
-exception is a node whose reports stall and resume again and again (`RESUMPTIONS_MIN`), as on a link that carries only a
-trickle. Its heartbeats keep its session alive, so it would otherwise never be judged.
+exception is a node whose reports stall and resume again and again (`RESUMPTIONS_MIN`), and show failed links of its
+own, as on a link that carries only a trickle. Its heartbeats keep its session alive, so it would never be judged.
 
 A voter whose broker has not started yet takes part like a dedicated controller. Its start may be waiting for an active
 controller with a faulty network, against which it is then the second witness.
@@ -29,6 +29,8 @@ from odradek.core.replica.context import NO_BROKER_EPOCH
 from odradek.core.types import MS, Instant, NodeId, Now
 from odradek.core.watchdog.blame import (
     BUSY_FAILED_CHECKS,
+    FAILED_CHECKS,
+    FAILURES,
     FAULTS_OF_TARGET,
     NOT_CONNECTED,
     LinkState,
@@ -92,6 +94,12 @@ class Blame(NamedTuple):
     kind: FaultKind
     detail: str
     until: Instant
+
+
+def _has_lasting_failure(report: LinkReport) -> bool:
+    """Whether the sender of a report has itself seen a link fail for `FAILED_CHECKS`. A process that is only paused has
+    not, because it makes no checks meanwhile."""
+    return any(STATES.get(link.state) in FAILURES and link.age_checks >= FAILED_CHECKS for link in report.links)
 
 
 class NetworkWatch:
@@ -219,11 +227,13 @@ class NetworkWatch:
         epochs[self._id] = self._broker.epoch
         self._running_checks = {process: self._running_checks.get(process, 0) + 1 for process in epochs.items()}
         self._count_resumptions()
-        self.settled = frozenset(
+        stuttering = {
             node
-            for (node, epoch), checks in self._running_checks.items()
-            if checks >= SETTLED_CHECKS or self._resumptions.get((node, epoch), 0) >= RESUMPTIONS_MIN
-        )
+            for node, report in reports.items()
+            if self._resumptions[node, epochs[node]] >= RESUMPTIONS_MIN and _has_lasting_failure(report)
+        }
+        running = {node for (node, _), checks in self._running_checks.items() if checks >= SETTLED_CHECKS}
+        self.settled = frozenset(running | stuttering)
 
     def _count_resumptions(self) -> None:
         resumptions = {}

@@ -208,7 +208,7 @@ def test_a_node_that_is_away_again_and_again_is_not_blamed_for_its_working_links
         cluster.labs[1] = lab
         cluster.run(back_ms)
 
-    assert not has_blamed(cluster)
+    assert not any(lab.noted(LEADERS_DEPOSED) for lab in cluster.labs.values())
 
 
 @pytest.mark.parametrize("away_ms", [5000, 13_000, 30_000])
