@@ -3,9 +3,10 @@
 import pytest
 
 from odradek.io.client.admin import identity
-from odradek.io.testing import Broker, held_port
+from odradek.io.testing import held_port
 from tests.support.lab_cluster import BROKERS, CONTROLLERS, LabCluster
 from tests.support.lab_sockets import connect
+from tests.support.proxied import broker_behind
 
 
 @pytest.mark.parametrize("kip_1242", [True, False], ids=["by ApiVersions", "by DescribeConfigs"])
@@ -26,7 +27,7 @@ def test_broker_list_shows_a_disk_only_if_that_very_broker_responds(odradek, mon
 
 @pytest.mark.parametrize("command", [("broker", "list"), ("cluster", "health")])
 def test_a_node_of_another_cluster_with_the_same_id_is_named(odradek, cli_broker, command):
-    with Broker(config={"advertised.listeners": f"PLAINTEXT://{cli_broker.bootstrap_servers}"}) as broker:
+    with broker_behind(cli_broker.bootstrap_servers) as broker:
         ran = odradek(*command, "-b", broker.bootstrap_servers)
 
     assert ran.code != 0
@@ -38,7 +39,7 @@ def test_a_node_of_another_cluster_with_the_same_id_is_named(odradek, cli_broker
 def test_an_address_without_a_node_is_named(odradek, command):
     with held_port() as held:
         address = f"127.0.0.1:{held.getsockname()[1]}"
-        with Broker(config={"advertised.listeners": f"PLAINTEXT://{address}"}) as broker:
+        with broker_behind(address) as broker:
             ran = odradek(*command, "-b", broker.bootstrap_servers, "--timeout", 2)
 
     assert ran.code != 0
