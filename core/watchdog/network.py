@@ -232,8 +232,8 @@ class NetworkWatch:
             for node, report in reports.items()
             if self._resumptions[node, epochs[node]] >= RESUMPTIONS_MIN and _has_lasting_failure(report)
         }
-        running = {node for (node, _), checks in self._running_checks.items() if checks >= SETTLED_CHECKS}
-        self.settled = frozenset(running | stuttering)
+        steady = {node for (node, _), checks in self._running_checks.items() if checks >= SETTLED_CHECKS}
+        self.settled = frozenset(steady | stuttering)
 
     def _count_resumptions(self) -> None:
         resumptions = {}
