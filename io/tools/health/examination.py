@@ -201,7 +201,7 @@ class _Examination:
         client.patience_s = PATIENCE_S
         with _noting(self.gaps, "partitions", True):
             coverage = Coverage(client, report=self._note_vanished)
-            topics = coverage.listing.topics
+            topics = dict(coverage.listing.topics)
             with coverage:
                 self._examine_replicas(client, topics)
                 self._examine_transactions(client, topics)
@@ -212,7 +212,8 @@ class _Examination:
     def _note_vanished(self, vanished: Vanished) -> None:
         self.gaps.append(Gap(vanished.subject, f"it {vanished.fate}", essential=False))
 
-    def _examine_replicas(self, client: Client, topics: Mapping[str, Topic]) -> None:
+    def _examine_replicas(self, client: Client, topics: dict[str, Topic]) -> None:
+        """Find out why partitions lack replicas. Those that no longer lack any are updated in `topics`."""
         under_replicated = [
             name for name, topic in topics.items() if any(p.is_under_replicated() for p in topic.partitions)
         ]
@@ -233,6 +234,8 @@ class _Examination:
             with self._client.twin(self._left_s / 2, 0, self._best()) as own, _noting(self.gaps, "reassignments"):
                 moves = reassignments(own, own.any())
                 self.found = self.found._replace(adding={moved: move.adding for moved, move in moves.items()})
+                for name, later in own.find_topics(under_replicated).succeeded.items():
+                    topics[name] = _with_recovered_partitions(topics[name], later)
         with _noting(self.gaps, "replicas of internal topics"):
             self.found = self.found._replace(shortfalls=self._shortfalls(client, topics))
 
@@ -273,6 +276,16 @@ class _Examination:
         ]
         with _noting(self.gaps, "hanging transactions"):
             self.found = self.found._replace(hanging=find_hanging(client, partitions))
+
+
+def _with_recovered_partitions(listed: Topic, later: Topic) -> Topic:
+    """Return the listed topic with the later state of each partition that has all its replicas in sync by then.
+
+    A reassignment may end between the listing and the request for reassignments. The replica that it was adding would
+    then seem to be missing.
+    """
+    recovered = {p.number: p for p in later.partitions if later.id == listed.id and not p.is_under_replicated()}
+    return listed._replace(partitions=tuple(recovered.get(p.number, p) for p in listed.partitions))
 
 
 def _addresses(quorum: Quorum) -> dict[int, Address | None]:
