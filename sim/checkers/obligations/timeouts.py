@@ -66,6 +66,7 @@ WITHOUT_OBLIGATION: Final[dict[str, str]] = {
     "It ends a grace for the previous password of a node, which no plan changes.": "Authenticator",
     "It only moves a silent connection out of the reserve, from which a new connection would displace it.": "Newcomer",
     "It writes a backup or repairs an object, for which the manual promises no time.": "Describer LogCopy PartRepair",
+    "It logs why a node waits, or searches again for a larger quorum; no rule bounds that search.": "FoundingGuard",
     "It fails a request at once, on a broker that was configured without a bucket.": "NoStore",
 }
 """By reason, the classes for which only `TimerFires` holds."""
