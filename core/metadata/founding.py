@@ -55,7 +55,7 @@ WAITS_FOR_QUORUM: Final = (
 SECOND_CLUSTER: Final = FaultKind(
     "second-cluster",
     "The larger quorum has none of the records that this node has acknowledged: keep its data directory if you need "
-    "them. To let the node join, give it an empty directory, run `odradek format --no-initial-controllers`, and "
+    "them. To let the node join, give it an empty directory, format that with --no-initial-controllers, and "
     "name the other controllers in controller.quorum.bootstrap.servers. If it is meant to be a cluster of its own, "
     f"correct the addresses in the settings, and delete the file {SECOND_CLUSTER_FILE} in its data directory.",
 )

@@ -31,7 +31,7 @@ def require_metadata(survey: Survey, known: KnownMetadata, advice: str) -> None:
     if not known.last.end and not known.complete:
         raise Unusable(
             f"{survey.node.path} has no metadata before its first damaged record: keep the directory, and use another "
-            f"node. While other voters run, `odradek log repair --topic {METADATA_TOPIC}` lets this one follow them"
+            f"node. While other voters run, `odradek log repair DIR --topic {METADATA_TOPIC}` lets this one follow them"
         )
     if not known.last.end:
         raise Unusable(f"{survey.node.path} has no metadata: {advice}")

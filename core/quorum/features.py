@@ -284,6 +284,7 @@ def _why_invalid_quorum_level(image: Image, requested: FeatureUpdateKey, current
     if not level.reached(image, level.VOTER_CONVERSION):
         return (
             f"It needs level {level.VOTER_CONVERSION} of {level.FEATURE}, and this cluster has level "
-            f"{level.current(image)}: run 'odradek cluster upgrade' first."
+            f"{level.current(image)}: first run 'odradek cluster upgrade', "
+            "which ends the way back to the earlier release."
         )
     return None

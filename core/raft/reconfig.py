@@ -29,7 +29,10 @@ if TYPE_CHECKING:
     from odradek.core.raft.raft import Raft
 
 FEATURE: Final = "kraft.version"
-FIXED_VOTERS: Final = f"the voters are fixed: 'odradek cluster upgrade {FEATURE}=1' converts them to a dynamic quorum"
+FIXED_VOTERS: Final = (
+    "the voters are fixed: 'odradek cluster upgrade kraft.version=1' converts them to a dynamic quorum, "
+    "which ends the way back to fixed voters"
+)
 VERSIONS_REQUEST: Final = ApiVersionsRequest(client_software_name="odradek", client_software_version="quorum")
 """The ApiVersions request with which the leader learns the `kraft.version` range of a future voter."""
 
