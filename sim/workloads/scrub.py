@@ -91,4 +91,5 @@ class ScrubbedLogs:
                 if segment.base >= log.start and segment.written.position and segment.file in self.files[host.name]:
                     at = host.disk.first_corrupt_byte(segment.file, 0, segment.written.position, before)
                     if at is not None:
-                        raise Violation("ScrubFindsDamage", f"{host.name} passed over byte {at} of {segment.file}")
+                        what = f"{host.name} passed over byte {at} of {segment.file}"
+                        raise Violation("ScrubFindsDamage", what, host.limit_for_unnoticed_damage(segment.file))

@@ -552,11 +552,15 @@ class Host:
             chunk.file, chunk.at, chunk.size, self.world.now - recent_ns - self.longest_pause
         )
         if wrong is not None:
-            is_known = self.recovered_damaged_journal and has_only_plausible_epochs(self.disk.files[chunk.file])
             what = f"{self.name} sent byte {wrong} of {chunk.file}, wrong for too long"
-            raise Violation("NeverWrongData", what, KnownLimit.DAMAGED_EPOCH if is_known else None)
+            raise Violation("NeverWrongData", what, self.limit_for_unnoticed_damage(chunk.file))
         if self.disk.first_corrupt_byte(chunk.file, chunk.at, chunk.size, self.world.now + 1) is not None:
             self.world.disturbances.record(self.name, Part.DISK_CONTENTS, DAMAGE_SENT)
+
+    def limit_for_unnoticed_damage(self, file: FileName) -> KnownLimit | None:
+        """Return the documented limit by which the node cannot notice the damage in this segment file, or None."""
+        is_known = self.recovered_damaged_journal and has_only_plausible_epochs(self.disk.files[file])
+        return KnownLimit.DAMAGED_EPOCH if is_known else None
 
     def _halt(self, why: str) -> None:
         """End the process, because its node has emitted `Halt`."""

@@ -13,6 +13,7 @@ from odradek.sim.run import OK, perform
 from odradek.sim.workloads.scrub import JUDGED, ScrubbedLogs
 from odradek.sim.workloads.table import extended
 from odradek.sim.world import Violation
+from odradek.sim.world.known_limits import KnownLimit
 
 SEEDS = ("s3", "s4", "s6", "s7")
 """Several, because the flips of a seed may hit no record of a topic."""
@@ -65,3 +66,19 @@ def test_damage_in_a_file_that_compaction_adds_during_a_pass_must_be_found_by_th
 
     with pytest.raises(Violation, match="passed over byte 7 of compacted"):
         checker.stepped(host, None, end_of_pass)
+
+
+@pytest.mark.parametrize("limit", [None, KnownLimit.DAMAGED_EPOCH])
+def test_damage_that_the_scrub_passes_over_names_the_known_limit_that_explains_it(limit):
+    log = Mock(quarantined="", start=0, segments=[Mock(base=0, file="segment")])
+    host = Mock()
+    host.node.store.logs = {"t": log}
+    host.node.broker.replicas.by_log = {"t": Mock(log=log)}
+    host.limit_for_unnoticed_damage = {"segment": limit}.__getitem__
+    checker = ScrubbedLogs(Mock())
+    checker.stepped(host, None, [Note(FINISHED, {})])
+
+    with pytest.raises(Violation) as raised:
+        checker.stepped(host, None, [Note(FINISHED, {})])
+
+    assert raised.value.known_limit is limit
