@@ -6,6 +6,7 @@ from functools import partial
 from typing import Final
 
 from odradek.core.kernel.lifecycle import Stage
+from odradek.core.quorum.gate_records import NO_EVIDENCE
 from odradek.core.quorum.image import TOPIC_RESOURCE
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.hand_over import Cause, HandOverPhase
@@ -138,10 +139,15 @@ def _last_slice_at(follower: Host, leader: Host) -> Instant:
 
 
 def absent_from_isr(subject: Subject) -> Iterator[Pending]:
-    """A follower that has every committed record returns to the ISR."""
+    """A follower that has every committed record returns to the ISR. The leader learns that from its next fetch, so
+    the time does not count while the one long response for which the follower waits is still arriving."""
     for follower, leader in _followers(subject):
         if subject.host.plan.node_id not in leader.isr and follower.log.end >= leader.high_watermark:
-            yield Pending(follower.log, f"has caught up, and is not in the ISR of {follower.log.name}")
+            waiting = subject.passed_over.get(follower.log.name)
+            is_first_response = waiting is not None and waiting.looks == 0
+            arriving_until = partial(_last_slice_at, subject.host, subject.hosts[leader.context.id])
+            what = f"has caught up, and is not in the ISR of {follower.log.name}"
+            yield Pending(follower.log, what, excused_until=arriving_until if is_first_response else None)
 
 
 def _leaders(subject: Subject) -> Iterator[Leader]:
@@ -186,7 +192,8 @@ def impaired_hand_overs(subject: Subject) -> Iterator[Pending]:
 
 
 def damaged_replicas(subject: Subject) -> Iterator[Pending]:
-    """A follower knows whether it may be elected, and a damaged one on which nothing depends empties its log."""
+    """A follower knows whether it may be elected, and a damaged one on which nothing depends empties its log. A
+    log may be the last copy of the records that a repair has left out at another replica, and is then kept."""
     broker = subject.node.broker
     for follower in broker.replicas.by_log.values():
         state = broker.metadata.image.partition(follower.partition)
@@ -195,7 +202,9 @@ def damaged_replicas(subject: Subject) -> Iterator[Pending]:
         log = follower.log
         if follower.electable != (follower.context.id in (*state.isr, *state.elr)):
             yield Pending((follower, state.partition_epoch), f"does not know the ISR {state.isr} of {log.name}")
-        if follower.may_recopy and not follower.waits_for_tier:
+        gaps = broker.metadata.image.copy_evidence.get(follower.partition, NO_EVIDENCE).gaps
+        is_last_copy = any(gap.first <= log.last_copy_from < min(gap.end, log.extent[1]) for gap in gaps)
+        if follower.may_recopy and not follower.waits_for_tier and not is_last_copy:
             due_ms = 0 if log.tier is None else 2 * broker.config.remote_log_manager_task_interval_ms
             pending = Pending(follower, f"keeps the damaged {log.name}", due_ms)
             yield after_reading_back(pending, subject.host, log, log.extent[1])
