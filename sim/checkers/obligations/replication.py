@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from functools import partial
 from typing import Final
 
+from odradek.core.features.gate.feature import GATE
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.quorum.gate_records import NO_EVIDENCE
 from odradek.core.quorum.image import TOPIC_RESOURCE
@@ -195,10 +196,14 @@ def damaged_replicas(subject: Subject) -> Iterator[Pending]:
     """A follower knows whether it may be elected, and a damaged one on which nothing depends empties its log. A
     log may be the last copy of the records that a repair has left out at another replica, and is then kept."""
     broker = subject.node.broker
+    gate = GATE.if_loaded(broker)
     for follower in broker.replicas.by_log.values():
         state = broker.metadata.image.partition(follower.partition)
         if type(follower) is not Follower or state is None or state.leader < 0 or state.leader_epoch != follower.epoch:
             continue
+        watch = None if gate is None else gate.watches.get(follower.partition)
+        if watch is not None and watch.is_withheld:
+            continue  # It gets no role until a controller has recorded the gaps of its repaired log.
         log = follower.log
         if follower.electable != (follower.context.id in (*state.isr, *state.elr)):
             yield Pending((follower, state.partition_epoch), f"does not know the ISR {state.isr} of {log.name}")
