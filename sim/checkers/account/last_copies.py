@@ -84,7 +84,7 @@ class LastCopies:
         if not removed or partition.forgotten or partition.is_given_up:
             return
         had = stored.intact(host.disk, log) & self._ledger.entries[partition.name].committed
-        last = {record for record in had if record.offset in removed}
+        last = {record for record in had if record.offset in removed and record not in partition.kept_local}
         if applies_retention:
             last = {record for record in last if not partition.deletions.is_past_retention(record, host.now.wall)}
         checked = len(last)
