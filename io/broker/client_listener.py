@@ -9,7 +9,7 @@ node advertises its own address. A user who chose the port keeps the address, wh
 
 from collections.abc import Mapping
 
-from odradek.core.config.address import Address, parse_address
+from odradek.core.config.address import Address, parse_address, why_invalid_host
 from odradek.core.config.node import first_beside_secured, listener_name
 
 CLIENTS = "PLAINTEXT"
@@ -92,7 +92,7 @@ def leads_elsewhere(advertised_entry: str, listening: Address) -> bool:
     """Whether an entry of `advertised.listeners` is known to name another address than that of its listener. The
     advertised port 0 stands for the listener's own. The node reports an invalid entry later."""
     advertised = address_of(advertised_entry)
-    if advertised is None or not advertised.port:
+    if advertised is None or why_invalid_host(advertised.host) or not advertised.port:
         return False
     is_other_host = listening.host in LOOPBACK_HOSTS and advertised.host not in LOOPBACK_HOSTS
     return is_other_host or advertised.port != listening.port

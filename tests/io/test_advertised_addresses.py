@@ -11,7 +11,7 @@ import pytest
 
 from odradek.io.broker.client_listener import apply_address_options
 from odradek.io.cli.start.local_brokers import add_options, new_brokers, nodes_of
-from odradek.io.testing import SERVE, Broker, Cluster, held_port
+from odradek.io.testing import SERVE, Broker, BrokerFailed, Cluster, held_port
 from tests.support.proxied import advertised_at
 
 ADVERTISED = "advertised.listeners"
@@ -132,3 +132,8 @@ def test_run_says_that_it_has_replaced_the_address_of_a_file(tmp_path):
     assert f"instead of {ELSEWHERE}" in subprocess.check_output(
         command, stderr=subprocess.STDOUT, text=True, timeout=150
     )
+
+
+def test_a_placeholder_is_refused_also_on_a_free_port():
+    with pytest.raises(BrokerFailed, match="cannot be a host"), Broker(config={ADVERTISED: "PLAINTEXT://${IP}:9092"}):
+        pass
