@@ -2,7 +2,7 @@
 
 The *client listener* is the listener that gets this address. It keeps the name that the settings give it.
 
-The rule for `advertised.listeners`: whoever chooses a port also chooses what is advertised for it. An address that the
+The rule for `advertised.listeners`: a node on a port that Odradek picks advertises that port. An address that the
 user wrote without knowing the port would send clients elsewhere, perhaps to another broker. So it is removed, and the
 node advertises its own address. A user who chose the port keeps the address, which may be that of a proxy.
 """

@@ -1,4 +1,4 @@
-"""Whoever chooses a broker's port also chooses what it advertises, and the listeners keep the user's names.
+"""A broker on a port that Odradek picks advertises that port, and its listeners keep their configured names.
 
 The address 127.0.0.1:1 stands for the developer's other broker, or for a proxy. Nothing connects to it.
 """

@@ -56,7 +56,7 @@ class Truncations:
         if may_be_unable_to_save(host, partition.led_since) or partition.log in self._ledger.evidence.risks.damaged:
             return
         lost = self._ledger.entries[partition.name].committed & partition.copies.explained.keys()
-        lost -= partition.kept_local.keys()  # The operator has given these up, and was told to save them first.
+        lost -= partition.kept_local.keys()  # The operator gave these records up; the manual says to save them.
         for record in sorted(lost & intact(host.disk, partition.log), key=lambda record: record.offset):
             if record.offset not in truncated or record.offset < partition.deletions.start:
                 continue
