@@ -314,11 +314,9 @@ def test_the_client_and_the_tools_print_nothing():
     assert [source.at(node) for source, node in calls if isinstance(node, ast.Name) and node.id == "print"] == []
 
 
-def test_every_package_is_installed():
-    listed = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["tool"]["setuptools"]["packages"]
-    folders = {source.path.parent.relative_to(ROOT) for source in sources(*FLOORS, "specs")}
-    folders |= {page.parent.relative_to(ROOT) for page in ROOT.glob("docs/**/*.md")}
-    assert sorted(listed) == sorted(".".join(("odradek", *folder.parts)) for folder in folders)
+def test_every_folder_with_source_is_a_package_and_so_is_installed():
+    folders = {folder for source in sources(*FLOORS, "specs") for folder in source.path.relative_to(ROOT).parents[:-1]}
+    assert [folder for folder in sorted(folders) if not (ROOT / folder / "__init__.py").exists()] == []
 
 
 def test_nothing_is_left_unfinished_in_the_tests():

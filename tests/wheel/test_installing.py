@@ -49,11 +49,9 @@ def test_the_sdist_builds_from_a_git_url_and_its_compiled_wheel_installs_without
 @pytest.mark.parametrize("dockerfile", ["io/deploy/Dockerfile", "sim/Dockerfile"])
 def test_the_build_context_of_an_image_has_every_package_and_so_the_manual(dockerfile):
     """`shipping/test_image.py` builds the image, and reads a page in it."""
-    packages = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["tool"]["setuptools"]["packages"]
     rules = (ROOT / f"{dockerfile}.dockerignore").read_text("utf-8").split()
 
-    assert "odradek.docs" in packages
-    assert {f"!{package.split('.')[1]}" for package in packages} - set(rules) == set()
+    assert {f"!{folder}" for folder in (*PACKAGES, "docs")} - set(rules) == set()
 
 
 def test_the_extra_all_has_every_extra_for_users():
