@@ -21,7 +21,8 @@ from odradek.io.client import Client, Place
 from odradek.io.client.admin.groups import commit
 from odradek.io.client.admin.topics import create_topics
 from tests.bench.gauge import cpu_s
-from tests.io.web.console.console_scene import ask, order, topic, until
+from tests.io.web.console.console_scene import ask, order, topic
+from tests.support.waiting import wait_until
 
 PAGES = (
     *("", "cluster", "topics", "topics?sort=-size&q=1", "groups", "group?group=group-0", "partitions?topic=orders"),
@@ -43,7 +44,7 @@ def main() -> None:
         os.kill(dev, SIGSTOP)  # Its own console would add to the broker's time.
         fill(brokers, chosen)
         with started("console", "-b", brokers, "--listen=127.0.0.1:0") as (console, url):
-            until(lambda: ask(f"{url}/metrics").status == 200)
+            wait_until(lambda: ask(f"{url}/metrics").status == 200, "the first metrics")
             for page in PAGES:
                 timed(console, url, page, 20)
             for text in SEARCHES:

@@ -26,7 +26,8 @@ from odradek.io.client.producer import Producer
 from odradek.io.client.tasks import together
 from odradek.io.testing import Broker, Cluster, held_port
 from tests.bench.console import started
-from tests.io.web.console.console_scene import ask, record, until
+from tests.io.web.console.console_scene import ask, record
+from tests.support.waiting import wait_until
 
 TOPICS_PER_GROUP = 4
 COMMAND_TIMEOUT_S = 300
@@ -128,7 +129,10 @@ def command(brokers: str, line: str, expected: str, code: int = 0) -> None:
 def overview(brokers: str, topics: int, groups: int) -> float:
     """Returns the monotonic time at which the page was complete, because the console takes time to stop."""
     with started("console", "-b", brokers, "--listen=127.0.0.1:0") as (_, url):
-        until(lambda: all(f"{count:,}" in ask(url).text for count in (topics, groups)))
+        wait_until(
+            lambda: all(f"{count:,}" in ask(url).text for count in (topics, groups)),
+            "the numbers of topics and groups on the overview",
+        )
         return time.monotonic()
 
 

@@ -22,7 +22,7 @@ from odradek.io.testing import Broker
 from tests.bench.gauge import cpu_s
 from tests.support import go
 from tests.support.apache_kafka import ApacheKafka
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 QUICK_START = {"group.share.min.heartbeat.interval.ms": "500", "group.share.heartbeat.interval.ms": "1000"}
 SIDES: dict[str, Callable[[], Any]] = {

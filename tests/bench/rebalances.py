@@ -32,6 +32,7 @@ from odradek.io.client import Client
 from odradek.io.client.errors import check
 from odradek.io.testing import Broker
 from tests.support.apache_kafka import ApacheKafka
+from tests.support.waiting import wait_until
 
 TOPIC = "rebalances"
 WAIT_S_MAX = 300
@@ -117,13 +118,14 @@ class MeasuredGroup:
         return sum(shares) == self.partitions and max(shares) - min(shares) <= 1
 
     def poll_until(self, done: Callable[[], bool]) -> None:
-        deadline = time.monotonic() + WAIT_S_MAX
-        while not done():
-            if time.monotonic() > deadline:
-                raise TimeoutError(f"the group did not settle within {WAIT_S_MAX} s")
+        def is_done_or_poll() -> bool:
+            if done():
+                return True
             for member in self.owned:
                 self._poll(member)
-            time.sleep(0.01)
+            return False
+
+        wait_until(is_done_or_poll, "the group to settle", 0.01, bound_s=WAIT_S_MAX)
 
     def _poll(self, member: Consumer | LightMember) -> None:
         if isinstance(member, LightMember):

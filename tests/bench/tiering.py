@@ -31,6 +31,7 @@ from tests.bench.plan import listed
 from tests.bench.stream import FETCH_BYTES, receive
 from tests.bench.table import Tally
 from tests.support import seaweed
+from tests.support.waiting import wait_until
 
 MEASURES = ("produce", "read", "start")
 SIDE = sides.Side("odradek", "replicated")
@@ -61,14 +62,6 @@ def measured(broker: Broker) -> sides.Broker:
     return sides.Broker((broker.host, broker.port), broker.pid, 0)
 
 
-def wait(condition: Callable[[], object], what: str) -> None:
-    until = time.monotonic() + PATIENCE_S
-    while not condition():
-        if time.monotonic() > until:
-            raise SystemExit(f"not within {PATIENCE_S} s: {what}")
-        time.sleep(0.1)
-
-
 def produced(broker: Broker, topic: str, config: dict[str, str], megabytes: int) -> dict[str, float]:
     sides.create_topics(measured(broker).address, {topic: 1}, config=config)
     words = ("--topic", topic, "--partitions", 1, "--megabytes", megabytes, "--shape", "large")
@@ -79,7 +72,11 @@ def wait_until_only_remote(broker: Broker, topic: str) -> None:
     with closing(Client(broker.bootstrap_servers)) as client:
         place = TopicPartition(topic, 0)
         end = offsets_at(client, {place: LATEST})
-        wait(lambda: offsets_at(client, {place: EARLIEST_LOCAL}) == end, "all records leave the disk")
+        wait_until(
+            lambda: offsets_at(client, {place: EARLIEST_LOCAL}) == end,
+            "all records to leave the disk",
+            bound_s=PATIENCE_S,
+        )
 
 
 def produce(server: Server, options: argparse.Namespace, tally: Tally) -> None:
@@ -101,7 +98,11 @@ def produce_once(server: Server, kind: str, megabytes: int, tally: Tally) -> flo
         if kind in UPLOADS:
             share = sum(size for _, size in parts_in(open_store(settings, 60_000))) / megabytes / gauge.MB
             tally.add(f"{kind}: uploaded when the producer ended", "of all", SIDE, share)
-            wait(lambda: sum(one.end for one in remote_logs(client).values()) == figures["records"], "uploads")
+            wait_until(
+                lambda: sum(one.end for one in remote_logs(client).values()) == figures["records"],
+                "uploads",
+                bound_s=PATIENCE_S,
+            )
         spent(kind, tally)
         return figures["mb_s"]
 

@@ -40,12 +40,12 @@ from tests.compat.transactors import (
     read_until,
     write_plain,
 )
+from tests.support.waiting import wait_until
 
 KEYS = [0, 1, 2]
 NAME = "copier"
 VICTIMS = ("application", "coordinator", "leader", "application", "group coordinator")
 SESSION_MS = 3_000
-STALL_S = 120
 WATCHDOG_S = 8
 """An application that is stuck for so long is killed too.  When a coordinator dies, librdkafka can wait for ever in
 `send_offsets_to_transaction` (its issue 5511), and kafka-python drops a request for which it cannot connect."""
@@ -143,7 +143,7 @@ class Copying:
         stage = self.records // (kills + 2)
         for number, victim in zip(range(1, kills + 1), cycle(VICTIMS)):
             self.allowed = (number + 1) * stage
-            wait_for(lambda number=number: self.copied >= number * stage, 0.005)
+            wait_until(lambda number=number: self.copied >= number * stage, "the next stage of the copy", 0.005)
             time.sleep(self.rng.random() / 50)
             self.events[f"kills of the {victim}"] += 1
             if victim == "application":
@@ -155,7 +155,11 @@ class Copying:
             node.kill()
             node.start()
         self.allowed = sys.maxsize
-        wait_for(lambda: sum(committed_offsets(client, NAME).values()) == self.records, 0.2)
+        wait_until(
+            lambda: sum(committed_offsets(client, NAME).values()) == self.records,
+            "the committed offsets of all records",
+            0.2,
+        )
 
     def port_of(self, victim: str, client: Client) -> int:
         client.forget()
@@ -181,13 +185,6 @@ class Copying:
 
 def polled(found: list[list]) -> list[list]:
     return [["poll", {key: [one[1:] for one in found if one[0] == key] for key in KEYS}]]
-
-
-def wait_for(holds: Callable[[], bool], pause_s: float) -> None:
-    deadline = time.monotonic() + STALL_S
-    while not holds():
-        assert time.monotonic() < deadline, f"the copy made no progress in {STALL_S} s"
-        time.sleep(pause_s)
 
 
 def copy_under_kills(library: Library, records: int, kills: int, seed: int) -> Copied:

@@ -15,7 +15,6 @@ import signal
 import subprocess
 import sys
 import threading
-import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import cache
 from pathlib import Path
@@ -333,14 +332,3 @@ def why_absent(client: Client) -> str | None:
 
 
 # -- waiting
-
-
-def eventually(look: Callable[[], Any], holds: Callable[[Any], bool], within_s: float, what: str) -> Any:
-    """Look until it holds.  The bound only keeps a broken broker from hanging the suite."""
-    deadline = time.monotonic() + within_s
-    while True:
-        found = look()
-        if holds(found):
-            return found
-        assert time.monotonic() < deadline, f"{what}: still {found!r} after {within_s} s"
-        time.sleep(0.05)

@@ -24,8 +24,9 @@ from odradek.io.client.admin.configs import GROUP as GROUP_RESOURCE
 from odradek.io.client.errors import ClientError
 from odradek.io.client.fetcher import Fetcher
 from odradek.io.testing import Cluster
-from tests.compat.harness import WORKERS, eventually, java_classes
+from tests.compat.harness import WORKERS, java_classes
 from tests.support import go, jvm
+from tests.support.waiting import wait_until
 
 LIBRARIES = ("java", "librdkafka", "franz-go")
 GROUP, TOPIC, DEAD_LETTERS = "workers", "jobs", "dlq.jobs"
@@ -133,12 +134,9 @@ class Queue:
                 library: worker.returncode for worker, library in self.workers.items() if worker.poll() is not None
             }
             assert not ended, (ended, [path.read_text()[-1500:] for path in self.home.glob("*.err")])
-            try:
-                return look()
-            except ClientError as error:
-                return error
+            return look()
 
-        eventually(looking, lambda found: not isinstance(found, ClientError) and is_done(found), WAIT_S, what)
+        wait_until(looking, what, accept=is_done, ignoring=ClientError)
 
     def wait_for_members(self):
         def assigned():

@@ -6,9 +6,9 @@ import pytest
 
 from odradek.io.testing import Broker
 from tests.compat.conftest import present
-from tests.compat.harness import FEATURES, REFERENCE, ClientFailed, eventually, made_records
+from tests.compat.harness import FEATURES, REFERENCE, ClientFailed, made_records
+from tests.support.waiting import wait_until
 
-SEEN_S = 30
 NUMBERS = count()
 SLOW_TO_START = ("kafka-python", "aiokafka", "kafkajs", "platformatic")
 """The tests share one worker of each of these clients.  kafka-go would miss new topics, because it caches metadata."""
@@ -76,7 +76,7 @@ def test_a_created_topic_is_listed_with_its_partitions_and_a_deleted_one_is_not(
     assert name in admin.list_topics()
     assert admin.partitions_of(topic=name) == 5
     admin.delete_topic(topic=name)
-    eventually(admin.list_topics, lambda names: name not in names, SEEN_S, "topics")
+    wait_until(admin.list_topics, "topics", accept=lambda names: name not in names)
 
 
 @needs("create_topic")
@@ -123,7 +123,7 @@ def test_added_partitions_can_be_written_and_read(client, admin, name):
 
     admin.add_partitions(topic=name, total=4)
 
-    eventually(lambda: admin.partitions_of(topic=name), lambda partitions: partitions == 4, SEEN_S, "partitions")
+    wait_until(lambda: admin.partitions_of(topic=name), "partitions", accept=lambda partitions: partitions == 4)
     records = made_records(40, 4, FEATURES - client.cannot_write)
     where = admin.produce(topic=name, records=records, compression="none")
     assert sorted(map(tuple, where)) == [(p, o) for p in range(4) for o in range(10)]

@@ -15,7 +15,8 @@ from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from odradek.io.testing import Broker
-from tests.compat.harness import CODECS, eventually
+from tests.compat.harness import CODECS
+from tests.support.waiting import wait_until
 
 KEYS = int(os.environ.get("TABLE_KEYS", "1000"))
 WRITES = 20 * KEYS
@@ -68,10 +69,10 @@ def table(broker):
             broker.kill()
             broker.start()
         else:
-            eventually(lambda: kill_worker(broker), bool, PATIENCE_S, "a worker")
+            wait_until(lambda: kill_worker(broker), "a worker", 0.05, bound_s=PATIENCE_S)
         assert producer.flush(PATIENCE_S) == 0
     last = [f"-{partition} upto={end} " for partition, end in ends.items()]
-    eventually(lambda: all(words in broker.log() for words in last), bool, PATIENCE_S, "the last passes")
+    wait_until(lambda: all(words in broker.log() for words in last), "the last passes", 0.05, bound_s=PATIENCE_S)
     broker.restart()
     return {(b"key %d" % key).hex(): found for key, found in newest.items()}
 

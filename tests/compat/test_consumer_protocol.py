@@ -6,9 +6,10 @@ from odradek.io.client import Client
 from odradek.io.client.admin.groups import group_state
 from odradek.io.testing import Broker, Cluster
 from tests.compat.conftest import each_library
-from tests.compat.harness import CLIENTS, REFERENCE, Rec, eventually
-from tests.compat.test_groups import PARTITIONS, READ_S, SESSION_MS, Group, committed_is, write
+from tests.compat.harness import CLIENTS, REFERENCE, Rec
+from tests.compat.test_groups import PARTITIONS, SESSION_MS, Group, committed_is, write
 from tests.compat.transactors import SHORT_SESSIONS
+from tests.support.waiting import wait_until
 
 SETTINGS = SHORT_SESSIONS | {
     "offsets.topic.num.partitions": "1",
@@ -103,7 +104,7 @@ def test_an_expression_finds_a_topic_that_is_created_later(worker, helper):
     for name, partitions in (("other", 1), ("t1", 2)):
         helper.create_topic(topic=name, partitions=partitions, configs={})
 
-    eventually(member.poll, lambda found: found["assigned"] == [0, 1], READ_S, "partitions of t1")
+    wait_until(member.poll, "partitions of t1", accept=lambda found: found["assigned"] == [0, 1])
 
 
 @each_library(["librdkafka", "java"])

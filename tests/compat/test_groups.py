@@ -6,12 +6,11 @@ from functools import partial
 
 import pytest
 
-from tests.compat.harness import FEATURES, TIMESTAMPS, ClientFailed, eventually, made_records
+from tests.compat.harness import FEATURES, TIMESTAMPS, ClientFailed, made_records
+from tests.support.waiting import wait_until
 
 PARTITIONS = 6
 SESSION_MS = 6000  # the least a broker allows by default
-REBALANCE_S = 120
-READ_S = 60
 
 
 class Group:
@@ -47,11 +46,11 @@ class Group:
         def shared_out(shares):
             return shares == even and self.owns_everything_once()
 
-        eventually(self.look, shared_out, REBALANCE_S, "shares of the members")
+        wait_until(self.look, "shares of the members", accept=shared_out)
 
     def read_until(self, places):
-        eventually(
-            lambda: (self.look(), len(set(self.seen)))[1], lambda count: count >= len(places), READ_S, "records read"
+        wait_until(
+            lambda: (self.look(), len(set(self.seen)))[1], "records read", accept=lambda count: count >= len(places)
         )
         assert set(self.seen) == places
 
@@ -78,7 +77,7 @@ def write(helper, per_partition, places, seed):
 def committed_is(helper, expected):
     wanted = {str(partition): expected for partition in range(PARTITIONS)}
     look = partial(helper.committed, group="g", topic="t")
-    eventually(look, lambda found: found == wanted, READ_S, f"committed, not {expected}")
+    wait_until(look, f"the committed offsets {expected}", accept=lambda found: found == wanted)
 
 
 def test_three_members_share_survive_a_crash_and_take_the_third_back(client, worker, helper):
@@ -111,7 +110,9 @@ def test_three_members_share_survive_a_crash_and_take_the_third_back(client, wor
     assert len(group.seen) == len(places), "all was committed before each rebalance, so nothing is read twice"
 
     group.leave()
-    eventually(lambda: helper.group(group="g"), lambda g: g == {"state": "EMPTY", "members": 0}, READ_S, "group")
+    wait_until(
+        lambda: helper.group(group="g"), "an empty group", accept=lambda g: g == {"state": "EMPTY", "members": 0}
+    )
 
 
 test_three_members_share_survive_a_crash_and_take_the_third_back.not_with = ("kcat",)  # Its members are librdkafka's.
@@ -137,6 +138,6 @@ def test_a_group_goes_on_where_it_committed_and_can_be_deleted_only_without_memb
         deleter.delete_group(group="g")
 
     second.leave()
-    eventually(lambda: helper.group(group="g")["state"], lambda state: state == "EMPTY", READ_S, "group")
+    wait_until(lambda: helper.group(group="g")["state"], "an empty group", accept=lambda state: state == "EMPTY")
     deleter.delete_group(group="g")
     assert helper.list_groups() == []

@@ -5,11 +5,11 @@ A producer without idempotence may write a record twice.
 
 from collections import Counter
 
-from tests.compat.harness import REFERENCE, Rec, eventually
+from tests.compat.harness import REFERENCE, Rec
+from tests.support.waiting import wait_until
 
 COUNT = 3000
 ACKED_BEFORE_THE_KILL = 600
-PROGRESS_S = 30
 
 
 def test_a_kill_loses_nothing_acknowledged_and_doubles_nothing(client, broker, worker):
@@ -18,8 +18,8 @@ def test_a_kill_loses_nothing_acknowledged_and_doubles_nothing(client, broker, w
     under_test = worker(client)
     under_test.start_sending(topic="t", records=records)
 
-    eventually(
-        under_test.progress, lambda p: p["acked"] >= ACKED_BEFORE_THE_KILL, PROGRESS_S, "acknowledged before the kill"
+    wait_until(
+        under_test.progress, "acknowledgements before the kill", accept=lambda p: p["acked"] >= ACKED_BEFORE_THE_KILL
     )
     broker.kill()
     at_the_kill = under_test.progress()["acked"]

@@ -7,6 +7,7 @@ from confluent_kafka import Consumer, ElectionType, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from odradek.io.testing import Cluster
+from tests.support.waiting import wait_until
 
 PARTITIONS = 3
 RECORDS_MAX = 30_000
@@ -29,13 +30,13 @@ def write(producer, is_over, acked):
 
 def wait_until_steady(admin, acked):
     """Wait until all replicas are in sync, and further records have been acknowledged."""
-    wanted, end = len(acked) + 50, time.monotonic() + 120
-    while time.monotonic() < end:
+    wanted = len(acked) + 50
+
+    def is_steady():
         partitions = admin.list_topics("t", 60).topics["t"].partitions.values()
-        if len(acked) >= wanted and all(len(partition.isrs) == 3 for partition in partitions):
-            return
-        time.sleep(0.2)
-    raise AssertionError("the cluster has not recovered")
+        return len(acked) >= wanted and all(len(partition.isrs) == 3 for partition in partitions)
+
+    wait_until(is_steady, "the cluster to recover", 0.2)
 
 
 def unread(settings, acked):

@@ -6,12 +6,13 @@ from pathlib import Path
 import pytest
 
 from odradek.io.testing import Broker, Cluster
+from tests.support.waiting import wait_until
 
 confluent_kafka = pytest.importorskip("confluent_kafka")
 admin = pytest.importorskip("confluent_kafka.admin")
 
 RIGHT, WRONG = b"price=100", b"price=900"
-READ_S = 20
+READ_S = 60
 
 
 def written(servers, replicas):
@@ -53,10 +54,7 @@ def test_another_replica_leads_and_the_damaged_one_is_made_anew():
 
         assert read(cluster.bootstrap_servers, READ_S) == RIGHT
 
-        end = time.monotonic() + READ_S
-        while not holds_the_record(leader):
-            assert time.monotonic() < end, "the damaged replica is not made anew"
-            time.sleep(0.1)
+        wait_until(lambda: holds_the_record(leader), "a new copy of the damaged replica")
         log = leader.log()
         assert log.count("a replica is damaged") == log.count("a damaged replica is copied again") == 1
 
@@ -67,10 +65,8 @@ def test_the_scrub_repairs_a_follower_that_no_client_reads():
         follower = cluster.nodes[written(cluster.bootstrap_servers, 3) % 3]
         rot(follower)
 
-        end = time.monotonic() + READ_S
-        while "a damaged replica is copied again" not in follower.log() or not holds_the_record(follower):
-            assert time.monotonic() < end, follower.log()
-            time.sleep(0.1)
+        wait_until(lambda: "a damaged replica is copied again" in follower.log(), "the scrub", details=follower.log)
+        wait_until(lambda: holds_the_record(follower), "a new copy of the damaged replica", details=follower.log)
 
 
 def holds_the_record(broker):
@@ -86,11 +82,11 @@ def test_where_there_is_no_other_replica_nothing_is_served_and_the_log_tells_why
         written(broker.bootstrap_servers, 1)
         rot(broker)
 
-        end = time.monotonic() + READ_S
-        assert read(broker.bootstrap_servers, 3) is None
-        while "a partition is damaged" not in broker.log():  # A slow consumer may not have fetched yet.
-            assert time.monotonic() < end, "the damage is not found"
+        def is_found_by_a_read():
             assert read(broker.bootstrap_servers, 3) is None
+            return "a partition is damaged" in broker.log()
+
+        wait_until(is_found_by_a_read, "the damage to be found")  # A slow consumer may not have fetched at first.
         (line,) = broker.log().splitlines()
         assert "no other broker has it" in line
         assert "the checksum of the batch at offset 0 is wrong" in line

@@ -29,8 +29,8 @@ from odradek.io.web.registry.service import SchemaRegistry
 from odradek.io.web.site import Site, bound
 from odradek.io.web.users import Users
 from tests.support.pki import Authority
-from tests.support.scraping import wait_until
 from tests.support.validating import framed
+from tests.support.waiting import wait_until
 
 WAIT_S = 60
 NUMBERS = count()

@@ -10,9 +10,10 @@ import pytest
 
 from tests.compat import tiering
 from tests.compat.conftest import present
-from tests.compat.harness import CLIENTS, eventually
+from tests.compat.harness import CLIENTS
 from tests.support import seaweed
 from tests.support.processes import descendants, survivors
+from tests.support.waiting import wait_until
 
 
 @pytest.mark.timeout(600)
@@ -35,7 +36,11 @@ def test_sigterm_ends_what_the_command_has_started():
         subprocess.Popen(command, cwd=root, env=os.environ | {"TMPDIR": home}) as process,
     ):
         try:
-            eventually(lambda: [log.stat().st_size for log in Path(home).glob("weed-*/log")], any, 120, "weed starts")
+            wait_until(
+                lambda: [log.stat().st_size for log in Path(home).glob("weed-*/log")],
+                "the start of SeaweedFS",
+                accept=any,
+            )
             started = descendants(process.pid)
         finally:
             process.terminate()

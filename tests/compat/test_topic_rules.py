@@ -9,7 +9,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from odradek.io.main import main
 from odradek.io.testing import Broker, Cluster
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 NAME_RULE = "topic.policy.name.pattern"
 ODRADEK = (sys.executable, "-P", "-m", "odradek.io.main")

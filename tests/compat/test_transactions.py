@@ -10,7 +10,7 @@ from odradek.io.client.admin.groups import committed_offsets
 from odradek.io.client.admin.txns import describe_transaction
 from odradek.io.testing import Broker
 from tests.compat.conftest import each_library
-from tests.compat.harness import ClientFailed, Worker, eventually
+from tests.compat.harness import ClientFailed, Worker
 from tests.compat.transactors import (
     COMMITTED,
     END,
@@ -21,6 +21,7 @@ from tests.compat.transactors import (
     read_until,
     write_plain,
 )
+from tests.support.waiting import wait_until
 
 NUMBERS = count()
 FENCED = "(?i)fence|epoch"
@@ -137,7 +138,7 @@ def test_a_session_of_franz_go_commits_what_it_polled_with_what_it_wrote_or_neit
     with Client(scene.servers) as client:
         for commit, offsets in ((False, []), (True, [1, 1])):
             assert scene.app.copy(**names, session_ms=60_000, count=2, commit=commit) == commit
-            eventually(lambda: list(committed_offsets(client, source).values()), offsets.__eq__, 60, "the offsets")
+            wait_until(lambda: list(committed_offsets(client, source).values()), "the offsets", accept=offsets.__eq__)
     assert scene.everything() == ["a"]
 
 
@@ -147,7 +148,7 @@ def test_a_transaction_that_takes_too_long_is_aborted_and_no_part_of_it_commits(
     with suppress(ClientFailed):  # On a busy machine it may time out already here.
         scene.write("slow")
     with Client(scene.servers) as client:
-        eventually(lambda: describe_transaction(client, scene.name).state, "Ongoing".__ne__, 60, "the time-out")
+        wait_until(lambda: describe_transaction(client, scene.name).state, "the time-out", accept="Ongoing".__ne__)
 
     with pytest.raises(ClientFailed):
         scene.app.send(topic=scene.name, records=[[0, "rest"], [1, "rest"]])

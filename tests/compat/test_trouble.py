@@ -3,7 +3,6 @@
 import shutil
 import subprocess
 import sys
-import time
 from random import Random
 
 import pytest
@@ -13,6 +12,7 @@ from odradek.core.watchdog.watchdog import SLOW_DISK
 from odradek.io.broker.datadir import DataDir
 from odradek.io.testing import Broker, Cluster
 from tests.support.small_disk import on_a_small_disk
+from tests.support.waiting import wait_until
 
 confluent_kafka = pytest.importorskip("confluent_kafka")
 
@@ -21,10 +21,9 @@ WAIT_S = 40
 
 def told(broker, words, times=1):
     """Wait until the broker's log has so many lines with these words."""
-    end = time.monotonic() + WAIT_S
-    while len([line for line in broker.log().splitlines() if words in line]) < times:
-        assert time.monotonic() < end, broker.log()
-        time.sleep(0.1)
+    wait_until(
+        lambda: sum(words in line for line in broker.log().splitlines()) >= times, repr(words), details=broker.log
+    )
 
 
 def lines(broker):

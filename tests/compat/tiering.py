@@ -23,9 +23,10 @@ from odradek.io.client.admin.groups import commit
 from odradek.io.client.admin.offsets import LATEST, offsets_at
 from odradek.io.client.admin.topics import create_topics
 from odradek.io.testing import SERVE, Broker, Cluster
-from tests.compat.harness import CLIENTS, Rec, Worker, assert_same, eventually, made_records, placed
+from tests.compat.harness import CLIENTS, Rec, Worker, assert_same, made_records, placed
 from tests.support import seaweed
 from tests.support.scraping import http_port, scrape
+from tests.support.waiting import wait_until
 
 READERS = ("java", "librdkafka")
 PARTITIONS = 2
@@ -91,15 +92,14 @@ class Trial:
     def read_through_a_kill(self, reader: str, topic: str) -> None:
         """The leader dies while the reader waits for the bucket."""
         places = [TopicPartition(topic, number) for number in range(PARTITIONS)]
-        eventually(
+        wait_until(
             lambda: offsets_at(self.admin, dict.fromkeys(places, EARLIEST_LOCAL)),
-            lambda starts: min(starts.values()) > 0,
-            PATIENCE_S,
-            "the oldest records leave the disks",
+            "the oldest records to leave the disks",
+            accept=lambda starts: min(starts.values()) > 0,
         )
         self.proxy.withholds = True
         reading = self.thread.submit(self.workers[reader].consume, topic)
-        eventually(lambda: self.waiting_for_bucket(topic) or reading.done(), bool, PATIENCE_S, "a fetch waits")
+        wait_until(lambda: self.waiting_for_bucket(topic) or reading.done(), "a waiting fetch")
         assert not reading.done(), f"{reader} got {len(reading.result())} records without the bucket"
         victim = self.rng.choice(self.waiting_for_bucket(topic))
         victim.kill()
@@ -118,13 +118,12 @@ class Trial:
         first = TopicPartition(next(iter(self.written)), 0)
         commit(self.admin, "readers", {first: 7})
         ends, since_ms = offsets_at(self.admin, {first: LATEST}), time() * 1000
-        eventually(
+        wait_until(
             lambda: self.restore("--list").get("parts", []),
-            lambda parts: (
+            "a description of everything in the bucket",
+            accept=lambda parts: (
                 len(parts) == 2 + len(self.written) and all((one["as_of_ms"] or 0) > since_ms for one in parts)
             ),
-            PATIENCE_S,
-            "the bucket describes all",
         )
         self.logs += "".join(node.log() for node in self.cluster.nodes)
         self.cluster.close()

@@ -16,7 +16,8 @@ import attrs
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from tests.compat.harness import CLIENTS, Worker, eventually
+from tests.compat.harness import CLIENTS, Worker
+from tests.support.waiting import wait_until
 
 TRANSACTORS = {
     name: attrs.evolve(CLIENTS[name], program=f"txn_{CLIENTS[name].program}")
@@ -58,5 +59,5 @@ def read_until(worker: Worker, value: str, times: int = 1) -> list[list]:
         found.extend(worker.poll(count=10_000))
         return sum(one[2] == value for one in found)
 
-    eventually(look, lambda seen: seen >= times, 60, f"records with {value!r}")
+    wait_until(look, f"records with {value!r}", accept=lambda seen: seen >= times)
     return found

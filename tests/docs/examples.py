@@ -23,8 +23,8 @@ from pathlib import Path
 from odradek.io.testing import SERVE, Cluster
 from tests.docs.markdown import ROOT, Block, blocks
 from tests.docs.session import Session
-from tests.support.scraping import wait_until
 from tests.support.small_disk import on_a_small_disk
+from tests.support.waiting import wait_until
 
 PAUSE_S = 0.7
 """The pause before a command is repeated. Without it, the starts of Python would occupy a core."""
@@ -130,7 +130,7 @@ class Page:
 
     def wait_for(self, text: str, command: str) -> None:
         """Repeat a command, whatever its exit code, until it prints the text."""
-        wait_until(lambda: text in self.shell(f"{command} || true"), f"`{command}` does not print {text!r}", PAUSE_S)
+        wait_until(lambda: text in self.shell(f"{command} || true"), f"`{command}` to print {text!r}", PAUSE_S)
 
     def advice(self, finding: str, broker: str = "localhost:9092") -> list[str]:
         """Wait for a finding of `odradek cluster health`, and return the commands that it recommends, as printed.
@@ -143,7 +143,7 @@ class Page:
             found.extend(row["commands"] for row in findings if row["finding"] == finding)
             return bool(found)
 
-        wait_until(is_reported, f"health does not report {finding}", PAUSE_S)
+        wait_until(is_reported, f"health to report {finding}", PAUSE_S)
         return [f"ODRADEK_BROKERS= {command}" for command in found[0]]
 
     def serve(self, options: str = "") -> None:

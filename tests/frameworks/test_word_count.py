@@ -7,7 +7,8 @@ import pytest
 from confluent_kafka import Producer
 
 from odradek.io.testing import Broker
-from tests.compat.harness import REFERENCE, Worker, eventually
+from tests.compat.harness import REFERENCE, Worker
+from tests.support.waiting import wait_until
 
 PATIENCE_S = 120
 WORDS = [b"word%d" % number for number in range(40)]
@@ -40,12 +41,12 @@ def test_a_word_count_goes_on_after_kill_9_in_another_state_directory(program, b
     def write_and_await_counts(running):
         if program.startswith("faust"):
             # Of the input that it fetches before the seek that ends its recovery, faust drops some and repeats some.
-            eventually(running.output.read_bytes, lambda said: b"Worker ready" in said, PATIENCE_S, "the recovery")
+            wait_until(running.output.read_bytes, "the recovery", accept=lambda said: b"Worker ready" in said)
         for word in WORDS + rng.choices(WORDS, k=1000):
             producer.produce("words", key=word, value=word)
             written[word] += 1
         assert producer.flush(PATIENCE_S) == 0
-        eventually(lambda: counts(running), lambda found: found == written, PATIENCE_S, "the counts")
+        wait_until(lambda: counts(running), "the counts", accept=lambda found: found == written)
 
     def counts(running):
         assert running.process.poll() is None
@@ -62,8 +63,8 @@ def test_a_word_count_goes_on_after_kill_9_in_another_state_directory(program, b
     first = app(program, broker.bootstrap_servers)
     write_and_await_counts(first)
     # These programs process at least once: only after their commit is no word counted twice.
-    eventually(committed, lambda total: total == written.total(), PATIENCE_S, "the committed offsets")
-    eventually(changelog, lambda found: found == sorted(written.values()), PATIENCE_S, "one record for each word")
+    wait_until(committed, "the committed offsets", accept=lambda total: total == written.total())
+    wait_until(changelog, "one record for each word", accept=lambda found: found == sorted(written.values()))
     assert sum(end for _, end in reader.ends(topic=CHANGELOGS[program]).values()) > 2 * len(WORDS)
     first.kill()
 

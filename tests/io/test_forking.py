@@ -20,7 +20,7 @@ from odradek.io.base.forking.starter import PLAIN_START_VARIABLE, Starter
 from odradek.io.client import Client
 from odradek.io.testing import SERVE, Broker, BrokerFailed, Cluster, warm_up
 from tests.support.processes import descendants, survivors
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 PATIENCE_S = 60
 

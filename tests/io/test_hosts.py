@@ -17,7 +17,7 @@ from odradek.io.base.program import module_command
 from odradek.io.client import Client
 from odradek.io.client.errors import ClientError
 from odradek.io.testing import SERVE, Broker, BrokerFailed, Cluster, held_port
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 PATIENCE_S = 60
 WITH_PARENT = [*SERVE, "--ephemeral", "--listen=127.0.0.1:0", "--ready-json", "--exit-with-parent"]

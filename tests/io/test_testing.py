@@ -6,7 +6,6 @@ import signal
 import socket
 import subprocess
 import sys
-import time
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -16,6 +15,7 @@ from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.offsets import LATEST, offsets_on
 from odradek.io.client.admin.topics import create_topics
 from odradek.io.testing import Broker, BrokerFailed, Cluster, held_port
+from tests.support.waiting import wait_until
 
 HERE = Path(__file__).parent
 TOY = (sys.executable, str(HERE / "broker" / "toy_serve.py"))
@@ -34,11 +34,6 @@ def alive(pid):
             return file.read().rpartition(")")[2].split()[0] != "Z"
     except OSError:
         return False
-
-
-def eventually(holds):
-    """Whether it holds within half a minute."""
-    return any(holds() or time.sleep(0.05) for _ in range(600))
 
 
 def test_a_broker_serves_inside_the_block_and_is_gone_after_it():
@@ -141,7 +136,7 @@ def test_a_node_that_ends_by_itself_fails_the_block():
             node = cluster.nodes[1]
             with socket.create_connection((node.host, node.port), timeout=20) as sock:
                 sock.sendall(b"\0\0\0\x12halt    of boredom")
-                assert eventually(lambda: node.exit_code is not None)
+                wait_until(lambda: node.exit_code is not None, "the end of the node")
 
 
 def test_a_cluster_in_a_home_is_the_same_the_next_time(tmp_path):
@@ -173,7 +168,7 @@ def test_nothing_is_left_when_the_test_process_dies(number):
         parent.send_signal(number)
     parent.wait()
     parent.stdout.close()
-    assert eventually(lambda: not alive(pid))
+    wait_until(lambda: not alive(pid), "the end of the broker")
     assert not Path(data).parent.exists()
 
 
@@ -194,7 +189,7 @@ def test_a_data_directory_that_the_user_has_named_stays_when_the_test_process_is
         segments = set(tmp_path.rglob("*.log"))
         parent.kill()
 
-    assert eventually(lambda: not alive(pid))
+    wait_until(lambda: not alive(pid), "the end of the broker")
     assert segments
     assert segments <= set(tmp_path.rglob("*.log"))
     assert not Path(home).exists()

@@ -9,7 +9,7 @@ from odradek.io.client.admin.configs import GROUP
 from odradek.io.tools.lag.monitor import Monitor
 from tests.io.web.console import console_scene as scene
 from tests.support.jvm import compiled, java
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 TYPES = ["classic", "consumer", "share", "streams"]
 TIMES = {"session.timeout": 1_800_000, "max.session.timeout": 1_800_000}

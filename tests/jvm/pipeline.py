@@ -23,6 +23,7 @@ from odradek.io.client.admin.txns import list_transactions
 from odradek.io.testing import Cluster
 from tests.compat.transactors import FEW_SHARDS, create_topics
 from tests.support.jvm import java
+from tests.support.waiting import wait_until
 
 T = TypeVar("T")
 
@@ -99,13 +100,14 @@ class Pipeline:
 
     def wait_for(self, look: Callable[[], T | None], what: str) -> T:
         """The first result of `look` that is true.  The application must not end by itself."""
-        deadline = time.monotonic() + STALL_S
-        while not (found := look()):
-            assert self._process is not None
-            assert self._process.poll() is None, f"the application ended:\n{self.log()}"
-            assert time.monotonic() < deadline, f"waited for {what}; the output has {len(self.output)}:\n{self.log()}"
-            time.sleep(0.02)
-        return found
+
+        def look_while_it_runs() -> T | None:
+            if not (found := look()):
+                assert self._process is not None
+                assert self._process.poll() is None, f"the application ended:\n{self.log()}"
+            return found
+
+        return wait_until(look_while_it_runs, what, 0.02, details=lambda: f"{len(self.output)} results:\n{self.log()}")
 
     def by_key(self) -> dict[str | None, list[str | None]]:
         values = defaultdict(list)

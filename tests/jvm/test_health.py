@@ -7,7 +7,7 @@ from odradek.io.tools.health.examination import examine
 from odradek.io.tools.health.findings import DISK_NEARLY_FULL, NO_QUORUM, NODE_DOWN, QUORUM_AT_RISK
 from odradek.io.tools.health.judgement import judge
 from tests.support.apache_kafka import ApacheKafka
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 
 def test_kafka_is_judged_by_what_it_tells_and_the_rest_is_named(kafka):

@@ -30,7 +30,8 @@ from tests.io.web.console import console_scene as scene
 from tests.jvm.live_groups import MEMBERSHIP, TYPES, live_groups
 from tests.support.apache_kafka import CLUSTER_ID, SHARED, ApacheKafka
 from tests.support.applying import check_applying
-from tests.support.scraping import get, scrape, wait_until
+from tests.support.scraping import get, scrape
+from tests.support.waiting import wait_until
 
 NOW_MS = time.time_ns() // 1_000_000
 TOPIC = "own"

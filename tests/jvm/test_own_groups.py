@@ -17,7 +17,7 @@ from odradek.io.web.console.options import Options
 from odradek.io.web.site import Site, bound
 from tests.io.web.console import console_scene as scene
 from tests.jvm.live_groups import MEMBERSHIP, TYPES, live_groups
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 NAMES = [f"own-{kind}" for kind in TYPES]
 

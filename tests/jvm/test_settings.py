@@ -20,7 +20,7 @@ from odradek.io.cli.shims import tools
 from odradek.io.testing import Broker
 from tests.support.apache_kafka import NODE_SPECIFIC, run_tool
 from tests.support.jvm import compiled, java
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 OTHER_DEFAULTS = {
     "group.initial.rebalance.delay.ms",

@@ -19,7 +19,7 @@ from pathlib import Path
 from tests.docs.markdown import ROOT, blocks
 from tests.support import npm
 from tests.support.peers import need
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 HERE = Path(__file__).parent
 PAGE = ROOT / "docs/using/migrating-tests.md"
@@ -112,7 +112,7 @@ class Project:
         (self.folder / folder / name).write_text(text, "utf-8")
 
     def wait_until_no_broker_has_files(self) -> None:
-        wait_until(lambda: not list(self.temporary.glob("odradek-*")), "the files of the brokers are removed")
+        wait_until(lambda: not list(self.temporary.glob("odradek-*")), "the removal of the brokers' files")
 
 
 def steps(beginning: str) -> str:

@@ -8,7 +8,6 @@ Invariant: as in `contents.py`, the same data give the same values, whichever re
 import json
 import subprocess
 import sys
-import time
 import urllib.request
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -23,6 +22,7 @@ from odradek.io.client import Client
 from odradek.io.web.registry.service import SchemaRegistry
 from tests.released import contents
 from tests.released.contents import ANSWER_S, Found, messages, reader
+from tests.support.waiting import wait_until
 
 CONFIG = {
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
@@ -78,10 +78,7 @@ def compact(servers: str) -> None:
         value = None if number >= 960 and number % 8 == 0 else f"balance {number}".encode()
         producer.produce("balances", key=f"k{number % 40}".encode(), value=value)
     assert producer.flush(ANSWER_S) == 0
-    deadline = time.monotonic() + 4 * ANSWER_S
-    while len(records(servers, "balances")) > 500:
-        assert time.monotonic() < deadline, "the topic was not compacted"
-        time.sleep(0.2)
+    wait_until(lambda: len(records(servers, "balances")) <= 500, "the compaction of the topic", 0.2)
 
 
 def pay(servers: str) -> None:

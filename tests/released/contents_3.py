@@ -7,7 +7,6 @@ As in `contents.py`, the same data give the same values, whichever release store
 import subprocess
 import sys
 import time
-from collections.abc import Callable
 from pathlib import Path
 
 from confluent_kafka import AcknowledgeType, Consumer, KafkaError, Producer, ShareConsumer
@@ -19,6 +18,7 @@ from odradek.io.testing import Broker
 from tests.released import contents, contents_2
 from tests.released.contents import ANSWER_S, Found
 from tests.released.contents_2 import command, digest, records
+from tests.support.waiting import wait_until
 
 BUCKET = "bucket"
 """The name of the directory that serves as the bucket, beside the data directories."""
@@ -67,7 +67,7 @@ def fill(servers: str, replicas: int) -> None:
     assert len(work(servers, JOBS, release=UNFINISHED)) == JOBS
     consume_in_a_consumer_group(servers)
     mirror(servers, replicas)
-    wait_until(lambda: local_start_offset(servers) > ARCHIVED // 2, "the disks did not give up the uploaded records")
+    wait_until(lambda: local_start_offset(servers) > ARCHIVED // 2, "the uploaded records to leave the disks")
 
 
 def produce(servers: str, topic: str, count: int) -> None:
@@ -113,8 +113,8 @@ def mirror(servers: str, replicas: int) -> None:
         admin = kafka.AdminClient({"bootstrap.servers": servers})
         with subprocess.Popen([sys.executable, "-P", "-m", "odradek.io.main", "mirror", "run", *options]) as process:
             try:
-                wait_until(lambda: "copied" in admin.list_topics(timeout=ANSWER_S).topics, "the mirror did not start")
-                wait_until(lambda: len(records(servers, "copied")) == COPIED, "the mirror did not catch up")
+                wait_until(lambda: "copied" in admin.list_topics(timeout=ANSWER_S).topics, "the start of the mirror")
+                wait_until(lambda: len(records(servers, "copied")) == COPIED, "the mirror to catch up")
             finally:
                 process.terminate()
 
@@ -124,13 +124,6 @@ def local_start_offset(servers: str) -> int:
     with Client(servers) as client:
         partition = TopicPartition("archive", 0)
         return offsets_at(client, {partition: EARLIEST_LOCAL})[partition]
-
-
-def wait_until(condition: Callable[[], bool], failure: str) -> None:
-    deadline = time.monotonic() + 4 * ANSWER_S
-    while not condition():
-        assert time.monotonic() < deadline, failure
-        time.sleep(0.2)
 
 
 def found(servers: str) -> Found:

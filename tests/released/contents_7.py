@@ -14,7 +14,7 @@ from confluent_kafka.admin import AdminClient, NewTopic, PartitionMetadata
 from tests.released import contents_6
 from tests.released.contents import ANSWER_S, FIRST_TIMESTAMP, Found, from_leader, messages, reader
 from tests.released.contents_2 import command, records
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 LONG, STOCK = "long", "stock"
 PADDING = bytes(50_000)
@@ -64,7 +64,7 @@ def hand_over(servers: str) -> None:
     leader, follower = first_partition(admin, LONG).replicas
     command(servers, "partition", "reassign", f"{LONG}:0={follower},{leader}", "--wait")
     admin.elect_leaders(ElectionType.PREFERRED, [TopicPartition(LONG, 0)]).result(ANSWER_S)
-    wait_until(lambda: first_partition(admin, LONG).leader == follower, "the leader has not handed over")
+    wait_until(lambda: first_partition(admin, LONG).leader == follower, "the leader to hand over")
 
 
 def write_stock(servers: str) -> None:
@@ -77,7 +77,7 @@ def write_stock(servers: str) -> None:
         if number in REMOVED_ITEMS:
             producer.produce(STOCK, None, key=str(number))
     assert producer.flush(ANSWER_S) == 0
-    wait_until(lambda: len(records(servers, STOCK)) == ITEMS - len(REMOVED_ITEMS), "the tombstones have not expired")
+    wait_until(lambda: len(records(servers, STOCK)) == ITEMS - len(REMOVED_ITEMS), "the tombstones to expire")
 
 
 def begin_copy(servers: str, data_dir: Path) -> None:
@@ -90,7 +90,7 @@ def begin_copy(servers: str, data_dir: Path) -> None:
 
     throttle_copy(servers, bytes_per_s=1)
     command(servers, "partition", "reassign", f"{STOCK}:0={COPYING_NODE}")
-    wait_until(has_first_part, "the copy has not begun")
+    wait_until(has_first_part, "the start of the copy")
 
 
 def throttle_copy(servers: str, bytes_per_s: int) -> None:
@@ -106,7 +106,7 @@ def found(servers: str) -> Found:
     admin = AdminClient({"bootstrap.servers": servers})
     if STOCK in admin.list_topics(timeout=ANSWER_S).topics and len(first_partition(admin, STOCK).replicas) > 1:
         throttle_copy(servers, bytes_per_s=2**30)
-        wait_until(lambda: first_partition(admin, STOCK).replicas == [COPYING_NODE], "the copy has not ended")
+        wait_until(lambda: first_partition(admin, STOCK).replicas == [COPYING_NODE], "the end of the copy")
     result = contents_6.found(servers)
     result["searches in the long log"] = [search(servers, FIRST_TIMESTAMP + number) for number in SEARCHED_RECORDS]
     return result

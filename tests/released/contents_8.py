@@ -12,7 +12,7 @@ from odradek.io.client import Client
 from tests.released import contents_3, contents_7
 from tests.released.contents import ANSWER_S, Found, patiently, reader
 from tests.released.contents_2 import command
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 RECREATED = "recreated"
 GROUPS = ("before-deletion", "before-and-after", "expiring")
@@ -56,7 +56,7 @@ def commit_with_retention(servers: str, group: str, offset: int) -> None:
             response = client.coordinator(group).ask(request, highest=LAST_VERSION_WITH_RETENTION)
         return response.topics[0].partitions[0].error_code == 0
 
-    wait_until(is_accepted, "the commit is refused")
+    wait_until(is_accepted, "an accepted commit")
 
 
 def found(servers: str) -> Found:

@@ -23,7 +23,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from odradek.io.testing import Broker, Cluster
 from tests.released.contents import ANSWER_S
 from tests.released.contents_2 import command
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 NAME = "cluster-held"
 OWN_BUCKET, SHARED_BUCKET = "own", "shared"
@@ -60,9 +60,9 @@ def write(home: Path) -> list[str]:
             create_topic(servers, topic)
             produce(servers, topic, range(22))
         for topic in ("moving", "left", "unverified"):
-            wait_until(lambda topic=topic: has_record(own_bucket, topic, 21), f"{topic} is not uploaded")
+            wait_until(lambda topic=topic: has_record(own_bucket, topic, 21), f"the upload of {topic}")
         command(servers, "partition", "reassign", "moving:0=3")
-        wait_until(lambda: held_topics(servers) == ["moving"], "the move is not held")
+        wait_until(lambda: held_topics(servers) == ["moving"], "the hold of the move")
         second.stop()
         command(servers, "partition", "reassign", "left:0=1")
         first.stop()
@@ -70,7 +70,7 @@ def write(home: Path) -> list[str]:
         own_bucket.rename(unmounted)
         first.start()
         produce(servers, "unverified", range(22, 25))
-        wait_until(lambda: "reported" in held_topics(servers), "the gap is not reported")
+        wait_until(lambda: "reported" in held_topics(servers), "a report of the gap")
         cluster.stop()
         damage_and_repair(first, "announced")
         shutil.copytree(unmounted, own_bucket, dirs_exist_ok=True)

@@ -14,7 +14,7 @@ from tests.released.contents_2 import command, records
 from tests.released.contents_7 import first_partition
 from tests.released.held_records import DAMAGED_RECORD, held_topics, segments_with_record, value_of
 from tests.support.releases import unpack
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 HERE = Path(__file__).parent
 
@@ -35,18 +35,21 @@ def test_held_records_stay_until_another_copy_is_seen(archive, tmp_path):
             node.launch()
         for node in (first, third):
             node.wait_until_ready()
-        wait_until(lambda: held_topics(servers) == ["reported", "announced", "moving"], "the holds are not found", 1)
+        wait_until(lambda: held_topics(servers) == ["reported", "announced", "moving"], "the holds", 1)
 
         second.start()
-        wait_until(lambda: held_topics(servers) == ["moving", "left"], "node 2 has not filled the gaps", 1)
+        wait_until(lambda: held_topics(servers) == ["moving", "left"], "node 2 to fill the gaps", 1)
         assert segments_with_record(second, "left", 0)
 
         shutil.copytree(tmp_path / held_records.OWN_BUCKET, tmp_path / held_records.SHARED_BUCKET, dirs_exist_ok=True)
         admin = AdminClient({"bootstrap.servers": servers})
-        wait_until(lambda: first_partition(admin, "moving").replicas == [3], "the move has not ended")
-        wait_until(lambda: not held_topics(servers), "records are still held", 1)
+        wait_until(lambda: first_partition(admin, "moving").replicas == [3], "the end of the move")
+        wait_until(lambda: not held_topics(servers), "the end of all holds", 1)
         for topic in held_records.REPAIRED_TOPICS:
-            wait_until(lambda topic=topic: segments_with_record(first, topic, DAMAGED_RECORD), f"{topic} has a gap")
+            wait_until(
+                lambda topic=topic: segments_with_record(first, topic, DAMAGED_RECORD),
+                f"the records of the gap in {topic}",
+            )
         for topic, count in held_records.RECORD_COUNTS.items():
             values = [value for _, _, value in records(servers, topic)]
             assert values == [value_of(topic, number) for number in range(count)]

@@ -12,7 +12,7 @@ from odradek.io.testing import Broker
 from tests.docs.scenarios.records import AWKWARD, read, write
 from tests.support.mirroring import TIMEOUT_S, MirrorProcess
 from tests.support.releases import running
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 SMALL = {"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1"}
 GUARDED = {"cleanup.policy": "compact,delete", "delete.retention.ms": "172800000", "min.compaction.lag.ms": "3600000"}

@@ -10,7 +10,7 @@ from confluent_kafka import Consumer
 
 from odradek.io.testing import SERVE, Broker
 from tests.support.releases import earlier
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 
 @pytest.mark.parametrize("old_part", ["node", "commands"])
@@ -27,7 +27,7 @@ def test_commands_and_nodes_of_different_releases_exchange_history_and_state(tmp
         output_of("topic", "create", "t")
         consumer = Consumer({"bootstrap.servers": broker.bootstrap_servers, "group.id": "g"})
         consumer.subscribe(["t"])
-        wait_until(lambda: consumer.poll(0.1) or consumer.assignment(), "the consumer gets no partition")
+        wait_until(lambda: consumer.poll(0.1) or consumer.assignment(), "an assignment")
         consumer.close()
 
         assert "member joined" in output_of("group", "explain", "g")

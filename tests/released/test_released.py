@@ -20,7 +20,7 @@ from odradek.io.testing import Broker, BrokerFailed, Cluster
 from tests.released import contents, contents_2, contents_3, contents_4, contents_5, contents_6, contents_7, contents_8
 from tests.released.make import BACKUP, RELEASE, keep_single_node
 from tests.support.releases import earlier, unpack
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 HERE = Path(__file__).parent
 FORMATS = sorted(HERE.glob("format-*"))
@@ -66,7 +66,7 @@ def upgrade(running: Broker | Cluster) -> None:
         def levels() -> dict[str, int]:
             return {feature.name: feature.level for feature in describe_cluster(client).features}
 
-        wait_until(lambda: levels().get("transaction.version") == 2, "transaction.version is not raised")
+        wait_until(lambda: levels().get("transaction.version") == 2, "transaction.version 2")
 
 
 def nodes(of: Broker | Cluster) -> tuple[Broker, ...]:

@@ -17,8 +17,8 @@ from odradek.io.testing import Broker, Cluster
 from tests.support.audited import AUDITING
 from tests.support.exchanges import creation
 from tests.support.pki import Authority
-from tests.support.scraping import wait_until
 from tests.support.secured import SETTINGS
+from tests.support.waiting import wait_until
 
 SASL = {
     "listeners": "SASL_PLAINTEXT://127.0.0.1:0",

@@ -1,7 +1,6 @@
 """A cluster that gets TLS among its nodes while it runs."""
 
 import threading
-import time
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
@@ -12,16 +11,10 @@ from odradek.io.client.admin.topics import create_topics
 from odradek.io.testing import Cluster, held_port
 from tests.security.outside import PATIENCE_S
 from tests.support.pki import Authority
+from tests.support.waiting import wait_until
 
 PROTOCOLS = "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SSL:SSL,QUORUM:SSL"
 RECORDS_MAX = 20_000
-
-
-def wait_for(condition):
-    by = time.monotonic() + PATIENCE_S
-    while not condition():
-        assert time.monotonic() < by
-        time.sleep(0.05)
 
 
 @contextmanager
@@ -53,7 +46,7 @@ def traffic(topic, settings):
         done.set()
         thread.join()
     assert (producer.flush(PATIENCE_S), set(outcomes)) == (0, {None})
-    wait_for(take)
+    wait_until(take, "all records")
     consumer.close()
     assert sorted(read) == list(range(len(outcomes)))
 
@@ -89,8 +82,9 @@ class Moving:
             }
             node.restart()
             with Client(node.bootstrap_servers, security=security) as client:
-                wait_for(
-                    lambda: all(len(p.isr) == 3 for t in client.cluster(None).topics.values() for p in t.partitions)
+                wait_until(
+                    lambda: all(len(p.isr) == 3 for t in client.cluster(None).topics.values() for p in t.partitions),
+                    "full ISRs",
                 )
 
     @contextmanager
@@ -98,7 +92,10 @@ class Moving:
         """Wait until both listeners with TLS of these nodes have taken the files that the block writes."""
         wanted = {node: node.log().count("certificates renewed") + 2 for node in nodes}
         yield
-        wait_for(lambda: all(node.log().count("certificates renewed") >= wanted[node] for node in nodes))
+        wait_until(
+            lambda: all(node.log().count("certificates renewed") >= wanted[node] for node in nodes),
+            "the renewal of the certificates",
+        )
 
 
 def test_a_cluster_under_load_moves_to_tls_and_to_another_issuer_without_a_failed_operation(tmp_path):

@@ -17,6 +17,7 @@ from odradek.core.wire.produce import PartitionProduceData, ProduceRequest, Topi
 from odradek.core.wire.topics import CreatableTopic, CreateTopicsRequest
 from odradek.io.broker.warning_rate import WARNINGS_MAX
 from tests.security.outside import ALIVE, Peer, request, resident
+from tests.support.waiting import wait_until
 
 KIB, MIB = 1 << 10, 1 << 20
 FRAME_MAX = 1_000_000
@@ -25,15 +26,6 @@ PRODUCE, FETCH, LIST_OFFSETS, METADATA, API_VERSIONS, CREATE_TOPICS = 0, 1, 2, 3
 
 def size_of(size):
     return size.to_bytes(4, "big", signed=True)
-
-
-def settle(condition):
-    """Wait until it holds; a broker may need a moment to notice that a connection is gone."""
-    for _ in range(600):
-        if condition():
-            return True
-        time.sleep(0.05)
-    return False
 
 
 # Row 1, CVE-2022-34917 ------------------------------------------------------------------------------------------------
@@ -201,11 +193,14 @@ def test_a_flood_of_connections_is_bounded_and_those_before_it_are_served(attack
     flood = [socket.create_connection((broker.host, broker.port)) for _ in range(200)]
     assert healthy.is_served()
 
-    assert settle(lambda: healthy.is_served() and sum(is_open(sock) for sock in flood) == 19)
-    assert settle(lambda: broker.log().count("too many") == WARNINGS_MAX)
+    wait_until(
+        lambda: healthy.is_served() and sum(is_open(sock) for sock in flood) == 19,
+        "the closing of the surplus connections",
+    )
+    wait_until(lambda: broker.log().count("too many") == WARNINGS_MAX, "the warnings")
     for sock in flood:
         sock.close()
-    assert settle(lambda: Peer(broker).is_served())
+    wait_until(lambda: Peer(broker).is_served(), "room for a new connection")
 
 
 def test_connections_that_come_and_go_leave_no_memory_behind(attacked):

@@ -22,7 +22,7 @@ from odradek.io.testing import Broker, BrokerFailed
 from tests.security.outside import ALIVE, PATIENCE_S, Peer, request, resident
 from tests.support.exchanges import batch, creation, fetched, fetching, produced, production, values
 from tests.support.pki import Authority
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 LISTENER = {"listeners": "SSL://127.0.0.1:0"}
 
@@ -47,10 +47,7 @@ def connect(broker, ca):
 
 
 def logged(broker, text):
-    by = time.monotonic() + PATIENCE_S
-    while text not in broker.log():
-        assert time.monotonic() < by, broker.log()
-        time.sleep(0.02)
+    wait_until(lambda: text in broker.log(), f"{text!r} in the log", 0.02, details=broker.log)
     return broker.log().count(text)
 
 
@@ -108,7 +105,7 @@ def test_a_peer_that_closes_during_its_handshake_gets_a_warning_only_if_it_keeps
         logged(node, "as it does when it stops")
         assert "WARNING TLS handshake failed" not in node.log()
 
-        wait_until(lambda: "WARNING TLS handshake failed" in begin_and_close(), "no warning")
+        wait_until(lambda: "WARNING TLS handshake failed" in begin_and_close(), "a warning")
         assert "keeps closing" in node.log()
 
 

@@ -4,19 +4,19 @@ import json
 import secrets
 import ssl
 import subprocess
-import time
 import urllib.request
-from collections.abc import Callable
-from contextlib import suppress
 
 from tests.shipping.containers import END_WITH_PARENT, Network
 from tests.shipping.programs import CommandFailed, output_of, program
 from tests.support.pki import Authority
+from tests.support.waiting import wait_until
 
 SERVER = "https://127.0.0.1:6443"
 ETCD = "http://127.0.0.1:2379"
 CONTROLLERS = "statefulset,deployment,replicaset,job,disruption,serviceaccount,garbagecollector"
 WAIT_S = 400
+POD_WAIT = {"pause_s": 0.25, "ignoring": (OSError, CommandFailed), "bound_s": WAIT_S}
+"""The options of `wait_until` for containers, which start slowly.  Until then, requests and commands fail."""
 
 
 class ControlPlane:
@@ -40,7 +40,9 @@ class ControlPlane:
             *(f"--service-account-key-file={key_pair}", f"--service-account-signing-key-file={key_pair}"),
             f"--service-account-issuer={SERVER}",
         )
-        wait_for(lambda: self.request("GET", "/api/v1/namespaces/default/services/kubernetes"), "the API server")
+        wait_until(
+            lambda: self.request("GET", "/api/v1/namespaces/default/services/kubernetes"), "the API server", **POD_WAIT
+        )
         self._start(
             "kube-controller-manager",
             *("--kubeconfig=kubeconfig", f"--controllers={CONTROLLERS}", "--leader-elect=false", "--secure-port=0"),
@@ -75,14 +77,3 @@ class ControlPlane:
         """Run helm or kubectl.  They know of no other cluster."""
         home = self.network.home
         return output_of(program(name), *arguments, input=stdin, env={"HOME": home, "KUBECONFIG": home / "kubeconfig"})
-
-
-def wait_for(condition: Callable[[], object], what: str) -> None:
-    """Poll until the condition holds.  An error of the network, of HTTP or of a command counts as false."""
-    deadline = time.monotonic() + WAIT_S
-    while time.monotonic() < deadline:
-        with suppress(OSError, CommandFailed):
-            if condition():
-                return
-        time.sleep(0.25)
-    raise TimeoutError(what)

@@ -8,8 +8,9 @@ from contextlib import contextmanager
 from pathlib import Path
 from uuid import uuid4
 
-from tests.shipping.control_plane import wait_for
+from tests.shipping.control_plane import POD_WAIT
 from tests.shipping.release import Release
+from tests.support.waiting import wait_until
 
 TOPIC = "load"
 
@@ -26,7 +27,7 @@ def under_load(release: Release, settings: dict[str, str], change: str) -> Itera
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
     with open(log_path, "w") as log, subprocess.Popen(command, stderr=log, **pipes) as writer:
         try:
-            wait_for(lambda: "delivered" in log_path.read_text(), "the first write")
+            wait_until(lambda: "delivered" in log_path.read_text(), "the first write", **POD_WAIT)
             yield log_path
             assert writer.poll() is None
             outcome = json.loads(writer.communicate(timeout=200)[0])

@@ -5,9 +5,10 @@ from pathlib import Path
 
 from odradek.core.types import VERSION
 from tests.shipping import images
-from tests.shipping.control_plane import ControlPlane, wait_for
+from tests.shipping.control_plane import POD_WAIT, ControlPlane
 from tests.shipping.kubelet import Kubelet
 from tests.shipping.programs import CHART
+from tests.support.waiting import wait_until
 
 
 class Release:
@@ -20,7 +21,11 @@ class Release:
         self.images = {f"odradek:{VERSION}": images.present()}
         labels = {"pod-security.kubernetes.io/enforce": "restricted"}
         plane.request("POST", "/api/v1/namespaces", {"metadata": {"name": namespace, "labels": labels}})
-        wait_for(lambda: plane.request("GET", f"/api/v1/namespaces/{namespace}/serviceaccounts/default"), "controllers")
+        wait_until(
+            lambda: plane.request("GET", f"/api/v1/namespaces/{namespace}/serviceaccounts/default"),
+            "controllers",
+            **POD_WAIT,
+        )
         self.kubelet = Kubelet(plane, namespace, self.images, dns_lag_s)
 
     def close(self) -> None:
@@ -40,7 +45,7 @@ class Release:
         """Install or upgrade the release, and wait until all its pods are up to date and ready, or have finished."""
         options = (f"--namespace={self.namespace}", "--values=-")
         self.plane.run("helm", "upgrade", "--install", "odradek", chart, *options, stdin=json.dumps(values))
-        wait_for(self.is_rolled_out, "the pods of the release")
+        wait_until(self.is_rolled_out, "the pods of the release", **POD_WAIT)
 
     def is_rolled_out(self) -> bool:
         self.kubelet.check()

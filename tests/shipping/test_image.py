@@ -6,8 +6,9 @@ import pytest
 
 from tests.shipping import images
 from tests.shipping.containers import Container, private_network
-from tests.shipping.control_plane import wait_for
+from tests.shipping.control_plane import POD_WAIT
 from tests.shipping.programs import output_of
+from tests.support.waiting import wait_until
 
 BITNAMI = {
     "KAFKA_CFG_NODE_ID": "0",
@@ -29,7 +30,9 @@ def start(tmp_path):
     def started(*command, **options):
         container = Container(network, image, command, **options)
         network.publish([(container.address, f"{container.hostname} kafka")])
-        wait_for(lambda: "Kafka Server started" in container.log() or container.process.poll(), "the node")
+        wait_until(
+            lambda: "Kafka Server started" in container.log() or container.process.poll(), "the node", **POD_WAIT
+        )
         assert container.process.poll() is None, container.log()
         return container
 

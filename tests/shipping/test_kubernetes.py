@@ -16,7 +16,7 @@ from confluent_kafka import Producer
 from odradek.core.types import VERSION
 from tests.shipping import images
 from tests.shipping.containers import HOST, private_network
-from tests.shipping.control_plane import ControlPlane, wait_for
+from tests.shipping.control_plane import POD_WAIT, ControlPlane
 from tests.shipping.kubelet import port_number
 from tests.shipping.load import TOPIC, under_load
 from tests.shipping.programs import ROOT, CommandFailed, output_of, program
@@ -24,6 +24,7 @@ from tests.shipping.release import Release
 from tests.support import seaweed
 from tests.support.pki import Authority
 from tests.support.releases import unpack
+from tests.support.waiting import wait_until
 
 PASSWORDS = {"admin": "a,b]c$(HOME)'\\@:/%ü\n", "shop": 'with "quotes"', "writer": "constant"}
 RELEASED = ROOT / "tests/released/format-8"
@@ -53,7 +54,7 @@ def test_a_node_without_a_volume_has_its_topics_again_when_it_is_ready(plane):
         release.apply({"persistence": {"enabled": False}, "topics": [{"name": "orders", "partitions": 2}]})
         release.kubelet.events.clear()
         release.evict("odradek-0")
-        wait_for(lambda: ("odradek-0", "ready") in release.kubelet.events, "the new pod")
+        wait_until(lambda: ("odradek-0", "ready") in release.kubelet.events, "the new pod", **POD_WAIT)
 
         assert len(json_lines(release.odradek("partition", "list", "orders", "--json", "-b", "localhost:19092"))) == 2
 
@@ -148,8 +149,12 @@ class SecuredRelease(Release):
     def wait_for_web_servers(self, subject):
         """Wait until a user can register a schema, and the console shows it."""
         schema = ("--json", json.dumps({"schema": '"string"'}))
-        wait_for(lambda: self.curl("shop", "registry", f"/subjects/{subject}/versions", *schema), "the registry")
-        wait_for(lambda: subject in self.curl("admin", "console", "/schemas"), "the subject in the console")
+        wait_until(
+            lambda: self.curl("shop", "registry", f"/subjects/{subject}/versions", *schema), "the registry", **POD_WAIT
+        )
+        wait_until(
+            lambda: subject in self.curl("admin", "console", "/schemas"), "the subject in the console", **POD_WAIT
+        )
 
 
 @pytest.fixture(scope="module", params=[1, 3], ids="from-{}".format)
@@ -210,9 +215,17 @@ def test_new_passwords_and_a_certificate_of_a_new_authority_apply_without_a_rest
         )
 
         secured.wait_for_web_servers("renewed-value")
-        wait_for(lambda: all("certificates renewed" in secured.kubelet.containers[node].log() for node in NODES), "TLS")
-        wait_for(lambda: list_brokers("odradek-1", "-Xsasl.username=shop", "-Xsasl.password=new"), "the user's login")
-        wait_for(lambda: all(map(list_brokers, NODES)), "the admin's login")
+        wait_until(
+            lambda: all("certificates renewed" in secured.kubelet.containers[node].log() for node in NODES),
+            "TLS",
+            **POD_WAIT,
+        )
+        wait_until(
+            lambda: list_brokers("odradek-1", "-Xsasl.username=shop", "-Xsasl.password=new"),
+            "the user's login",
+            **POD_WAIT,
+        )
+        wait_until(lambda: all(map(list_brokers, NODES)), "the admin's login", **POD_WAIT)
 
     with pytest.raises(CommandFailed, match="invalid user name or password"):
         list_brokers("odradek-0", f"-Xsasl.password={PASSWORDS['admin'].strip()}")
@@ -246,7 +259,11 @@ def test_the_console_shows_the_registry_and_both_require_a_login(secured):
 def test_records_reach_the_bucket(secured):
     secured.odradek("produce", "old", stdin="tea\n")
 
-    wait_for(lambda: json_lines(secured.odradek("topic", "size", "old", "--json"))[0]["remote_bytes"], "the upload")
+    wait_until(
+        lambda: json_lines(secured.odradek("topic", "size", "old", "--json"))[0]["remote_bytes"],
+        "the upload",
+        **POD_WAIT,
+    )
 
 
 def test_the_scrape_targets_serve_metrics(secured):
@@ -265,13 +282,19 @@ def test_the_scrape_targets_serve_metrics(secured):
 
 
 def test_only_one_node_is_evicted_at_a_time_and_it_returns_although_its_volume_is_lost(secured):
-    wait_for(lambda: secured.items("policy", "poddisruptionbudgets")[0]["status"]["disruptionsAllowed"], "the budget")
+    wait_until(
+        lambda: secured.items("policy", "poddisruptionbudgets")[0]["status"]["disruptionsAllowed"],
+        "the budget",
+        **POD_WAIT,
+    )
     secured.kubelet.lost_claims.add("data-odradek-0")
     with secured.under_load("a lost volume"):
         secured.evict("odradek-0")
 
         with pytest.raises(HTTPError, match="429"):
             secured.evict("odradek-2")
-        wait_for(lambda: ("odradek-0", "ready") in secured.kubelet.events, "the evicted node")
-        wait_for(lambda: not secured.odradek("partition", "list", "--under-replicated", "--json"), "all replicas")
+        wait_until(lambda: ("odradek-0", "ready") in secured.kubelet.events, "the evicted node", **POD_WAIT)
+        wait_until(
+            lambda: not secured.odradek("partition", "list", "--under-replicated", "--json"), "all replicas", **POD_WAIT
+        )
     assert "first" in secured.odradek("consume", TOPIC, "-e").split()

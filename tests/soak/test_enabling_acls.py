@@ -8,7 +8,7 @@ from confluent_kafka import Consumer, Producer
 
 from tests.docs.examples import Page
 from tests.docs.markdown import ROOT, blocks
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 NODES = (1, 2, 3)
 SETTINGS = """\
@@ -69,7 +69,7 @@ class NodesWithLogins:
 
     def _wait_until_in_sync(self, started):
         outputs = [self._page.session.directory / f"{node}.out" for node in started]
-        wait_until(lambda: all("ready" in output.read_text() for output in outputs), "a node is not ready")
+        wait_until(lambda: all("ready" in output.read_text() for output in outputs), "all nodes to be ready")
         self._page.shell("odradek cluster health --wait")
 
 
@@ -105,7 +105,7 @@ class SteadyApplications:
     def check(self):
         """Check that every record so far and the next one arrive, and that neither application was refused."""
         wanted = set(range(self._sent + 2))
-        wait_until(lambda: self._errors or wanted <= self._received, "records do not arrive")
+        wait_until(lambda: self._errors or wanted <= self._received, "the records")
         assert self._errors == []
 
     def _run(self):

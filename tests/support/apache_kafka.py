@@ -7,7 +7,6 @@ import shutil
 import signal
 import subprocess
 import tempfile
-import time
 from collections.abc import Mapping
 from pathlib import Path
 
@@ -16,9 +15,9 @@ from odradek.io.client import Client
 from odradek.io.testing import held_port
 from tests.support.jvm import POMS, QUICK_START, jars, java
 from tests.support.peers import cached
+from tests.support.waiting import wait_until
 
 CLUSTER_ID = "AAAAAAAAAAAAAAAAAAAABw"
-READY_TIMEOUT_S = 120
 STOP_TIMEOUT_S = 300
 TOOL_TIMEOUT_S = 120
 READY = "Kafka Server started"
@@ -141,14 +140,14 @@ class ApacheKafka:
         command = java(self.class_path, self.main, file, flags=(*archive, *self.flags), quick=self._quick)
         with open(self.home / "log", "wb") as log:
             self._process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-        deadline = time.monotonic() + READY_TIMEOUT_S
-        while READY not in self.log():
-            assert self._process.poll() is None and time.monotonic() < deadline, self.log()[-4000:]
-            time.sleep(0.1)
+
+        def is_ready() -> bool:
+            assert self._process.poll() is None, self.log()[-4000:]
+            return READY in self.log()
+
+        wait_until(is_ready, "the start of Kafka", details=lambda: self.log()[-4000:])
         with Client(self.bootstrap_servers) as client:
-            while not client.nodes():
-                assert time.monotonic() < deadline, "Kafka does not list itself"
-                time.sleep(0.05)
+            wait_until(client.nodes, "Kafka to list itself", 0.05)
 
 
 def class_archive_flags() -> tuple[str, ...]:

@@ -1,13 +1,12 @@
 """Scenarios for `odradek apply` that any Kafka with an authorizer must pass."""
 
 import json
-import time
 
 import yaml
 
 from odradek.io.cli.commands import main
+from tests.support.waiting import wait_until
 
-LAG_S_MAX = 60
 AUTHORIZER = {
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "super.users": "User:ANONYMOUS",
@@ -29,10 +28,7 @@ def check_applying(brokers, directory, capfd):
         return code, {(row["resource"], row["property"]) for row in rows if row["result"] in ("differs", "failed")}
 
     def wait_for(expected):
-        deadline = time.monotonic() + LAG_S_MAX
-        while (outcome := apply()) != expected:
-            assert time.monotonic() < deadline, outcome
-            time.sleep(0.1)
+        wait_until(apply, f"the outcome {expected}", accept=lambda outcome: outcome == expected)
 
     (directory / "password").write_text("secret\n")
     configs = {"retention.ms": "3d", "cleanup.policy": "compact, delete", "min.cleanable.dirty.ratio": ".50"}
@@ -137,10 +133,13 @@ class Operator:
 
     def wait_for(self, expected, action, *arguments):
         """Wait until several runs in a row, which may reach different brokers, give the expected outcome."""
-        deadline = time.monotonic() + LAG_S_MAX
-        while (outcomes := [action(*arguments) for _ in range(2)]) != [expected] * 2:
-            assert time.monotonic() < deadline, (outcomes, self.errors)
-            time.sleep(0.2)
+        wait_until(
+            lambda: [action(*arguments) for _ in range(2)],
+            f"the outcome {expected}",
+            0.2,
+            accept=lambda outcomes: outcomes == [expected] * 2,
+            details=lambda: self.errors,
+        )
 
     def execute(self, text, *options):
         """Run the preview and then the changes, and check that they agree. Returns what was changed."""

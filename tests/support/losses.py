@@ -8,7 +8,7 @@ from pathlib import Path
 from odradek.core.log.losses import LOSSES_FILE
 from odradek.io.testing import Cluster
 from tests.docs.scenarios.records import AWKWARD, write
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 SHORT_SESSIONS = {"broker.session.timeout.ms": "3000", "broker.heartbeat.interval.ms": "300"}
 
@@ -22,7 +22,7 @@ def run_command(cluster: Cluster, *words: str) -> str:
         results.append(subprocess.run(command, capture_output=True, text=True, timeout=120, check=False))
         return results[-1].returncode == 0
 
-    wait_until(succeeds, f"{words} fails")
+    wait_until(succeeds, f"{words} to succeed")
     return results[-1].stdout
 
 
@@ -39,4 +39,4 @@ def cut_after_an_election(cluster: Cluster) -> None:
     third.start()
     run_command(cluster, "partition", "elect", "--unclean", "events:0")
     second.start()
-    wait_until(Path(second.data_dir, LOSSES_FILE).exists, "node 2 records no loss")
+    wait_until(Path(second.data_dir, LOSSES_FILE).exists, "node 2 to record a loss")

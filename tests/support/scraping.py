@@ -1,11 +1,8 @@
 """Reads the HTTP pages of a process on this machine; metrics are parsed by Prometheus's own Python client."""
 
 import re
-import time
-from collections.abc import Callable
-from contextlib import closing, suppress
+from contextlib import closing
 from http.client import HTTPConnection
-from typing import Any
 
 from prometheus_client.parser import text_string_to_metric_families
 
@@ -43,15 +40,3 @@ def scrape(port: int, timeout_s: float = WAIT_S_MAX) -> dict[str, float]:
     if status != 200:
         raise ValueError(f"status {status}: {page}")
     return parsed(page)
-
-
-def wait_until(holds: Callable[[], Any], what: str, pause_s: float = 0.1) -> None:
-    """Poll until a condition holds, or raise TimeoutError. A connection error counts as false, because the server may
-    not listen yet."""
-    end = time.monotonic() + WAIT_S_MAX
-    while time.monotonic() < end:
-        with suppress(ConnectionError):
-            if holds():
-                return
-        time.sleep(pause_s)
-    raise TimeoutError(what)

@@ -17,8 +17,8 @@ from syslog import LOG_WARNING
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
 from tests.bench.versus.crowd import Load
+from tests.support.waiting import wait_until
 
-WAIT_S_MAX = 120
 FROZEN_MS_MAX = 300_000
 """The longest timeout that librdkafka accepts for a request. A fetch stays in flight while other brokers run."""
 
@@ -94,15 +94,12 @@ class RealClients:
             self.delays_s.append(time.monotonic() - created)
 
     def _wait_for_all_records(self) -> None:
-        self._wait_until(lambda: not any(producer.flush(0) for producer in self.producers))
-        self._wait_until(lambda: len(self.delays_s) == self.sent * self.load.groups)
-
-    def _wait_until(self, condition: Callable[[], bool]) -> None:
-        deadline = time.monotonic() + WAIT_S_MAX
-        while not condition():
+        def have_all_arrived() -> bool:
             assert all(thread.is_alive() for thread in self.consumer_threads), "a consumer has failed"
-            assert time.monotonic() < deadline, f"records are still missing after {WAIT_S_MAX} s"
-            time.sleep(0.005)
+            return len(self.delays_s) == self.sent * self.load.groups
+
+        wait_until(lambda: not any(producer.flush(0) for producer in self.producers), "the acknowledgements", 0.005)
+        wait_until(have_all_arrived, "all records", 0.005)
 
 
 def _in_thread(function: Callable[[int], None], argument: int) -> threading.Thread:

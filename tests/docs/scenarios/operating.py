@@ -15,7 +15,7 @@ from tests.docs.scenarios.records import AWKWARD, read, values, write, write_unt
 from tests.support.losses import SHORT_SESSIONS, cut_after_an_election
 from tests.support.node_errors import expect_errors
 from tests.support.releases import MADE_UP
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 HEALTH_AFTER_A_DISK_FAULT = "odradek cluster health --ignore machine-fault --wait"
 """A lost or damaged disk is reported for a minute, also after its replicas are in sync again."""
@@ -359,7 +359,7 @@ def disk_full(page):
         acknowledged.extend(write_until_refused(cluster.bootstrap_servers, "events"))
         return "disk-full" in page.shell("odradek cluster health || true")
 
-    wait_until(fills_a_disk, "no disk is full")
+    wait_until(fills_a_disk, "a full disk")
 
     page.run("Find what takes the space")
     page.lines("odradek topic alter")  # Too early, and of no use now.
@@ -452,7 +452,7 @@ def _damage_in_a_cluster(page):
     assert values(broker, "orders") == acknowledged[:100]
     write(broker, "orders", [{"value": value} for value in acknowledged[100:]])
     assert "HEALTHY" in page.run("Wait for the copy")
-    wait_until(lambda: _has_all(directory / f"data{leader}", acknowledged), "the damaged replica is not copied")
+    wait_until(lambda: _has_all(directory / f"data{leader}", acknowledged), "a new copy of the damaged replica")
 
     page.shell("kill ${pids[3]}; wait ${pids[3]}")
     assert _overwrite(directory / "data3", b"orders")
@@ -462,7 +462,7 @@ def _damage_in_a_cluster(page):
     page.shell("odradek log repair data3 --execute || true")  # The step for a single node.
     assert "HEALTHY" in page.run("An empty directory")
     assert _has_all(directory / "data3.damaged", acknowledged)
-    wait_until(lambda: _has_all(directory / "data3", acknowledged), "the empty directory is not filled")
+    wait_until(lambda: _has_all(directory / "data3", acknowledged), "the records in the empty directory")
     assert values(broker, "orders") == acknowledged
 
 

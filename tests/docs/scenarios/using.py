@@ -8,7 +8,7 @@ from tests.docs.examples import PAUSE_S
 from tests.docs.scenarios.records import AWKWARD, read, values, write
 from tests.sim.testing.databases.cases import require
 from tests.support.lake import catalog_properties, configured
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 DAY_MS = 86_400_000
 
@@ -44,7 +44,7 @@ def retention(page):
 
     # The reader waits for the shorter retention before going on to remove it.
     page.step()
-    wait_until(lambda: page.shell("odradek consume events -e") == "", "the old record stays", PAUSE_S)
+    wait_until(lambda: page.shell("odradek consume events -e") == "", "the deletion of the old record", PAUSE_S)
     page.step()
     write(broker, "events", [{"value": b"new"}])
     page.run()

@@ -13,25 +13,15 @@ Invariant: a test passes only if it has used every block of its entry.
 
 import re
 import shlex
-import time
 from pathlib import Path
 
 from tests.docs.markdown import ROOT, blocks
+from tests.support.waiting import wait_until
 
 PAGE = "docs/using/troubleshooting.md"
 BLOCKS = blocks((ROOT / PAGE).read_text("utf-8"))
 NODE = "node's log"
 SOURCES = ("Java", "librdkafka", NODE)
-PATIENCE_S = 90
-PAUSE_S = 0.1
-
-
-def until(attempt, complaint=lambda: "the attempt keeps failing"):
-    """Repeat an attempt until it returns a true value."""
-    deadline = time.monotonic() + PATIENCE_S
-    while not attempt():
-        assert time.monotonic() < deadline, complaint()
-        time.sleep(PAUSE_S)
 
 
 def has(text, quotation):
@@ -96,7 +86,7 @@ class Reader:
             return "\n".join(f"{source} lacks {words!r}:\n{printed(source)[-3000:]}" for source, words in missing())
 
         self.client.printed = ""
-        until(has_appeared, complaint)
+        wait_until(has_appeared, "the quoted errors", details=complaint)
 
     def confirms(self, settings=None):
         """Run the commands of the next `console` block. `client.properties` has the application's settings."""
@@ -113,18 +103,12 @@ class Reader:
 
     def succeeds(self, attempt):
         """Repeat an attempt of the client until it succeeds."""
-        until(attempt, lambda: f"the client keeps failing:\n{self.client.printed[-3000:]}")
+        wait_until(attempt, "the client to succeed", details=lambda: self.client.printed[-3000:])
 
     def _repeat(self, command, is_expected):
         program, *arguments = shlex.split(command, comments=True)
         assert program == "odradek", command
-        outcomes = []
-
-        def attempt():
-            outcomes.append(self.odradek(*arguments))
-            return is_expected(outcomes[-1])
-
-        until(attempt, lambda: f"`{command}` printed:\n{outcomes[-1].out}{outcomes[-1].err}")
+        wait_until(lambda: self.odradek(*arguments), f"the output of `{command}`", accept=is_expected)
 
     def _next(self, language):
         block = self.blocks_left.pop(0)

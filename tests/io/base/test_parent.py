@@ -14,7 +14,7 @@ from contextlib import contextmanager, suppress
 import pytest
 
 from odradek.io.base import parent
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 FLAG = "--exit-with-parent"
 HAS_PROC = os.path.exists("/proc/self/stat")
@@ -70,7 +70,7 @@ def chain(folder, kinds, *, waits=False):
     command = [sys.executable, "-S", "link.py", "0"]
     with subprocess.Popen(command, cwd=folder, env=variables, start_new_session=True, **streams) as first:
         try:
-            wait_until((folder / (f"pid-{len(kinds)}" if waits else "watching")).exists, "the chain runs")
+            wait_until((folder / (f"pid-{len(kinds)}" if waits else "watching")).exists, "the start of the chain")
             yield [int((folder / f"pid-{number}").read_text()) for number in range(len(kinds) + 1)]
         finally:
             with suppress(ProcessLookupError, PermissionError):

@@ -2,7 +2,6 @@
 
 import errno
 import os
-import time
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
@@ -19,6 +18,7 @@ from odradek.io.base.system import system
 from odradek.io.broker import cleaning, cleaning_worker
 from odradek.io.broker.cleaning_worker import perform
 from tests.support.compacting import Passes, job_over, keyed
+from tests.support.waiting import wait_until
 
 PATIENCE_S = 120
 
@@ -44,15 +44,7 @@ class Directory:
 
     def slow_worker(self) -> Any:
         self.cleaning.begin(Clean(self.job._replace(bytes_per_second=1), "slow"))
-        return until(lambda: self.cleaning.process)
-
-
-def until(look: Any) -> Any:
-    deadline = time.monotonic() + PATIENCE_S
-    while not (found := look()):
-        assert time.monotonic() < deadline
-        time.sleep(0.01)
-    return found
+        return wait_until(lambda: self.cleaning.process, "the start of the worker", 0.01)
 
 
 @pytest.fixture
@@ -72,7 +64,7 @@ def test_a_killed_worker_costs_only_its_job_and_an_idle_one_ends(directory: Dire
     directory.cleaning.begin(Clean(directory.job, "again"))
     assert directory.completion() == Done("again", directory.model.run())
     assert directory.files == directory.model.files
-    until(lambda: directory.cleaning.process is None)
+    wait_until(lambda: directory.cleaning.process is None, "the end of the worker", 0.01)
 
 
 def test_a_job_can_be_stopped(directory: Directory) -> None:

@@ -14,7 +14,7 @@ from odradek.core.log.marker import MARKER, open_marker
 from odradek.io.base.system import system
 from odradek.io.broker.disk import Disk
 from odradek.io.broker.syncing import EARLY_START_BYTES, FREED_BYTES, PIECE_BYTES, SYNCS_AT_ONCE
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 
 class Bench:

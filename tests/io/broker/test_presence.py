@@ -13,7 +13,7 @@ from odradek.core.log.marker import FAILURE_MARKER, MARKER
 from odradek.io.broker import presence
 from odradek.io.testing import Broker
 from tests.io.broker.test_disk import Bench
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 FOLDER = f"{'ab' * 16}-0"
 SEGMENT = f"{FOLDER}/{0:020}.log"
@@ -120,6 +120,6 @@ def test_an_idle_node_stops_when_its_journal_is_removed():
     with Broker() as broker:
         shutil.rmtree(Path(broker.data_dir, "journal"))
 
-        wait_until(lambda: broker.exit_code is not None, "the node stops")
+        wait_until(lambda: broker.exit_code is not None, "the node to stop")
         assert (broker.exit_code, "files of the data directory are gone" in broker.log()) == (1, True)
         broker.kill()

@@ -16,7 +16,7 @@ from odradek.io.broker import disk_operations
 from odradek.io.broker.disk import Disk
 from odradek.io.broker.reading import THREADS_MAX, THREADS_PER_FILE
 from tests.io.broker.toy_node import ToyNode, reply
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 OLD = Random(1).randbytes(1 << 20)
 

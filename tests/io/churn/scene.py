@@ -3,7 +3,6 @@
 import json
 import shlex
 import threading
-import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from enum import Enum
@@ -24,8 +23,9 @@ from odradek.io.web.console.options import Options
 from odradek.io.web.console.watch import Watch
 from odradek.io.web.site import Site, bound
 from tests.io.round_trips.counting import UNCOUNTED_THREADS
-from tests.io.web.console.console_scene import WAIT_S, ask, record
+from tests.io.web.console.console_scene import ask, record
 from tests.support.patches import patch_for_own_threads
+from tests.support.waiting import wait_until
 
 KEPT, CHURNED = "t-kept", "t-churned"
 STAYING, LEAVING, LEAVING_QUEUE = "g-staying", "g-leaving", "g-queue"
@@ -118,13 +118,14 @@ class Scene:
         return list(client.find_topics([CHURNED]).succeeded.values())
 
     def _await_brokers(self, name: str, partition_count: int) -> None:
-        deadline = time.monotonic() + WAIT_S
-        for broker in self._each_broker:
-            while (
-                sum(state.leader >= 0 for state in broker.metadata([name]).topics[name].partitions) != partition_count
-            ):
-                assert time.monotonic() < deadline, f"a broker does not learn of {name}"
-                time.sleep(0.002)
+        def count_leaders(broker: Client) -> int:
+            return sum(state.leader >= 0 for state in broker.metadata([name]).topics[name].partitions)
+
+        wait_until(
+            lambda: all(count_leaders(broker) == partition_count for broker in self._each_broker),
+            f"all brokers to learn of {name}",
+            0.002,
+        )
 
     def _create(self, name: str, partition_count: int) -> None:
         """All partitions are on one broker, so that a rebalance has work."""

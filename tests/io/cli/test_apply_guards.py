@@ -8,7 +8,7 @@ from odradek.io.client import Client
 from odradek.io.client.link import Link
 from odradek.io.testing import Broker, Cluster, held_port
 from tests.support.applying import AUTHORIZER
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 EVERYTHING = 'scope: {topics: ["*"], users: ["*"]}\n'
 PRUNE_ALL = ("--prune", "--allow-topic-deletion", "--allow-shorter-retention", "--execute")

@@ -8,13 +8,13 @@ import signal
 import socket
 import subprocess
 import sys
-import time
 
 import pytest
 
 from odradek.io.cli.operate.cluster import _status
 from odradek.io.client import Client
 from odradek.io.client.admin.cluster import Quorum, Replica
+from tests.support.waiting import wait_until
 
 NODES = 3
 
@@ -63,10 +63,10 @@ def test_a_cluster_that_a_script_started_in_the_background_obeys_sigint(tmp_path
     command = f"{sys.executable} -P -m odradek.io.main cluster dev -n 1 --base-port 0 >{out} 2>&1 & echo $!; wait $!"
     shell = subprocess.Popen(["sh", "-c", command], stdout=subprocess.PIPE, text=True)
     pid = int(shell.stdout.readline())
-    by = time.monotonic() + 60
-    while "ready" not in out.read_text() and time.monotonic() < by:
-        time.sleep(0.05)
-    os.kill(pid, signal.SIGINT)
+    try:
+        wait_until(lambda: "ready" in out.read_text(), "the start of the cluster", details=out.read_text)
+    finally:
+        os.kill(pid, signal.SIGINT)
 
     assert shell.wait(timeout=60) == 0, out.read_text()
     shell.stdout.close()

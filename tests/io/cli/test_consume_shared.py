@@ -23,7 +23,7 @@ from odradek.io.web.console.app import console
 from odradek.io.web.console.options import Options
 from odradek.io.web.site import Site, bound
 from tests.io.web.console import console_scene as scene
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 SETTINGS = {"offsets.topic.num.partitions": "1", "share.coordinator.state.topic.num.partitions": "1"}
 NUMBERS = count()

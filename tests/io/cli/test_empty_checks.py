@@ -9,7 +9,7 @@ from odradek.io.tools.check.report import CHECKS
 from odradek.io.web.registry.service import SchemaRegistry
 from tests.support.applying import AUTHORIZER
 from tests.support.mirroring import MirrorProcess
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 
 @pytest.fixture(scope="module")

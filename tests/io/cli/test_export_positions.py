@@ -11,7 +11,7 @@ from odradek.io.client import Client
 from odradek.io.testing import Broker
 from odradek.io.tools.sql.export import SOURCE, Export
 from odradek.io.tools.sql.positions import POSITIONS
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 REUSED = "Offsets were used again"
 
@@ -172,7 +172,7 @@ def test_compaction_of_the_last_record_is_no_alarm(scene, odradek, name):
     odradek.ok("topic", "alter", name, *(f"-c{setting}" for setting in settings))
     scene.write(3, time_ms=10_000)
     scene.write(4, time_ms=20_000)
-    wait_until(lambda: len(odradek.ok("consume", name, "-e").lines) == 4, "the topic is not compacted", 0.3)
+    wait_until(lambda: len(odradek.ok("consume", name, "-e").lines) == 4, "the compaction of the topic", 0.3)
 
     assert scene.export() == [1, 2, 3, 3, 4]
 

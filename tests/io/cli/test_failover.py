@@ -11,7 +11,7 @@ from odradek.io.client.admin.configs import SOURCES
 from odradek.io.client.admin.groups import commit, committed_offsets
 from odradek.io.client.admin.throttles import BROKER, RATES
 from odradek.io.client.producer import Producer
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 HERE = Place("on", 0)
 
@@ -36,7 +36,7 @@ def client(at_cluster, odradek):
         yield connected
     at_cluster.start()
     odradek.ok("topic", "delete", "on")
-    wait_until(lambda: all(map(reports_full_recovery, at_cluster.nodes)), "the cluster does not recover")
+    wait_until(lambda: all(map(reports_full_recovery, at_cluster.nodes)), "the cluster to recover")
 
 
 def test_records_and_offsets_go_to_who_leads_and_coordinates_now(client, at_cluster, odradek):
@@ -71,7 +71,7 @@ def test_a_partition_moves_away_from_a_node_that_is_gone_with_a_throttle(client,
     at_cluster.nodes[1].kill()
     for node in (at_cluster.nodes[0], at_cluster.nodes[2]):
         with Client(node.bootstrap_servers) as survivor:
-            wait_until(lambda: 2 not in survivor.nodes(), "node 2 is not fenced")
+            wait_until(lambda: 2 not in survivor.nodes(), "the fencing of node 2")
 
     moved = odradek.ok("partition", "reassign", "on:0=1,3", "--throttle", "10000000", "--wait")
 

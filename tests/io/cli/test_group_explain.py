@@ -17,7 +17,7 @@ from odradek.io.web.console.options import Options
 from odradek.io.web.console.pages import groups as groups_page
 from odradek.io.web.site import Site, bound
 from tests.io.web.console import console_scene as scene
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 QUICK = {"group.consumer.min.heartbeat.interval.ms": "100", "group.consumer.heartbeat.interval.ms": "100"}
 CLASSIC = {"heartbeat.interval.ms": 100}
@@ -106,8 +106,12 @@ def test_a_group_that_keeps_rebalancing_is_summed_up_and_is_not_ok(odradek, node
         lines = odradek.ok("group", "explain", "flapping", "-b", node.bootstrap_servers).lines
         listed = odradek.ok("group", "list", "--status", "-b", node.bootstrap_servers).lines
         with console(connect, Site(bound("127.0.0.1:0")), Options()) as pages:
-            scene.until(lambda: "Caused by7 x worker" in scene.ask(f"{pages.url}/group?group=flapping").text)
-            scene.until(lambda: "flapping WARN keeps rebalancing" in scene.ask(f"{pages.url}/groups").text)
+            wait_until(
+                lambda: "Caused by7 x worker" in scene.ask(f"{pages.url}/group?group=flapping").text, "the cause"
+            )
+            wait_until(
+                lambda: "flapping WARN keeps rebalancing" in scene.ask(f"{pages.url}/groups").text, "the warning"
+            )
 
     assert lines[1] == "Warning:    the group keeps rebalancing: 7 times in the last 5 min"
     assert lines[3:5] == ["Why:        4 x member joined, 3 x member left", "Caused by:  7 x worker"]

@@ -21,7 +21,7 @@ from odradek.io.testing import held_port
 from tests.docs.markdown import ROOT
 from tests.support.processes import descendants, survivors
 from tests.support.proxied import advertised_at
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 HARNESS = (sys.executable, "-P", "-m", "odradek.io.main", "harness", "--protocol", "1")
 END_S = 60
@@ -189,7 +189,7 @@ def test_closing_reports_a_node_that_has_ended_by_itself(library):
     (home,) = library.homes()
     (pid,) = [pid for pid, command in descendants(library.process.pid).items() if str(home) in command]
     os.kill(pid, signal.SIGKILL)
-    wait_until(lambda: "does not run" in add_fault(library, cluster), "the harness sees the end of the node")
+    wait_until(lambda: "does not run" in add_fault(library, cluster), "the harness to see the end of the node")
 
     assert "node 1 ended by itself" in library.request("close", cluster=cluster)["error"]
     assert library.homes() == []
@@ -211,7 +211,7 @@ def test_behind_a_wrapper_the_end_of_the_input_ends_running_stopped_and_starting
         library.ok("start", registry=1)
         library.ok("kill-node", cluster=library.ok("start")["cluster"], node=1)
         library.send("start", nodes=3)
-        wait_until(lambda: len(library.homes()) == 5, "the cluster begins to start", 0.01)
+        wait_until(lambda: len(library.homes()) == 5, "the cluster to begin its start", 0.01)
         processes = descendants(library.process.pid)
 
     assert survivors(processes) == {}

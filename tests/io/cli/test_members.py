@@ -2,11 +2,11 @@
 
 import json
 import socket
-import time
 
 import pytest
 
 from odradek.io.testing import Broker
+from tests.support.waiting import wait_until
 
 
 def held_port(sockets):
@@ -78,10 +78,7 @@ def test_a_quorum_grows_and_shrinks_and_a_dead_broker_is_forgotten(odradek, pair
     assert (again.code, "node 2 is not a voter" in again.err) == (1, True)
 
     nodes[1].kill()
-    by = time.monotonic() + 60
-    while not brokers(odradek)[2]["fenced"]:
-        assert time.monotonic() < by
-        time.sleep(0.1)
+    wait_until(lambda: brokers(odradek)[2]["fenced"], "the fencing of broker 2")
     assert (
         odradek.ok("cluster", "unregister", "2", "--bootstrap-controller", at_controller).out
         == "Broker 2 is no longer registered.\n"

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.usefixtures("at_cluster")
 INFINITE = '{"partitions": [{"topic": "t", "partition": Infinity, "replicas": [1]}]}'
@@ -72,7 +72,7 @@ def test_a_move_leaves_no_throttle_behind(odradek):
     assert done.lines[0] == "The inter-broker throttle limit was set to 1000000 B/s"
     assert done.lines[-1] == "The throttle was removed."
     assert listed(odradek, "slow")[0]["isr"] == [other]
-    wait_until(lambda: "throttled" not in odradek.ok("topic", "describe", "slow").out, "the throttle stays")
+    wait_until(lambda: "throttled" not in odradek.ok("topic", "describe", "slow").out, "the removal of the throttle")
 
 
 def test_the_preferred_replica_is_elected_once(odradek):
@@ -84,7 +84,7 @@ def test_the_preferred_replica_is_elected_once(odradek):
     assert odradek.ok("partition", "elect", "led:0").out == (
         "Successfully completed leader election (PREFERRED) for partition led-0\n"
     )
-    wait_until(lambda: listed(odradek, "led")[0]["leader"] == turned[0], "the preferred replica does not lead")
+    wait_until(lambda: listed(odradek, "led")[0]["leader"] == turned[0], "the preferred replica to lead")
     assert odradek.ok("partition", "elect", "led").out == "Valid replica already elected for partitions led-0\n"
     odradek.ok("partition", "elect", "--all")  # Earlier tests have reordered replicas.
     assert (

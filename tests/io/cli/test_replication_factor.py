@@ -2,7 +2,7 @@
 
 from odradek.io.testing import Cluster
 from odradek.io.tools.backup.archive import read_manifest
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 
 def test_a_replica_that_is_being_added_does_not_count(odradek, tmp_path, monkeypatch):

@@ -14,7 +14,7 @@ from odradek.io.testing import Broker, Cluster
 from odradek.io.tools.health import cause
 from tests.docs.reference.commands import _commands
 from tests.support.patches import patch_for_own_threads
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 TIMEOUT_S = 0.2
 ANSWERED_S = 1.5
@@ -157,11 +157,11 @@ def survivor():
         where = ["-b", cluster.nodes[0].bootstrap_servers]
         for line in ("topic create t", "partition reassign t:0=1,2,3 --wait"):
             assert main([*line.split(), *where]) == 0
-        wait_until(lambda: main(["partition", "elect", "t", *where]) == 0, "node 1 does not lead")
+        wait_until(lambda: main(["partition", "elect", "t", *where]) == 0, "node 1 to lead")
         for node in cluster.nodes[1:]:
             node.kill()
         with Client(where[1]) as client:
-            wait_until(lambda: NO_QUORUM in cause.cause(client), "the quorum is still there")
+            wait_until(lambda: NO_QUORUM in cause.cause(client), "the loss of the quorum")
         yield where[1]
 
 

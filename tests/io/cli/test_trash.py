@@ -6,6 +6,7 @@ import time
 
 from odradek.io.client import Client, TopicPartition
 from odradek.io.testing import Broker, Cluster
+from tests.support.waiting import wait_until
 
 CONFIG = {
     "auto.create.topics.enable": "false",
@@ -95,7 +96,4 @@ def test_a_restore_waits_for_a_running_consumer_and_an_erasure_leaves_no_byte(tm
 
         assert broker.bootstrap_servers in odradek(broker, "topic delete customers --json").stderr
         odradek(broker, "trash empty customers --execute")
-        deadline = time.monotonic() + 60
-        while files_with_records() and time.monotonic() < deadline:
-            time.sleep(0.2)
-        assert files_with_records() == []
+        wait_until(files_with_records, "the erasure of all records", 0.2, accept=lambda files: files == [])

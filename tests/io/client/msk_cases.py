@@ -13,7 +13,7 @@ import pytest
 from odradek.io.client import Client
 from odradek.io.testing import Broker
 from tests.support.mock_msk import SECRETS, hosted_broker, signed_by, token_service
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 SIOCSIFFLAGS = 0x8914
 IFF_UP = 1
@@ -145,6 +145,6 @@ def test_the_mirror_copies_from_a_source_with_the_iam_login(odradek, msk, name, 
             [sys.executable, "-Pm", "odradek.io.main", "mirror", "run", *source, *at_target]
         ) as mirror:
             try:
-                wait_until(lambda: "one" in odradek("consume", name, "-e", *at_target).lines, "nothing was copied")
+                wait_until(lambda: "one" in odradek("consume", name, "-e", *at_target).lines, "the copy")
             finally:
                 mirror.kill()

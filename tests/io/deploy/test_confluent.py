@@ -11,7 +11,7 @@ import pytest
 
 from odradek.io.deploy import image
 from odradek.io.testing import held_port
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 ID = "4L6g3nShT-eMCtK--X86sw"
 EDIT = """

@@ -15,7 +15,7 @@ from odradek.io.base.properties import read_properties
 from odradek.io.broker import environment
 from odradek.io.broker.environment import variables, with_environment
 from odradek.io.deploy import image
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 DEPLOY = Path(__file__).parents[3] / "io" / "deploy"
 

@@ -19,7 +19,7 @@ from odradek.io.client import Client
 from odradek.io.client.errors import Unreachable
 from odradek.io.faults.fault import KINDS, Fault, decoded, encoded
 from odradek.io.testing import Cluster
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 
 @pytest.fixture

@@ -24,8 +24,9 @@ from odradek.io.web.console.app import console
 from odradek.io.web.console.options import Options
 from odradek.io.web.console.watch import Watch
 from odradek.io.web.site import Site, bound
-from tests.io.web.console.console_scene import ask, record, until
+from tests.io.web.console.console_scene import ask, record
 from tests.support.mirroring import MirrorProcess, mirror_command
+from tests.support.waiting import wait_until
 
 PREFIXES = {"TOPICS": "t", "GROUPS": "g", "SHARES": "s", "USERS": "u", "TRANSACTIONS": "x", "NEW": "n"}
 """In a command line, each of these words stands for all names with its prefix. `--group=GROUPS` repeats the option."""
@@ -104,10 +105,10 @@ class Scene:
             states = [state for topic in views[0].values() for state in topic.partitions]
             return all(view == views[0] for view in views) and all(state.leader >= 0 for state in states)
 
-        until(is_settled)
+        wait_until(is_settled, "the metadata to settle")
 
     def await_new_topics(self) -> None:
-        until(lambda: not self._client.find_topics(self.names["NEW"]).errors)
+        wait_until(lambda: not self._client.find_topics(self.names["NEW"]).errors, "the new topics")
         self.await_metadata()
 
     def fill_topics_and_groups(self) -> None:
@@ -156,9 +157,9 @@ class Scene:
     def copy_to_target(self) -> None:
         self._target = self._stack.enter_context(Broker(durability="interval")).bootstrap_servers
         with MirrorProcess(self._home, "--from", self.brokers, "-b", self._target):
-            until(lambda: self._count_copied_groups() == len(self.names["GROUPS"]))
+            wait_until(lambda: self._count_copied_groups() == len(self.names["GROUPS"]), "the copy of the groups")
             mirror_command("status", "--wait", 120, "-b", self._target)
-            until(self._is_all_copied)
+            wait_until(self._is_all_copied, "the copy of all topics")
 
     def _count_copied_groups(self) -> int:
         with Client(self._target) as target:
@@ -178,7 +179,7 @@ class Scene:
         options = Options(writable=True, interval_s=3600)
         connect = partial(Client, self.brokers)
         self._url = self._console.enter_context(console(connect, Site(bound("127.0.0.1:0")), options)).url
-        until(lambda: "t0" in ask(f"{self._url}/topics").text)
+        wait_until(lambda: "t0" in ask(f"{self._url}/topics").text, "the topics in the console")
         ask(self._url)
 
     def stop_console(self) -> None:

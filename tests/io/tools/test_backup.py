@@ -20,8 +20,8 @@ from odradek.io.testing import Broker, Cluster
 from odradek.io.tools.backup import appending, copying, renumbering
 from odradek.io.tools.backup.archive import SavedPart, read_manifest
 from odradek.io.tools.backup.rules import SavedRules, as_rows
-from tests.support.scraping import wait_until
 from tests.support.stored_offsets import stored_topic_ids
+from tests.support.waiting import wait_until
 
 AUTHORIZER = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 WHOLE = ("-e", "-f", "%p %T %K %k %V %v %h\\n")

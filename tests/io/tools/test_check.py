@@ -19,8 +19,8 @@ from odradek.io.tools.check.report import CHECKS, Waiver, parse_waivers
 from odradek.io.web.registry.service import SchemaRegistry
 from tests.io.web.console.console_scene import record, topic
 from tests.support.pki import Authority
-from tests.support.scraping import wait_until
 from tests.support.secured import acl
+from tests.support.waiting import wait_until
 
 NAMES = [entry.name for entry in CHECKS]
 SETTINGS = {
@@ -68,10 +68,10 @@ class Checker:
     def close_gap(self, check, resource):
         """Wait for a gap, run its commands as they are printed, and wait until it is gone.  Returns the gap."""
         found = []
-        wait_until(lambda: found.extend(self.gaps(check, resource) or ()) or found, f"{check} finds no gap")
+        wait_until(lambda: found.extend(self.gaps(check, resource) or ()) or found, f"{check} to find a gap")
         for command in found[0]["commands"]:
             self.odradek.ok(*shlex.split(command)[1:])
-        wait_until(lambda: self.gaps(check, resource) == [], f"{found[0]} is not closed")
+        wait_until(lambda: self.gaps(check, resource) == [], f"{found[0]} to be closed")
         return found[0]
 
 
@@ -102,7 +102,7 @@ def test_the_commands_close_the_gap_of_a_topic_whose_name_looks_like_an_option(c
 
 def test_the_command_relieves_a_broker_with_too_many_partitions(checker, admin, name):
     topic(admin, name, assignment=[[1]] * 9)
-    wait_until(lambda: name in admin.metadata().topics, "the topic is not listed")
+    wait_until(lambda: name in admin.metadata().topics, "the topic in the metadata")
     held = sum(1 in state.replicas for listed in admin.metadata().topics.values() for state in listed.partitions)
     checker.options += ["--max-partitions-per-broker", held - 2]
 
@@ -134,14 +134,14 @@ def test_the_command_gives_idle_members_a_partition_and_a_group_name_stays_text(
     topic(admin, name, [record(b"value")])
     settings = {"bootstrap.servers": cluster.bootstrap_servers, "group.id": group, "heartbeat.interval.ms": 200}
     with polling_consumer(settings, name), polling_consumer(settings, name):
-        wait_until(lambda: r"`x`\x1b[2J\nREADY has 2 members for 1 partition" in checker.run().out, "no gap")
+        wait_until(lambda: r"`x`\x1b[2J\nREADY has 2 members for 1 partition" in checker.run().out, "the gap")
         checker.close_gap("idle-members", group)
 
 
 def test_only_the_newest_batches_show_how_producers_are_configured(checker, odradek, admin, name):
     topic(admin, name)
     odradek.ok("produce", name, "--no-idempotence", *checker.options, stdin=b"old\n")
-    wait_until(lambda: checker.gaps("idempotence", name), "the gap is not found")
+    wait_until(lambda: checker.gaps("idempotence", name), "the gap")
 
     odradek.ok("produce", name, "-z", "gzip", *checker.options, stdin=b"new\n" * 20)
 
@@ -272,7 +272,7 @@ def test_a_broker_that_is_down_leaves_its_checks_open(checker, cluster, admin, n
 
     try:
         wait_until(
-            lambda: open_checks() >= {("racks", "broker-3"), ("tls", "broker-3"), ("idempotence", name)}, "not reported"
+            lambda: open_checks() >= {("racks", "broker-3"), ("tls", "broker-3"), ("idempotence", name)}, "the report"
         )
     finally:
         cluster.start()

@@ -10,7 +10,7 @@ from odradek.io.client.admin.topics import create_topics
 from odradek.io.testing import Cluster
 from odradek.io.tools.balance.factor import with_factor
 from odradek.io.tools.balance.model import Impossible, Load, Site
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 SITES = [Site(node, f"rack-{node % 3}") for node in range(6)]
 

@@ -35,7 +35,6 @@ from odradek.io.tools.backup.restore import Choice
 from odradek.io.web.registry.rules.state import State
 from odradek.io.web.registry.topic import Tail, prepare
 from odradek.sim.walkthroughs.mirror.batches import marker_at
-from tests.compat.harness import eventually
 from tests.support import seaweed, secured, sharing
 from tests.support.compacting import keyed
 from tests.support.described import DESCRIBING, ROUND_MS, lost
@@ -44,6 +43,7 @@ from tests.support.scraping import get, http_port
 from tests.support.stored_offsets import stored_topic_ids
 from tests.support.tiers import STORE, TIERED, fill, filled, tiered_lab, waited
 from tests.support.transacting import another
+from tests.support.waiting import wait_until
 
 ONE_LOG = {"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1"}
 QUICK = {
@@ -101,10 +101,6 @@ def written(objects, tmp_path):
     return tmp_path / "bucket"
 
 
-def wait_until(condition):
-    eventually(condition, bool, 60, "the condition")
-
-
 def restoring(bucket, *words):
     return "restore", "--from-bucket", f"file://{bucket}", *words
 
@@ -113,7 +109,9 @@ def test_a_cluster_comes_back_and_then_comes_back_again(odradek, objects, bucket
     config = {"remote.storage.url": f"file://{bucket}", **secured.SETTINGS, **ONE_LOG, **QUICK}
     with Broker(config=config) as new, Client(new.bootstrap_servers) as client:
         at = ("-b", new.bootstrap_servers)
-        wait_until(lambda: len(list(bucket.glob("*/description/cluster"))) == 2)
+        wait_until(
+            lambda: len(list(bucket.glob("*/description/cluster"))) == 2, "the new cluster's description in the bucket"
+        )
         (report,) = odradek.ok(*restoring(bucket, "--json", *at)).objects
 
         assert {one["name"]: one["lost_offsets"] for one in report["parts"][2:]} == {
@@ -149,10 +147,14 @@ def test_a_cluster_comes_back_and_then_comes_back_again(odradek, objects, bucket
             assert odradek.ok("consume", topic, *VALUES, *at).out.endswith(f"{offset}:new ")
 
         wait_until(
-            lambda: odradek.ok("topic", "size", "old", "--json", *at).objects[0].get("remote_bytes", 0) > 33 * 100
+            lambda: odradek.ok("topic", "size", "old", "--json", *at).objects[0].get("remote_bytes", 0) > 33 * 100,
+            "new uploads",
         )
         (own,) = {one.name for one in bucket.iterdir()} - {report["incarnation"], ".drafts"}
-        wait_until(lambda: "1 user" in odradek(*restoring(bucket, "--list", "--incarnation", own[:8])).out)
+        wait_until(
+            lambda: "1 user" in odradek(*restoring(bucket, "--list", "--incarnation", own[:8])).out,
+            "the user in the bucket",
+        )
         new.stop()
 
     assert "choose one with --incarnation" in odradek(*restoring(bucket, "--list")).err
@@ -442,7 +444,9 @@ def test_refused_keys_are_reported_everywhere_and_shown_nowhere(odradek, tmp_pat
         (tmp_path / "keys").write_text("".join(f"{name}={value}\r\n" for name, value in config.items()), "utf-8-sig")
         with Broker(config=config, log_level="debug") as broker:
             at = ("-b", broker.bootstrap_servers)
-            wait_until(lambda: "bucket-failing" in odradek("cluster", "health", *at).out)
+            wait_until(
+                lambda: "bucket-failing" in odradek("cluster", "health", *at).out, "the finding of the failing bucket"
+            )
             texts = [
                 odradek("cluster", "health", *at).out,
                 broker.log(),

@@ -19,7 +19,8 @@ from odradek.io.tools.lag.metrics import exposition
 from odradek.io.tools.lag.monitor import Monitor, judged
 from odradek.io.tools.lag.reading import read
 from odradek.io.tools.lag.verdict import NO_COMMIT, WINDOW, Status, Window
-from tests.support.scraping import get, parsed, scrape, wait_until
+from tests.support.scraping import get, parsed, scrape
+from tests.support.waiting import wait_until
 
 SERIES = {
     "a large lag that stays": ([(100 * n, 100 * n + 10**6) for n in range(20)], "OK"),

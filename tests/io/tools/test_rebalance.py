@@ -8,7 +8,7 @@ from odradek.io.client.admin.throttles import throttled
 from odradek.io.client.admin.topics import create_topics
 from odradek.io.testing import Cluster
 from odradek.io.tools.balance import survey
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 REBALANCE = ("cluster", "rebalance", "--sample", "0", "--disk-percent", "100")
 
@@ -39,7 +39,7 @@ def test_a_node_is_filled_in_an_interrupted_run_and_another_is_emptied(odradek, 
         interrupted()
         assert "Waiting for" in odradek.ok(*REBALANCE, "--add-broker", 3, "--execute", "--throttle", "1GB").out
         wait_until(lambda: counts() == ({1: 4, 2: 4, 3: 4}, {1: 2, 2: 2, 3: 2}), "balance")
-        wait_until(lambda: not any(throttled(client)), "no throttle")
+        wait_until(lambda: not any(throttled(client)), "the removal of the throttle")
         assert "nothing to move" in odradek.ok(*REBALANCE).out
 
         saved = tmp_path / "plan.json"

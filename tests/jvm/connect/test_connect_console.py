@@ -14,8 +14,9 @@ from odradek.io.web.console.app import console
 from odradek.io.web.console.connect_client import ConnectClient
 from odradek.io.web.console.options import Options
 from odradek.io.web.site import Site, bound
-from tests.io.web.console.console_scene import ask, record, topic, until, write
+from tests.io.web.console.console_scene import ask, record, topic, write
 from tests.support.jvm import compiled, java
+from tests.support.waiting import wait_until
 
 NAME = "ware house+1"
 PAGE = f"connector?connector={quote(NAME)}"
@@ -80,7 +81,7 @@ def test_a_sink_is_watched_paused_resumed_and_restarted(tmp_path):
             print(page.text)
             return all(text in page.text for text in texts)
 
-        until(holds)
+        wait_until(holds, "the expected page")
 
     def press(**form):
         response = ask(f"{pages.url}/change-{PAGE}", form)
@@ -92,7 +93,7 @@ def test_a_sink_is_watched_paused_resumed_and_restarted(tmp_path):
         site, options = Site(bound("127.0.0.1:0")), Options(writable=True, interval_s=1)
         with connect() as client, console(connect, site, options, kafka_connect={"local": ConnectClient(url)}) as pages:
             topic(client, "orders", [record(b"1"), record(b"not JSON")])
-            until(lambda: create_sink(url, gate))
+            wait_until(lambda: create_sink(url, gate), "the creation of the sink")
             shows("Tasks1 of 1 running", "Lag0 messages", "Dead lettersorders-dlq", "door••••••", "topicsorders")
             shows("from orders:0@1 Converting byte[] to Kafka Connect data failed", path="messages?topic=orders-dlq")
 

@@ -4,10 +4,10 @@ All time-outs of the nodes have their defaults.
 """
 
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from contextlib import ExitStack, closing, suppress
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from confluent_kafka import OFFSET_BEGINNING, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
@@ -20,6 +20,7 @@ from odradek.io.testing import held_port
 from tests.jvm.days.nodes import HOST_NAME, Node
 from tests.jvm.days.proxy import Proxy
 from tests.released.contents import messages, reader
+from tests.support.waiting import wait_until
 
 BROKERS = (1, 2, 3)
 MAX_CONNECTIONS = 60
@@ -30,25 +31,12 @@ PARTITIONS = range(len(BROKERS))
 TIMEOUT_S = 120
 PAUSE_S = 0.5
 
-Result = TypeVar("Result")
-
 
 class Leadership(NamedTuple):
     """The leader of a partition or of the quorum. The epoch also shows a leader that was deposed and has returned."""
 
     node: int
     epoch: int
-
-
-def eventually(attempt: Callable[[], Result | None], what: str) -> Result:
-    """Repeat `attempt` until its result is true, and return that result."""
-    deadline = time.monotonic() + TIMEOUT_S
-    while time.monotonic() < deadline:
-        with suppress(ClientError):
-            if result := attempt():
-                return result
-        time.sleep(PAUSE_S)
-    raise TimeoutError(f"waited in vain for {what}")
 
 
 class Cluster:
@@ -109,7 +97,7 @@ class Cluster:
             with Client(self.servers) as client:
                 return len(client.nodes()) == len(BROKERS)
 
-        eventually(has_all_brokers, "the start of the brokers")
+        wait_until(has_all_brokers, "the start of the brokers", PAUSE_S, ignoring=ClientError)
         admin = AdminClient({"bootstrap.servers": self.servers})
         topics = [NewTopic(name, len(replicas), replica_assignment=replicas) for name, replicas in ASSIGNMENTS.items()]
         for future in admin.create_topics(topics).values():
@@ -129,7 +117,7 @@ class Cluster:
                         return Leadership(voter, quorum.epoch)
             return None
 
-        return eventually(active, "an active controller")
+        return wait_until(active, "an active controller", PAUSE_S, ignoring=ClientError)
 
     def leaders(self) -> dict[tuple[str, int], Leadership]:
         """Wait until the running brokers are in sync and agree, and return the leader of each partition."""
@@ -150,7 +138,7 @@ class Cluster:
             is_whole = len(first) == len(ASSIGNMENTS) * len(PARTITIONS)
             return first if is_whole and all(view == first for view in others) else None
 
-        return eventually(agreed, "full ISRs")
+        return wait_until(agreed, "full ISRs", PAUSE_S, ignoring=ClientError)
 
     def write(self, duration_s: float) -> None:
         """Write to each replicated partition with `acks=all`, at least once. Each record must be acknowledged."""

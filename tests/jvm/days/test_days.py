@@ -14,10 +14,11 @@ from pathlib import Path
 
 import pytest
 
-from odradek.io.client import Client
-from tests.jvm.days.cluster import BROKERS, MAX_CONNECTIONS, Cluster, eventually
+from odradek.io.client import Client, ClientError
+from tests.jvm.days.cluster import BROKERS, MAX_CONNECTIONS, PAUSE_S, Cluster
 from tests.jvm.days.crowd import Crowd
 from tests.jvm.days.nodes import KafkaNode, Node, OdradekNode
+from tests.support.waiting import wait_until
 
 DEDICATED_VOTERS = (7, 8, 9)
 HANGS = 3
@@ -63,7 +64,7 @@ def failed_resolver(cluster: Cluster) -> None:
     with Client(cluster.servers) as client:
         assert not node.has_failed_look_up(client)
         with node.without_resolver():
-            eventually(lambda: node.has_failed_look_up(client), "a failed look-up")
+            wait_until(lambda: node.has_failed_look_up(client), "a failed look-up", PAUSE_S, ignoring=ClientError)
             cluster.write(LASTING_FAULT_S)
 
 
@@ -75,7 +76,7 @@ def full_connections(cluster: Cluster) -> None:
 
         def fill(broker: int) -> None:
             crowd = stack.enter_context(Crowd(cluster.ports["CLIENTS"][broker], MAX_CONNECTIONS))
-            eventually(lambda: crowd.was_refused, f"the limit of broker {broker}")
+            wait_until(lambda: crowd.was_refused, f"the limit of broker {broker}", PAUSE_S, ignoring=ClientError)
 
         fill(first)
         cluster.write(LASTING_FAULT_S)

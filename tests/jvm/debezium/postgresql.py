@@ -15,8 +15,8 @@ from pathlib import Path
 from typing import Any
 
 from odradek.io.testing import held_port
-from tests.compat.harness import eventually
 from tests.support.peers import unavailable
+from tests.support.waiting import wait_until
 
 USER = DATABASE = "postgres"
 TIMEOUT_S = 60
@@ -52,7 +52,7 @@ def postgresql() -> Iterator[tuple[int, Callable[[str], str]]]:
         stack.callback(server.send_signal, signal.SIGQUIT)
         where = ["-h", "127.0.0.1", "-p", str(port), "-U", USER, "-d", DATABASE]
         ready = [folder / "pg_isready", "--quiet", *where]
-        eventually(lambda: subprocess.call(ready, timeout=TIMEOUT_S), lambda code: code == 0, TIMEOUT_S, "pg_isready")
+        wait_until(lambda: subprocess.call(ready, timeout=TIMEOUT_S), "pg_isready", accept=lambda code: code == 0)
 
         psql = [folder / "psql", "--no-psqlrc", "--tuples-only", "--no-align", "--set=ON_ERROR_STOP=1", *where]
         environment = os.environ | {"PGCLIENTENCODING": "UTF8", "PGOPTIONS": f"--statement_timeout={TIMEOUT_S}s"}

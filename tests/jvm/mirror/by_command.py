@@ -10,10 +10,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.jvm.mirror.move import committed, move, until
+from tests.jvm.mirror.move import committed, move
 from tests.jvm.pipeline import KEYS
 from tests.support.jvm import compiled, java
 from tests.support.mirroring import mirror_command
+from tests.support.waiting import wait_until
 
 
 @contextmanager
@@ -45,14 +46,14 @@ def test_flink_goes_on_from_its_checkpoint(tmp_path):
                 run.start_mirror()
                 run.kill_everything_once(1)
                 assert mirror_command("verify", *run.both)[0]["result"] == "same"
-            until(lambda: counted(run.old, job), "Flink at the source")
+            wait_until(lambda: counted(run.old, job), "Flink at the source")
             last = checkpoint(tmp_path)  # A later one has no transaction that waits for its commit.
-            until(lambda: checkpoint(tmp_path) > last + 2, "two more checkpoints")
+            wait_until(lambda: checkpoint(tmp_path) > last + 2, "two more checkpoints")
         run.promote()
         run.feed_target(500)
 
         with flink(run.new, tmp_path) as job:
-            until(lambda: counted(run.new, job), "Flink at the target")
+            wait_until(lambda: counted(run.new, job), "Flink at the target")
         lines = [tuple(map(int, row[3].split())) for row in committed(run.new, "counts")]
 
     assert sorted(number for number, _ in lines) == list(range(run.fed))

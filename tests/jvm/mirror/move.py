@@ -6,8 +6,7 @@ Invariant: the mirror begins on a log that Kafka has compacted, and copies new r
 """
 
 import threading
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
 from itertools import count
 from pathlib import Path
@@ -23,6 +22,7 @@ from tests.compat.transactors import FEW_SHARDS
 from tests.jvm.pipeline import CLIENT, PARTITIONS, STALL_S
 from tests.support.apache_kafka import ApacheKafka, run_tool
 from tests.support.mirroring import MirrorProcess, mirror_command
+from tests.support.waiting import wait_until
 
 BOTH = FEW_SHARDS | {"group.initial.rebalance.delay.ms": "1", "log.cleaner.backoff.ms": "300"}
 BOTH |= {"transaction.max.timeout.ms": "3600000"}
@@ -31,13 +31,6 @@ SMALL_CLEANER = {"log.cleaner.dedupe.buffer.size": "2097152"}
 """Kafka's cleaner clears this buffer before each pass, and its default size is 128 MiB."""
 COMPACTED = {"cleanup.policy": "compact", "segment.ms": "500", "min.cleanable.dirty.ratio": "0.01"}
 TOPICS = {"numbers": {}, "ledger": {}, "prices": COMPACTED, "counts": {}}
-
-
-def until(holds: Callable[[], Any], what: str) -> None:
-    deadline = time.monotonic() + STALL_S
-    while not holds():
-        assert time.monotonic() < deadline, f"waited for {what}"
-        time.sleep(0.3)
 
 
 def committed(servers: str, topic: str) -> list[tuple[Any, ...]]:
@@ -131,7 +124,7 @@ class Move:
         def compacted() -> bool:
             return any(row[1] > 0 for row in {row[0]: row for row in reversed(committed(self.old, "prices"))}.values())
 
-        until(lambda: self.fed > 60 and compacted(), "Kafka's cleaner")
+        wait_until(lambda: self.fed > 60 and compacted(), "Kafka's cleaner")
         self._stack.enter_context(self.mirror)
         mirror_command("status", "-b", self.new, "--wait", STALL_S)
 
@@ -142,7 +135,11 @@ class Move:
         )
         with Client(self.old, patience_s=STALL_S) as old, Client(self.new, patience_s=STALL_S) as new:
             ends = offsets_at(old, places)
-            until(lambda: all(end > ends[at] for at, end in offsets_at(new, places).items()), self.mirror.log())
+            wait_until(
+                lambda: all(end > ends[at] for at, end in offsets_at(new, places).items()),
+                "the mirror's progress",
+                details=self.mirror.log,
+            )
 
     def kill_everything_once(self, node: int) -> None:
         for kill in (self.mirror.kill_and_start, self.cluster.nodes[node].kill):

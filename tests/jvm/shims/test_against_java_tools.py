@@ -20,7 +20,7 @@ from tests.jvm.live_groups import MEMBERSHIP, live_groups
 from tests.jvm.shims.java_tools import CLASS_OF, JavaTools, Ran
 from tests.jvm.twin.side import Side
 from tests.support.apache_kafka import SHARED, ApacheKafka
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 SIDES = ("by-java", "by-shim")
 FILES = {

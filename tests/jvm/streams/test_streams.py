@@ -10,7 +10,7 @@ from odradek.io.testing import Broker
 from tests.compat.transactors import FEW_SHARDS, create_topics, write_plain
 from tests.jvm.pipeline import pipeline
 from tests.support.jvm import compiled, java
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 PROTOCOLS = {"classic": ("session.timeout.ms=6000", "heartbeat.interval.ms=500"), "streams": ()}
 """For each group protocol, the settings of the application that make a killed member leave its group soon."""

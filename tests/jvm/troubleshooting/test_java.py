@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from tests.docs.troubleshooting.cases import *  # noqa: F403 - the tests and their fixtures
-from tests.docs.troubleshooting.reader import PATIENCE_S
 from tests.io.conftest import odradek  # noqa: F401 - a fixture
 from tests.support import jvm
+from tests.support.waiting import BOUND_S
 
 
 class Client:
@@ -49,7 +49,7 @@ class Java:
 
     def run(self, *words):
         print(*words, sep="\t", file=self._process.stdin, flush=True)
-        while not (line := self._lines.get(timeout=PATIENCE_S)).startswith("@@ "):
+        while not (line := self._lines.get(timeout=BOUND_S)).startswith("@@ "):
             if not line.startswith("\t"):  # Such lines are stack frames, and the settings that each client lists.
                 self.printed += line
         return line == "@@ true\n"

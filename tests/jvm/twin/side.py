@@ -13,6 +13,7 @@ from odradek.core.config.address import parse_address
 from odradek.core.wire.frames import decode_response, encode_request
 from odradek.core.wire.registry import NAMES
 from tests.jvm.twin.messages import as_message, as_values, error_codes
+from tests.support.waiting import wait_until
 
 TIMEOUT_S = 60
 MAIN = "twin"
@@ -100,10 +101,8 @@ class Side:
 
     def wait_for(self, condition, api, version, **values):
         """Repeat a request until its answer meets the condition."""
-        deadline = time.monotonic() + TIMEOUT_S
-        while not condition(answer := self.request(api, version, **values)):
-            assert time.monotonic() < deadline, f"{self.address} still answers {api} with {answer}"
-            time.sleep(0.002)
+        what = f"another response of {self.address} to {api}"
+        wait_until(lambda: self.request(api, version, **values), what, 0.002, accept=condition)
 
     def stop_broker(self, node_id):
         self.stopped.add(node_id)

@@ -16,7 +16,7 @@ from tests.jvm.twin.differences import accepted_by
 from tests.support.apache_kafka import ApacheKafka, run_tool
 from tests.support.peers import need
 from tests.support.pki import Authority
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 PASSWORD = "changeit"
 API_VERSIONS = struct.pack(">ihhih", 10, 18, 0, 1, -1)

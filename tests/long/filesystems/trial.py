@@ -18,6 +18,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from odradek.io.testing import Broker, Cluster
 from tests.long.filesystems.volume import FLUSHING_NOTHING, FLUSHING_THE_LOG, Volume, require_private_namespace, run
+from tests.support.waiting import wait_until
 
 REBOOT = "reboot"
 REMOUNT = "remount"
@@ -97,10 +98,10 @@ def read_all(servers: str) -> set[tuple[int, int, bytes]]:
 def await_stopped_threads(node: Broker) -> None:
     """Wait until a paused node has no sync in progress. ext4 can report success for a sync that its shutdown has
     interrupted, although the bytes are lost. After a real power cut, no program sees such a result."""
-    deadline = time.monotonic() + PATIENCE_S
-    while not all("(stopped)" in status.read_text() for status in Path(f"/proc/{node.pid}/task").glob("*/status")):
-        assert time.monotonic() < deadline, "the node does not stop"
-        time.sleep(0.001)
+    threads = Path(f"/proc/{node.pid}/task")
+    wait_until(
+        lambda: all("(stopped)" in status.read_text() for status in threads.glob("*/status")), "the pause", 0.001
+    )
 
 
 def cut_power(trial: Trial, nodes: tuple[Broker, ...], volumes: list[Volume], flag: int) -> bool:

@@ -24,6 +24,7 @@ from odradek.io.client.admin.configs import TOPIC, change_configs
 from odradek.io.testing import Broker, Cluster
 from tests.support import mock_bucket
 from tests.support.shared_link import memory_of, peak_memory
+from tests.support.waiting import wait_until
 
 PARTITIONS = 12
 RECORDS = 24_000
@@ -110,18 +111,11 @@ class SmallCluster:
                     left[consumer] -= sum(len(record) == RECORD_BYTES for record in consumer.consume(1000, 0.01))
                 return not any(left.values())
 
-            wait_until(has_read_all, "the consumers have read all records", pause_s=0)
+            wait_until(has_read_all, "the consumers to read all records", pause_s=0, bound_s=TIMEOUT_S)
 
     def is_in_sync(self) -> bool:
         topics = self.admin.list_topics(timeout=TIMEOUT_S).topics.values()
         return all(len(partition.isrs) == 3 for topic in topics for partition in topic.partitions.values())
-
-
-def wait_until(is_reached: Callable[[], bool], what: str, pause_s: float = 0.5) -> None:
-    deadline = time.monotonic() + TIMEOUT_S
-    while not is_reached():
-        assert time.monotonic() < deadline, f"not within {TIMEOUT_S} s: {what}"
-        time.sleep(pause_s)
 
 
 def stored_bytes(node: Broker) -> int:
@@ -154,14 +148,19 @@ def test_a_burst_backfills_compaction_and_a_kill_fit_into_128_mib():
             small.create("keys", 1, {"segment.bytes": str(16 * MIB), "min.cleanable.dirty.ratio": "0"})
             small.write("keys", KEYS, lambda number: {"key": b"%d" % number, "value": b"1"})
             small.alter("keys", {"cleanup.policy": "compact", "max.compaction.lag.ms": "1000"})
-            wait_until(lambda: all(has_compacted(node, KEYS) for node in nodes), "all keys are compacted")
+            wait_until(
+                lambda: all(has_compacted(node, KEYS) for node in nodes),
+                "the compaction of all keys",
+                pause_s=0.5,
+                bound_s=TIMEOUT_S,
+            )
 
         with small.within_target("a kill"):
             nodes[0].kill()
             small.burst()
             nodes[0].start()
             small.confine(nodes[0])
-            wait_until(small.is_in_sync, "the killed node is in sync")
+            wait_until(small.is_in_sync, "the killed node to be in sync", pause_s=0.5, bound_s=TIMEOUT_S)
 
 
 def has_compacted(node: Broker, offset: int) -> bool:
@@ -175,7 +174,12 @@ def test_tiering_fits_into_192_mib(monkeypatch):
             small.burst()
             assert all(stored_bytes(node) > RECORDS * RECORD_BYTES for node in small.cluster.nodes)
             small.alter("events", {"remote.storage.enable": "true", "local.retention.ms": "1000"})
-            wait_until(lambda: max(map(stored_bytes, small.cluster.nodes)) < 10 * MIB, "all is only in the bucket")
+            wait_until(
+                lambda: max(map(stored_bytes, small.cluster.nodes)) < 10 * MIB,
+                "all records to be only in the bucket",
+                pause_s=0.5,
+                bound_s=TIMEOUT_S,
+            )
         with small.within_target("twelve backfills from the bucket"):
             small.backfill()
 

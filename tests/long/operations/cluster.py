@@ -22,7 +22,8 @@ from typing import NamedTuple
 from tests.docs.session import Session
 from tests.long.operations import manual
 from tests.long.operations.judge import Journal, Symptom
-from tests.support.scraping import WAIT_S_MAX, wait_until
+from tests.support.scraping import WAIT_S_MAX
+from tests.support.waiting import wait_until
 
 FIRST_HOST = "127.0.0.1"
 OTHER_HOST = "127.0.0.2"
@@ -217,7 +218,7 @@ class Cluster:
                     shlex.split(serving), env=self._session.variables(), stdout=output, stderr=log
                 )
             for node in nodes:
-                wait_until(lambda node=node: self._is_ready(node), f"node {node.id} is not ready")
+                wait_until(lambda node=node: self._is_ready(node), f"node {node.id} to be ready")
 
     def _is_ready(self, node: Node) -> bool:
         assert node.process.poll() is None, f"node {node.id} has exited with {node.process.returncode} at its start"

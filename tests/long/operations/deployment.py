@@ -15,7 +15,7 @@ from tests.long.operations.clients import JavaClients, LibrdkafkaClients
 from tests.long.operations.cluster import ADMIN, COMMAND_TIMEOUT_S, Cluster, CommandFailed, Node
 from tests.long.operations.judge import Journal, Symptom
 from tests.long.operations.ledger import FIRST_PARTITIONS, Ledger
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 ROUND_PAUSE_S = 0.5
 CHURN_PAUSE_S = 4
@@ -96,7 +96,7 @@ class Deployment:
         targets = [(ledger, ledger.rounds + 2) for ledger in self.ledgers]
         wait_until(
             lambda: self.journal.failures or all(ledger.rounds >= rounds for ledger, rounds in targets),
-            "a ledger does not advance",
+            "each ledger to advance",
         )
         if self.journal.failures:
             raise EarlierFailure

@@ -17,7 +17,7 @@ from tests.long.operations.clients import LibrdkafkaClients
 from tests.long.operations.cluster import ADMIN, FIRST_HOST, NEW_ISSUER, OTHER_HOST, Cluster, Node
 from tests.long.operations.deployment import Deployment
 from tests.long.operations.judge import Entry
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 RELOAD_S = 3
 """A node checks its trust store every second, and nothing shows that it has read a new one."""
@@ -103,7 +103,7 @@ def move_voter(deployment: Deployment, random: Random) -> None:
         cluster.write_files()
         wait_until(
             lambda: node.address("QUORUM") in cluster.follow("add-remove-nodes.md", "odradek cluster describe"),
-            "the quorum does not have the voter's new address",
+            "the voter's new address in the quorum",
             pause_s=1,
         )
         deployment.wait_until_healthy()
@@ -117,7 +117,7 @@ def renew_certificates(deployment: Deployment, _: Random) -> None:
 
     for node in cluster.nodes:
         cluster.issue_certificate(node)
-        wait_until(lambda node=node: is_renewed(node), f"node {node.id} keeps its old certificate", pause_s=0.5)
+        wait_until(lambda node=node: is_renewed(node), f"the new certificate of node {node.id}", pause_s=0.5)
 
 
 def change_issuer(deployment: Deployment, random: Random) -> None:

@@ -23,6 +23,7 @@ from odradek.io.testing import Cluster
 from tests.bench import gauge
 from tests.long.size.load import PARTITIONS, RECORD_BYTES, TIMEOUT_S, TOPIC, Reader, Writer
 from tests.support.space import lack_of_space
+from tests.support.waiting import wait_until
 
 NODE_GB = float(os.environ.get("NODE_GB", "10"))
 ROUND_MB = PARTITIONS * RECORD_BYTES / gauge.MB
@@ -57,13 +58,15 @@ class LoadedCluster:
             reader.close()
 
     def run_until(self, what: str, is_reached: Callable[[], bool]) -> None:
-        deadline = time.monotonic() + TIMEOUT_S
-        while not is_reached():
-            assert time.monotonic() < deadline, f"not within {TIMEOUT_S} s: {what}"
+        def is_reached_or_load() -> bool:
+            if is_reached():
+                return True
             self.writer.write_round()
             for reader in self.readers:
                 reader.read(PARTITIONS)
-            time.sleep(ROUND_S)
+            return False
+
+        wait_until(is_reached_or_load, what, ROUND_S)
 
     def perform(self, act: Callable[[], object]) -> None:
         with ThreadPoolExecutor(1) as pool:
@@ -81,9 +84,9 @@ class LoadedCluster:
     def expect_progress(self) -> None:
         """Wait until every partition has acknowledged new records, and has served each reader beyond its buffer."""
         goal = self.writer.sent + 10
-        self.run_until("writes succeed", lambda: min(self.writer.acknowledged) >= goal)
+        self.run_until("acknowledged writes", lambda: min(self.writer.acknowledged) >= goal)
         goals = [(reader, min(reader.positions) + 40) for reader in self.readers]
-        self.run_until("the readers advance", lambda: all(min(reader.positions) >= end for reader, end in goals))
+        self.run_until("the readers to advance", lambda: all(min(reader.positions) >= end for reader, end in goals))
 
     def elect_preferred_leaders(self) -> None:
         for _ in range(TIMEOUT_S):
@@ -104,13 +107,13 @@ class LoadedCluster:
         fenced_before = self.fencings()
         first_round = self.writer.sent
         self.perform(end_process)
-        self.run_until("the node leaves the ISRs", lambda: self.all_partitions(lambda part: node_id not in part.isrs))
+        self.run_until("the node to leave the ISRs", lambda: self.all_partitions(lambda part: node_id not in part.isrs))
         self.expect_progress()
         fenced_while_down = self.fencings()
         assert set(fenced_while_down - fenced_before) <= ({node_id} if end_process == node.kill else set())
 
         self.perform(node.start)
-        self.run_until("the node joins the ISRs", lambda: self.all_partitions(lambda part: len(part.isrs) == 3))
+        self.run_until("the node to join the ISRs", lambda: self.all_partitions(lambda part: len(part.isrs) == 3))
         self.perform(self.elect_preferred_leaders)
         self.expect_progress()
         assert self.fencings() == fenced_while_down

@@ -58,7 +58,7 @@ def damaged_disk(trial):
 def failed_sync(trial):
     """Let a sync fail, and restart the node at once, as a supervisor does."""
     with switched_on("failing", trial), suppress(BrokerFailed):
-        trial.wait_until(lambda: trial.victim.exit_code is not None)
+        trial.within_timeout(lambda: trial.victim.exit_code is not None)
         trial.victim.stop()
     trial.cluster.start()
     yield

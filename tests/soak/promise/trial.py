@@ -4,6 +4,7 @@ import json
 import subprocess
 import sys
 import time
+from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
@@ -14,6 +15,7 @@ from odradek.io.client.admin.cluster import describe_cluster
 from tests.soak.network import WiredCluster
 from tests.soak.promise.faults import FAULTS
 from tests.soak.promise.load import TIMEOUT_S, TOPIC, Load
+from tests.support.waiting import WaitFailed, wait_until
 
 ROLES = ("leader", "follower", "controller")
 """The victim leads the partition, or follows it, or leads both it and the quorum."""
@@ -54,17 +56,16 @@ class Trial:
         self.admin.create_topics([NewTopic(TOPIC, 1, replica_assignment=[replicas])])[TOPIC].result(TIMEOUT_S)
         self.load = Load(cluster.bootstrap_servers)
 
-    def wait_until(self, condition, pause_s=0.2):
-        """Return the first true result of `condition`, or its last result after `TIMEOUT_S`."""
-        deadline = time.monotonic() + TIMEOUT_S
-        while not (result := condition()) and time.monotonic() < deadline:
-            time.sleep(pause_s)
-        return result
+    def within_timeout(self, look, pause_s=0.2):
+        """Return the first true result of `look`, or None after `TIMEOUT_S`: a trial lists all its problems."""
+        with suppress(WaitFailed):
+            return wait_until(look, "the cluster", pause_s, bound_s=TIMEOUT_S)
+        return None
 
     def serves_after(self, seconds):
         """Return whether the clients get acknowledgements once this time has passed."""
         moment = time.monotonic() + seconds
-        return self.wait_until(lambda: self.load.works_since(moment))
+        return self.within_timeout(lambda: self.load.works_since(moment))
 
     def is_in_sync(self):
         topics = self.admin.list_topics(timeout=TIMEOUT_S).topics.values()
@@ -79,16 +80,18 @@ class Trial:
         return sorted(kinds.difference(GENERAL_FINDINGS))
 
     def play(self, fault):
-        assert self.serves_after(2) and self.wait_until(self.is_in_sync), "the cluster does not work before the fault"
+        assert self.serves_after(2) and self.within_timeout(self.is_in_sync), (
+            "the cluster does not work before the fault"
+        )
         self.load.commit_once("before-the-fault")
         problems = []
         with FAULTS[fault](self):
             if not self.serves_after(FAULT_S_MIN):
                 problems.append("no leader works")
-            if not (findings := self.wait_until(self.findings, pause_s=4)):
+            if not (findings := self.within_timeout(self.findings, pause_s=4) or []):
                 problems.append("health does not name the node")
         self.cluster.start()
-        if not (self.serves_after(1) and self.wait_until(self.is_in_sync)):
+        if not (self.serves_after(1) and self.within_timeout(self.is_in_sync)):
             problems.append("the cluster is not in sync after the fault")
         longest_wait_s = self.load.longest_wait_s()
         self.load.stop()

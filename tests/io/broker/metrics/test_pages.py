@@ -13,7 +13,8 @@ from kafka import KafkaAdminClient, KafkaProducer
 from kafka.admin import ConfigResource
 
 from odradek.io.testing import SERVE, Broker, BrokerFailed, Cluster, held_port
-from tests.support.scraping import get, http_port, scrape, wait_until
+from tests.support.scraping import get, http_port, scrape
+from tests.support.waiting import wait_until
 
 
 def test_the_metrics_show_what_a_client_did_and_a_crash():
@@ -43,7 +44,7 @@ def test_the_metrics_show_what_a_client_did_and_a_crash():
         assert found["kafka_log_logflushstats_logflushrateandtimems{quantile=0.999}"] > 0
         assert 0 < found["kafka_network_socketserver_networkprocessoravgidle_percent"] < 1.001
         assert found["odradek_recoveries_total"] == 0
-        wait_until(lambda: scrape(port)["odradek_hub_delay_seconds_count"], "no delay was measured")
+        wait_until(lambda: scrape(port)["odradek_hub_delay_seconds_count"], "a measured delay")
 
         broker.kill()
         broker.start()
@@ -66,7 +67,7 @@ def test_a_real_client_pushes_the_metrics_of_a_subscription():
             assert producer.flush(60) == 0
         port = http_port(broker.ready_line)
 
-        wait_until(lambda: any(key.startswith(name) for key in scrape(port)), "no push")
+        wait_until(lambda: any(key.startswith(name) for key in scrape(port)), "a push")
         assert not [key for key in scrape(port) if "client_id=other" in key]
         del producers, producer
 
@@ -79,19 +80,22 @@ def test_a_node_that_waits_for_its_quorum_is_alive_and_says_why_it_is_not_ready(
         first.config["http.listener"] = str(port)
         first.launch()
 
-        wait_until(lambda: get(port, "/readyz") == (503, "not ready: no controller leads the cluster\n"), "no reason")
+        wait_until(
+            lambda: get(port, "/readyz") == (503, "not ready: no controller leads the cluster\n"),
+            "the reason why the node is not ready",
+        )
         assert get(port, "/healthz") == (200, "ok\n")
         assert scrape(port)["kafka_server_kafkaserver_brokerstate"] == 1
 
         second.launch()
-        wait_until(lambda: get(port, "/readyz") == (200, "ready\n"), "not ready")
+        wait_until(lambda: get(port, "/readyz") == (200, "ready\n"), "the node to be ready")
 
 
 def test_an_admin_client_changes_the_level_of_a_json_log():
     with Broker(command=(*SERVE, "--log-format", "json")) as broker:
         with closing(KafkaAdminClient(bootstrap_servers=broker.bootstrap_servers)) as admin:
             admin.alter_configs([ConfigResource("BROKER_LOGGER", "0", {"root": "DEBUG"})])
-        wait_until(lambda: "connection closed" in broker.log(), "no debug line")
+        wait_until(lambda: "connection closed" in broker.log(), "a debug line")
         broker.stop()
         first, *later = map(json.loads, broker.log().splitlines())
 

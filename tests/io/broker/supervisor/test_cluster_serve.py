@@ -6,7 +6,6 @@ import signal
 import socket
 import subprocess
 import sys
-import time
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
@@ -16,6 +15,7 @@ from confluent_kafka.admin import AdminClient
 from odradek.io.broker.datadir import DataDir, Unusable
 from odradek.io.broker.supervisor.supervisor import STEADY_S, labelled, next_pause
 from odradek.io.testing import Broker, held_port
+from tests.support.waiting import wait_until
 
 ODRADEK = (sys.executable, "-P", "-m", "odradek.io.main")
 PATIENCE_S = 60
@@ -45,17 +45,9 @@ def ready(process):
     return line.partition(" ready on ")[2].partition(", ")[0]
 
 
-def eventually(look):
-    end = time.monotonic() + PATIENCE_S
-    while not (found := look()):
-        assert time.monotonic() < end
-        time.sleep(0.05)
-    return found
-
-
 def replicas(servers, topic):
     admin = AdminClient({"bootstrap.servers": servers})
-    found = eventually(lambda: admin.list_topics(timeout=PATIENCE_S).topics.get(topic))
+    found = wait_until(lambda: admin.list_topics(timeout=PATIENCE_S).topics.get(topic), "the topic in the metadata")
     return [one.replicas for one in found.partitions.values()]
 
 
@@ -98,7 +90,7 @@ def test_a_single_node_grows_to_two_that_share_partitions_and_are_started_again(
         servers = ready(process)
         assert (read(servers, "t"), read(servers, "old")) == (RECORDS, ["kept"])
         process.kill()
-    eventually(lambda: all(is_free(home, node) for node, home in homes.items()))
+    wait_until(lambda: all(is_free(home, node) for node, home in homes.items()), "the release of all data directories")
 
 
 def test_two_machines_never_have_two_replicas_of_a_partition_on_one(tmp_path):

@@ -30,7 +30,7 @@ from odradek.io.testing import Broker, Cluster, held_port
 from tests.io.cli.test_members import pair  # noqa: F401 - a fixture
 from tests.io.web.console import console_scene as scene
 from tests.support.pipes import pipes
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 
 @pytest.fixture
@@ -195,7 +195,7 @@ def test_reassignment_election_and_health_checks(kafka, monkeypatch):
 
         assert "started partition reassignments for t-0,t-1" in kafka(f"{move} --execute --throttle 1000000").out
         wait_until(lambda: kafka(f"{move} --verify").out.count("is completed.") == 2, "the move")
-        wait_until(lambda: "throttled" not in kafka("topics --describe --topic t").out, "no throttle")
+        wait_until(lambda: "throttled" not in kafka("topics --describe --topic t").out, "the removal of the throttle")
         assert "None of the specified" in kafka(f"{move} --cancel").out
         assert kafka("reassign-partitions --list").lines == ["No partition reassignments found."]
         assert "t-0" in kafka("leader-election --election-type preferred --topic t --partition 0").out

@@ -12,7 +12,7 @@ from odradek.io.client.admin.tiers import remote_logs
 from odradek.io.testing import Cluster
 from tests.io.tools.health.test_outages import advice_of
 from tests.io.tools.offline.stored_files import PATIENCE_S, consumed
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 VALUES = {offset: b"record %03d " % offset + bytes(100) for offset in range(22)}
 HELD = "records-held"
@@ -40,7 +40,7 @@ def segments_with(node, offset):
 
 
 def advice_on_holds(odradek):
-    wait_until(lambda: HELD in advice_of(odradek), "no records are held")
+    wait_until(lambda: HELD in advice_of(odradek), "held records")
     return advice_of(odradek)[HELD]
 
 
@@ -56,7 +56,7 @@ def without_a_mount(tmp_path, monkeypatch):
         monkeypatch.setenv("ODRADEK_BROKERS", cluster.bootstrap_servers)
         fill(cluster, [1, 2], **{"remote.storage.enable": "true", "min.insync.replicas": "1"})
         with Client(cluster.bootstrap_servers) as client:
-            wait_until(lambda: any(part.end == 20 for part in remote_logs(client).values()), "the uploads do not end")
+            wait_until(lambda: any(part.end == 20 for part in remote_logs(client).values()), "the end of the uploads")
         yield cluster
 
 
@@ -68,12 +68,12 @@ def test_a_move_waits_for_the_bucket_and_can_be_cancelled(odradek, without_a_mou
     cancel, _ = advice_on_holds(odradek)
     assert consumed(first, "t") == VALUES
     odradek.ok(*cancel)
-    wait_until(lambda: HELD not in advice_of(odradek), "the hold stays")
+    wait_until(lambda: HELD not in advice_of(odradek), "the end of the hold")
 
     shutil.copytree(tmp_path / "own", tmp_path / "shared", dirs_exist_ok=True)
     odradek.ok("partition", "reassign", "t:0=3", "--wait")
     assert consumed(third, "t") == VALUES
-    wait_until(lambda: not segments_with(first, 0) and not segments_with(second, 0), "the old copies stay")
+    wait_until(lambda: not segments_with(first, 0) and not segments_with(second, 0), "the removal of the old copies")
 
 
 def test_a_broker_that_missed_a_move_keeps_its_log_until_the_operator_erases_it(odradek, without_a_mount):
@@ -87,7 +87,7 @@ def test_a_broker_that_missed_a_move_keeps_its_log_until_the_operator_erases_it(
     assert segments_with(second, 0)
     assert " held " in odradek.ok("trash", "list").out
     odradek.ok(*erase)
-    wait_until(lambda: not segments_with(second, 0) and HELD not in advice_of(odradek), "the log stays")
+    wait_until(lambda: not segments_with(second, 0) and HELD not in advice_of(odradek), "the removal of the log")
 
 
 @pytest.mark.parametrize("is_given_up", [False, True])
@@ -109,8 +109,8 @@ def test_the_gap_of_a_forced_repair_is_filled_unless_the_operator_gives_it_up(od
             odradek.ok(*keep_local)
         else:
             intact.start()
-            wait_until(lambda: segments_with(repaired, 2), "the gap stays")
+            wait_until(lambda: segments_with(repaired, 2), "the records of the gap")
             assert consumed(repaired, "t") == VALUES
 
-        wait_until(lambda: HELD not in advice_of(odradek), "the hold stays")
+        wait_until(lambda: HELD not in advice_of(odradek), "the end of the hold")
         assert not list(Path(repaired.data_dir).glob("*.gap"))

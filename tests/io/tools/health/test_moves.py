@@ -7,7 +7,7 @@ from odradek.io.client.admin.partitions import reassign, reassignments
 from odradek.io.client.admin.topics import create_topics
 from odradek.io.testing import Cluster
 from odradek.io.tools.health import examination
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 MOVED = TopicPartition("t", 0)
 
@@ -20,11 +20,13 @@ def test_a_replica_that_is_being_added_is_not_missing(odradek, monkeypatch, ends
         with Client(address) as client:
             create_topics(client, ["t"], configs={}, assignment=[[1, 2]])
             reassign(client, {MOVED: [1, 3]})
-            wait_until(lambda: 3 in client.topics(["t"])["t"].partitions[0].replicas, "the move does not begin")
+            wait_until(lambda: 3 in client.topics(["t"])["t"].partitions[0].replicas, "the start of the move")
 
             def list_after_the_end(*arguments):
                 reassign(client, {MOVED: None})
-                wait_until(lambda: not client.topics(["t"])["t"].partitions[0].is_under_replicated(), "it goes on")
+                wait_until(
+                    lambda: not client.topics(["t"])["t"].partitions[0].is_under_replicated(), "the end of the move"
+                )
                 return reassignments(*arguments)
 
             if ends_meanwhile:

@@ -6,7 +6,8 @@ import pytest
 
 from odradek.io.testing import Broker, BrokerFailed
 from tests.support.pki import Authority
-from tests.support.scraping import http_port, scrape, wait_until
+from tests.support.scraping import http_port, scrape
+from tests.support.waiting import wait_until
 
 LISTENER = {"listeners": "SSL://127.0.0.1:0"}
 
@@ -43,7 +44,7 @@ def test_half_a_renewal_is_reported_until_it_is_complete(findings, tmp_path):
     with Broker(config=config) as broker:
         authority.issue("certificate", subject="CN=n")
 
-        wait_until(lambda: findings(broker, authority), "the files are not reported", 0.5)
+        wait_until(lambda: findings(broker, authority), "a finding about the files", 0.5)
         assert findings(broker, authority) == {
             "restart-would-fail": "node 0 could not start again, because ssl.certificate.location for SSL no longer "
             "loads: none of its certificates belongs to the private key"
@@ -52,4 +53,4 @@ def test_half_a_renewal_is_reported_until_it_is_complete(findings, tmp_path):
             pass
 
         authority.written("key", certificate.read_bytes())
-        wait_until(lambda: not findings(broker, authority), "the finding stays", 0.5)
+        wait_until(lambda: not findings(broker, authority), "the end of the finding", 0.5)

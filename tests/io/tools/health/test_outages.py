@@ -23,8 +23,9 @@ from odradek.io.web.console.options import Options
 from odradek.io.web.site import Site, bound
 from tests.support.pki import Authority
 from tests.support.releases import MADE_UP
-from tests.support.scraping import get, http_port, scrape, wait_until
+from tests.support.scraping import get, http_port, scrape
 from tests.support.small_disk import fill, on_a_small_disk
+from tests.support.waiting import wait_until
 
 SMALL = {"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1"}
 OF_THIS_MACHINE = "disk-nearly-full"
@@ -81,7 +82,7 @@ def follow_advice(odradek, finding, cures=True):
         patch.delenv("ODRADEK_BROKERS")
         printed = "".join(odradek.ok(*command).out for command in commands)
     if cures:
-        wait_until(lambda: finding not in advice_of(odradek), f"{finding} stays")
+        wait_until(lambda: finding not in advice_of(odradek), f"the end of {finding}")
     return printed
 
 
@@ -127,7 +128,7 @@ def witness(odradek, monkeypatch):
 
         for check in (by_command, by_metrics, by_console):
             wait_until(check, f"{said} {check.__name__}")
-        wait_until(lambda: any(said.logged in node.log() for node in nodes), f"no log has {said.logged!r}")
+        wait_until(lambda: any(said.logged in node.log() for node in nodes), f"{said.logged!r} in a log")
 
     with ExitStack() as stack:
         yield start
@@ -169,7 +170,10 @@ def test_the_outages_of_a_cluster(odradek, witness):
 
         one.launch()
         at_controller = ("--bootstrap-controller", one.config["listeners"])
-        wait_until(lambda: "voters 2 and 3 cannot" in odradek("cluster", "health", *at_controller).out, "no answer")
+        wait_until(
+            lambda: "voters 2 and 3 cannot" in odradek("cluster", "health", *at_controller).out,
+            "the controller's response",
+        )
 
 
 @pytest.mark.expects_errors("a partition is damaged")
@@ -241,7 +245,7 @@ def test_the_command_for_a_lost_object_gives_up_no_intact_record(odradek, monkey
 
         (segment,) = tmp_path.glob(f"*/logs/*/{lost:020}-*.log")
         segment.unlink()
-        wait_until(lambda: "bucket-lost" in advice_of(odradek), "the audit does not find the loss")
+        wait_until(lambda: "bucket-lost" in advice_of(odradek), "the audit to find the loss")
         (command,) = advice_of(odradek)["bucket-lost"]
         ran = odradek(*command)
 

@@ -13,8 +13,8 @@ from odradek.io.web import extras
 from tests.bench.iceberg import metadata_growth
 from tests.io.web.console.console_scene import topic
 from tests.support.lake import NO_CLOUD, catalog_properties, clickhouse, configured
-from tests.support.scraping import wait_until
 from tests.support.seaweed import BUCKET, seaweed
+from tests.support.waiting import wait_until
 
 COUNTS = "select count(), uniqExact(_kafka_partition, _offset), uniqExact(n) from TABLE"
 ANY_AGE = {"history.expire.max-snapshot-age-ms": "1"}
@@ -155,7 +155,7 @@ def test_kills_around_a_commit_and_of_two_writers_at_once_leave_each_record_once
                 written += 10
             return all(output.read_text().count("\n") >= 2 for output in outputs)
 
-        wait_until(both_have_committed, "the writers do not both commit")
+        wait_until(both_have_committed, "commits of both writers")
 
     lake.export()
     assert lake.clickhouse(COUNTS) == [[written] * 3]

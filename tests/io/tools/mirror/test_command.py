@@ -18,7 +18,7 @@ from odradek.io.web.site import Site, bound
 from tests.io.web.console.console_scene import ask
 from tests.support.mirroring import MirrorProcess
 from tests.support.pki import Authority
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 RIGHTS = {
     "old": ("Read DescribeConfigs", "Describe"),
@@ -107,7 +107,7 @@ def test_acls_quotas_and_schemas_follow_and_passwords_are_named(sides, odradek, 
             wait_until(lambda: target.subjects() == ["long"], "the schemas")
             assert target.source(ids[0]).text == '"int"'
             odradek.ok("acl", "remove", *writer, *old)
-            wait_until(lambda: "User:shop" not in odradek.ok("acl", "list", *new).out, "the ACL stays")
+            wait_until(lambda: "User:shop" not in odradek.ok("acl", "list", *new).out, "the removal of the ACL")
             odradek.ok("mirror", "status", "--topic=stock", "--wait=100", *new)
         last = source.register("last", Source("AVRO", '"string"'))
         verified = odradek.ok("mirror", "verify", *sides.both("admin"), *extras[2:])

@@ -14,7 +14,7 @@ from odradek.io.client.admin.configs import ConfigEntry
 from odradek.io.testing import Broker
 from odradek.io.tools.mirror.forecast import Forecast, refusal_of, unsupported
 from tests.support.mirroring import MirrorProcess
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 
 def test_each_command_names_the_topic_whose_batches_the_target_will_refuse(odradek, tmp_path):

@@ -16,7 +16,7 @@ from odradek.io.web.registry.service import SchemaRegistry
 from odradek.io.web.registry.source import Source
 from tests.support.applying import AUTHORIZER
 from tests.support.mirroring import MirrorProcess
-from tests.support.scraping import wait_until
+from tests.support.waiting import wait_until
 
 READER = Acl(ResourceType.GROUP, "pay", PatternType.PREFIXED, "User:a", "*", Operation.READ, Permission.ALLOW)
 OTHER_READER = READER._replace(principal="User:b")

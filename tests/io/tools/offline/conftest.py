@@ -2,7 +2,6 @@
 
 import json
 import shutil
-import time
 from pathlib import Path
 
 import pytest
@@ -10,7 +9,8 @@ import pytest
 from odradek.io.main import main
 from odradek.io.testing import Broker
 from odradek.io.tools.offline.dump import Dump, Selection
-from tests.io.tools.offline.stored_files import PATIENCE_S, fill
+from tests.io.tools.offline.stored_files import fill
+from tests.support.waiting import wait_until
 
 
 @pytest.fixture(scope="module")
@@ -20,10 +20,12 @@ def stored(tmp_path_factory):
     config = {"log.cleaner.backoff.ms": "50", "offsets.topic.num.partitions": "1"}
     with Broker(config=config, durability="sync") as broker:
         fill(broker.bootstrap_servers)
-        root, end = Path(broker.data_dir), time.monotonic() + PATIENCE_S
-        while not any("cleaned" in row for row in Dump(Selection(topic="table")).rows(root)):
-            assert time.monotonic() < end, broker.log()
-            time.sleep(0.05)
+        root = Path(broker.data_dir)
+        wait_until(
+            lambda: any("cleaned" in row for row in Dump(Selection(topic="table")).rows(root)),
+            "the cleaner",
+            details=broker.log,
+        )
         broker.config["log.cleaner.enable"] = "false"
         for name, finish in (("killed", broker.kill), ("stopped", broker.stop)):
             finish()

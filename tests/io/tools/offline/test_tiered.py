@@ -6,8 +6,8 @@ from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.offsets import offsets_at
 from odradek.io.client.admin.tiers import remote_logs
 from odradek.io.testing import Broker
-from tests.compat.harness import eventually
-from tests.io.tools.offline.stored_files import PATIENCE_S, flip
+from tests.io.tools.offline.stored_files import flip
+from tests.support.waiting import wait_until
 
 EARLIEST_LOCAL = -4
 OLD, NEW = TopicPartition("old", 0), TopicPartition("new-old", 0)
@@ -19,9 +19,9 @@ QUICK = {
 }
 
 
-def wait_until(broker, condition):
+def wait_for_tier(broker, condition):
     with Client(broker.bootstrap_servers) as client:
-        eventually(lambda: condition(client), bool, PATIENCE_S, "the tier")
+        wait_until(lambda: condition(client), "the tier")
 
 
 def test_a_repair_at_the_tiered_end_keeps_the_records_that_are_not_uploaded(odradek, tmp_path):
@@ -33,12 +33,12 @@ def test_a_repair_at_the_tiered_end_keeps_the_records_that_are_not_uploaded(odra
     with Broker(config={"remote.storage.url": f"file://{tmp_path}/bucket", **QUICK}) as broker:
         run("topic", "create", "old", "-c", "remote.storage.enable=true", "-c", "local.retention.ms=1")
         run("produce", "old", stdin=b"first\n")
-        wait_until(broker, lambda client: offsets_at(client, {OLD: EARLIEST_LOCAL})[OLD] == 1)
+        wait_for_tier(broker, lambda client: offsets_at(client, {OLD: EARLIEST_LOCAL})[OLD] == 1)
         run("backup", tmp_path / "backup")
         # A restore ends with a new leader epoch.
         run("restore", tmp_path / "backup", "--prefix", "new-", "-c", "local.retention.ms=-2")
         run("produce", NEW.topic, stdin=b"damaged\n")
-        wait_until(broker, lambda client: (NEW, 2) in [(at, one.end) for at, one in remote_logs(client).items()])
+        wait_for_tier(broker, lambda client: (NEW, 2) in [(at, one.end) for at, one in remote_logs(client).items()])
         run("topic", "alter", NEW.topic, "-c", "remote.log.copy.disable=true")
         run("produce", NEW.topic, stdin=b"local\n")
         broker.stop()

@@ -41,13 +41,6 @@ def ask(url, form=None, headers=None, body=None):
         connection.close()
 
 
-def until(holds):
-    by = time.monotonic() + WAIT_S
-    while not holds():
-        assert time.monotonic() < by, "it did not happen"
-        time.sleep(0.2)
-
-
 def record(value, key=None, headers=(), ms=None):
     return Record(0, int(time.time() * 1000) if ms is None else ms, key, value, tuple(headers))
 

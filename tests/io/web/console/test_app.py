@@ -20,7 +20,8 @@ from odradek.io.web.console.options import Options
 from odradek.io.web.registry.client import RegistryClient
 from odradek.io.web.site import Site, bound
 from odradek.io.web.users import Users
-from tests.io.web.console.console_scene import MARKUP, ask, order, topic, until, write
+from tests.io.web.console.console_scene import MARKUP, ask, order, topic, write
+from tests.support.waiting import wait_until
 
 NAMES = {"topic": "orders", "group": "orders", "partition": 0, "offset": 1, "setting": "retention.ms", "id": 1}
 FORM = {"name": "new", "confirm": "orders", "partitions": 9, "value": "1", "old": "604800000", "offsets": "orders:0:0"}
@@ -119,7 +120,7 @@ def test_a_page_that_refreshes_itself_sends_nothing_to_the_cluster(serve, monkey
     sent, send = [], Link.send
     monkeypatch.setattr(Link, "send", lambda link, *it, **more: sent.append(link._client_id) or send(link, *it, **more))
     url, refresh = serve(client_id="counted"), {"X-Refresh": "1"}
-    until(lambda: ask(f"{url}/metrics").status == 200)
+    wait_until(lambda: ask(f"{url}/metrics").status == 200, "the first metrics")
     assert ask(f"{url}/health/metrics").status == 200  # This waits for the first health check, in another thread.
     before = sent.count("counted")
     monkeypatch.setattr("odradek.io.web.console.watch.RECENT_S", 0)
@@ -132,10 +133,10 @@ def test_a_broker_that_hangs_is_not_called_healthy(serve, broker, monkeypatch):
     monkeypatch.setattr("odradek.io.web.console.watch.OVERDUE_S", 0)
     monkeypatch.setattr("odradek.io.web.console.watch.CHEAP_S", 60)
     url = serve()
-    until(lambda: ask(f"{url}/metrics").status == 200)
+    wait_until(lambda: ask(f"{url}/metrics").status == 200, "the first metrics")
     broker.pause()
     try:
-        until(lambda: "slow to answer" in ask(url).text)
+        wait_until(lambda: "slow to answer" in ask(url).text, "the notice of a slow cluster")
         assert "Healthy" not in ask(url).text
     finally:
         broker.resume()
@@ -154,7 +155,7 @@ def test_a_download_is_complete_when_reads_are_cut_by_size(serve, broker, monkey
 
 def test_it_serves_pages_and_lag_under_a_path(serve):
     url = serve(base_path="/kafka")
-    until(lambda: ask(f"{url}/kafka/metrics").status == 200)
+    wait_until(lambda: ask(f"{url}/kafka/metrics").status == 200, "the first metrics")
     assert ask(f"{url}/kafka").headers["location"] == "/kafka/"
     assert not [path for path, one in everywhere(f"{url}/kafka").items() if b'="/' in one.body]
     assert "kafka_consumergroup_lag{" in ask(f"{url}/kafka/metrics").text
@@ -165,7 +166,7 @@ def test_a_cluster_and_a_registry_that_do_not_answer_are_named_without_their_pas
     with held_port() as held:
         address = f"127.0.0.1:{held.getsockname()[1]}"
         url = serve(brokers=address, registry=RegistryClient(f"http://console:planted@{address}"), patience_s=0)
-        until(lambda: "The cluster cannot be read" in ask(url).text)
+        wait_until(lambda: "The cluster cannot be read" in ask(url).text, "the notice of an unreadable cluster")
         answers = everywhere(url)
     assert "Healthy" not in answers[""].text
     assert (answers["schemas"].status, answers["messages"].status, answers["metrics"].status) == (502, 502, 503)
@@ -178,7 +179,7 @@ def test_it_shows_another_implementation_that_lacks_most_apis(serve):
     assert mock.flush(30) == 0
     (node,) = mock.list_topics(timeout=30).brokers.values()
     url = serve(brokers=f"{node.host}:{node.port}")
-    until(lambda: "orders" in ask(f"{url}/topics").text)
+    wait_until(lambda: "orders" in ask(f"{url}/topics").text, "the topic in the list")
     answers = everywhere(url)
     assert "from the mock" in answers["messages"].text
     assert "Not available on this cluster" in answers["quotas"].text

@@ -40,9 +40,10 @@ from odradek.io.web.site import Site, bound
 from tests.io.cli.test_replay_compacted import latest, table
 from tests.io.tools.values.connect_data import change, envelope, struct
 from tests.io.web.console.connect_mock import ConnectMock
-from tests.io.web.console.console_scene import MARKUP, WAIT_S, ask, order, record, register, topic, until, write
+from tests.io.web.console.console_scene import MARKUP, WAIT_S, ask, order, record, register, topic, write
 from tests.support.chromium import chromium
 from tests.support.peers import unavailable
+from tests.support.waiting import wait_until
 
 AXE = Path(__file__).parents[3] / "compat/node_modules/axe-core/axe.min.js"
 AUDIT = """async () => {
@@ -251,7 +252,7 @@ def held_steps(page, monkeypatch):
 
 
 def next_step(page, held):
-    until(lambda: page.evaluate("1") and held)
+    wait_until(lambda: page.evaluate("1") and held, "the page's next request")
     return held.pop()
 
 
@@ -418,7 +419,7 @@ def test_groups_show_members_lag_and_verdict(page, world):
     commit(world.client, "shipping", {Place("orders", n): 100 for n in range(6)})
     with Consumer({"bootstrap.servers": world.cluster.bootstrap_servers, "group.id": "shipping"}) as consumer:
         consumer.subscribe(["orders"])
-        until(lambda: consumer.poll(0.1) or consumer.assignment())
+        wait_until(lambda: consumer.poll(0.1) or consumer.assignment(), "an assignment")
         page.goto("group?group=shipping")
         look(page, "members", "orders: 0, 1, 2, 3, 4, 5", "keeps up")
         follow(page, "Reset offsets")
@@ -498,7 +499,7 @@ def test_users_acls_and_quotas_are_listed(page, world):
     acl = Acl(ResourceType.TOPIC, "orders", PatternType.PREFIXED, "User:billing", "*", Operation.READ, Permission.ALLOW)
     create_acls(world.client, [acl, acl._replace(operation=Operation.WRITE, permission=Permission.DENY)])
     alter_quotas(world.client, (("user", "billing"),), {"producer_byte_rate": 5e6})
-    until(lambda: "billing" in ask(f"{world.url}/quotas").text)
+    wait_until(lambda: "billing" in ask(f"{world.url}/quotas").text, "the quota in the list")
     for name, text in (("users", "SCRAM-SHA-512"), ("acls", "topic with the prefix orders"), ("quotas", "5.0 MB/s")):
         page.goto(name)
         look(page, name, "billing", text)
@@ -649,15 +650,17 @@ def test_a_deleted_topic_is_restored_from_the_trash(page, world):
     topic(world.client, "receipts", map(order, range(9)), 3)
     page.goto("delete-topic?topic=receipts")
     submit(page, "Delete topic", confirm="receipts")
-    until(lambda: b"restore-topic" in ask(f"{world.url}/trash?q=receipts").body)
+    wait_until(lambda: b"restore-topic" in ask(f"{world.url}/trash?q=receipts").body, "the topic in the trash")
     page.goto("trash?q=receipts")
     look(page, "trash", "deleted")
     follow(page, "Restore")
-    until(lambda: ask(page.url).text.count("complete 0 to 2") == 3)  # Each broker learns of the deletion by itself.
+    wait_until(
+        lambda: ask(page.url).text.count("complete 0 to 2") == 3, "the complete partitions"
+    )  # Each broker learns of the deletion by itself.
     page.reload()
     look(page, "restore", "0 to 2")
     submit(page, "Restore receipts")
-    until(lambda: "9 messages" in ask(f"{world.url}/messages?topic=receipts").text)
+    wait_until(lambda: "9 messages" in ask(f"{world.url}/messages?topic=receipts").text, "the restored messages")
 
 
 def test_a_failed_task_is_examined_and_restarted_and_the_page_outlasts_connect(page, world):

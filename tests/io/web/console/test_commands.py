@@ -14,7 +14,8 @@ from odradek.io.cli.shared import profile_files
 from odradek.io.main import main
 from odradek.io.testing import Broker
 from tests.io.web.console.connect_mock import ConnectMock
-from tests.io.web.console.console_scene import WAIT_S, ask, register, until
+from tests.io.web.console.console_scene import WAIT_S, ask, register
+from tests.support.waiting import wait_until
 
 DEV = ("dev", "--port=0", "--registry-port=0", "--console-port=0")
 
@@ -67,7 +68,7 @@ def test_a_second_cluster_has_its_own_pages_and_is_named_in_the_log(tmp_path, mo
         with running(tmp_path, *words) as process:
             url = process.stdout.readline().split()[-1]
             assert ask(f"{url}/clusters/eu/create-topic", {"name": "returns"}).status == 303
-            until(lambda: "returns" in ask(f"{url}/clusters/eu/topics").text)
+            wait_until(lambda: "returns" in ask(f"{url}/clusters/eu/topics").text, "the topic in the list")
             page = ask(f"{url}/topics").body
             assert (b"returns" in page, b'href="clusters/eu/">eu<' in page) == (False, True)
             assert b'href="../.././">local<' in ask(f"{url}/clusters/eu/").body
@@ -79,9 +80,9 @@ def test_a_second_cluster_has_its_own_pages_and_is_named_in_the_log(tmp_path, mo
 def test_three_nodes_leave_nothing_even_if_dev_is_killed(tmp_path):
     with running(tmp_path, *DEV, "--nodes=3") as dev:
         pages = addresses(dev)[2]
-        until(lambda: "Broker 3" in ask(f"{pages}/cluster").text)
+        wait_until(lambda: "Broker 3" in ask(f"{pages}/cluster").text, "broker 3 on the page")
         assert len(list(tmp_path.iterdir())) == 3
-    until(lambda: not list(tmp_path.iterdir()))
+    wait_until(lambda: not list(tmp_path.iterdir()), "the removal of the directories")
 
 
 def test_dev_keeps_a_data_directory(tmp_path, capsys):

@@ -17,7 +17,8 @@ from odradek.io.web.console.connect_client import ConnectClient
 from odradek.io.web.console.options import Options
 from odradek.io.web.site import Site, bound
 from tests.io.web.console.connect_mock import JDBC_SINK, ConnectMock
-from tests.io.web.console.console_scene import MARKUP, ask, record, topic, until
+from tests.io.web.console.console_scene import MARKUP, ask, record, topic
+from tests.support.waiting import wait_until
 
 PAGES = ("connectors", "connector?connector=warehouse")
 CHANGE = "change-connector?connector=warehouse"
@@ -61,7 +62,7 @@ def test_a_sink_shows_the_lag_of_its_group(serve, mock, client, name):
     commit(client, name, {TopicPartition(name, 0): 33})
     url = serve()
 
-    until(lambda: "Lag42 messages" in ask(f"{url}/connector?connector={name}").text)
+    wait_until(lambda: "Lag42 messages" in ask(f"{url}/connector?connector={name}").text, "the connector's lag")
     assert "Lag17 messages" in ask(f"{url}/connector?connector=overriding").text
     assert "shows no group" in ask(f"{url}/{PAGES[1]}").text
 
@@ -212,8 +213,11 @@ def test_a_password_within_the_name_of_a_class_does_not_hide_the_cause(serve, mo
 def test_the_overview_names_failed_connectors_while_there_are_any(serve, mock):
     url = f"{serve()}/"
 
-    until(lambda: re.search("1 failed connector: warehouse.*The brokers are healthy", ask(url).text))
+    wait_until(
+        lambda: re.search("1 failed connector: warehouse.*The brokers are healthy", ask(url).text),
+        "the notice of the failed connector",
+    )
     del mock.connectors["warehouse"]
-    until(lambda: "Healthy." in ask(url).text)
+    wait_until(lambda: "Healthy." in ask(url).text, "a healthy overview")
     mock.failure = (500, {})
-    until(lambda: "The state of the connectors is not known" in ask(url).text)
+    wait_until(lambda: "The state of the connectors is not known" in ask(url).text, "the notice of unknown connectors")

@@ -18,7 +18,8 @@ from odradek.io.web.console.windows import windows
 from odradek.io.web.registry.client import RegistryClient
 from odradek.io.web.registry.service import SchemaRegistry
 from odradek.io.web.site import Site, bound
-from tests.io.web.console.console_scene import MARKUP, WAIT_S, ask, order, record, register, topic, until, write
+from tests.io.web.console.console_scene import MARKUP, WAIT_S, ask, order, record, register, topic, write
+from tests.support.waiting import wait_until
 
 CONFIG = {
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
@@ -60,10 +61,12 @@ def test_aborted_and_open_messages_are_marked_and_no_others(world):
     send(other)
     other.abort_transaction(WAIT_S)
 
-    until(lambda: marks() == ["", "aborted", "", "open", "", "outcome unknown"])
+    wait_until(
+        lambda: marks() == ["", "aborted", "", "open", "", "outcome unknown"], "the marks of the open transactions"
+    )
     assert "was aborted" in ask(f"{world.url}/message?topic=ledger&partition=0&offset=1").text
     one.commit_transaction(WAIT_S)
-    until(lambda: marks() == ["", "aborted", "", "", "", "aborted"])
+    wait_until(lambda: marks() == ["", "aborted", "", "", "", "aborted"], "the marks of the ended transactions")
 
 
 def test_a_topic_is_purged_after_a_confirmation(world, capsys):

@@ -13,7 +13,8 @@ from odradek.io.web.console.app import console
 from odradek.io.web.console.options import Options
 from odradek.io.web.site import Site, bound
 from tests.io.cli.test_replay_compacted import latest, table
-from tests.io.web.console.console_scene import MARKUP, ask, record, topic, until, write
+from tests.io.web.console.console_scene import MARKUP, ask, record, topic, write
+from tests.support.waiting import wait_until
 
 
 @pytest.fixture
@@ -57,7 +58,7 @@ def test_letters_are_marked_when_the_console_or_a_group_has_sent_them(odradek, s
     preview = f"{url}/replay?topic={name}-dlq&messages=0.3"
     assert ask(preview, hidden_fields(preview)).status == 303
 
-    until(lambda: marks(listed) == [False, True, False, True])
+    wait_until(lambda: marks(listed) == [False, True, False, True], "the marks of the letters")
     assert 'value="0.0_0.2">Send the other 2 on this page back' in ask(listed).body.decode()
 
 

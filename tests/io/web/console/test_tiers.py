@@ -10,7 +10,8 @@ from odradek.io.testing import Broker
 from odradek.io.web.console.app import console
 from odradek.io.web.console.options import Options
 from odradek.io.web.site import Site, bound
-from tests.io.web.console.console_scene import ask, record, until, write
+from tests.io.web.console.console_scene import ask, record, write
+from tests.support.waiting import wait_until
 
 
 def test_only_a_tiered_topic_has_a_size_in_the_bucket(tmp_path):
@@ -21,10 +22,10 @@ def test_only_a_tiered_topic_has_a_size_in_the_bucket(tmp_path):
             for name, tiered in {"old": "true", "plain": "false"}.items():
                 create_topics(client, [name], partitions=1, replicas=1, configs={"remote.storage.enable": tiered})
                 write(client, name, [record(bytes(5000))])
-            until(lambda: any(one.bytes for one in remote_logs(client).values()))
+            wait_until(lambda: any(one.bytes for one in remote_logs(client).values()), "an upload")
 
         with console(connect, Site(bound("127.0.0.1:0")), Options(), None) as server:
-            until(lambda: "in the bucket" in ask(f"{server.url}/topics").text)
+            wait_until(lambda: "in the bucket" in ask(f"{server.url}/topics").text, "the uploaded bytes in the list")
 
             assert re.findall(r"[\d.]+ kB in the bucket", ask(f"{server.url}/topics").text) == ["5.1 kB in the bucket"]
             assert "In the bucket" in ask(f"{server.url}/partitions?topic=old").text

@@ -13,8 +13,9 @@ from odradek.io.client.admin.topics import delete_topics
 from odradek.io.web.console.app import console
 from odradek.io.web.console.options import Options
 from odradek.io.web.site import Site, bound
-from tests.io.web.console.console_scene import ask, record, topic, until
+from tests.io.web.console.console_scene import ask, record, topic
 from tests.io.web.console.test_letters import hidden_fields
+from tests.support.waiting import wait_until
 
 
 @pytest.fixture
@@ -29,7 +30,7 @@ def form(url, client, name):
     """The URL of the form that restores the topic `name`, which had three records."""
     topic(client, name, [record(b"v")] * 3)
     assert delete_topics(client, [name]) == {name: None}
-    until(lambda: re.search(r"deleted .* [1-9]\d* B", ask(f"{url}/trash?q={name}").text))
+    wait_until(lambda: re.search(r"deleted .* [1-9]\d* B", ask(f"{url}/trash?q={name}").text), "the topic in the trash")
     return f"{url}/" + re.search(r'href="(restore-topic[^"]*)', ask(f"{url}/trash?q={name}").body.decode())[1]
 
 
@@ -40,7 +41,7 @@ def test_a_topic_returns_only_under_the_name_of_its_preview(url, form, client, n
 
     assert ask(form, hidden_fields(form)).headers["location"] == f"partitions?topic={name}"
 
-    until(lambda: "3 messages" in ask(f"{url}/messages?topic={name}").text)
+    wait_until(lambda: "3 messages" in ask(f"{url}/messages?topic={name}").text, "the restored messages")
     assert ask(form).status == 404
 
 
@@ -61,13 +62,13 @@ def test_a_restore_warns_of_a_group_that_read_a_newer_topic_and_waits_while_it_r
     topic(client, name, [record(b"newer")])
     commit(client, f"{name}-readers", {TopicPartition(name, 0): 1})
     assert delete_topics(client, [name]) == {name: None}
-    until(lambda: "without joining their group" in ask(form).text)
+    wait_until(lambda: "without joining their group" in ask(form).text, "the warning about the consumer")
     previewed = hidden_fields(form)
     settings = {"bootstrap.servers": at_broker.bootstrap_servers, "group.id": f"{name}-readers", "log_level": 0}
     with closing(Consumer(settings)) as consumer:
         consumer.subscribe([name, f"{name}-other"])
         topic(client, f"{name}-other")
-        until(is_refused)
+        wait_until(is_refused, "the refusal")
         refused = ask(form, previewed)
 
     assert (refused.status, f"stop the members of group {name}-readers" in refused.text) == (409, True)

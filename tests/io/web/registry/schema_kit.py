@@ -3,7 +3,6 @@
 import json
 import subprocess
 import sys
-import time
 from contextlib import contextmanager
 
 import pytest
@@ -45,13 +44,6 @@ def verdict(old, new):
     backward, forward, full = (reasons(old, new, level) for level in ("BACKWARD", "FORWARD", "FULL"))
     assert set(full) == {*backward, *forward}
     return "B" * (not backward) + "F" * (not forward)
-
-
-def until(condition, seconds=60):
-    deadline = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < deadline, "the condition never held"
-        time.sleep(0.02)
 
 
 @contextmanager

@@ -21,7 +21,8 @@ from odradek.io.web.registry.election import elect, identity
 from odradek.io.web.registry.errors import RegistryError
 from odradek.io.web.registry.service import SchemaRegistry
 from odradek.io.web.registry.writer import Writer
-from tests.io.web.registry.schema_kit import numbered, process, until
+from tests.io.web.registry.schema_kit import numbered, process
+from tests.support.waiting import wait_until
 
 
 @pytest.fixture(scope="module")
@@ -83,13 +84,15 @@ def test_no_id_is_given_twice_when_the_leader_is_killed_while_clients_register(b
     options = ["-b", broker.bootstrap_servers, f"--topic={topic}", f"--group={topic}", "--session-timeout-ms=2000"]
     with process(*options) as one, process(*options) as two, ThreadPoolExecutor(4) as pool:
         urls, (leader, follower) = zip(*sorted([one, two]), strict=True)
-        until(lambda: code_of(RegistryClient(two[0]).ask, dict, "PUT", "/config", {}) == 200)  # Both have joined.
+        wait_until(
+            lambda: code_of(RegistryClient(two[0]).ask, dict, "PUT", "/config", {}) == 200, "both instances to join"
+        )  # Both have joined.
         loads = [pool.submit(register, first) for first in range(4)]
         try:
-            until(lambda: len(given) >= 50)
+            wait_until(lambda: len(given) >= 50, "50 registrations")
             leader.kill()
             before = len(given)
-            until(lambda: len(given) >= before + 50)
+            wait_until(lambda: len(given) >= before + 50, "50 further registrations")
         finally:
             stopping.set()
         for load in loads:
@@ -126,7 +129,9 @@ def test_a_follower_forwards_changes_and_never_misses_what_the_leader_acknowledg
     with instance(follower=True) as follower:
         assert code_of(follower.register, "s", numbered(0)) == 50004
         with instance() as leader:
-            until(lambda: code_of(follower.register, "s", numbered(0)) == 200)
+            wait_until(
+                lambda: code_of(follower.register, "s", numbered(0)) == 200, "a registration through the follower"
+            )
             for n in range(1, 20, 2):
                 assert f"f{n}" in follower.source(leader.register("s", numbered(n))).text
                 assert follower.register("s", numbered(n + 1)) == follower.version("s").id
@@ -148,7 +153,7 @@ def test_a_change_that_was_forwarded_to_a_silent_leader_goes_to_its_successor(in
 
 def test_two_registries_in_one_group_do_not_write_to_each_others_topic(instance, topic):
     with instance() as leader, instance(topic=f"{topic}-2", follower=True) as stranger:
-        until(lambda: code_of(stranger.register, "s", numbered(0)) == 50003)
+        wait_until(lambda: code_of(stranger.register, "s", numbered(0)) == 50003, "the refusal of the stranger")
         assert leader.subjects() == []
 
 
@@ -171,7 +176,7 @@ def test_an_id_stays_taken_when_the_cleaner_has_removed_every_record_of_its_sche
         assert [registry.register(name, numbered(n)) for n, name in enumerate(["kept", "gone"])] == [1, 2]
         for query in ("", "?permanent=true"):
             registry.ask(list, "DELETE", f"/subjects/gone{query}")
-        until(cleaned)
+        wait_until(cleaned, "the cleaning of the topic")
     with instance() as registry:
         assert [registry.subjects(), registry.level("kept")] == [["kept"], "FULL"]
         assert registry.register("new", numbered(9)) == 3
@@ -203,7 +208,7 @@ def test_an_instance_stops_answering_when_its_topic_was_replaced(instance, topic
         registry.register("s", numbered(1))
         delete_topics(admin, [topic])
         create_topics(admin, [topic], partitions=1, configs={})
-        until(lambda: code_of(registry.subjects) == 50001)
+        wait_until(lambda: code_of(registry.subjects) == 50001, "the error of the store")
 
 
 @pytest.mark.parametrize(("partitions", "policy", "why"), [(2, "compact", "2 partitions"), (1, "delete", "lose")])

@@ -16,7 +16,8 @@ from urllib.parse import urlencode
 from confluent_kafka import Consumer, Producer
 
 from odradek.io.testing import Cluster, held_port
-from tests.support.scraping import get, http_port, wait_until
+from tests.support.scraping import get, http_port
+from tests.support.waiting import wait_until
 
 NAME = "test"
 """Of the environment, the namespace and the cluster."""
@@ -53,7 +54,7 @@ class Observed:
 
     def work_until(self, expression: str) -> None:
         """Keep the cluster busy until the expression yields a series."""
-        wait_until(lambda: self.query(expression) or self.work(), f"no data for {expression}")
+        wait_until(lambda: self.query(expression) or self.work(), f"data for {expression}")
 
     def close(self) -> None:
         self.producer.purge()
@@ -73,7 +74,7 @@ def observed(names: str) -> Iterator[Observed]:
         server = stack.enter_context(subprocess.Popen(["prometheus", "--log.level=error", *options], cwd=home))
         stack.callback(server.kill)
         found = stack.enter_context(closing(Observed(cluster, port)))
-        wait_until(lambda: get(port, "/-/ready")[0] == 200, "Prometheus did not start")
+        wait_until(lambda: get(port, "/-/ready")[0] == 200, "the start of Prometheus")
         found.work_until(f"count(sum_over_time(up[5m]) >= 3) == {len(cluster.nodes) * len(JOBS[names])}")
         found.work_until('rate({__name__=~".*_requests(_total|persec)",request="OffsetCommit"}[5m]) > 0')
         yield found
