@@ -125,6 +125,19 @@ def test_the_default_port_of_a_command_is_no_choice_of_the_user(monkeypatch, nod
     brokers.close()
 
 
+@pytest.mark.parametrize(("options", "port", "advertised"), [([], 7, ELSEWHERE), (["--port=0"], 0, None)])
+def test_the_option_for_a_free_port_wins_over_the_port_in_the_settings(options, port, advertised):
+    parser = argparse.ArgumentParser()
+    add_options(parser, nodes=1, port=0)
+    settings = ["-c", "listeners=PLAINTEXT://:7", "-c", f"{ADVERTISED}={ELSEWHERE}"]
+    broker = new_brokers(parser.parse_args([*options, *settings]), {})
+
+    broker._settle_addresses()
+
+    assert broker.port == port
+    assert broker.config.get(ADVERTISED) == advertised
+
+
 def test_run_says_that_it_has_replaced_the_address_of_a_file(tmp_path):
     (tmp_path / "server.properties").write_text(f"{ADVERTISED}={ELSEWHERE}\n")
     command = [*SERVE[:-1], "run", "-c", tmp_path / "server.properties", "--", "true"]

@@ -14,6 +14,7 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 
 from odradek.io.base.errors import Failed, Usage, reason
 from odradek.io.base.private_files import private_opener
+from odradek.io.broker.client_listener import apply_address_options
 from odradek.io.broker.start_options import PORT_MAX, Defaults, add_start_options, settings_of
 from odradek.io.cli.shared.terminal import int_range, properties_in, warn
 from odradek.io.testing import Broker, Cluster
@@ -52,6 +53,8 @@ def new_brokers(args: argparse.Namespace, defaults: Mapping[str, str]) -> Broker
     if args.nodes > 1:
         return new_cluster(args, defaults)
     config = _checked_settings(args, defaults, ports=1)
+    if args.port == 0 and "listeners" in config:  # A `Broker` without a port would take the one of that setting.
+        warn(apply_address_options(config, "127.0.0.1:0", None))
     broker = Broker(config=config, home=os.path.join(args.data_dir, "node-1") if args.data_dir else None)
     if args.port is None:
         broker.use_default_port(args.default_port)
