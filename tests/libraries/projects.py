@@ -30,8 +30,9 @@ NPM_FLAGS = "--offline --no-audit --no-fund"
 GIT = "git -c init.defaultBranch=main -c user.name=test -c user.email=test@example.com -c commit.gpgsign=false"
 
 PINNED_COMMAND = "\ufeff# The team's launcher\r\n'my tools/launch' --from=\"a b\"\r\n  odradek\r\n"
-LAUNCHER = '#!/bin/sh\n[ "$1" = "--from=a b" ] && shift && touch launched && "$@"\n'
-"""Like `uvx`, it has arguments of its own, and stays the parent. It leaves the file `launched` in its directory."""
+LAUNCHER = '#!/bin/sh\n[ "$1" = "--from=a b" ] && shift && echo "$TMPDIR" > launched && "$@"\n'
+"""Like `uvx`, it has arguments of its own, and stays the parent. It writes its `TMPDIR` into the file `launched` in its
+directory."""
 
 BAD_COMMANDS = [
     ("# nothing", ".odradek-command must have a command"),
@@ -92,7 +93,9 @@ class Project:
         self.folder = second / "project"
 
     def has_run_pinned_command(self) -> bool:
-        return (self.folder.parent / "launched").exists()
+        """Whether the pinned command has run, and last did so with the environment from before the tests."""
+        launched = self.folder.parent / "launched"
+        return launched.exists() and launched.read_text() == f"{self.temporary}\n"
 
     @contextmanager
     def pinning(self, command: str | None) -> Iterator[None]:

@@ -40,6 +40,11 @@ def test_only_the_test_that_should_fail_does_and_it_shows_its_warnings(project):
     project.wait_until_no_broker_has_files()
 
 
+def test_the_environment_of_the_first_test_reaches_its_broker_but_not_the_pinned_command(project):
+    assert "--- PASS" in project.output_of("./tests -test.v -test.run CurrentDirectoryAndEnvironment")
+    assert project.has_run_pinned_command()
+
+
 def test_a_missing_odradek_gives_the_command_that_installs_it(project):
     with project.pinning(None):
         assert readme_installation() in project.output_of("PATH=/nowhere ./tests -test.run AnOrder", fails=True)

@@ -32,7 +32,8 @@ def test_only_the_test_that_should_fail_does_and_it_shows_its_warnings(project):
     output = project.output_of(f"{RUN} library.test.mjs", fails=True)
 
     assert re.findall(r"(?m)^not ok \d+ - (.*)", output) == ["fails on purpose", "a hook fails on purpose"], output
-    assert "# pass 9\n" in output
+    assert "# pass 12\n" in output
+    assert project.has_run_pinned_command()
     assert "name=of.failed.test" in output
     assert "name=of.no.test" in output
     assert "of.passed.test" not in output

@@ -2,7 +2,8 @@
 
 The *harness* is the process that runs brokers for the tests of a Java, Go or Node process. Each request of that test
 process carries its environment. But a wrapper around `odradek` may have set variables that a node needs, such as
-PYTHONPATH. So a node gets the harness's own environment, with the differences between the latest and the first request.
+PYTHONPATH. So a node gets the harness's own environment, with the differences between the latest request and the
+environment that the test process gave to the harness. That is the one of the first request, unless it names another.
 
 Invariant: after `kill_all`, no node is created or launched, and no directory is made.
 """
@@ -27,7 +28,7 @@ class OpenNodes:
         self.nodes: list[HarnessNode] = []
         self._own_directory = os.getcwd()
         self._first_environment: Mapping[str, str] = {}
-        """The environment that the test process had when it started the harness, before any wrapper changed it."""
+        """The environment with which the test process started the harness, before any wrapper changed it."""
         self._lock = threading.RLock()
         self._is_ending = False
 

@@ -31,7 +31,7 @@ ENDING_WAIT_S = 2.0
 """For how long the end waits for requests in progress, whose nodes it has killed."""
 
 FIELDS = {
-    "start": ("nodes", "setting", "topic", "registry", "port", "directory", "env"),
+    "start": ("nodes", "setting", "topic", "registry", "port", "directory", "env", "harness-env"),
     "close": ("cluster",),
     "warnings": ("cluster",),
     "stop-node": ("cluster", "node"),
@@ -97,7 +97,7 @@ class Harness:
             return
         if request.text("verb") == "start":
             with suppress(Usage):  # The request's own thread reports it.
-                self._open_nodes.note_first_environment(request.pairs("env"))
+                self._open_nodes.note_first_environment(request.pairs("harness-env") or request.pairs("env"))
         thread = threading.Thread(target=self._serve, args=(request,), name="request", daemon=True)
         thread.start()
         self._threads.append(thread)

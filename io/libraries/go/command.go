@@ -25,6 +25,10 @@ var (
 // firstDirectory is where the search for commandFile begins. A test may change the current directory later.
 var firstDirectory, _ = os.Getwd()
 
+// firstEnvironment is that of the pinned command, which may install Odradek for all later tests. So it must not get the
+// temporary HOME of one test.
+var firstEnvironment = os.Environ()
+
 // odradekCommand returns the command that runs Odradek with these arguments: the program in ODRADEK_EXECUTABLE, or
 // else the command that the project pins, or else odradek. The advice is for the case that it cannot be started.
 func odradekCommand(arguments ...string) (command *exec.Cmd, advice string, err error) {
@@ -45,6 +49,7 @@ func odradekCommand(arguments ...string) (command *exec.Cmd, advice string, err 
 	}
 	command = exec.Command(program, append(words[1:], arguments...)...)
 	command.Dir = filepath.Dir(path)
+	command.Env = firstEnvironment
 	return command, fmt.Sprintf("Install %s, which %s names, or set ODRADEK_EXECUTABLE.", words[0], path), nil
 }
 

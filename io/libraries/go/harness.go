@@ -63,6 +63,7 @@ func startCluster(fields url.Values) (*harness, url.Values, error) {
 		if err != nil {
 			return nil, nil, err
 		}
+		fields["harness-env"] = h.command.Env // It is empty if the harness got the current environment.
 		response, err := h.request("start", fields)
 		if !errors.Is(err, errHarnessEnded) || isNew || attempt == 2 {
 			return h, response, err

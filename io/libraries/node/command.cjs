@@ -17,9 +17,13 @@ Or put the command that runs Odradek into the file ${COMMAND_FILE} of your proje
 /** The search for the file begins here. A test may change the current directory later. */
 const FIRST_DIRECTORY = process.cwd();
 
+/** The pinned command may install Odradek for all later tests. So it must not get the temporary HOME of one test. */
+const FIRST_ENVIRONMENT = { ...process.env };
+
 /**
- * Returns the command. `advice` is for the case that it cannot be started.
- * @returns {{ program: string, args: string[], directory?: string, advice: string }}
+ * Returns the command. By default it has the current directory and environment. `advice` is for the case that it cannot
+ * be started.
+ * @returns {{ program: string, args: string[], directory?: string, environment?: NodeJS.ProcessEnv, advice: string }}
  */
 function odradekCommand() {
   const executable = process.env.ODRADEK_EXECUTABLE;
@@ -30,6 +34,7 @@ function odradekCommand() {
     program: program.includes("/") ? resolve(dirname(path), program) : program,
     args,
     directory: dirname(path),
+    environment: FIRST_ENVIRONMENT,
     advice: `Install ${program}, which ${path} names, or set ODRADEK_EXECUTABLE.`,
   };
 }

@@ -12,6 +12,8 @@ const { odradekCommand } = require("./command.cjs");
 class Harness {
   /** Why the process serves no more requests; empty while it runs. */
   failure = "";
+  /** The environment with which the process was started, if that was not the current one. */
+  environment;
   #lastId = 0;
   /**
    * The requests without a response, by their ids.
@@ -21,10 +23,11 @@ class Harness {
   #process;
 
   constructor() {
-    const { program, args, directory, advice } = odradekCommand();
+    const { program, args, directory, environment, advice } = odradekCommand();
+    this.environment = environment;
     this.#process = childProcess.spawn(program, [...args, "harness", "--protocol", "1"], {
       cwd: directory,
-      env: process.env, // Under Jest, this is not the object that `spawn` would take by itself.
+      env: environment ?? process.env, // Under Jest, `spawn` would take another `process.env` by itself.
       stdio: ["pipe", "pipe", "inherit"],
     });
     this.#process.on("error", (error) => this.#fail(`it cannot be started: ${error.message}\n${advice}`));

@@ -36,9 +36,14 @@ async function startOdradek({ test, nodes = 1, settings = {}, topics = [], regis
     ...topics.map((topic) => /** @type {Field} */ (["topic", topic])),
     ...assignments("setting", settings),
     ...assignments("env", process.env),
+    ...assignments("harness-env", harness.environment ?? {}),
   ]);
   const mayHaveFailed = () => !context || context.passed === false || context.task?.result?.state === "fail";
   const cluster = clusterOf(harness, started, mayHaveFailed);
+  if (context?.after && context.signal?.aborted) {
+    await cluster.close(); // node:test has run the hooks of that test already.
+    throw new Error("odradek: the test has ended during the start of its brokers: give it a longer timeout");
+  }
   if (context?.onTestFinished) context.onTestFinished(cluster.close); // Vitest runs the later hooks first.
   else if (context) closeAfterLastHook(context, cluster.close);
   return cluster;

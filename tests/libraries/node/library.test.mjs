@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { existsSync, mkdtempSync } from "node:fs";
+import { existsSync, mkdtempSync, readdirSync } from "node:fs";
 import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -22,6 +22,16 @@ async function produce(kafka) {
     await producer.disconnect();
   }
 }
+
+// This test is the first, so it starts the harness.
+test("a broker has the current environment, which the pinned command has not", async (context) => {
+  const original = tmpdir();
+  const changed = mkdtempSync(join(original, "changed-"));
+  process.env.TMPDIR = changed;
+  await startOdradek({ test: context });
+  process.env.TMPDIR = original;
+  assert.equal(readdirSync(changed).length, 1);
+});
 
 test("a node keeps its records through a stop and a crash", async (context) => {
   const kafka = await startOdradek({ test: context, topics: ["orders"], settings: { "of.passed.test": 1 } });
@@ -66,6 +76,18 @@ test("a broker outlives the later hooks of its test, and then ends", async (cont
   });
   assert.deepEqual(offsets, [0, 1]);
   for (const kafka of clusters) await assert.rejects(kafka.warnings(), /closed/);
+});
+
+test("a broker ends at once if its test has ended during the start", async (context) => {
+  const homes = () => readdirSync(tmpdir()).filter((name) => name.startsWith("odradek-"));
+  const before = homes();
+  /** @type {Promise<unknown>} */
+  let starting = Promise.resolve();
+  await context.test("which does not wait", (inner) => {
+    starting = startOdradek({ test: inner });
+  });
+  await assert.rejects(starting, /the test has ended/);
+  assert.deepEqual(homes(), before);
 });
 
 test("wrong options are refused", async () => {
