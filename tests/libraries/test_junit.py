@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.libraries.projects import HERE, MAVEN_FLAGS, readme_installation, with_maven
+from tests.libraries.projects import HERE, MAVEN_FLAGS, Project, readme_installation, with_maven
 
 
 @pytest.fixture(scope="module")
@@ -27,3 +27,16 @@ def test_a_missing_odradek_gives_the_command_that_installs_it(project):
     command = f"mvn {MAVEN_FLAGS} test -Dtest=OrdersTest"
 
     assert readme_installation() in project.output_of(command, fails=True, ODRADEK_EXECUTABLE="/nowhere/odradek")
+
+
+def test_an_update_keeps_the_values_that_a_team_has_joined_in_its_spring_factories(tmp_path):
+    project = Project(HERE / "junit", tmp_path)
+    project.install("mkdir -p src/test/java ")
+    factories = project.folder / "src/test/resources/META-INF/spring.factories"
+    joined = factories.read_text().replace("=odradek.test.", "=com.example.Own,odradek.test.")
+    factories.write_text(joined)
+
+    project.install("mkdir -p src/test/java ")
+
+    assert joined.count("com.example.Own") == 2
+    assert factories.read_text() == joined
