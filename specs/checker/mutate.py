@@ -5,8 +5,8 @@ A guard whose deletion violates nothing is either a mistake or a defence in dept
 `\\* defensive` at the end of its line; it is reported, but does not count against the module. Conjuncts that
 mention only constants are switches of the configuration, and are not deleted.
 
-A guard with a disjunct such as `Bug = "R4"` is already disabled by the configuration `<Module>_R4.cfg`, which names the
-expected violation. That search is not repeated here.
+A guard with a disjunct such as `Bug = "R4"` is already disabled by the configuration that sets `Bug` to that value,
+which names the expected violation. That search is not repeated here.
 
 Invariant: a guard is reported as needed only together with the violation that its deletion produced. A search that
 ended at its limit is reported as such.
@@ -207,12 +207,13 @@ class Mutation:
         return Spec(module, (self.path.parent,), without_bug(config))
 
     def planted(self, guard: Guard) -> Outcome | None:
-        """Return the result of deleting a guard without a search, if a configuration `<Module>_<Bug>.cfg` already
+        """Return the result of deleting a guard without a search, if a configuration with a planted bug already
         disables the guard and names the expected violation. Otherwise return None."""
         for bug in PLANTED.findall(guard.text):
-            config = self.path.with_name(f"{self.path.stem}_{bug}.cfg")
-            if config.exists() and (breaks := read_config(config).expect) is not None:
-                return Outcome(guard, breaks, config=config.name)
+            for path in variants(self.path):
+                config = read_config(path)
+                if config.constants.get("Bug") == bug and config.expect is not None:
+                    return Outcome(guard, config.expect, config=path.name)
         return None
 
     def outcome(self, guard: Guard) -> Outcome:
@@ -244,11 +245,16 @@ def without_bug(path: Path) -> Config:
     return config
 
 
+def variants(path: Path) -> list[Path]:
+    """Return the .cfg files of the module X.tla other than X.cfg: X_*.cfg beside it, and those in the folder X."""
+    return sorted([*path.parent.glob(f"{path.stem}_*.cfg"), *path.parent.glob(f"{path.stem}/*.cfg")])
+
+
 def configurations(path: Path) -> list[Path]:
     """Returns the .cfg files of a module that expect no violation other than that of a planted bug: X.cfg, then
-    X_*.cfg. If several are equal without their bugs, only the first is returned."""
+    its variants. If several are equal without their bugs, only the first is returned."""
     distinct: dict[Path, Config] = {}
-    for candidate in [path.with_suffix(".cfg"), *sorted(path.parent.glob(f"{path.stem}_*.cfg"))]:
+    for candidate in [path.with_suffix(".cfg"), *variants(path)]:
         if candidate.exists() and (config := without_bug(candidate)).expect is None and config not in distinct.values():
             distinct[candidate] = config
     return list(distinct)

@@ -2,16 +2,11 @@
 
 import argparse
 import sys
-from pathlib import Path
 
-from odradek import specs
 from odradek.specs.main import main as specs_main
+from tests.specs.searches import HOME, configs_of, module_of
 
-CONFIGS = sorted(Path(specs.__path__[0]).glob("*Liveness*.cfg"))
-
-
-def module_of(config: Path) -> Path:
-    return config.with_name(f"{config.stem.partition('_')[0]}.tla")
+CONFIGS = configs_of("ElectionLiveness", "TransactionLiveness")
 
 
 def main() -> int:
@@ -19,7 +14,7 @@ def main() -> int:
     parser.add_argument("jar", help="the file tla2tools.jar")
     jar = parser.parse_args().jar
     exit_codes = {
-        config.stem: specs_main(["tlc", str(module_of(config)), "--config", str(config), "--jar", jar])
+        config: specs_main(["tlc", str(module_of(config)), "--config", str(HOME / f"{config}.cfg"), "--jar", jar])
         for config in CONFIGS
     }
     for name, code in exit_codes.items():

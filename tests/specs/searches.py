@@ -2,9 +2,25 @@
 night, in `long/models/`.  The number of states that the model checker visits decides."""
 
 from collections.abc import Iterable, Mapping
+from pathlib import Path
+
+from odradek import specs
+from odradek.specs.checker.mutate import variants
+
+HOME = Path(specs.__path__[0])
 
 SHORT_STATES_MAX = 2000
 """A search is long if it visits more distinct states than this."""
+
+
+def configs_of(*modules: str) -> list[str]:
+    """Return the names of all configurations of these modules, such as `Elr` and `Elr/commit_below_min_isr`."""
+    further = [f"{module}/{path.stem}" for module in modules for path in variants(HOME / f"{module}.tla")]
+    return sorted([*modules, *further])
+
+
+def module_of(config: str) -> Path:
+    return HOME / f"{config.partition('/')[0]}.tla"
 
 
 def short_searches(configs: Iterable[str], distinct_states: Mapping[str, int]) -> list[str]:

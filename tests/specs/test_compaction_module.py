@@ -12,18 +12,18 @@ from odradek.specs.checker import bfs, mutate, trace
 from odradek.specs.checker.config import read_config
 from odradek.specs.checker.spec import Spec
 from odradek.specs.tla.parse import parse_file
-from tests.specs.searches import short_searches
+from tests.specs.searches import configs_of, short_searches
 
 HOME = Path(specs.__path__[0])
 DISTINCT = {
     "Compaction": 8_952,
-    "Compaction_any": 719,
-    "Compaction_crash": 7_215,
-    "Compaction_resume": 30_770,
-    "Compaction_tie": 826,
-    "Compaction_txn": 18_295,
+    "Compaction/any_arguments": 719,
+    "Compaction/crash_during_swap": 7_215,
+    "Compaction/interrupted_copy": 30_770,
+    "Compaction/rules_for_simulator": 826,
+    "Compaction/transactions": 18_295,
 }
-CONFIGS = ["Compaction", *(path.stem for path in HOME.glob("Compaction_*.cfg"))]
+CONFIGS = configs_of("Compaction")
 
 
 @pytest.mark.parametrize("config", short_searches(CONFIGS, DISTINCT))
@@ -39,7 +39,7 @@ def test_a_configuration_holds_or_breaks_as_it_says(config):
 
 
 def test_a_guard_is_needed_unless_it_is_marked_as_defensive():
-    module, config = parse_file(HOME / "Compaction.tla"), read_config(HOME / "Compaction_any.cfg")
+    module, config = parse_file(HOME / "Compaction.tla"), read_config(HOME / "Compaction/any_arguments.cfg")
     guards = mutate.guards(Spec(module, (HOME,), config))
     assert len(guards) == 18
 

@@ -71,8 +71,8 @@ def test_init_and_next_take_the_place_of_a_specification():
 
 
 def test_every_configuration_of_a_model_expects_a_violation_or_names_a_witness():
-    paths = [path for path in Path(specs.__path__[0]).glob("*.cfg") if not path.stem.endswith("Trace")]
-    configs = {path.name: read_config(path) for path in paths}
+    paths = [path for path in Path(specs.__path__[0]).rglob("*.cfg") if not path.stem.endswith("Trace")]
+    configs = {path: read_config(path) for path in paths}
 
     assert configs
     assert [name for name, config in configs.items() if config.expect is None and not config.witnesses] == []

@@ -9,13 +9,13 @@ from odradek.specs.checker import bfs
 from odradek.specs.checker.config import read_config
 from odradek.specs.checker.spec import Spec
 from odradek.specs.tla.parse import parse_file
-from tests.specs.searches import short_searches
+from tests.specs.searches import configs_of, short_searches
 
 HOME = Path(specs.__path__[0])
-COUNTS = {"GroupConsumer": (3018, 16), "GroupConsumer_two": (11428, 15)}
+COUNTS = {"GroupConsumer": (3018, 16), "GroupConsumer/two_partitions": (11428, 15)}
 """Distinct states and depth of the configurations that expect no violation."""
 DISTINCT_STATES = {name: distinct for name, (distinct, _) in COUNTS.items()}
-CONFIGS = [path.stem for path in HOME.glob("GroupConsumer*.cfg")]
+CONFIGS = configs_of("GroupConsumer")
 
 
 def configured(module, config):

@@ -9,14 +9,14 @@ from odradek.specs.checker import bfs, mutate
 from odradek.specs.checker.config import read_config
 from odradek.specs.checker.spec import Spec
 from odradek.specs.tla.parse import parse_file
+from tests.specs.searches import configs_of
 
 HOME = Path(specs.__path__[0])
-CONFIGS = sorted(HOME.glob("Gate*.cfg"))
 
 
-@pytest.mark.parametrize("config", CONFIGS, ids=lambda path: path.stem)
+@pytest.mark.parametrize("config", configs_of("Gate"))
 def test_a_configuration_holds(config):
-    result = bfs.check(Spec.load(HOME / "Gate.tla", config), None)
+    result = bfs.check(Spec.load(HOME / "Gate.tla", HOME / f"{config}.cfg"), None)
 
     assert (result.found, result.complete) == (None, True)
 

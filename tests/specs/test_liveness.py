@@ -7,24 +7,24 @@ from odradek.specs.checker.config import Config, read_config
 from odradek.specs.checker.spec import Spec
 from odradek.specs.main import main
 from odradek.specs.tla.syntax import SpecError
-from tests.specs.liveness import CONFIGS, module_of
-from tests.specs.searches import short_searches
+from tests.specs.liveness import CONFIGS
+from tests.specs.searches import HOME, module_of, short_searches
 
-FAIR = {config.stem: config for config in CONFIGS if read_config(config).expect is None}
+FAIR = [config for config in CONFIGS if read_config(HOME / f"{config}.cfg").expect is None]
 
 DISTINCT_STATES = {
     "ElectionLiveness": 10_636,
-    "ElectionLiveness_crash": 13_392,
-    "ElectionLiveness_cut": 952,
+    "ElectionLiveness/crashing_voter": 13_392,
+    "ElectionLiveness/leader_cut_off": 952,
     "TransactionLiveness": 1660,
-    "TransactionLiveness_v1": 484,
+    "TransactionLiveness/version_1": 484,
 }
 """The counts of TLC. If a change of a module alters one, run `python -m tests.specs.liveness` again."""
 
 
 @pytest.mark.parametrize("name", short_searches(FAIR, DISTINCT_STATES))
 def test_a_model_of_liveness_has_the_states_that_tlc_has_checked(name):
-    spec = Spec.load(module_of(FAIR[name]), FAIR[name])
+    spec = Spec.load(module_of(name), HOME / f"{name}.cfg")
 
     result = bfs.check(spec)
 

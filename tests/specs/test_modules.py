@@ -9,33 +9,33 @@ from odradek import specs
 from odradek.specs.checker import bfs
 from odradek.specs.checker.mutate import Mutation, guards
 from odradek.specs.checker.spec import Spec
-from tests.specs.searches import short_searches
+from tests.specs.searches import configs_of, module_of, short_searches
 
 HOME = Path(specs.__path__[0])
 
 COUNTS = {
     "GroupClassic": (112_290, 14_052, 22),
-    "GroupClassic_again": (8_381, 1_142, 13),
-    "GroupClassic_static": (203_337, 28_362, 21),
-    "GroupClassic_three": (187_673, 19_571, 20),
-    "GroupClassic_txn": (2_321, 207, 8),
+    "GroupClassic/previous_generation": (8_381, 1_142, 13),
+    "GroupClassic/static_member": (203_337, 28_362, 21),
+    "GroupClassic/three_members": (187_673, 19_571, 20),
+    "GroupClassic/transactions": (2_321, 207, 8),
     "IdempotentProducer": (83_725, 10_128, 26),
-    "IdempotentProducer_delete": (35_381, 5_463, 23),
-    "IdempotentProducer_expire": (106_011, 13_458, 23),
-    "IdempotentProducer_three": (11_029, 1_233, 15),
-    "IdempotentProducer_txn": (18_343, 2_032, 15),
-    "IdempotentProducer_wrap": (24_922, 2_562, 30),
+    "IdempotentProducer/deleted_records": (35_381, 5_463, 23),
+    "IdempotentProducer/expired_producers": (106_011, 13_458, 23),
+    "IdempotentProducer/three_producers": (11_029, 1_233, 15),
+    "IdempotentProducer/transactions": (18_343, 2_032, 15),
+    "IdempotentProducer/wrapping_sequence": (24_922, 2_562, 30),
     "LogStorage": (93_816, 8_144, 21),
-    "LogStorage_cut": (87_453, 7_041, 22),
-    "LogStorage_cut2": (66_288, 4_770, 22),
-    "LogStorage_delete": (236_898, 27_959, 31),
-    "LogStorage_follow": (9_210, 1_036, 10),
-    "LogStorage_kill": (125_465, 14_698, 20),
-    "LogStorage_rot": (10_200, 1_841, 26),
+    "LogStorage/truncation": (87_453, 7_041, 22),
+    "LogStorage/truncation_across_segments": (66_288, 4_770, 22),
+    "LogStorage/deleted_records": (236_898, 27_959, 31),
+    "LogStorage/follower": (9_210, 1_036, 10),
+    "LogStorage/kills": (125_465, 14_698, 20),
+    "LogStorage/flipped_bits": (10_200, 1_841, 26),
 }
 """States generated, distinct states, depth.  specs/README.md says which of them TLC has confirmed."""
 
-UNCOUNTED = {"GroupClassic_offsets"}
+UNCOUNTED = {"GroupClassic/offsets"}
 """Checked as far as STATES_MAX here: all of it (600,000 states) takes too long for each commit."""
 
 STATES_MAX = 6_000
@@ -44,13 +44,12 @@ DISTINCT_STATES = {name: distinct for name, (_, distinct, _) in COUNTS.items()} 
 GUARDS = json.loads((Path(__file__).parent / "guards.json").read_text("utf-8"))
 """For each guard that is not marked as defensive the configuration, and the invariant, that its deletion breaks."""
 
-MODULES = sorted({name.partition("_")[0] for name in COUNTS})
+MODULES = sorted({module_of(name).stem for name in COUNTS})
 
 
 def visit(config):
     """Return the name of a configuration, and its `Mutation` with all the states of its search."""
-    module = HOME / f"{config.partition('_')[0]}.tla"
-    return config, Mutation(module, [HOME / f"{config}.cfg"], STATES_MAX if config in UNCOUNTED else None)
+    return config, Mutation(module_of(config), [HOME / f"{config}.cfg"], STATES_MAX if config in UNCOUNTED else None)
 
 
 @pytest.fixture(scope="module", params=short_searches(DISTINCT_STATES, DISTINCT_STATES))
@@ -92,7 +91,7 @@ def test_a_guard_is_needed_or_says_why_it_is_there(module):
 
 
 def test_a_power_cut_breaks_what_was_promised_against_kills_only():
-    spec = Spec.load(HOME / "LogStorage.tla", HOME / "LogStorage_lossy.cfg")
+    spec = Spec.load(HOME / "LogStorage.tla", HOME / "LogStorage/power_cut_without_sync.cfg")
     result = bfs.check(spec, None)
 
     assert spec.config.expect == "FlushedPrefixSurvives"
@@ -101,7 +100,4 @@ def test_a_power_cut_breaks_what_was_promised_against_kills_only():
 
 
 def test_every_configuration_of_a_module_is_checked():
-    stems = {path.stem for path in HOME.glob("*.cfg")}
-    found = {stem for stem in stems if stem.partition("_")[0] in MODULES}
-
-    assert found == set(COUNTS) | UNCOUNTED | {"LogStorage_lossy"}
+    assert set(configs_of(*MODULES)) == set(COUNTS) | UNCOUNTED | {"LogStorage/power_cut_without_sync"}

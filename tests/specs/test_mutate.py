@@ -62,18 +62,21 @@ def test_a_module_that_is_wrong_as_it_is_is_not_mutated(tmp_path):
         Mutation(tmp_path / "Guarded.tla", [tmp_path / "Guarded.cfg"], 1000)
 
 
-def test_a_guard_that_a_configuration_leaves_out_is_not_deleted_again(tmp_path):
+@pytest.mark.parametrize("variant", ["Guarded_R1.cfg", "Guarded/seven_is_allowed.cfg"])
+def test_a_guard_that_a_configuration_leaves_out_is_not_deleted_again(tmp_path, variant):
     planted = MODULE.replace("/\\ y # 7", '/\\ Bug = "R1" \\/ y # 7').replace("CONSTANT Fast", "CONSTANTS Fast, Bug")
     (tmp_path / "Guarded.tla").write_text(planted)
     plain = 'INIT Init\nNEXT Next\nCONSTANTS Fast = TRUE Bug = "none"\nINVARIANT Within'
     (tmp_path / "Guarded.cfg").write_text(plain)
-    (tmp_path / "Guarded_R1.cfg").write_text("\\* expect: Within\n" + plain.replace("none", "R1"))
+    config = tmp_path / variant
+    config.parent.mkdir(exist_ok=True)
+    config.write_text("\\* expect: Within\n" + plain.replace("none", "R1"))
 
     mutation = Mutation(tmp_path / "Guarded.tla", configurations(tmp_path / "Guarded.tla"), 1000)
-    found = [str(outcome) for outcome in map(mutation.outcome, mutation.guards) if outcome.config == "Guarded_R1.cfg"]
+    found = [str(outcome) for outcome in map(mutation.outcome, mutation.guards) if outcome.config == config.name]
 
     assert len(found) == 1
-    assert found[0].endswith("->  Within as planted (Guarded_R1.cfg)")
+    assert found[0].endswith(f"->  Within as planted ({config.name})")
 
 
 def test_configurations_that_expect_a_violation_are_left_out(models):

@@ -4,19 +4,20 @@ import pytest
 
 from odradek.specs.checker import bfs, mutate
 from odradek.specs.tla.parse import parse_file
+from tests.specs.searches import configs_of
 from tests.specs.test_consumer_group_module import HOME, configured
 
 COUNTS = {
     "SharePartition": 192,
-    "SharePartition_backoff": 149,
-    "SharePartition_failover": 897,
-    "SharePartition_start": 3631,
-    "SharePartition_two": 149,
+    "SharePartition/backoff": 149,
+    "SharePartition/failover": 897,
+    "SharePartition/moving_start_offset": 3631,
+    "SharePartition/two_records": 149,
 }
 """Distinct states of the configurations that expect no violation."""
 
 
-@pytest.mark.parametrize("config", sorted(path.stem for path in HOME.glob("SharePartition*.cfg")))
+@pytest.mark.parametrize("config", configs_of("SharePartition"))
 def test_a_configuration_holds_or_violates_what_it_expects(config):
     spec = configured(parse_file(HOME / "SharePartition.tla"), config)
 

@@ -7,15 +7,14 @@ import pytest
 from odradek import specs
 from odradek.specs.checker import bfs
 from odradek.specs.checker.spec import Spec
+from tests.specs.searches import configs_of, module_of
 
 HOME = Path(specs.__path__[0])
 
 
-@pytest.mark.parametrize(
-    "config", sorted([*HOME.glob("Journal*.cfg"), *HOME.glob("Eras*.cfg")]), ids=lambda path: path.stem
-)
+@pytest.mark.parametrize("config", configs_of("Journal", "Eras"))
 def test_a_configuration_holds_or_breaks_as_it_says(config):
-    spec = Spec.load(HOME / f"{config.stem.partition('_')[0]}.tla", config)
+    spec = Spec.load(module_of(config), HOME / f"{config}.cfg")
 
     result = bfs.check(spec, None)
 

@@ -12,28 +12,27 @@ from odradek.specs.checker import bfs, mutate, trace
 from odradek.specs.checker.config import read_config
 from odradek.specs.checker.spec import Spec
 from odradek.specs.tla.parse import parse_file
+from tests.specs.searches import configs_of
 
 HOME = Path(specs.__path__[0])
-DISTINCT = {"Tiering": 7_613, "Tiering_alone": 6_111, "Tiering_any": 6_111}
+DISTINCT = {"Tiering": 7_613, "Tiering/one_replica": 6_111, "Tiering/any_arguments": 6_111}
 
 
-@pytest.mark.parametrize(
-    "config", [HOME / "Tiering.cfg", *sorted(HOME.glob("Tiering_*.cfg"))], ids=lambda one: one.stem
-)
+@pytest.mark.parametrize("config", configs_of("Tiering"))
 def test_a_configuration_holds_or_breaks_as_it_says(config):
-    spec = Spec.load(HOME / "Tiering.tla", config)
+    spec = Spec.load(HOME / "Tiering.tla", HOME / f"{config}.cfg")
 
     result = bfs.check(spec, None)
 
-    if config.stem in DISTINCT:
-        assert (result.found, result.complete, result.distinct) == (None, True, DISTINCT[config.stem])
+    if config in DISTINCT:
+        assert (result.found, result.complete, result.distinct) == (None, True, DISTINCT[config])
     else:
         assert result.found.what == spec.config.expect
 
 
-@pytest.mark.parametrize("config", sorted(HOME.glob("BucketInventory*.cfg")), ids=lambda path: path.stem)
+@pytest.mark.parametrize("config", configs_of("BucketInventory"))
 def test_a_configuration_of_the_inventory_holds_or_breaks_as_it_says(config):
-    spec = Spec.load(HOME / "BucketInventory.tla", config)
+    spec = Spec.load(HOME / "BucketInventory.tla", HOME / f"{config}.cfg")
 
     result = bfs.check(spec, None)
 
@@ -44,7 +43,7 @@ def test_a_configuration_of_the_inventory_holds_or_breaks_as_it_says(config):
 
 
 def test_a_guard_is_needed_unless_it_is_marked_as_defensive():
-    module, config = parse_file(HOME / "Tiering.tla"), read_config(HOME / "Tiering_any.cfg")
+    module, config = parse_file(HOME / "Tiering.tla"), read_config(HOME / "Tiering/any_arguments.cfg")
     needed = [guard for guard in mutate.guards(Spec(module, (HOME,), config)) if not guard.defensive]
 
     found = [bfs.check(Spec(mutate.deleted(module, guard), (HOME,), config), 7000).found for guard in needed]

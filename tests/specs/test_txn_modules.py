@@ -9,26 +9,27 @@ from odradek.specs.checker import bfs, mutate
 from odradek.specs.checker.config import read_config
 from odradek.specs.checker.spec import Spec
 from odradek.specs.tla.parse import parse_file
+from tests.specs.searches import configs_of, module_of
 
 HOME = Path(specs.__path__[0])
-CONFIGS = sorted(path.stem for path in HOME.glob("Txn*.cfg") if not path.stem.endswith("Trace"))
+CONFIGS = configs_of("TxnCoordinator", "TxnOffsets", "TxnPartition", "TxnProtocol")
 
 COUNTS = {
     "TxnCoordinator": (601, 10),
     "TxnOffsets": (1763, 21),
-    "TxnOffsets_others": (13_071, 18),
+    "TxnOffsets/plain_commits": (13_071, 18),
     "TxnPartition": (10_448, 10),
-    "TxnPartition_epochs": (3526, 7),
+    "TxnPartition/two_epochs": (3526, 7),
     "TxnProtocol": (1660, 15),
-    "TxnProtocol_hang": (440, 19),
-    "TxnProtocol_two": (2735, 22),
-    "TxnProtocol_v1": (3093, 23),
+    "TxnProtocol/version_1_never_hangs": (440, 19),
+    "TxnProtocol/two_partitions": (2735, 22),
+    "TxnProtocol/version_1_careful_producer": (3093, 23),
 }
 """Distinct states and depth of the configurations that expect no violation."""
 
 
 def parsed(config):
-    return parse_file(HOME / f"{config.partition('_')[0]}.tla")
+    return parse_file(module_of(config))
 
 
 def configured(module, config):
@@ -45,7 +46,7 @@ def test_a_configuration_holds_or_violates_what_it_expects(config):
     assert result.found or (result.distinct, result.depth) == COUNTS[config]
 
 
-@pytest.mark.parametrize("config", ["TxnCoordinator", "TxnPartition_epochs", "TxnOffsets"])
+@pytest.mark.parametrize("config", ["TxnCoordinator", "TxnPartition/two_epochs", "TxnOffsets"])
 def test_a_guard_is_needed_unless_it_is_marked_as_defensive(config):
     module = parsed(config)
 

@@ -50,7 +50,7 @@ FILE_EFFECTS: Final = frozenset([ef.Append, ef.Remove, ef.Clean])
 @cache
 def module() -> Spec:
     home = Path(specs.__path__[0])
-    return Spec.load(home / "Compaction.tla", home / "Compaction_tie.cfg")
+    return Spec.load(home / "Compaction.tla", home / "Compaction/rules_for_simulator.cfg")
 
 
 class StoredRecord(NamedTuple):
