@@ -372,8 +372,9 @@ class LogWalk:
             cache = walk["cache"]
             labels += [("Write", (batch,)) for batch in written if batch not in cache]
         fresh = frozenset(synced) - walk["disk"] if synced else frozenset()
-        if fresh or log.durable > walk["durable"]:
-            labels.append(("Flush", (fresh, max(log.durable, self.floor))))  # As in `_observed`.
+        durable = self._durable(log)
+        if fresh or durable > walk["durable"]:
+            labels.append(("Flush", (fresh, durable)))
         if (promised := self._promised(log, leader)) > walk["hw"]:
             labels.append(("AdvanceHw", (promised,)))
         if node.store.committer.refusal and node.stage in (Stage.STOPPING, Stage.HALTED) and walk["phase"] == "up":
@@ -403,6 +404,18 @@ class LogWalk:
         """Return the offset to which `hw` must have advanced."""
         return 0 if leader is None else leader.high_watermark
 
+    def _durable(self, log: Log) -> int:
+        """Return the specification's `durable` for a log.
+
+        After a kill, a node may know less to be durable than was. Its `Log.durable` is then the log start offset at
+        least, because no record before that is needed, but the specification stops at the first batch that is not
+        synced. Neither value can lie below the segments that were dropped from the walk.
+        """
+        durable = log.durable
+        if durable <= log.start:
+            durable = self.stages.synced_until(durable)
+        return durable if durable > self.floor else self.floor
+
     def _observed(self, log: Log, leader: LogLeader | None) -> Seen:
         """Return the variables of the specification that can be read from the log and its leader."""
         stages, floor, epochs = self.stages, self.floor, log.epochs
@@ -415,8 +428,7 @@ class LogWalk:
             "disk": stages.disk,
             "start": log.start if log.start > floor else floor,
             "written": log.written,
-            # After a kill less is known to be durable than was, down to below what was taken out of the walk.
-            "durable": log.durable if log.durable > floor else floor,
+            "durable": self._durable(log),
             "active": log.active.base if log.active is not None else log.end,
             "epochCache": self.epochs[1],
         }

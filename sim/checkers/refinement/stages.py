@@ -73,6 +73,10 @@ class Stages:
             self.disk = self.disk.union(synced)
         return written, synced
 
+    def synced_until(self, end: int) -> int:
+        """Return the offset of the first batch that is not synced, or `end` if that is lower."""
+        return min(end, self._unsynced[0].base) if self._unsynced else end
+
     def _split(self, pieces: list[Piece], mark: int) -> tuple[list[Value], list[Piece]]:
         passed, waiting = [], []
         for item in pieces:

@@ -1,7 +1,11 @@
 """The stages of a log's batches are kept up to date, not computed again."""
 
 from random import Random
+from types import SimpleNamespace
 
+import pytest
+
+from odradek.sim.checkers.refinement.logs import LogWalk
 from odradek.sim.checkers.refinement.stages import Piece, Stages
 
 
@@ -26,3 +30,13 @@ def test_the_stages_follow_marks_that_advance_recede_and_vanish():
         assert stages.mem == tuple(one.batch for one in pieces)
         assert stages.cache == {one.batch for one in pieces if one.ends_at <= marks[one.segment][0]}
         assert stages.disk == {one.batch for one in pieces if one.ends_at <= marks[one.segment][1]}
+
+
+@pytest.mark.parametrize(("start", "expected"), [(2, 1), (1, 2)], ids=["before the start", "after the start"])
+def test_a_log_claims_nothing_about_an_unsynced_batch_before_its_start(start, expected):
+    """A kill can lose the proof that the second batch was synced. The node calls it durable if it is deleted."""
+    walk = LogWalk("log", "log", lambda name: None)
+    walk.stages = Stages([Piece(offset, offset, offset + 1, 0, offset + 1, None) for offset in range(3)])
+    walk.stages.move({0: (3, 1)})
+
+    assert walk._durable(SimpleNamespace(start=start, durable=2)) == expected
