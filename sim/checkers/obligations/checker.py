@@ -10,6 +10,7 @@ from typing import Final
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
+from odradek.core.base.offset_ranges import OffsetInterval
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.replica.leader import Leader
@@ -19,6 +20,7 @@ from odradek.sim.checkers.account.risks import Risks
 from odradek.sim.checkers.clocks import ClockFaults
 from odradek.sim.checkers.excuses import damaged_at, has_damage
 from odradek.sim.checkers.leaders import LeaderChecks
+from odradek.sim.checkers.obligations.damage import announced_gaps
 from odradek.sim.checkers.obligations.deadlines import Deadline, Deadlines, Pending, Scope, count_fulfilled
 from odradek.sim.checkers.obligations.replication import why_not_serving
 from odradek.sim.checkers.obligations.subject import CLUSTER_PARTS, Subject, disk_ms
@@ -82,6 +84,8 @@ class Obligations:
         """The latest process of each machine."""
         self._group_requests: dict[str, list[bytes]] = {}
         """By machine, the list that is its `Subject.group_requests`."""
+        self._repair_gaps: dict[str, set[OffsetInterval]] = {}
+        """The `Subject.repair_gaps` of all machines. A repair runs while its node is stopped."""
         self._specified: dict[str, int] = {}
         """The deadline of each obligation of a specification that has been pending, by its rule."""
         self._taken: dict[tuple[Walk, str], int] = {}
@@ -98,8 +102,10 @@ class Obligations:
         assert host.node is not None
         requests = self._group_requests[host.name] = []
         isr_requested_at = self._leaders.processes[host.name].isr_requested_at
+        for log, gap in announced_gaps(host):
+            self._repair_gaps.setdefault(log, set()).add(gap)
         self._subjects[host.name] = Subject(
-            host, host.node, self._hosts_by_id, self._clocks, requests, isr_requested_at, {}
+            host, host.node, self._hosts_by_id, self._clocks, requests, isr_requested_at, {}, self._repair_gaps
         )
 
     def dies(self, host: Host, power: bool) -> None:

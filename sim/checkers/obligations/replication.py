@@ -5,9 +5,7 @@ from collections.abc import Iterator
 from functools import partial
 from typing import Final
 
-from odradek.core.features.gate.feature import GATE
 from odradek.core.kernel.lifecycle import Stage
-from odradek.core.quorum.gate_records import NO_EVIDENCE
 from odradek.core.quorum.image import TOPIC_RESOURCE
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.hand_over import Cause, HandOverPhase
@@ -190,26 +188,3 @@ def impaired_hand_overs(subject: Subject) -> Iterator[Pending]:
         if hand_over.cause is Cause.IMPAIRMENT and hand_over.phase is not HandOverPhase.RELEASED:
             what = f"is impaired, and still hands over {hand_over.leader.log.name}"
             yield Pending((hand_over, hand_over.goals[Cause.IMPAIRMENT].due), what, IMPAIRED_MS)
-
-
-def damaged_replicas(subject: Subject) -> Iterator[Pending]:
-    """A follower knows whether it may be elected, and a damaged one on which nothing depends empties its log. A
-    log may be the last copy of the records that a repair has left out at another replica, and is then kept."""
-    broker = subject.node.broker
-    gate = GATE.if_loaded(broker)
-    for follower in broker.replicas.by_log.values():
-        state = broker.metadata.image.partition(follower.partition)
-        if type(follower) is not Follower or state is None or state.leader < 0 or state.leader_epoch != follower.epoch:
-            continue
-        watch = None if gate is None else gate.watches.get(follower.partition)
-        if watch is not None and watch.is_withheld:
-            continue  # It gets no role until a controller has recorded the gaps of its repaired log.
-        log = follower.log
-        if follower.electable != (follower.context.id in (*state.isr, *state.elr)):
-            yield Pending((follower, state.partition_epoch), f"does not know the ISR {state.isr} of {log.name}")
-        gaps = broker.metadata.image.copy_evidence.get(follower.partition, NO_EVIDENCE).gaps
-        is_last_copy = any(gap.first <= log.last_copy_from < min(gap.end, log.extent[1]) for gap in gaps)
-        if follower.may_recopy and not follower.waits_for_tier and not is_last_copy:
-            due_ms = 0 if log.tier is None else 2 * broker.config.remote_log_manager_task_interval_ms
-            pending = Pending(follower, f"keeps the damaged {log.name}", due_ms)
-            yield after_reading_back(pending, subject.host, log, log.extent[1])

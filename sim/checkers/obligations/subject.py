@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
+from odradek.core.base.offset_ranges import OffsetInterval
 from odradek.core.node import Node
 from odradek.core.types import MS, Instant
 from odradek.sim.checkers.clocks import ClockFaults
@@ -40,6 +41,8 @@ class Subject(NamedTuple):
     """By topic and partition, when this process last requested another ISR, or got a refusal."""
     passed_over: dict[str, PassedOver]
     """The followers that lacked records at the last look, by the name of their log."""
+    repair_gaps: Mapping[str, set[OffsetInterval]]
+    """By log, the offsets at which the operator's repairs have left gaps on any machine."""
 
     def steady_since(self, hosts: Iterable[Host]) -> Instant:
         """Return since when the world has left this node, these others, and the links among them alone."""

@@ -4,7 +4,7 @@ pending at a node, and give it a row here. The obligations of the specifications
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final, NamedTuple
 
-from odradek.sim.checkers.obligations import coordinators, five_rules, replication, storage, timers
+from odradek.sim.checkers.obligations import coordinators, damage, five_rules, replication, storage, timers
 from odradek.sim.checkers.obligations.deadlines import AROSE, Pending, Scope
 from odradek.sim.checkers.obligations.subject import Subject
 from odradek.sim.checkers.refinement.fairness import declared_rules
@@ -67,7 +67,9 @@ OBLIGATIONS: Final = (
     Obligation("ShrunkAtLast", replication.lagging_members, PROCESS, AT_ONCE_MS),
     Obligation("IsrChangeEnds", replication.isr_requests, CLUSTER, PROMISED_MS),
     Obligation("IsrChangeEnds", replication.impaired_hand_overs, PROCESS, 3000),
-    Obligation("DamagedIsCopied", replication.damaged_replicas, PROCESS, 1000, after_damage=True),
+    Obligation("DamagedIsCopied", damage.damaged_replicas, PROCESS, 1000, after_damage=True),
+    Obligation("DamagedIsCopied", damage.unreported_gaps, CLUSTER, PROMISED_MS, after_damage=True),
+    Obligation("DamagedIsCopied", damage.spare_copies, CLUSTER, PROMISED_MS, after_damage=True),
     # Coordinators and parked requests
     Obligation("CoordinatorLoads", coordinators.unloaded_shards, SERVICE, PROMISED_MS),
     Obligation("RebalanceCompletes", coordinators.rebalances, PROCESS, 7000, after_damage=True),

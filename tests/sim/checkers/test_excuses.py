@@ -5,15 +5,23 @@ from contextlib import nullcontext
 import attrs
 import pytest
 
+from odradek.core.base.offset_ranges import OffsetInterval
+from odradek.core.log.gap_files import gap_file
 from odradek.core.log.log import Log
 from odradek.core.metadata.controller_tasks import ControllerTasks
 from odradek.core.quorum import level
+from odradek.core.replica.follower import Follower
 from odradek.core.types import MS
 from odradek.sim.canaries.scene_builder import TOPIC, Scene
 from odradek.sim.checkers import excuses
+from odradek.sim.checkers.account import stored
+from odradek.sim.checkers.account.last_copies import LastCopies
+from odradek.sim.checkers.account.truncations import Truncations
 from odradek.sim.checkers.excused_time import EXCUSED, SAMPLED, excused_shares
-from odradek.sim.checkers.obligations import five_rules, replication
+from odradek.sim.checkers.obligations import damage, five_rules, replication
 from odradek.sim.checkers.obligations.deadlines import Scope
+from odradek.sim.checkers.obligations.subject import PassedOver
+from odradek.sim.checkers.obligations.table import OBLIGATIONS
 from odradek.sim.checkers.silences import LOST_QUORUM, silencing_fault
 from odradek.sim.run import Run
 from odradek.sim.world import Violation
@@ -257,6 +265,94 @@ def test_long_responses_do_not_excuse_a_partition_that_they_keep_passing_over(cl
     (pending,) = replication.missing_records(subject)
 
     assert (pending.excused_until() == cluster.world.now) == is_excused
+
+
+@pytest.mark.parametrize(("looks", "is_excused"), [(0, True), (1, False)])
+def test_only_the_first_long_response_excuses_a_follower_that_has_not_rejoined(cluster, looks, is_excused):
+    follower, leader, _ = lagging_follower(cluster)
+    subject, log = cluster.subject(follower), cluster.partition.log
+    replica = leader.node.broker.replicas.by_log[log]
+    replica.isr = tuple(node for node in replica.isr if node != follower.plan.node_id)
+    subject.passed_over[log] = PassedOver(0, 0, looks)
+
+    (pending,) = replication.absent_from_isr(subject)
+
+    assert (pending.excused_until is not None) == is_excused
+
+
+def with_a_repaired_follower(cluster, gap):
+    """Leave the file of a gap on a follower's disk, of which its node knows nothing. Return it and the other one."""
+    repaired, other = (host for host in cluster.hosts.values() if host.name != cluster.partition.leader)
+    repaired.disk.replace(gap_file(cluster.partition.log, gap), b"")
+    cluster.obligations.began(repaired)
+    return repaired, other
+
+
+def test_the_file_of_a_gap_excuses_only_its_own_replica_from_knowing_the_isr(cluster):
+    repaired, other = with_a_repaired_follower(cluster, OffsetInterval(0, 1))
+    for host in (repaired, other):
+        host.node.broker.replicas.by_log[cluster.partition.log].electable = False
+
+    assert not list(damage.damaged_replicas(cluster.subject(repaired)))
+    assert list(damage.damaged_replicas(cluster.subject(other)))
+
+
+def test_a_gap_that_is_never_reported_fails_the_run(cluster):
+    repaired, _ = with_a_repaired_follower(cluster, OffsetInterval(0, 1))
+    (obligation,) = [row for row in OBLIGATIONS if row.find is damage.unreported_gaps]
+    cluster.obligations._review(obligation, cluster.subject(repaired))
+    cluster.skip(60_000)
+
+    with pytest.raises(Violation, match="has not reported the gaps"):
+        cluster.obligations._review(obligation, cluster.subject(repaired))
+
+
+@pytest.mark.parametrize(
+    ("gap", "due_at_once", "due_later"),
+    [((500, 501), True, False), ((0, 1), False, True), ((400, 401), False, False)],
+    ids=["a gap at other offsets", "the leader has the records", "the leader lacks them"],
+)
+def test_a_damaged_log_may_stay_only_for_records_that_its_leader_lacks(
+    cluster, monkeypatch, gap, due_at_once, due_later
+):
+    _, damaged = with_a_repaired_follower(cluster, OffsetInterval(*gap))
+    damaged.node.store.logs[cluster.partition.log].extent = (0, 500)
+    monkeypatch.setattr(Follower, "may_recopy", True)
+
+    assert bool(list(damage.damaged_replicas(cluster.subject(damaged)))) == due_at_once
+    assert bool(list(damage.spare_copies(cluster.subject(damaged)))) == due_later
+
+
+def with_only_one_copy(cluster):
+    """Leave the records on one disk only, and give up the first. Return that machine and its first two records."""
+    partition, keeper = cluster.partition, cluster.broker
+    for host in (cluster.controller, cluster.neighbour):
+        for file, _ in stored.segments(host.disk, partition.log):
+            host.disk.remove(file)
+    partition.unsynced.clear()
+    given_up, wanted, *_ = sorted(stored.intact(keeper.disk, partition.log), key=lambda record: record.offset)
+    partition.kept_local[given_up] = cluster.ledger.evidence.cause("keep-local", cluster.controller.name)
+    return keeper, given_up, wanted
+
+
+def test_keep_local_lets_a_node_remove_only_the_records_that_were_given_up(cluster):
+    keeper, given_up, wanted = with_only_one_copy(cluster)
+    checker = LastCopies(cluster.ledger)
+
+    checker._check(keeper, cluster.partition.log, range(given_up.offset + 1))
+    with pytest.raises(Violation, match=f"last copy of offset {wanted.offset}"):
+        checker._check(keeper, cluster.partition.log, range(wanted.offset + 1))
+
+
+def test_keep_local_lets_a_follower_truncate_only_the_records_that_were_given_up(cluster):
+    keeper, given_up, wanted = with_only_one_copy(cluster)
+    cause = cluster.ledger.evidence.cause("forced repair", cluster.controller.name)
+    cluster.partition.copies.explained.update({given_up: (cause,), wanted: (cause,)})
+    checker = Truncations(cluster.ledger)
+
+    checker._check(keeper, cluster.partition, range(given_up.offset + 1))
+    with pytest.raises(Violation, match=f"truncates offset {wanted.offset}"):
+        checker._check(keeper, cluster.partition, range(wanted.offset + 1))
 
 
 def test_a_full_disk_excuses_a_missing_copy_only_briefly_whatever_pauses_came_before(cluster):
