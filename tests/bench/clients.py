@@ -22,27 +22,25 @@ def client_parser(description: str) -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(description=description)
     parser.add_argument("--bootstrap", required=True)
     parser.add_argument("--pid", type=int, required=True, help="the broker's process, whose processor time is read")
-    parser.add_argument("--routed", action="store_true", help="the broker may have several nodes")
     parser.add_argument("--topic", required=True)
     return parser
 
 
 def timed(name: str, options: argparse.Namespace, size: int, move: Callable[[], object]) -> dict[str, float]:
     """Move `size` bytes: the rate, the highest rate that the client's own work allows, and the broker's cost."""
-    cpu, own = gauge.broker_cpu_s(options.pid, options.routed), gauge.threads_s(os.getpid())
+    cpu, own = gauge.cpu_s(options.pid), gauge.threads_s(os.getpid())
     began = time.perf_counter()
     move()
     return {
         f"{name}_mb_s": size / (time.perf_counter() - began) / gauge.MB,
         f"{name}_most_mb_s": size / gauge.own_least_s(own) / gauge.MB,
-        f"{name}_cpu_s_gb": (gauge.broker_cpu_s(options.pid, options.routed) - cpu) / (max(size, 1) / 1e9),
+        f"{name}_cpu_s_gb": (gauge.cpu_s(options.pid) - cpu) / (max(size, 1) / 1e9),
     }
 
 
 def run(module: str, broker: Broker, *words: object) -> dict[str, float]:
     """Run `tests.bench.<module>` against the broker, return its figures."""
     called = [sys.executable, "-m", f"tests.bench.{module}", "--bootstrap", broker.bootstrap, "--pid", str(broker.pid)]
-    called += ["--routed"] if broker.routed else []
     called += map(str, words)
     try:
         process = subprocess.run(

@@ -23,12 +23,10 @@ def main() -> None:
     parser.add_argument("--partitions", type=int, required=True)
     parser.add_argument("--records", type=int, required=True)
     parser.add_argument("--record-bytes", type=int, default=1024)
-    parser.add_argument("--security", type=json.loads, default={}, help="settings of TLS and SASL, as JSON")
     options = parser.parse_args()
 
     settings: dict[str, Any] = {
         "bootstrap.servers": options.bootstrap,
-        **options.security,
         "group.id": "bench",
         "enable.auto.commit": False,
         "auto.offset.reset": "error",
@@ -36,7 +34,7 @@ def main() -> None:
         "fetch.queue.backoff.ms": 2,
     }
     consumer = Consumer(settings)
-    cpu = gauge.broker_cpu_s(options.pid, options.routed)
+    cpu = gauge.cpu_s(options.pid)
     consumer.assign([TopicPartition(options.topic, partition, 0) for partition in range(options.partitions)])
     first = read(consumer, AT_ONCE, 0, options.record_bytes)
     own, began = gauge.threads_s(os.getpid()), time.perf_counter()
@@ -44,7 +42,7 @@ def main() -> None:
     while seen < options.records:
         seen += read(consumer, min(AT_ONCE, options.records - seen), seen, options.record_bytes)
     seconds, least = time.perf_counter() - began, gauge.own_least_s(own)
-    cpu = gauge.broker_cpu_s(options.pid, options.routed) - cpu
+    cpu = gauge.cpu_s(options.pid) - cpu
 
     if seen != options.records:
         raise SystemExit(f"{seen} records came, {options.records} were written")

@@ -29,7 +29,7 @@ from odradek.io.client import Client
 from odradek.io.client.admin.topics import create_topics
 from odradek.io.testing import Broker, Cluster
 from tests.bench import gauge, node_without_path, sides
-from tests.bench.plan import listed
+from tests.bench.command_line import listed
 from tests.bench.table import figure, markdown
 from tests.support.exchanges import batch, produced, production
 from tests.support.tailing import SteadyConsumer

@@ -32,11 +32,6 @@ def family(pid: int) -> list[int]:
     return found
 
 
-def broker_cpu_s(pid: int, routed: bool) -> float:
-    """As `cpu_s`.  A broker that may have several nodes counts with its descendants."""
-    return sum(map(cpu_s, family(pid))) if routed else cpu_s(pid)
-
-
 def threads_s(pid: int) -> dict[str, float]:
     """Seconds that each living thread ran, by its id.  Empty if the kernel keeps no such statistics."""
     found = {}

@@ -7,11 +7,8 @@ from tests.bench import wire
 Address = tuple[str, int]
 
 
-def of(address: Address, topic: str, partitions: int, routed: bool) -> dict[Address, list[int]]:
-    """The partitions by the address of their leader.  Unless `routed`, the broker at `address` leads all.  Raises
-    RuntimeError while a partition has no leader."""
-    if not routed:
-        return {address: list(range(partitions))}
+def of(address: Address, topic: str, partitions: int) -> dict[Address, list[int]]:
+    """The partitions by the address of their leader.  Raises RuntimeError while a partition has no leader."""
     told = AdminClient({"bootstrap.servers": f"{address[0]}:{address[1]}"}).list_topics(timeout=30)
     found: dict[Address, list[int]] = {}
     for number in range(partitions):

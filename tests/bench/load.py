@@ -10,7 +10,7 @@ import select
 import socket
 import time
 
-from tests.bench import gauge, leaders, wire
+from tests.bench import gauge, wire
 from tests.bench.clients import client_parser
 
 READ_BYTES = 256 * 1024
@@ -30,22 +30,16 @@ class Producer:
 
 
 class Load:
-    def __init__(
-        self, address: tuple[str, int], topic: str, partitions: int, connections: int, size: int, routed: bool = False
-    ) -> None:
+    def __init__(self, address: tuple[str, int], topic: str, partitions: int, connections: int, size: int) -> None:
         record = wire.batch(bytes(range(256))[:size] if size <= 256 else bytes(size))
         self.frames = [wire.produce_frame(topic, partition, record) for partition in range(partitions)]
-        self.led = leaders.of(address, topic, partitions, routed)
-        nodes = [(node, [self.frames[number] for number in numbers]) for node, numbers in self.led.items()]
         self.epoll = select.epoll()
         self.producers: dict[int, Producer] = {}
-        self.latencies: list[float] = []
         self.acked = 0
         self.answer_bytes = 0
         for at in range(connections):
-            node, frames = nodes[at % len(nodes)]
-            sock = wire.connect(node)
-            self.producers[sock.fileno()] = Producer(sock, frames, at * len(frames) // connections)
+            sock = wire.connect(address)
+            self.producers[sock.fileno()] = Producer(sock, self.frames, at * partitions // connections)
             self.epoll.register(sock.fileno(), select.EPOLLIN)
 
     def first(self) -> None:
@@ -98,30 +92,10 @@ class Load:
             producer.have = 0
             self.acked += in_flight
 
-    def one_by_one(self, count: int) -> list[float]:
-        """Latency of each of `count` requests over the first connection, in seconds."""
-        producer = next(iter(self.producers.values()))
-        sock, size, clock = producer.sock, self.answer_bytes, time.perf_counter
-        latencies = []
-        for at in range(count):
-            frame = producer.frames[at % len(producer.frames)]
-            began = clock()
-            sock.sendall(frame)
-            got = len(sock.recv(size))
-            if got < size:
-                wire.read_exactly(sock, size - got)
-            latencies.append(clock() - began)
-        self.acked += count
-        return latencies
-
 
 def own_cpu_s() -> float:
     usage = resource.getrusage(resource.RUSAGE_SELF)
     return usage.ru_utime + usage.ru_stime
-
-
-def quantile(values: list[float], part: float) -> float:
-    return sorted(values)[min(len(values) - 1, int(len(values) * part))]
 
 
 def main() -> None:
@@ -130,35 +104,25 @@ def main() -> None:
     parser.add_argument("--connections", type=int, default=1)
     parser.add_argument("--in-flight", type=int, default=1)
     parser.add_argument("--seconds", type=float, default=3.0)
-    parser.add_argument("--requests", type=int, default=0, help="instead: so many over one connection, each one timed")
     parser.add_argument("--record-bytes", type=int, default=200)
-    parser.add_argument("--no-check", action="store_true", help="a broker that forgets (the mock) is not asked its end")
     options = parser.parse_args()
     host, _, port = options.bootstrap.rpartition(":")
     address = (host, int(port))
 
-    load = Load(address, options.topic, options.partitions, options.connections, options.record_bytes, options.routed)
+    load = Load(address, options.topic, options.partitions, options.connections, options.record_bytes)
     load.first()
-    figures: dict[str, float] = {}
-    if options.requests:
-        load.one_by_one(options.requests // 10)
-        latencies = load.one_by_one(options.requests)
-        figures = {"p50_ms": quantile(latencies, 0.5) * 1e3, "p99_ms": quantile(latencies, 0.99) * 1e3}
-    else:
-        load.run(options.seconds / 5, options.in_flight)
-        cpu, own, began = gauge.broker_cpu_s(options.pid, options.routed), own_cpu_s(), time.perf_counter()
-        done = load.run(options.seconds, options.in_flight)
-        seconds = time.perf_counter() - began
-        figures = {
-            "per_s": done / options.seconds,
-            "broker_us": (gauge.broker_cpu_s(options.pid, options.routed) - cpu) / done * 1e6,
-            "broker_busy": (gauge.broker_cpu_s(options.pid, options.routed) - cpu) / seconds,
-            "client_busy": (own_cpu_s() - own) / seconds,
-        }
-    if not options.no_check:
-        end = leaders.records(load.led, options.topic)
-        if end != load.acked:
-            raise SystemExit(f"{load.acked} requests were acknowledged, the log holds {end} records")
+    load.run(options.seconds / 5, options.in_flight)
+    cpu, own, began = gauge.cpu_s(options.pid), own_cpu_s(), time.perf_counter()
+    done = load.run(options.seconds, options.in_flight)
+    seconds = time.perf_counter() - began
+    figures = {
+        "per_s": done / options.seconds,
+        "broker_us": (gauge.cpu_s(options.pid) - cpu) / done * 1e6,
+        "client_busy": (own_cpu_s() - own) / seconds,
+    }
+    end = wire.log_end(address, options.topic, options.partitions)
+    if end != load.acked:
+        raise SystemExit(f"{load.acked} requests were acknowledged, the log holds {end} records")
     print(json.dumps(figures))
 
 

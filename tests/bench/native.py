@@ -12,11 +12,13 @@ from ctypes import CDLL, Structure, c_char_p, c_int, c_int32, c_int64, c_size_t,
 
 from confluent_kafka import cimpl
 
-from tests.bench import gauge, leaders
+from tests.bench import gauge, wire
 from tests.bench.clients import client_parser, timed
-from tests.bench.stream import AGE_S, RECORD_BYTES
 
 AT_ONCE = 1000
+RECORD_BYTES = 1024
+AGE_S = 1.0
+"""The pause before the reading.  Odradek checks records of this age before it sends them."""
 WAIT_S_MAX = 60
 PRODUCER, CONSUMER = 0, 1
 
@@ -96,7 +98,7 @@ def main() -> None:
     producer = Client(PRODUCER, options.topic, common | {"acks": "all"})
     producer.write(1)  # The time to connect does not count.
     figures = timed("produce", options, records * RECORD_BYTES, lambda: producer.write(records))
-    end = leaders.records(leaders.of((host, int(port)), options.topic, 1, options.routed), options.topic)
+    end = wire.log_end((host, int(port)), options.topic, 1)
     if end != records + 1:
         raise SystemExit(f"{records + 1} records were sent, the log holds {end}")
 

@@ -10,13 +10,12 @@ from typing import Any
 
 from confluent_kafka import Producer
 
-from tests.bench import gauge, leaders
+from tests.bench import gauge, wire
 from tests.bench.clients import client_parser
 
 SHAPES: dict[str, dict[str, object]] = {
     "default": {},
     "large": {"batch.size": 1_000_000, "linger.ms": 50},
-    "16k": {"batch.size": 16_384},
 }
 AT_ONCE = 1000
 FLUSH_S_MAX = 120
@@ -28,15 +27,12 @@ def main() -> None:
     parser.add_argument("--megabytes", type=int, required=True)
     parser.add_argument("--record-bytes", type=int, default=1024)
     parser.add_argument("--shape", choices=sorted(SHAPES), default="default")
-    parser.add_argument("--no-check", action="store_true", help="a broker that forgets (the mock) is not asked its end")
-    parser.add_argument("--security", type=json.loads, default={}, help="settings of TLS and SASL, as JSON")
     options = parser.parse_args()
 
     records = options.megabytes * gauge.MB // options.record_bytes
     failures: list[str] = []
     settings: dict[str, Any] = {
         "bootstrap.servers": options.bootstrap,
-        **options.security,
         "acks": "all",
         "delivery.report.only.error": True,
         "on_delivery": lambda error, _record: failures.append(str(error)),
@@ -45,21 +41,19 @@ def main() -> None:
     producer = Producer(settings)
     producer.list_topics(options.topic, timeout=30)
 
-    cpu = gauge.broker_cpu_s(options.pid, options.routed)
+    cpu = gauge.cpu_s(options.pid)
     own, began = gauge.threads_s(os.getpid()), time.perf_counter()
     send(producer, options.topic, bytes(range(256)) * (options.record_bytes // 256 + 1), options.record_bytes, records)
     left = producer.flush(FLUSH_S_MAX)
     seconds, least = time.perf_counter() - began, gauge.own_least_s(own)
-    cpu = gauge.broker_cpu_s(options.pid, options.routed) - cpu
+    cpu = gauge.cpu_s(options.pid) - cpu
 
     if left or failures:
         raise SystemExit(f"{left} records unanswered, {len(failures)} refused: {failures[:1]}")
     host, _, port = options.bootstrap.rpartition(":")
-    if not options.no_check:
-        led = leaders.of((host, int(port)), options.topic, options.partitions, options.routed)
-        end = leaders.records(led, options.topic)
-        if end != records:
-            raise SystemExit(f"{records} records were acknowledged, the log holds {end}")
+    end = wire.log_end((host, int(port)), options.topic, options.partitions)
+    if end != records:
+        raise SystemExit(f"{records} records were acknowledged, the log holds {end}")
     size = records * options.record_bytes
     rates = {"mb_s": size / seconds / gauge.MB, "most_mb_s": size / least / gauge.MB}
     print(json.dumps({**rates, "cpu_s_gb": cpu / (size / 1e9), "records": records}))

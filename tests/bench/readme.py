@@ -24,7 +24,7 @@ from typing import NamedTuple
 from odradek.core.records.fields import COMPILED
 from odradek.io.broker.compiled import ROOT, chosen_build
 from tests.bench import terms
-from tests.bench.plan import listed
+from tests.bench.command_line import listed
 from tests.bench.sides import CHECKOUT, scratch
 from tests.bench.table import markdown, ratio_with_range
 from tests.bench.versus import builds, idle, published, windows

@@ -16,9 +16,10 @@ from confluent_kafka import Consumer, TopicPartition
 
 from odradek.io.testing import Broker
 from tests.bench import gauge, sides, wire
-from tests.bench.atsize import ENDS, TOPIC
 from tests.support.space import lack_of_space
 
+TOPIC = "bench"
+ENDS = {"kill -9": Broker.kill, "a clean stop": Broker.stop}
 BATCH_BYTES = 16_000
 TRIAL_MB = 100
 BEHIND = 100

@@ -27,14 +27,13 @@ from odradek.io.client.admin.offsets import LATEST, offsets_at
 from odradek.io.client.admin.tiers import remote_logs
 from odradek.io.testing import Broker
 from tests.bench import clients, gauge, sides, wire
-from tests.bench.plan import listed
-from tests.bench.stream import FETCH_BYTES, receive
+from tests.bench.command_line import listed
 from tests.bench.table import Tally
 from tests.support import seaweed
 from tests.support.waiting import wait_until
 
 MEASURES = ("produce", "read", "start")
-SIDE = sides.Side("odradek", "replicated")
+FETCH_BYTES = 1 << 20
 PATIENCE_S = 900
 EARLIEST_LOCAL = -4
 READERS = 4
@@ -59,7 +58,7 @@ class Server(NamedTuple):
 
 
 def measured(broker: Broker) -> sides.Broker:
-    return sides.Broker((broker.host, broker.port), broker.pid, 0)
+    return sides.Broker((broker.host, broker.port), broker.pid)
 
 
 def produced(broker: Broker, topic: str, config: dict[str, str], megabytes: int) -> dict[str, float]:
@@ -85,7 +84,7 @@ def produce(server: Server, options: argparse.Namespace, tally: Tally) -> None:
         order = kinds[trial % len(kinds) :] + kinds[: trial % len(kinds)]
         rates = {kind: produce_once(server, kind, options.megabytes, tally) for kind in order}
         for kind in UPLOADS:
-            tally.add(f"tiered storage: produce rate, {kind}", "of usual", SIDE, rates[kind] / rates["no uploads"])
+            tally.add(f"tiered storage: produce rate, {kind}", "of usual", rates[kind] / rates["no uploads"])
 
 
 def produce_once(server: Server, kind: str, megabytes: int, tally: Tally) -> float:
@@ -94,10 +93,10 @@ def produce_once(server: Server, kind: str, megabytes: int, tally: Tally) -> flo
     with Broker(config=settings | QUICK | UPLOADS.get(kind, {})) as broker, Client(broker.bootstrap_servers) as client:
         spent = processor_times(broker, server, megabytes)
         figures = produced(broker, "t", TIERED if kind in UPLOADS else PLAIN, megabytes)
-        tally.add(f"{kind}: producer", "MB/s", SIDE, figures["mb_s"])
+        tally.add(f"{kind}: producer", "MB/s", figures["mb_s"])
         if kind in UPLOADS:
             share = sum(size for _, size in parts_in(open_store(settings, 60_000))) / megabytes / gauge.MB
-            tally.add(f"{kind}: uploaded when the producer ended", "of all", SIDE, share)
+            tally.add(f"{kind}: uploaded when the producer ended", "of all", share)
             wait_until(
                 lambda: sum(one.end for one in remote_logs(client).values()) == figures["records"],
                 "uploads",
@@ -113,7 +112,7 @@ def processor_times(broker: Broker, server: Server, megabytes: int) -> Callable[
 
     def spent(name: str, tally: Tally) -> None:
         for who, (pid, cpu_s) in before.items():
-            tally.add(f"{name}: processor time of {who}", "s/GB", SIDE, (gauge.cpu_s(pid) - cpu_s) * 1000 / megabytes)
+            tally.add(f"{name}: processor time of {who}", "s/GB", (gauge.cpu_s(pid) - cpu_s) * 1000 / megabytes)
 
     return spent
 
@@ -132,11 +131,11 @@ def read(server: Server, options: argparse.Namespace, tally: Tally) -> None:
                 spent = processor_times(broker, server, options.megabytes)
                 cold = rate_of(broker, "cold", records)
                 spent(f"cold read by {reader}", tally)
-                tally.add(f"obstore alone, {READERS} threads", "MB/s", SIDE, alone)
-                tally.add(f"local read by {reader}", "MB/s", SIDE, local)
-                tally.add(f"cold read by {reader}", "MB/s", SIDE, cold)
-                tally.add(f"tiered storage: cold read by {reader}", "of obstore alone", SIDE, cold / alone)
-                tally.add(f"tiered storage: cold / local read by {reader}", "ratio", SIDE, cold / local)
+                tally.add(f"obstore alone, {READERS} threads", "MB/s", alone)
+                tally.add(f"local read by {reader}", "MB/s", local)
+                tally.add(f"cold read by {reader}", "MB/s", cold)
+                tally.add(f"tiered storage: cold read by {reader}", "of obstore alone", cold / alone)
+                tally.add(f"tiered storage: cold / local read by {reader}", "ratio", cold / local)
 
 
 def consumed(broker: Broker, topic: str, records: int) -> float:
@@ -151,7 +150,7 @@ def fetched(broker: Broker, topic: str, records: int) -> float:
         began = time.perf_counter()
         while offset < records:
             sock.sendall(wire.fetch_frame(topic, offset, FETCH_BYTES, wait_ms=500))
-            end, at = receive(sock, view), 48 + len(topic)
+            end, at = wire.receive(sock, view), 48 + len(topic)
             code, held = struct.unpack_from(">h20xi", view, at - 26)
             if code or time.perf_counter() - began > PATIENCE_S:
                 raise SystemExit(f"a fetch at {offset} got error {code}, and {held} bytes")
@@ -194,9 +193,9 @@ def start(options: argparse.Namespace, tally: Tally) -> None:
             figures[count] = [restarted(broker, count) for _ in range(options.trials)]
     for few, many in zip(figures[100], figures[options.segments], strict=True):
         for (name, unit), one, other in zip((("start-up", "s of processor"), ("memory", "MB")), few, many, strict=True):
-            tally.add(f"{name} with 100 remote segments", unit, SIDE, one)
-            tally.add(f"{name} with {options.segments:,} remote segments", unit, SIDE, other)
-            tally.add(f"tiered storage: {name}, many segments / few", "ratio", SIDE, other / one)
+            tally.add(f"{name} with 100 remote segments", unit, one)
+            tally.add(f"{name} with {options.segments:,} remote segments", unit, other)
+            tally.add(f"tiered storage: {name}, many segments / few", "ratio", other / one)
 
 
 def restarted(broker: Broker, segments: int) -> tuple[float, float]:

@@ -11,7 +11,6 @@ import crc32c
 
 PRODUCE, FETCH, LIST_OFFSETS, API_VERSIONS = 0, 1, 2, 18
 ACKS_ALL = -1
-BATCH_HEADER_BYTES = 61
 RESPONSE_BYTES_MAX = 64 * 1024 * 1024
 
 
@@ -70,10 +69,6 @@ def fetched(response: bytes) -> bytes:
     return response[14 + name_bytes + 4 + 30 :]
 
 
-def api_versions_frame() -> bytes:
-    return framed(API_VERSIONS, 0, b"")
-
-
 def connect(address: tuple[str, int], timeout_s: float = 30.0) -> socket.socket:
     sock = socket.create_connection(address, timeout=timeout_s)
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -102,6 +97,16 @@ def answer(sock: socket.socket) -> bytes:
     if not 4 <= size <= RESPONSE_BYTES_MAX:
         raise ConnectionError(f"an answer of {size} bytes is no answer")
     return read_exactly(sock, size)
+
+
+def receive(sock: socket.socket, view: memoryview) -> int:
+    """Read one response into `view`; returns its size."""
+    size, got = int.from_bytes(read_exactly(sock, 4)), 0
+    while got < size:
+        if not (came := sock.recv_into(view[got:size])):
+            raise SystemExit("the broker closed the connection")
+        got += came
+    return size
 
 
 def log_end(address: tuple[str, int], topic: str, partitions: int | list[int]) -> int:

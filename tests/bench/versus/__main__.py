@@ -20,7 +20,7 @@ from contextlib import closing
 from pathlib import Path
 
 from tests.bench import terms
-from tests.bench.plan import listed
+from tests.bench.command_line import listed
 from tests.bench.versus import builds, crowd, idle, listings, production, rates, tails
 from tests.bench.versus.brokers import SIDES, JavaClient
 

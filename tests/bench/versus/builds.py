@@ -12,7 +12,7 @@ from pathlib import Path
 
 from odradek.core.records.fields import COMPILED
 from odradek.io.broker.compiled import chosen_build
-from tests.bench.plan import progress
+from tests.bench.command_line import progress
 from tests.bench.sides import CHECKOUT
 from tests.support import releases
 from tests.support.peers import cached, run

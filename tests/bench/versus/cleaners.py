@@ -20,7 +20,7 @@ from statistics import median
 from confluent_kafka import Consumer, Producer, TopicPartition
 
 from tests.bench import gauge, sides
-from tests.bench.plan import listed
+from tests.bench.command_line import listed
 from tests.bench.table import figure, markdown, ratio_with_range
 from tests.bench.versus import builds
 from tests.bench.versus.brokers import Running, Setup, give_turn, start

@@ -23,7 +23,7 @@ from odradek.core.wire.offsets import ListOffsetsPartition, ListOffsetsRequest, 
 from odradek.io.client import Client
 from odradek.io.client.admin.topics import create_topics
 from tests.bench import gauge
-from tests.bench.plan import progress
+from tests.bench.command_line import progress
 from tests.bench.table import figure, markdown, ratio_with_range
 from tests.bench.versus.brokers import SIDES, USUAL_CLEANER, Running, comparisons, compilers_first, give_turn, started
 from tests.bench.versus.rates import turns

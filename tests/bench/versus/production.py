@@ -26,7 +26,7 @@ from odradek.core.security.acl import Acl, Operation, PatternType, Permission, R
 from odradek.io.client import Client
 from odradek.io.client.admin.acls import create_acls
 from tests.bench import sides
-from tests.bench.plan import progress
+from tests.bench.command_line import progress
 from tests.bench.table import figure, markdown
 from tests.bench.versus import builds, counts, rates, windows
 from tests.bench.versus.brokers import (

@@ -8,7 +8,6 @@ the runs' own ratios.
 
 import math
 import os
-import tempfile
 import time
 from argparse import Namespace
 from collections.abc import Iterator, Mapping
@@ -16,8 +15,8 @@ from statistics import median
 from typing import NamedTuple
 
 from tests.bench import clients, gauge, sides
-from tests.bench.plan import progress
-from tests.bench.stream import RECORD_BYTES
+from tests.bench.command_line import progress
+from tests.bench.native import RECORD_BYTES
 from tests.bench.table import figure, markdown, ratio, ratio_with_range, share
 from tests.bench.versus.brokers import SIDES, JavaClient, Running, comparisons, compilers_first, give_turn, started
 
@@ -89,11 +88,11 @@ def trial(
 
 def warm_memory(seconds: float) -> None:
     """See `sides.warm`; for a trial of this length."""
-    sides.warm(sides.Place(tempfile.gettempdir(), round(min(seconds, 3) * WARM_MB_PER_S), ()))
+    sides.warm(round(min(seconds, 3) * WARM_MB_PER_S))
 
 
 def _without_java(broker: Running, topic: str, row: Row, seconds: float) -> list[Trial]:
-    target = sides.Broker(broker.address, broker.pids[0], 0.0)
+    target = sides.Broker(broker.address, broker.pids[0])
     if row.kind == "load":
         load = ("--connections", 64, "--in-flight", 16, "--seconds", seconds / 2, "--record-bytes", row.size)
         found = clients.run("load", target, "--topic", topic, *load)

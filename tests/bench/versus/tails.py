@@ -16,7 +16,7 @@ from statistics import median
 from urllib.request import ProxyHandler, build_opener
 
 from tests.bench import wire
-from tests.bench.plan import progress
+from tests.bench.command_line import progress
 from tests.bench.table import figure, markdown
 from tests.bench.versus import rates
 from tests.bench.versus.brokers import SIDES, JavaClient, Running, give_turn, started

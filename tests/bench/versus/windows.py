@@ -14,7 +14,7 @@ from statistics import median
 from typing import NamedTuple
 
 from tests.bench import gauge
-from tests.bench.plan import progress
+from tests.bench.command_line import progress
 from tests.bench.table import figure, markdown, ratio_with_range
 from tests.bench.versus.brokers import Running, comparisons, compilers_first
 from tests.bench.versus.rates import turns
