@@ -4,12 +4,14 @@ The runs of pytest take place in a small tree of tests that has a copy of that p
 """
 
 import json
+import re
 import shutil
 import subprocess
 import sys
 import tomllib
 from pathlib import Path
 
+from tests.long.size.test_full_nodes import needed_gb
 from tests.support import scheduling
 
 ROOT = Path(__file__).parents[1]
@@ -117,6 +119,13 @@ def test_a_folder_with_a_single_file_runs_in_a_foreground_worker(tmp_path):
     run = Run(tmp_path, "tests/io")
 
     assert (run.tests, run.in_background) == (["test_real"], set())
+
+
+def test_the_full_nodes_of_the_nightly_workflow_fit_the_disk_that_a_hosted_runner_is_promised():
+    promised_gb, tools_gb = 14, 4
+    node_gb = re.search(r"NODE_GB: ([\d.]+)", (ROOT / ".github/workflows/nightly.yml").read_text("utf-8"))[1]
+
+    assert needed_gb(float(node_gb)) + tools_gb <= promised_gb
 
 
 def test_named_files_run_in_one_process(tmp_path):

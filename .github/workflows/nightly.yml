@@ -48,3 +48,4 @@ jobs:
       - run: .ci/release "$PART"
         env:
           PART: ${{ matrix.part }}
+          NODE_GB: 1 # The part `size` then needs 9 GB. GitHub promises 14 GB, which must also hold the tools.

@@ -39,6 +39,11 @@ READS_PER_ROUND = 8
 pytestmark = pytest.mark.timeout(1700)
 
 
+def needed_gb(node_gb: float) -> float:
+    """Return the disk space for three nodes, with the records that the load adds to each."""
+    return 3 * (node_gb + 2)
+
+
 class LoadedCluster:
     """A full cluster with its clients. The load goes on while a method of this class waits."""
 
@@ -124,7 +129,7 @@ class LoadedCluster:
 
 @pytest.fixture
 def loaded() -> Iterator[LoadedCluster]:
-    if why := lack_of_space(tempfile.gettempdir(), 3 * (NODE_GB + 2)):
+    if why := lack_of_space(tempfile.gettempdir(), needed_gb(NODE_GB)):
         pytest.fail(why)
     with Cluster(durability="sync", log_level="info") as cluster, closing(LoadedCluster(cluster)) as full:
         yield full
