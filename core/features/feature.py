@@ -1,11 +1,11 @@
-"""This module defines `Feature`: all that a package of `features/` declares to the node.
+"""This module defines `Feature`, which is all that a package of `features/` declares to the node, and `FeatureKey`.
 
 A feature is a part of the broker that a node may never use, such as tiered storage. The kernel is the part that every
-node runs. The hooks that the kernel calls are in `kernel/features.py`.  This class adds what the layers above the
-kernel need, and the one way in which any code reaches the state of a feature: `TIERING.of(broker)`.
+node runs. The hooks that the kernel calls are in `kernel/features.py`.  `Feature` adds what the layers above the
+kernel need.  A key is the one way in which any code reaches the state of a feature: `TIERING.of(broker)`.
 """
 
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, Generic, Protocol
 
 from odradek.core.kernel.broker import Broker
 from odradek.core.kernel.features import FeatureHooks, Features, State
@@ -25,9 +25,27 @@ class FeatureServices(Protocol):
     features: Features
 
 
-class Feature(FeatureHooks[State]):
-    """A feature of the broker.  Each package has one instance, in its `feature.py`, and all nodes in a process share
-    it. What the feature keeps for one node is in a separate object, of the type `State`."""
+class FeatureKey(Generic[State]):
+    """The name under which a node keeps the state of a feature.  A package has its key in `key.py`, apart from its
+    `Feature`, so that code can find the state without importing the feature's handlers."""
+
+    def __init__(self, name: str) -> None:
+        self.name = name
+
+    def of(self, node: FeatureServices) -> State:
+        """The state of this feature on a node.  The feature is loaded if this is its first use."""
+        state: State | None = node.features.loaded.get(self.name)
+        return node.features.state_of(self.name) if state is None else state
+
+    def if_loaded(self, node: FeatureServices) -> State | None:
+        """The state of this feature on a node; None if the node has not used the feature."""
+        state: State | None = node.features.loaded.get(self.name)
+        return state
+
+
+class Feature(FeatureHooks[State], FeatureKey[State]):
+    """A feature of the broker.  Each package has one subclass, in its `feature.py`, and all nodes in a process share
+    one instance. What the feature keeps for one node is in a separate object, of the type `State`."""
 
     apis: tuple[Api, ...]
     """The declarations of the feature's APIs."""
@@ -35,6 +53,9 @@ class Feature(FeatureHooks[State]):
     delegated: tuple[tuple[ApiKey, Lazy], ...] = ()
     """Handlers for APIs that the kernel serves, but of which it passes some requests on to this feature, such as a
     Produce with a transactional id (see `Broker.delegates`).  `Lazy` imports a handler at its first request."""
+
+    def __init__(self) -> None:
+        super().__init__(self.name)
 
     def as_served(self, broker: Broker, api: Api) -> Api:
         """Return `api`, or a changed copy that the node is to serve instead. A starting node calls this for every API
@@ -49,13 +70,3 @@ class Feature(FeatureHooks[State]):
         create the feature's state: the tables use `if_loaded`, and not `of`.
         """
         return ()
-
-    def of(self, node: FeatureServices) -> State:
-        """The state of this feature on a node.  The feature is loaded if this is its first use."""
-        state: State | None = node.features.loaded.get(self.name)
-        return node.features.state_of(self) if state is None else state
-
-    def if_loaded(self, node: FeatureServices) -> State | None:
-        """The state of this feature on a node; None if the node has not used the feature."""
-        state: State | None = node.features.loaded.get(self.name)
-        return state

@@ -3,29 +3,29 @@
 from itertools import chain
 from typing import Any, Final
 
-from odradek.core.features.audit.feature import AUDIT
+from odradek.core.features.audit.feature import AuditFeature
 from odradek.core.features.feature import Feature
-from odradek.core.features.gate.feature import GATE
-from odradek.core.features.groups.feature import GROUPS
-from odradek.core.features.mirroring.feature import MIRRORING
-from odradek.core.features.schema_validation.feature import SCHEMA_VALIDATION
-from odradek.core.features.share_partitions.feature import SHARE_PARTITIONS
-from odradek.core.features.telemetry.feature import TELEMETRY
-from odradek.core.features.tiering.feature import TIERING
-from odradek.core.features.transactions.feature import TRANSACTIONS
+from odradek.core.features.gate.feature import GateFeature
+from odradek.core.features.groups.feature import GroupsFeature
+from odradek.core.features.mirroring.feature import MirroringFeature
+from odradek.core.features.schema_validation.feature import SchemaValidationFeature
+from odradek.core.features.share_partitions.feature import SharePartitionsFeature
+from odradek.core.features.telemetry.feature import TelemetryFeature
+from odradek.core.features.tiering.feature import TieringFeature
+from odradek.core.features.transactions.feature import TransactionsFeature
 from odradek.core.requests import apis as kernel
 from odradek.core.requests.declaration import Listeners, by_key
 
 INSTALLED: Final[tuple[Feature[Any], ...]] = (
-    GROUPS,
-    SHARE_PARTITIONS,
-    TRANSACTIONS,
-    GATE,
-    MIRRORING,
-    TIERING,
-    TELEMETRY,
-    AUDIT,
-    SCHEMA_VALIDATION,
+    GroupsFeature(),
+    SharePartitionsFeature(),
+    TransactionsFeature(),
+    GateFeature(),
+    MirroringFeature(),
+    TieringFeature(),
+    TelemetryFeature(),
+    AuditFeature(),
+    SchemaValidationFeature(),
 )
 """The features of a node, in the order in which their hooks are called. The gate comes before the features that may
 empty a log. Mirroring comes before tiered storage, because it may reset a log, which tiered storage must then

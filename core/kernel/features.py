@@ -243,12 +243,13 @@ class ReplicaHooks:
 class Features:
     """The features of one node: the hooks of all, and the state of those that are loaded."""
 
-    __slots__ = ("_broker", "_by_topic", "hooks", "loaded", "replica_hooks", "rng")
+    __slots__ = ("_broker", "_by_name", "_by_topic", "hooks", "loaded", "replica_hooks", "rng")
 
     def __init__(self, broker: Broker, hooks: Iterable[FeatureHooks[Any]], rng: Random) -> None:
         self._broker = broker
         self.hooks = tuple(hooks)
         self.replica_hooks = tuple([feature for feature in self.hooks if isinstance(feature, ReplicaHooks)])
+        self._by_name = {feature.name: feature for feature in self.hooks}
         self._by_topic = {feature.coordinator_topic: feature for feature in self.hooks if feature.coordinator_topic}
         self.rng = rng
         """The seeded random generator for features with `loads_at_start`, which take it in `load`.  Only the group
@@ -260,20 +261,20 @@ class Features:
         """Load the features that every node needs."""
         for feature in self.hooks:
             if feature.loads_at_start:
-                self.state_of(feature)
+                self.state_of(feature.name)
 
-    def state_of(self, feature: FeatureHooks[State]) -> State:
+    def state_of(self, name: str) -> Any:
         """The state of a feature on this node.  The feature is loaded if this is its first use."""
-        state: State | None = self.loaded.get(feature.name)
+        state = self.loaded.get(name)
         if state is None:
-            state = self.loaded[feature.name] = feature.load(self._broker)
+            state = self.loaded[name] = self._by_name[name].load(self._broker)
         return state
 
     def load_coordinator(self, topic: str) -> None:
         """Load the feature whose coordinator keeps its state in this topic, if there is one."""
         feature = self._by_topic.get(topic)
         if feature is not None:
-            self.state_of(feature)
+            self.state_of(feature.name)
 
     def remote_storage(self) -> RemoteStorage:
         """The access to the object store, which is loaded if this is its first use."""

@@ -9,10 +9,10 @@ Invariant (WorkEnds): when faults and clients have stopped, each piece of pendin
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from odradek.core.features.mirroring.feature import MIRRORING
-from odradek.core.features.share_partitions.feature import SHARE_PARTITIONS
+from odradek.core.features.mirroring.key import MIRRORING
+from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.states import ACQUIRED, ARCHIVING
-from odradek.core.features.tiering.feature import TIERING
+from odradek.core.features.tiering.key import TIERING
 from odradek.core.node import Node
 from odradek.core.wire.mirrors import PROMOTING
 from odradek.sim.checkers.obligations.deadlines import AROSE, FULFILLED

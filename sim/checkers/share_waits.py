@@ -13,8 +13,8 @@ from typing import Final, NamedTuple
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.config.shares import DELIVERY_DELAY, RETRY_BACKOFF, RETRY_BACKOFF_MAX
-from odradek.core.features.share_partitions.feature import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.in_flight import Flight
+from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.states import ACQUIRED, AVAILABLE
 from odradek.core.log.tokens import Appended
 from odradek.core.records.batch import scan

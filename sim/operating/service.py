@@ -14,8 +14,8 @@ from collections.abc import Generator
 from typing import Any, Final
 
 from odradek.core.errors import ErrorCode
-from odradek.core.features.gate.feature import GATE
-from odradek.core.features.tiering.feature import TIERING
+from odradek.core.features.gate.key import GATE
+from odradek.core.features.tiering.key import TIERING
 from odradek.core.quorum.names import INTERNAL_TOPICS
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS

@@ -13,7 +13,7 @@ import attrs
 from odradek.core import effects as do
 from odradek.core import events as ev
 from odradek.core.configs import parse_broker
-from odradek.core.features.groups.feature import GROUPS
+from odradek.core.features.groups.key import GROUPS
 from odradek.core.features.share_partitions.partition import SharePartition
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.limits import KIB, MIB, Limits

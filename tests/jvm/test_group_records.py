@@ -1,6 +1,6 @@
 """Kafka's own decoder reads the records of consumer groups and of streams groups."""
 
-from odradek.core.features.groups.feature import GROUPS
+from odradek.core.features.groups.key import GROUPS
 from odradek.core.wire.streams import StreamsGroupHeartbeatRequestEndpoint
 from tests.support.apache_kafka import run_tool
 from tests.support.consumers import ClassicConsumer, Scene

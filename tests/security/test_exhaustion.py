@@ -7,7 +7,7 @@ import pytest
 from odradek.core import events as ev
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups.feature import GROUPS
+from odradek.core.features.groups.key import GROUPS
 from odradek.core.limits import Limits
 from odradek.core.records.build import Record, build
 from odradek.core.types import ConnId

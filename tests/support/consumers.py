@@ -4,7 +4,7 @@
 from typing import Any
 
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups.feature import GROUPS
+from odradek.core.features.groups.key import GROUPS
 from odradek.core.wire.consumer_groups import (
     ConsumerGroupDescribeRequest,
 )

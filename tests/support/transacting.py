@@ -5,7 +5,7 @@ from collections import Counter
 from typing import Any
 
 from odradek.core import effects as ef
-from odradek.core.features.transactions.feature import TRANSACTIONS
+from odradek.core.features.transactions.key import TRANSACTIONS
 from odradek.core.features.transactions.shard import TxnShard
 from odradek.core.records.build import Record
 from odradek.core.wire import transactions as wire

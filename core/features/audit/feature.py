@@ -4,7 +4,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from odradek.core.base.machine import Out
 from odradek.core.features.feature import Feature
@@ -50,6 +50,3 @@ class AuditFeature(Feature["AuditLog"]):
     def node_halting(self, broker: Broker, out: Out) -> None:
         if (log := self.if_loaded(broker)) is not None:
             log.flush(out)
-
-
-AUDIT: Final = AuditFeature()

@@ -95,6 +95,3 @@ class GateFeature(Feature["EvidenceExchange"], ReplicaHooks):
     def state_report(self, broker: Broker, visible_name: Callable[[str], str]) -> Mapping[str, object]:
         gate = self.if_loaded(broker)
         return {"holds": [] if gate is None else list(islice(gate.holds(visible_name), HOLDS_MAX))}
-
-
-GATE: Final = GateFeature()

@@ -5,7 +5,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from odradek.core.base.machine import Out
 from odradek.core.cluster.totals import Total, total_of
@@ -65,6 +65,3 @@ class GroupsFeature(Feature["GroupCoordinator"]):
 
     def memory(self, broker: Broker) -> Mapping[str, int]:
         return {"groups": self.of(broker).memory_budget.used}
-
-
-GROUPS: Final = GroupsFeature()

@@ -22,7 +22,7 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups import resets
 from odradek.core.features.groups.classic.member import Client
 from odradek.core.features.groups.explain import as_described_group
-from odradek.core.features.groups.feature import GROUPS
+from odradek.core.features.groups.key import GROUPS
 from odradek.core.features.groups.responses import join_error, sync_error
 from odradek.core.features.groups.shard import Shard
 from odradek.core.kernel.broker import Broker

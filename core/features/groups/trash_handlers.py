@@ -13,7 +13,7 @@ from odradek.core.base.machine import Out
 from odradek.core.base.work import Sweep
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups.feature import GROUPS
+from odradek.core.features.groups.key import GROUPS
 from odradek.core.features.groups.offset_deletion import trash_name
 from odradek.core.features.groups.shard import Shard
 from odradek.core.kernel.broker import Broker

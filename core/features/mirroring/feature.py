@@ -5,7 +5,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from odradek.core.base.machine import Out
 from odradek.core.features.feature import Feature
@@ -63,6 +63,3 @@ class MirroringFeature(Feature["MirroredReplicas"], ReplicaHooks):
         if topic is None:
             return []
         return [TopicPartition(topic.topic_id, index) for index in range(len(topic.partitions))]
-
-
-MIRRORING: Final = MirroringFeature()

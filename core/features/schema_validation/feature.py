@@ -4,7 +4,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from odradek.core.features.feature import Feature
 from odradek.core.kernel.broker import Broker
@@ -33,6 +33,3 @@ class SchemaValidationFeature(Feature["SchemaValidation"]):
         from odradek.core.features.schema_validation.metrics import TABLES
 
         return TABLES
-
-
-SCHEMA_VALIDATION: Final = SchemaValidationFeature()

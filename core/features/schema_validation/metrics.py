@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
 from odradek.core.config.node import BROKER_ROLE
-from odradek.core.features.schema_validation.feature import SCHEMA_VALIDATION
+from odradek.core.features.schema_validation.key import SCHEMA_VALIDATION
 from odradek.core.metrics.metric import Kind, Metric, Source, Table
 
 if TYPE_CHECKING:

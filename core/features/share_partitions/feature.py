@@ -5,7 +5,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from odradek.core.base.machine import Out
 from odradek.core.cluster.totals import Total, total_of
@@ -54,6 +54,3 @@ class SharePartitionsFeature(Feature["Shares"]):
         if shares is not None:
             used = max(shares.memory_budget.used, shares.coordinator_memory.used)
             yield total_of("limits.shares.bytes", used, broker.limits)
-
-
-SHARE_PARTITIONS: Final = SharePartitionsFeature()

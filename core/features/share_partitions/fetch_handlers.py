@@ -30,8 +30,8 @@ from odradek.core.errors import BoundExceeded, ErrorCode, Refused
 from odradek.core.features.groups.epochs import STRING_BYTES_MAX
 from odradek.core.features.groups.share.handlers import check_shares
 from odradek.core.features.groups.share.heartbeats import MEMBER_ID_CHARS_MAX
-from odradek.core.features.share_partitions.feature import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.in_flight import GAP, REJECT, RENEW
+from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.partition import ShareFetchBudget, SharePartition
 from odradek.core.features.share_partitions.sessions import CLOSING, OPENING, ShareSession
 from odradek.core.kernel.broker import Broker

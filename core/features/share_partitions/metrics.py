@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Final
 
 from odradek.core.config.node import BROKER_ROLE
-from odradek.core.features.share_partitions.feature import SHARE_PARTITIONS
+from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.metrics.metric import Kind, Metric, Source, Table
 
 if TYPE_CHECKING:

@@ -13,12 +13,12 @@ from odradek.core.connections.session import Call
 from odradek.core.errors import BoundExceeded, ErrorCode, Refused
 from odradek.core.features.groups import resets
 from odradek.core.features.groups.consumer.schema import by_topic
-from odradek.core.features.groups.feature import GROUPS
 from odradek.core.features.groups.handlers import GatheredCall, GatheredPart, ShardRequests
+from odradek.core.features.groups.key import GROUPS
 from odradek.core.features.groups.share.group import ShareGroup
 from odradek.core.features.groups.share.handlers import check_shares
 from odradek.core.features.groups.share.provision import Provision
-from odradek.core.features.share_partitions.feature import SHARE_PARTITIONS
+from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.start_offsets import LATEST
 from odradek.core.kernel.broker import Broker
 from odradek.core.quorum.ports import ImageServices

@@ -21,7 +21,7 @@ from odradek.core.features.groups.handlers import GatheredCall
 from odradek.core.features.groups.share.handlers import check_shares
 from odradek.core.features.share_partitions import coordinator_shard, state_pages, states
 from odradek.core.features.share_partitions.coordinator_shard import StateResult, StateRule
-from odradek.core.features.share_partitions.feature import SHARE_PARTITIONS
+from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.service import StateWritten
 from odradek.core.features.share_partitions.states import ShareKey, StoredShare
 from odradek.core.kernel.broker import Broker

@@ -9,8 +9,8 @@ from odradek.core.base.machine import Out
 from odradek.core.config.setting import INT_MAX
 from odradek.core.connections.session import Call
 from odradek.core.errors import Refused
-from odradek.core.features.share_partitions.feature import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.in_flight import Flight
+from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.partition import SharePartition
 from odradek.core.features.share_partitions.states import ShareKey
 from odradek.core.kernel.broker import Broker

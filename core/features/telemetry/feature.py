@@ -4,7 +4,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from odradek.core.features.feature import Feature
 from odradek.core.features.telemetry.apis import APIS
@@ -30,6 +30,3 @@ class TelemetryFeature(Feature["Telemetry"]):
         from odradek.core.features.telemetry.metrics import TABLES
 
         return TABLES
-
-
-TELEMETRY: Final = TelemetryFeature()

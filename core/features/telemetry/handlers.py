@@ -10,7 +10,7 @@ from odradek.core.base.machine import Out
 from odradek.core.connections.bound_log import log_refusal
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.telemetry.feature import TELEMETRY
+from odradek.core.features.telemetry.key import TELEMETRY
 from odradek.core.features.telemetry.service import CODECS, Telemetry
 from odradek.core.kernel.broker import Broker
 from odradek.core.types import Now

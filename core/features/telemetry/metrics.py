@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from operator import attrgetter
 
-from odradek.core.features.telemetry.feature import TELEMETRY
+from odradek.core.features.telemetry.key import TELEMETRY
 from odradek.core.metrics.metric import Kind, Metric, NamedReading, Source, Table
 
 

@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, Final
 from odradek.core.base.machine import Out
 from odradek.core.effects import GetObject
 from odradek.core.events import ARCHIVED, DAMAGED, MISSING, ObjectFailed
-from odradek.core.features.tiering.feature import TIERING
 from odradek.core.features.tiering.formats import DamagedObject
+from odradek.core.features.tiering.key import TIERING
 from odradek.core.features.tiering.store_requests import Completion, StoreCalls
 from odradek.core.log.tier import ObjectWaiter
 from odradek.core.replica.throttle import Throttle

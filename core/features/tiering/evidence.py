@@ -30,8 +30,8 @@ from odradek.core.base.machine import Out
 from odradek.core.features.tiering import names
 from odradek.core.features.tiering.bucket_health import BEHIND_MS
 from odradek.core.features.tiering.downloads import DownloadQueue, Range
-from odradek.core.features.tiering.feature import TIERING
 from odradek.core.features.tiering.inspections import Audit, Inspection, Investigation, Recheck
+from odradek.core.features.tiering.key import TIERING
 from odradek.core.features.tiering.losses import Losses, LostRange
 from odradek.core.features.tiering.names import ObjectName
 from odradek.core.features.tiering.read_backs import Purpose, ReadBack, ReadBackQueue

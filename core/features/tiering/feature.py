@@ -5,7 +5,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from odradek.core.base.machine import Out
 from odradek.core.configs import TopicConfig
@@ -116,6 +116,3 @@ def _is_tiered(change: RoleChange) -> bool:
     """Whether the replica belongs to a tiered topic, or its log still had remote storage when this change of its role
     began."""
     return change.log.config.tiered or change.previous_tier is not None
-
-
-TIERING: Final = TieringFeature()

@@ -10,7 +10,7 @@ from operator import attrgetter, itemgetter
 from typing import TYPE_CHECKING, NamedTuple
 
 from odradek.core.base.traffic import TierTraffic
-from odradek.core.features.tiering.feature import TIERING
+from odradek.core.features.tiering.key import TIERING
 from odradek.core.log.log import Log
 from odradek.core.log.tier import untiered_bytes
 from odradek.core.metrics.metric import Kind, Metric, Source, Table

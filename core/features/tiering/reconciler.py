@@ -30,7 +30,7 @@ from odradek.core.base.work import Sweep
 from odradek.core.effects import PutObject
 from odradek.core.errors import ErrorCode
 from odradek.core.events import ObjectDone
-from odradek.core.features.gate.feature import GATE
+from odradek.core.features.gate.key import GATE
 from odradek.core.features.tiering import era_marks, names
 from odradek.core.features.tiering.evidence import BucketChecks
 from odradek.core.features.tiering.folders import ListedFolder, folder_ahead

@@ -21,7 +21,7 @@ from odradek.core.connections.session import Call
 from odradek.core.coordinator.routing import txn_shard_of
 from odradek.core.errors import ErrorCode, Refused, RoutineRefusal
 from odradek.core.features.transactions.batching import Batcher
-from odradek.core.features.transactions.feature import TRANSACTIONS
+from odradek.core.features.transactions.key import TRANSACTIONS
 from odradek.core.features.transactions.rules import TxnAddRequest, TxnResponse
 from odradek.core.features.transactions.schema import TxnPartition, by_topic
 from odradek.core.log.producer_txns import TxnMarker

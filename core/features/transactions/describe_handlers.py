@@ -13,7 +13,7 @@ from odradek.core.coordinator.host import ShardHost, ShardRequester
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.handlers import GatheredCall
-from odradek.core.features.transactions.feature import TRANSACTIONS
+from odradek.core.features.transactions.key import TRANSACTIONS
 from odradek.core.features.transactions.listing import LOADING, TxnListing
 from odradek.core.features.transactions.marker_waits import MarkerWait
 from odradek.core.features.transactions.rules import TxnResponse

@@ -5,7 +5,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from odradek.core.cluster.totals import Total, total_of
 from odradek.core.features.feature import Feature
@@ -60,6 +60,3 @@ class TransactionsFeature(Feature["Transactions"]):
         if transactions is not None:
             yield total_of("limits.transactional.ids.bytes", transactions.context.idle_budget.used, broker.limits)
             yield total_of("limits.open.transactions.bytes", transactions.context.open_budget.used, broker.limits)
-
-
-TRANSACTIONS: Final = TransactionsFeature()

@@ -18,7 +18,7 @@ from odradek.core.connections.session import Call, CallUnblocked
 from odradek.core.coordinator.routing import shard_of
 from odradek.core.errors import BoundExceeded, ErrorCode
 from odradek.core.features.groups.handlers import GatheredCall, GatheredPart
-from odradek.core.features.transactions.feature import TRANSACTIONS
+from odradek.core.features.transactions.key import TRANSACTIONS
 from odradek.core.features.transactions.rules import (
     TxnAddRequest,
     TxnEndRequest,

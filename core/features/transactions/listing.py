@@ -17,7 +17,7 @@ from odradek.core.base.machine import Out
 from odradek.core.config.pattern import Matcher, OutOfSteps, Pattern
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.transactions.feature import TRANSACTIONS
+from odradek.core.features.transactions.key import TRANSACTIONS
 from odradek.core.features.transactions.schema import STATE_NAMES
 from odradek.core.features.transactions.shard import SLICE_IDS, TxnShard, next_slice
 from odradek.core.security.acl import Operation, ResourceType

@@ -13,7 +13,7 @@ from odradek.core.base.machine import Out
 from odradek.core.connections.newest import drop_delayed
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
-from odradek.core.features.transactions.feature import TRANSACTIONS
+from odradek.core.features.transactions.key import TRANSACTIONS
 from odradek.core.features.transactions.markers import write_marker
 from odradek.core.features.transactions.schema import BUMPING, TxnPartition, by_topic
 from odradek.core.kernel.broker import Broker

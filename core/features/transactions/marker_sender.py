@@ -16,7 +16,7 @@ from odradek.core.base.machine import Out
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode
 from odradek.core.features.transactions.batching import Batcher
-from odradek.core.features.transactions.feature import TRANSACTIONS
+from odradek.core.features.transactions.key import TRANSACTIONS
 from odradek.core.features.transactions.markers import write_marker
 from odradek.core.features.transactions.schema import BUMPING, TxnPartition, by_topic
 from odradek.core.features.transactions.shard import Marking

@@ -17,7 +17,7 @@ from odradek.core.cluster.neighbours import Neighbour
 from odradek.core.connections.session import Call, CallUnblocked
 from odradek.core.coordinator.routing import txn_shard_of
 from odradek.core.errors import ErrorCode
-from odradek.core.features.transactions.feature import TRANSACTIONS
+from odradek.core.features.transactions.key import TRANSACTIONS
 from odradek.core.features.transactions.schema import PREPARED, STATE_NAMES
 from odradek.core.kernel.broker import Broker, Handler
 from odradek.core.quorum.names import TRANSACTIONS_TOPIC

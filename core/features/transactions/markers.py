@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, NamedTuple
 from odradek.core.base.machine import Out
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.groups.feature import GROUPS
-from odradek.core.features.transactions.feature import TRANSACTIONS
+from odradek.core.features.groups.key import GROUPS
+from odradek.core.features.transactions.key import TRANSACTIONS
 from odradek.core.features.transactions.schema import TxnPartition
 from odradek.core.log.producer_txns import TxnMarker, marker_batch
 from odradek.core.log.producers import check_marker

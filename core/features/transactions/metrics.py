@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from odradek.core.config.node import BROKER_ROLE
-from odradek.core.features.transactions.feature import TRANSACTIONS
+from odradek.core.features.transactions.key import TRANSACTIONS
 from odradek.core.metrics.metric import Kind, Metric, Source, Table
 from odradek.core.metrics.replicas import KEY, PARTITION, leaders
 from odradek.core.replica.leader import Leader

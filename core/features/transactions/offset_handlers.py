@@ -17,11 +17,11 @@ from odradek.core.connections.session import Call
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.commits import commit_refused
-from odradek.core.features.groups.feature import GROUPS
+from odradek.core.features.groups.key import GROUPS
 from odradek.core.features.groups.offset_handlers import PartitionOutcomes
 from odradek.core.features.groups.shard import GROUP_ID_MISSING_SINCE
 from odradek.core.features.transactions.admission import Admission
-from odradek.core.features.transactions.feature import TRANSACTIONS
+from odradek.core.features.transactions.key import TRANSACTIONS
 from odradek.core.kernel.broker import Broker
 from odradek.core.types import Now
 from odradek.core.wire.commits import OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic

@@ -13,7 +13,7 @@ from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.transactions.admission import Admission
-from odradek.core.features.transactions.feature import TRANSACTIONS
+from odradek.core.features.transactions.key import TRANSACTIONS
 from odradek.core.kernel.broker import Broker
 from odradek.core.records.batch import HEADER_BYTES, Header, parse
 from odradek.core.replica.leader import Leader

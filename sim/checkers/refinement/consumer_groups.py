@@ -20,7 +20,7 @@ from odradek import specs
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.features.groups.consumer.group import ConsumerGroup
-from odradek.core.features.groups.feature import GROUPS
+from odradek.core.features.groups.key import GROUPS
 from odradek.core.features.groups.output import GroupAction
 from odradek.core.features.groups.streams.group import StreamsGroup
 from odradek.core.features.groups.streams.schema import ACTIVE, Task

@@ -28,8 +28,8 @@ from odradek import specs
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.errors import ErrorCode
-from odradek.core.features.share_partitions.feature import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.in_flight import Flight
+from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.partition import SharePartition
 from odradek.core.features.share_partitions.service import Shares, StateWritten
 from odradek.core.features.share_partitions.states import (

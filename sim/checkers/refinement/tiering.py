@@ -33,7 +33,7 @@ from odradek import specs
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.features.tiering import formats, names
-from odradek.core.features.tiering.feature import TIERING
+from odradek.core.features.tiering.key import TIERING
 from odradek.core.log.log import Log
 from odradek.core.log.segment import Segment
 from odradek.core.log.store import log_name

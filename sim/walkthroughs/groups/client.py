@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping
 from copy import copy
 from typing import Any, Final
 
-from odradek.core.features.groups.feature import GROUPS
+from odradek.core.features.groups.key import GROUPS
 from odradek.core.wire.commits import OffsetCommitRequest, OffsetFetchRequest, OffsetFetchRequestGroup
 from odradek.core.wire.consumer_groups import ConsumerGroupDescribeRequest
 from odradek.core.wire.embedded import ConsumerProtocolSubscription, ConsumerProtocolTopicPartition

@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 from odradek.core.events import DAMAGED, DENIED, UNAVAILABLE, SpaceMeasured
 from odradek.core.features.tiering import names
-from odradek.core.features.tiering.feature import TIERING
+from odradek.core.features.tiering.key import TIERING
 from odradek.core.wire.tiers import DescribeTiersRequest
 from odradek.sim.walkthroughs.cluster import Settings
 from odradek.sim.walkthroughs.sandbox import Sandbox

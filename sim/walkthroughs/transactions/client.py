@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from odradek.core.errors import ErrorCode
-from odradek.core.features.transactions.feature import TRANSACTIONS
+from odradek.core.features.transactions.key import TRANSACTIONS
 from odradek.core.records.build import Record
 from odradek.core.wire import transactions as wire
 from odradek.core.wire.produce import ProduceRequest

@@ -3,7 +3,7 @@
 import pytest
 
 from odradek.core.coordinator import history
-from odradek.core.features.groups.feature import GROUPS
+from odradek.core.features.groups.key import GROUPS
 from odradek.core.limits import Limits
 from odradek.core.log.log import Log
 from odradek.core.quorum.names import OFFSETS_TOPIC

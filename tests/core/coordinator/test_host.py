@@ -11,7 +11,7 @@ from odradek.core.base.machine import Out
 from odradek.core.coordinator.host import READ_WAIT_MS, ShardHost
 from odradek.core.coordinator.routing import shard_of
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups.feature import GROUPS
+from odradek.core.features.groups.key import GROUPS
 from odradek.core.limits import Limits
 from odradek.core.types import Now
 from odradek.core.wire.commits import OffsetFetchRequest, OffsetFetchRequestGroup

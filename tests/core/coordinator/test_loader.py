@@ -5,7 +5,7 @@ from collections import Counter
 import pytest
 
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups.feature import GROUPS
+from odradek.core.features.groups.key import GROUPS
 from odradek.core.features.groups.shard import Shard
 from odradek.core.features.transactions.shard import TxnShard
 from odradek.core.limits import Limits

@@ -1,9 +1,13 @@
 """A node loads a feature at its first use, and calls the hooks of a feature that it does not know by name."""
 
+from importlib import import_module
+
+import pytest
+
 from odradek.core import node
 from odradek.core.features.feature import Feature
 from odradek.core.features.installed import INSTALLED
-from odradek.core.features.transactions.feature import TRANSACTIONS
+from odradek.core.features.transactions.key import TRANSACTIONS
 from odradek.core.kernel.features import ReplicaHooks
 from odradek.core.replica.leader import Leader
 from odradek.core.wire.topics import DeleteTopicsRequest, DeleteTopicState
@@ -49,6 +53,14 @@ def test_each_node_has_one_state_of_a_feature_from_its_first_use_on():
 
     assert TRANSACTIONS.of(broker) is TRANSACTIONS.if_loaded(broker) is transactions
     assert TRANSACTIONS.if_loaded(other) is None
+
+
+@pytest.mark.parametrize("feature", [one for one in INSTALLED if one.name != "audit"], ids=lambda feature: feature.name)
+def test_the_key_of_a_package_finds_the_state_that_its_feature_loads(feature):
+    key = getattr(import_module(f"odradek.core.features.{feature.name}.key"), feature.name.upper())
+    broker = booted()[0].node.broker
+
+    assert key.of(broker) is feature.if_loaded(broker) is not None
 
 
 def test_a_feature_that_is_added_to_the_list_sees_the_life_of_a_replica(monkeypatch):

@@ -6,7 +6,7 @@ import pytest
 
 from odradek.core import effects as ef
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups.feature import GROUPS
+from odradek.core.features.groups.key import GROUPS
 from odradek.core.records.batch import ZSTD, parse
 from odradek.core.wire.configs import (
     AlterConfigsRequest,

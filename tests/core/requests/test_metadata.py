@@ -7,7 +7,7 @@ import pytest
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups.feature import GROUPS
+from odradek.core.features.groups.key import GROUPS
 from odradek.core.limits import Limits
 from odradek.core.requests.metadata import COORDINATED, TOO_FEW, TOO_FEW_MS
 from odradek.core.types import ConnId

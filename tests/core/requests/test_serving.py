@@ -14,5 +14,5 @@ def test_a_node_is_imported_without_the_code_and_the_messages_of_unused_features
     assert "odradek.core.features.transactions.apis" in loaded
     assert "odradek.core.wire.transactions" not in loaded.split()
     of_features = {name.rpartition(".")[2] for name in loaded.split() if re.match(LOADED_AT_FIRST_USE, name)}
-    assert of_features == {"apis", "feature", "metrics", "broker"}
+    assert of_features == {"apis", "feature", "key", "metrics", "broker"}
     assert "odradek.core.wire.mirrors" not in loaded.split()

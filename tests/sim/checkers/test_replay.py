@@ -3,7 +3,7 @@
 import attrs
 import pytest
 
-from odradek.core.features.groups.feature import GROUPS
+from odradek.core.features.groups.key import GROUPS
 from odradek.core.records.batch import scan
 from odradek.sim.plans.draw import draw_plan
 from odradek.sim.run import Run

@@ -22,12 +22,12 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups import epochs
 from odradek.core.features.groups.consumer.schema import by_topic
 from odradek.core.features.groups.drafts import Draft
-from odradek.core.features.groups.feature import GROUPS
+from odradek.core.features.groups.key import GROUPS
 from odradek.core.features.groups.shard_context import ShardContext
 from odradek.core.features.groups.share import heartbeats, targets
 from odradek.core.features.groups.share.group import SHARE, ShareGroup
 from odradek.core.features.groups.share.members import MEMBERSHIP
-from odradek.core.features.share_partitions.feature import SHARE_PARTITIONS
+from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.types import NO_OFFSET, Now, Offset, TopicId, TopicPartition
 from odradek.core.wire import share_state as wire
 from odradek.core.wire.membership import HeartbeatResponse

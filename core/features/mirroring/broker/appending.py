@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Final
 from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.mirroring.broker import batches, source_epochs
-from odradek.core.features.mirroring.feature import MIRRORING
+from odradek.core.features.mirroring.key import MIRRORING
 from odradek.core.log.producer_txns import ALL_PRODUCERS
 from odradek.core.records.batch import Header
 from odradek.core.records.thin import FILLER_OFFSETS_MAX

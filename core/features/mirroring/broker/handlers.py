@@ -18,7 +18,7 @@ from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
 from odradek.core.features.mirroring.broker import controller as mirrors
 from odradek.core.features.mirroring.broker.appending import AppendStep, PartitionAppend
-from odradek.core.features.mirroring.feature import MIRRORING
+from odradek.core.features.mirroring.key import MIRRORING
 from odradek.core.kernel.broker import Broker
 from odradek.core.replica.leader import Wait
 from odradek.core.replica.topic import Topic

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from odradek.core.features.mirroring.feature import MIRRORING
+from odradek.core.features.mirroring.key import MIRRORING
 from odradek.core.metrics.metric import Metric, Source, Table
 
 if TYPE_CHECKING:

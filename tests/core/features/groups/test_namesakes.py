@@ -3,7 +3,7 @@
 import pytest
 
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups.feature import GROUPS
+from odradek.core.features.groups.key import GROUPS
 from odradek.core.limits import Limits
 from odradek.core.quorum import level
 from odradek.core.types import NO_TOPIC_ID

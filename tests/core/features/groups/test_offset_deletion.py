@@ -4,7 +4,7 @@ from typing import Any
 
 from odradek.core.coordinator.out import Budget
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups.feature import GROUPS
+from odradek.core.features.groups.key import GROUPS
 from odradek.core.features.groups.offset_deletion import MisplacedOffsets
 from odradek.core.features.groups.shard import ERASE_RETRY_MS
 from odradek.core.limits import Limits

@@ -7,7 +7,7 @@ import pytest
 from odradek.core import effects as ef
 from odradek.core.coordinator.routing import shard_of
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups.feature import GROUPS
+from odradek.core.features.groups.key import GROUPS
 from odradek.core.wire.commits import (
     OffsetCommitRequest,
     OffsetCommitRequestPartition,

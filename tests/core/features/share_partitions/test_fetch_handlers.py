@@ -7,8 +7,8 @@ from odradek.core import effects as ef
 from odradek.core.errors import ErrorCode
 from odradek.core.events import InputEnded
 from odradek.core.features.share_partitions import fetch_handlers
-from odradek.core.features.share_partitions.feature import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.fetch_handlers import ShareCall
+from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.partition import SharePartition, SharePartitionState
 from odradek.core.limits import Limits
 from odradek.core.node import Node

@@ -4,7 +4,7 @@ import attrs
 import pytest
 
 from odradek.core.errors import ErrorCode
-from odradek.core.features.share_partitions.feature import SHARE_PARTITIONS
+from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.limits import Limits
 from odradek.core.quorum.image import GROUP_RESOURCE
 from odradek.core.wire import share_offsets

@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.features.share_partitions.feature import SHARE_PARTITIONS
+from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from tests.support.compacting import Compacted
 from tests.support.exchanges import coordinating, find
 from tests.support.sharing import ACCEPT, SMALL, Sharer, acquired, configure, delivered, positions, queue

@@ -2,7 +2,7 @@
 
 import gc
 
-from odradek.core.features.share_partitions.feature import SHARE_PARTITIONS
+from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.log.log import Log
 from tests.support.sharing import queue
 from tests.support.trash import erase_topic

@@ -1,7 +1,7 @@
 """DescribeShareWaits."""
 
 from odradek.core.errors import ErrorCode
-from odradek.core.features.share_partitions.feature import SHARE_PARTITIONS
+from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.wait_handlers import RANGES_MAX
 from tests.support.share_waits import BACKOFF, DELAY, waits
 from tests.support.sharing import ACCEPT, RELEASE, queue

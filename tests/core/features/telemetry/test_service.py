@@ -6,7 +6,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.features.telemetry import metrics as pushed
 from odradek.core.features.telemetry import readings
 from odradek.core.features.telemetry import service as telemetry
-from odradek.core.features.telemetry.feature import TELEMETRY
+from odradek.core.features.telemetry.key import TELEMETRY
 from odradek.core.limits import Limits
 from odradek.core.records.compress import pack
 from odradek.core.wire.versions import ApiVersionsRequest

@@ -9,7 +9,7 @@ from odradek.core import effects as ef
 from odradek.core.configs import parse_broker
 from odradek.core.events import UNAVAILABLE
 from odradek.core.features.tiering import janitor, names, reconciler
-from odradek.core.features.tiering.feature import TIERING
+from odradek.core.features.tiering.key import TIERING
 from odradek.core.features.tiering.listing import BACKOFF
 from odradek.core.offline.quorum import QuorumRecovery
 from odradek.core.quorum.identity import Identity

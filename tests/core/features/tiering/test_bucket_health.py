@@ -5,7 +5,7 @@ from random import Random
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.features.tiering import bucket_health
-from odradek.core.features.tiering.feature import TIERING
+from odradek.core.features.tiering.key import TIERING
 from tests.support.bucket_findings import reported_state
 from tests.support.described import DESCRIBING
 from tests.support.tiers import fill, filled, tiered_lab

@@ -7,7 +7,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.events import SpaceMeasured
 from odradek.core.features.tiering import cache
 from odradek.core.features.tiering.downloads import RETRY_MS
-from odradek.core.features.tiering.feature import TIERING
+from odradek.core.features.tiering.key import TIERING
 from odradek.core.log.tier import CACHE
 from tests.support.exchanges import (
     batch,

@@ -6,7 +6,7 @@ import pytest
 from odradek.core import effects as ef
 from odradek.core.base.notes import EMPTIED_BY_RETENTION
 from odradek.core.features.tiering import names
-from odradek.core.features.tiering.feature import TIERING
+from odradek.core.features.tiering.key import TIERING
 from odradek.core.requests.offsets import LATEST_TIERED
 from tests.support.exchanges import (
     MAX_TIMESTAMP,

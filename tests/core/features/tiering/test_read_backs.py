@@ -7,7 +7,7 @@ import pytest
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.features.tiering import evidence, names
-from odradek.core.features.tiering.feature import TIERING
+from odradek.core.features.tiering.key import TIERING
 from odradek.core.features.tiering.read_backs import LARGE_AT_ONCE, Purpose
 from odradek.core.limits import Limits
 from odradek.core.types import TopicPartition

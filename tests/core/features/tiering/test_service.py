@@ -3,7 +3,7 @@
 import sys
 
 from odradek.core.errors import ErrorCode
-from odradek.core.features.tiering.feature import TIERING
+from odradek.core.features.tiering.key import TIERING
 from tests.support.exchanges import (
     EARLIEST,
     TOPIC,

@@ -8,8 +8,8 @@ import pytest
 
 from odradek.core.config.totals import NEARLY_FULL
 from odradek.core.features.groups.memory_budget import CoordinatorMemory, family_of
-from odradek.core.features.transactions.feature import TRANSACTIONS
 from odradek.core.features.transactions.ids import TxnIds, idle_weight, is_idle
+from odradek.core.features.transactions.key import TRANSACTIONS
 from odradek.core.features.transactions.schema import TxnEntry, TxnState
 from odradek.core.limits import Limits
 from tests.support.transacting import visible, with_idle_ids, with_producer

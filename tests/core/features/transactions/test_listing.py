@@ -5,7 +5,7 @@ import pytest
 from odradek.core import events as ev
 from odradek.core.errors import ErrorCode as E
 from odradek.core.features.transactions import listing, shard
-from odradek.core.features.transactions.feature import TRANSACTIONS
+from odradek.core.features.transactions.key import TRANSACTIONS
 from odradek.core.wire.transactions import ListTransactionsRequest
 from tests.support.transacting import Transactor, with_idle_ids, with_producer
 

@@ -6,7 +6,7 @@ import pytest
 
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode as E
-from odradek.core.features.groups.feature import GROUPS
+from odradek.core.features.groups.key import GROUPS
 from odradek.core.limits import Limits
 from odradek.core.wire.transactions import TxnOffsetCommitRequestTopic
 from tests.support.exchanges import commit, committed, coordinating, create, deletion, find, join_alone, offset_fetching

@@ -3,7 +3,7 @@
 import pytest
 
 from odradek.core.errors import ErrorCode as E
-from odradek.core.features.transactions.feature import TRANSACTIONS
+from odradek.core.features.transactions.key import TRANSACTIONS
 from odradek.core.limits import Limits
 from odradek.core.requests.committing import COMMIT_WAIT_MS
 from tests.support.compacting import LARGE, Compacted

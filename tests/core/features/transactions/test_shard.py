@@ -6,7 +6,7 @@ from odradek.core.coordinator.out import Budget
 from odradek.core.effects import Append
 from odradek.core.errors import ErrorCode as E
 from odradek.core.features.transactions import shard as shard_module
-from odradek.core.features.transactions.feature import TRANSACTIONS
+from odradek.core.features.transactions.key import TRANSACTIONS
 from odradek.core.features.transactions.schema import TxnState
 from odradek.core.features.transactions.service import MARKER_WAIT_MS
 from tests.support.exchanges import coordinating, produced

@@ -1,7 +1,7 @@
 import pytest
 
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups.feature import GROUPS
+from odradek.core.features.groups.key import GROUPS
 from odradek.core.features.groups.metrics import TABLES
 from odradek.core.limits import Limits
 from tests.support import consumers

@@ -7,7 +7,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.features.groups import events
 from odradek.core.features.groups.consumer.group import ConsumerGroup
 from odradek.core.features.groups.drafts import apply_record
-from odradek.core.features.groups.feature import GROUPS
+from odradek.core.features.groups.key import GROUPS
 from odradek.core.features.groups.shard_context import SESSION, Timer
 from tests.support.consumers import Consumer, Scene
 

@@ -3,7 +3,7 @@
 import pytest
 
 from odradek.core.errors import ErrorCode
-from odradek.core.features.mirroring.feature import MIRRORING
+from odradek.core.features.mirroring.key import MIRRORING
 from odradek.core.limits import Limits
 from odradek.core.quorum import records as r
 from odradek.core.quorum.image import Image

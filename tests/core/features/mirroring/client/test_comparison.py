@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.features.groups.feature import GROUPS
+from odradek.core.features.groups.key import GROUPS
 from odradek.core.features.mirroring.client.comparison import DifferenceKind, Verification
 from odradek.core.features.mirroring.client.groups import GroupMark, next_offset
 from odradek.core.features.mirroring.client.state import NameChoice
