@@ -1,9 +1,9 @@
 """These helpers build the state of a group shard, and turn it into records so that two states can be compared."""
 
+from odradek.core.coordinator.memory import CoordinatorMemory
 from odradek.core.coordinator.out import Budget, Record
 from odradek.core.features.groups.ledger import GroupLedger
 from odradek.core.features.groups.live_records import LedgerRestatement
-from odradek.core.features.groups.memory_budget import CoordinatorMemory
 from odradek.core.features.groups.schema import OffsetCommitValue, OffsetKey
 
 

@@ -12,8 +12,9 @@ ledger equal to the one that the records were appended to.
 
 from typing import Final, NamedTuple
 
+from odradek.core.coordinator.memory import CoordinatorMemory
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.groups.memory_budget import GENERATION_OVERHEAD, OFFSET_OVERHEAD, CoordinatorMemory
+from odradek.core.features.groups.memory_budget import GENERATION_OVERHEAD, OFFSET_OVERHEAD
 from odradek.core.features.groups.schema import (
     ForeignKey,
     GroupKey,

@@ -19,12 +19,13 @@ from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups import resets
 from odradek.core.features.groups.commits import commit_refused, fetch_response, requested_groups
-from odradek.core.features.groups.handlers import GatheredCall, ShardRequests, run_in_shard
+from odradek.core.features.groups.handlers import ShardRequests, run_in_shard
 from odradek.core.features.groups.key import GROUPS
 from odradek.core.features.groups.shard import Shard
 from odradek.core.kernel.broker import Broker
 from odradek.core.quorum import level
 from odradek.core.replica.topic import Topic
+from odradek.core.requests.gathering import GatheredCall
 from odradek.core.types import MS, NO_EPOCH, NO_OFFSET, NO_TOPIC_ID, Instant, Now, Offset, TopicId
 from odradek.core.wire.commits import (
     OffsetCommitRequest,

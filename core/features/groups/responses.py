@@ -6,6 +6,7 @@ Invariant: a response is never changed after it was built; `failed` builds a new
 
 from typing import Any, Final
 
+from odradek.core.coordinator.error_codes import TOO_LARGE, coordinator_error
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.classic.member import GroupMember
@@ -23,15 +24,6 @@ from odradek.core.wire.membership import (
 
 JOIN_NULLABLE_SINCE: Final = 7
 """From this version of JoinGroup on, a missing protocol name is null; before, it is empty."""
-
-UNAVAILABLE: Final = (
-    ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
-    ErrorCode.NOT_ENOUGH_REPLICAS,
-    ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND,
-    ErrorCode.REQUEST_TIMED_OUT,
-)
-MOVED: Final = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH, ErrorCode.KAFKA_STORAGE_ERROR)
-TOO_LARGE: Final = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE, ErrorCode.INVALID_FETCH_SIZE)
 
 
 def join_error(code: ErrorCode, version: int, member_id: str = "") -> JoinGroupResponse:
@@ -78,17 +70,6 @@ def synced(group: Group, member: GroupMember) -> SyncGroupResponse:
     return SyncGroupResponse(
         protocol_type=group.protocol_type, protocol_name=group.protocol, assignment=member.assignment
     )
-
-
-def coordinator_error(code: ErrorCode) -> ErrorCode:
-    """The error code that a client gets when the append to its coordinator's log failed with `code`, as in Kafka."""
-    if code in UNAVAILABLE:
-        return ErrorCode.COORDINATOR_NOT_AVAILABLE
-    if code in MOVED:
-        return ErrorCode.NOT_COORDINATOR
-    if code in TOO_LARGE:
-        return ErrorCode.UNKNOWN_SERVER_ERROR
-    return code
 
 
 def commit_error(code: ErrorCode) -> ErrorCode:

@@ -12,7 +12,7 @@ from odradek.core.coordinator.host import ShardKind
 from odradek.core.coordinator.hosts import ShardHosts
 from odradek.core.coordinator.routing import shard_of
 from odradek.core.features.groups.config import GroupConfig
-from odradek.core.features.groups.memory_budget import CoordinatorMemory
+from odradek.core.features.groups.memory_budget import GroupMemory
 from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.core.replica.leader import Leader
 from odradek.core.types import Now, TopicId
@@ -41,7 +41,7 @@ class GroupCoordinator(ShardHosts["Shard"]):
         """The view of the metadata that all shards share; None until the first shard."""
         self.newest = NewestConnections(broker.limits.group_senders_max)
         """The newest connection of each member, by which a delayed heartbeat is recognised."""
-        self.memory_budget = CoordinatorMemory(broker.limits.group_bytes_total, broker.limits.group_histories_bytes)
+        self.memory_budget = GroupMemory(broker.limits.group_bytes_total, broker.limits.group_histories_bytes)
         """The memory budget that all shards share."""
 
     def _new_shard(self, leader: Leader, rng: Random) -> Shard:

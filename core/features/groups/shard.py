@@ -40,7 +40,7 @@ from odradek.core.features.groups.explain import explained
 from odradek.core.features.groups.kinds import CLASSIC, AnyGroup, RecordGroup, rules_of
 from odradek.core.features.groups.ledger import GroupLedger, OffersKey, TopicAndPartition
 from odradek.core.features.groups.live_records import LedgerRestatement
-from odradek.core.features.groups.memory_budget import CoordinatorMemory
+from odradek.core.features.groups.memory_budget import GroupMemory
 from odradek.core.features.groups.offset_deletion import TRASH_PREFIX, MisplacedOffsets, has_only_trash, trash_name
 from odradek.core.features.groups.output import GroupAction, refuse
 from odradek.core.features.groups.schema import (
@@ -140,7 +140,7 @@ class Shard:
         config: GroupConfig,
         limits: Limits,
         rng: Random,
-        memory_budget: CoordinatorMemory,
+        memory_budget: GroupMemory,
         high_watermark: Offset = 0,
         cluster: ClusterView | None = None,
     ) -> None:

@@ -12,7 +12,7 @@ from odradek.core.features.groups import events
 from odradek.core.features.groups.classic.group import empty_weight
 from odradek.core.features.groups.histories import ShardHistories
 from odradek.core.features.groups.kinds import AnyGroup, rules_of
-from odradek.core.features.groups.memory_budget import CoordinatorMemory
+from odradek.core.features.groups.memory_budget import GroupMemory
 
 if TYPE_CHECKING:
     from odradek.core.features.groups.shard_context import ShardContext
@@ -23,7 +23,7 @@ class GroupTable:
 
     __slots__ = ("groups", "groups_max", "histories", "memory_budget")
 
-    def __init__(self, groups_max: int, memory_budget: CoordinatorMemory) -> None:
+    def __init__(self, groups_max: int, memory_budget: GroupMemory) -> None:
         self.groups: dict[str, AnyGroup] = {}
         self.histories: ShardHistories = {}
         """The event histories by group id, including those of groups that were removed."""

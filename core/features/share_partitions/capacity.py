@@ -7,7 +7,7 @@ others count against `share.partition.max.record.locks`.
 from typing import Final, NamedTuple
 
 from odradek.core.config.shares import PAUSED_MAX
-from odradek.core.features.groups.memory_budget import CoordinatorMemory
+from odradek.core.coordinator.memory import CoordinatorMemory
 from odradek.core.features.share_partitions.in_flight import Flight
 from odradek.core.features.share_partitions.settings import ShareSettings
 from odradek.core.features.share_partitions.states import ACQUIRED, ARCHIVING, AVAILABLE

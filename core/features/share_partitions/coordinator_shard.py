@@ -12,10 +12,10 @@ from collections.abc import Callable
 from typing import Any, Final, NamedTuple
 
 from odradek.core.base.notes import REFUSED_FOR_BOUND
+from odradek.core.coordinator.error_codes import coordinator_error
+from odradek.core.coordinator.memory import CoordinatorMemory
 from odradek.core.coordinator.out import Budget, Record, ShardAppend, ShardOut, Ticket
 from odradek.core.errors import BoundExceeded, ErrorCode, Refused
-from odradek.core.features.groups.memory_budget import CoordinatorMemory
-from odradek.core.features.groups.responses import coordinator_error
 from odradek.core.features.share_partitions import state_pages, states
 from odradek.core.features.share_partitions.states import ShareKey, StoredShare
 from odradek.core.records.batch import Header

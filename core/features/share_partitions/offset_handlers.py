@@ -13,7 +13,7 @@ from odradek.core.connections.session import Call
 from odradek.core.errors import BoundExceeded, ErrorCode, Refused
 from odradek.core.features.groups import resets
 from odradek.core.features.groups.consumer.schema import by_topic
-from odradek.core.features.groups.handlers import GatheredCall, GatheredPart, ShardRequests
+from odradek.core.features.groups.handlers import ShardRequests
 from odradek.core.features.groups.key import GROUPS
 from odradek.core.features.groups.share.group import ShareGroup
 from odradek.core.features.groups.share.handlers import check_shares
@@ -22,6 +22,7 @@ from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.start_offsets import LATEST
 from odradek.core.kernel.broker import Broker
 from odradek.core.quorum.ports import ImageServices
+from odradek.core.requests.gathering import GatheredCall, GatheredPart
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.types import NO_OFFSET, NO_TOPIC_ID, NodeId, Now, TopicId, TopicPartition
 from odradek.core.wire import share_offsets as wire

@@ -17,7 +17,6 @@ from odradek.core.connections.session import Call
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.epochs import STRING_BYTES_MAX
-from odradek.core.features.groups.handlers import GatheredCall
 from odradek.core.features.groups.share.handlers import check_shares
 from odradek.core.features.share_partitions import coordinator_shard, state_pages, states
 from odradek.core.features.share_partitions.coordinator_shard import StateResult, StateRule
@@ -26,6 +25,7 @@ from odradek.core.features.share_partitions.service import StateWritten
 from odradek.core.features.share_partitions.states import ShareKey, StoredShare
 from odradek.core.kernel.broker import Broker
 from odradek.core.quorum import level
+from odradek.core.requests.gathering import GatheredCall
 from odradek.core.types import Now
 from odradek.core.wire import share_state as wire
 from odradek.core.wire.registry import APIS

@@ -12,7 +12,6 @@ from odradek.core.connections.session import Call
 from odradek.core.coordinator.host import ShardHost, ShardRequester
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.groups.handlers import GatheredCall
 from odradek.core.features.transactions.key import TRANSACTIONS
 from odradek.core.features.transactions.listing import LOADING, TxnListing
 from odradek.core.features.transactions.marker_waits import MarkerWait
@@ -20,6 +19,7 @@ from odradek.core.features.transactions.rules import TxnResponse
 from odradek.core.features.transactions.schema import STATE_NAMES, TxnEntry, by_topic
 from odradek.core.features.transactions.shard import TxnShard
 from odradek.core.kernel.broker import Broker
+from odradek.core.requests.gathering import GatheredCall
 from odradek.core.types import Now
 from odradek.core.wire import transactions as wire
 from odradek.core.wire.frames import encode_response

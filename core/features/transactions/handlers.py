@@ -17,7 +17,6 @@ from odradek.core.connections.newest import drop_delayed, sender_of
 from odradek.core.connections.session import Call, CallUnblocked
 from odradek.core.coordinator.routing import shard_of
 from odradek.core.errors import BoundExceeded, ErrorCode
-from odradek.core.features.groups.handlers import GatheredCall, GatheredPart
 from odradek.core.features.transactions.key import TRANSACTIONS
 from odradek.core.features.transactions.rules import (
     TxnAddRequest,
@@ -31,6 +30,7 @@ from odradek.core.features.transactions.service import MARKER_WAIT_MS
 from odradek.core.kernel.broker import Broker
 from odradek.core.quorum import level
 from odradek.core.quorum.names import OFFSETS_TOPIC
+from odradek.core.requests.gathering import GatheredCall, GatheredPart
 from odradek.core.requests.topics import create_missing
 from odradek.core.types import NO_EPOCH, NO_PRODUCER, Now
 from odradek.core.wire.producers import InitProducerIdRequest, InitProducerIdResponse

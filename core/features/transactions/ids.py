@@ -14,7 +14,7 @@ from itertools import chain, islice
 from struct import Struct
 from typing import Final
 
-from odradek.core.features.groups.memory_budget import CoordinatorMemory, family_of
+from odradek.core.coordinator.memory import CoordinatorMemory, family_of
 from odradek.core.features.transactions.schema import TxnEntry, TxnState
 from odradek.core.types import NO_PRODUCER, WallMs
 

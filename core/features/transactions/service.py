@@ -11,10 +11,10 @@ from odradek.core.config.totals import NEARLY_FULL, TXN_IDS
 from odradek.core.connections.newest import NewestConnections
 from odradek.core.coordinator.host import ShardHost, ShardKind, ShardRequester
 from odradek.core.coordinator.hosts import ShardHosts
+from odradek.core.coordinator.memory import CoordinatorMemory
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.coordinator.routing import txn_shard_of
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.groups.memory_budget import CoordinatorMemory
 from odradek.core.features.transactions.admission import Admissions
 from odradek.core.features.transactions.ids import IdFamily
 from odradek.core.features.transactions.listing import TxnListings

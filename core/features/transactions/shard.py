@@ -15,10 +15,10 @@ from typing import Any, Final, NamedTuple
 from odradek.core.base.facts import Returned
 from odradek.core.base.notes import TRANSACTION_TIMED_OUT, TRANSACTIONAL_ID_EXPIRED
 from odradek.core.base.timers import Timers
+from odradek.core.coordinator.error_codes import coordinator_error
+from odradek.core.coordinator.memory import CoordinatorMemory, family_of
 from odradek.core.coordinator.out import Budget, Record, Reply, ShardAppend, ShardOut, Ticket
 from odradek.core.errors import BoundExceeded, ErrorCode, Refused
-from odradek.core.features.groups.memory_budget import CoordinatorMemory, family_of
-from odradek.core.features.groups.responses import coordinator_error
 from odradek.core.features.transactions import rules
 from odradek.core.features.transactions.ids import IdFamily, TxnIds, is_idle, open_weight
 from odradek.core.features.transactions.rules import TxnRequest, TxnResponse

@@ -4,8 +4,8 @@ from types import SimpleNamespace
 
 import pytest
 
+from odradek.core.coordinator.memory import CoordinatorMemory
 from odradek.core.features.groups.classic.group import Group
-from odradek.core.features.groups.memory_budget import CoordinatorMemory
 from odradek.sim.checkers.refinement.groups import GroupWalk, commit_response, sync_response
 from odradek.sim.world import Violation
 

@@ -7,6 +7,7 @@ Invariant: a generation has at most one protocol and one leader.  An instance id
 member.  `supporters`, `joining` and `weight` always agree with the members.
 """
 
+from odradek.core.coordinator.memory import CoordinatorMemory
 from odradek.core.features.groups.classic.member import (
     Client,
     GroupMember,
@@ -18,7 +19,7 @@ from odradek.core.features.groups.classic.member import (
 from odradek.core.features.groups.classic.states import MAY_BECOME, GroupState
 from odradek.core.features.groups.events import GroupHistory
 from odradek.core.features.groups.kinds import CLASSIC
-from odradek.core.features.groups.memory_budget import GROUP_OVERHEAD, MEMBER_OVERHEAD, CoordinatorMemory
+from odradek.core.features.groups.memory_budget import GROUP_OVERHEAD, MEMBER_OVERHEAD
 from odradek.core.features.groups.schema import GroupMetadataValue
 from odradek.core.features.groups.subscription import CONSUMER, subscribed_topics
 from odradek.core.types import Instant, WallMs

@@ -14,7 +14,7 @@ from odradek.core.coordinator.out import Budget, ShardAppend, ShardOut
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.classic.member import Client
 from odradek.core.features.groups.config import GroupConfig
-from odradek.core.features.groups.memory_budget import CoordinatorMemory
+from odradek.core.features.groups.memory_budget import GroupMemory
 from odradek.core.features.groups.shard import Shard
 from odradek.core.limits import Limits
 from odradek.core.types import MS, Now
@@ -69,7 +69,7 @@ class Lab:
 
     def new_shard(self) -> Shard:
         self.seed += 1
-        return Shard(0, self.config, self.limits, Random(self.seed), CoordinatorMemory(self.limits.group_bytes_total))
+        return Shard(0, self.config, self.limits, Random(self.seed), GroupMemory(self.limits.group_bytes_total))
 
     @property
     def now(self) -> Now:

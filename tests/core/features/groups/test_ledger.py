@@ -1,8 +1,8 @@
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from odradek.core.coordinator.memory import CoordinatorMemory
 from odradek.core.features.groups.ledger import GroupLedger
-from odradek.core.features.groups.memory_budget import CoordinatorMemory
 from odradek.core.features.groups.schema import (
     GroupMetadataValue,
     OffsetCommitValue,

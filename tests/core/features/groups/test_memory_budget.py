@@ -1,8 +1,8 @@
 import pytest
 
 from odradek.core.config.totals import NEARLY_FULL
+from odradek.core.coordinator.memory import CoordinatorMemory
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups.memory_budget import CoordinatorMemory
 from tests.support.exchanges import booted, commit, create, find, join_alone
 
 

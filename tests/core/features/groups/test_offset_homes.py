@@ -6,7 +6,7 @@ import pytest
 
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.cluster_view import ClusterView
-from odradek.core.features.groups.memory_budget import CoordinatorMemory
+from odradek.core.features.groups.memory_budget import GroupMemory
 from odradek.core.features.groups.offset_deletion import trash_name
 from odradek.core.features.groups.shard import ERASE_RETRY_MS, Shard
 from odradek.core.limits import Limits
@@ -29,7 +29,7 @@ class Model:
         self.image.features[level.FEATURE] = feature_level
         lab = self.lab = make_lab(Limits(shard_work_per_step=self.rng.choice((2, 5, 100))), batch_bytes_max=300)
         view = ClusterView(self.image)
-        lab.new_shard = lambda: Shard(0, lab.config, lab.limits, self.rng, CoordinatorMemory(1 << 30), 0, view)
+        lab.new_shard = lambda: Shard(0, lab.config, lab.limits, self.rng, GroupMemory(1 << 30), 0, view)
         lab.fail_over()
 
     def change_topic(self):

@@ -6,7 +6,7 @@ import pytest
 from odradek.core.coordinator.out import Budget, ShardOut
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.config import GroupConfig
-from odradek.core.features.groups.memory_budget import CoordinatorMemory
+from odradek.core.features.groups.memory_budget import GroupMemory
 from odradek.core.features.groups.shard import Shard
 from odradek.core.features.groups.state_records import RecordKey, encode_record_key
 from odradek.core.limits import Limits
@@ -80,7 +80,7 @@ def test_records_of_known_kinds_that_cannot_be_read_are_refused(lab: Any, key: b
 
 
 def test_a_shard_without_groups_wakes_only_to_look_for_expired_offsets() -> None:
-    shard = Shard(0, GroupConfig(), Limits(), Random(1), CoordinatorMemory(1 << 20))
+    shard = Shard(0, GroupConfig(), Limits(), Random(1), GroupMemory(1 << 20))
     assert shard.deadline is None
     shard.loaded(Budget(1), Now(5 * MS, 0), ShardOut())
     assert shard.deadline == 600_005 * MS
@@ -122,7 +122,7 @@ def test_a_deletion_that_a_fail_over_interrupts_fails_and_can_be_repeated(make_l
 def test_a_replay_that_begins_above_the_high_watermark_proves_no_group_absent(lab: Any) -> None:
     lab.commit({("t", 0): 1})
     records = [Record(5, 0, *lab.log[0])]
-    shard = Shard(0, lab.config, lab.limits, Random(1), CoordinatorMemory(1 << 20), 4)
+    shard = Shard(0, lab.config, lab.limits, Random(1), GroupMemory(1 << 20), 4)
     shard.replayed(parse(build(records, base_offset=5)), records)
     lab.step(shard.loaded, Budget(100))
     context = shard.context(lab.now, ShardOut())

@@ -4,9 +4,9 @@ from itertools import count
 
 import pytest
 
+from odradek.core.coordinator.memory import CoordinatorMemory
 from odradek.core.coordinator.out import Budget, ShardOut
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups.memory_budget import CoordinatorMemory
 from odradek.core.features.share_partitions import coordinator_shard, state_pages, states
 from odradek.core.features.share_partitions.partition import RETRY_MS
 from odradek.core.features.share_partitions.persister import SharePersister

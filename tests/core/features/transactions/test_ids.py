@@ -7,7 +7,7 @@ from random import Random
 import pytest
 
 from odradek.core.config.totals import NEARLY_FULL
-from odradek.core.features.groups.memory_budget import CoordinatorMemory, family_of
+from odradek.core.coordinator.memory import CoordinatorMemory, family_of
 from odradek.core.features.transactions.ids import TxnIds, idle_weight, is_idle
 from odradek.core.features.transactions.key import TRANSACTIONS
 from odradek.core.features.transactions.schema import TxnEntry, TxnState
