@@ -11,7 +11,8 @@ from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.classic.states import GroupState
 from odradek.core.features.groups.drafts import apply_record
-from odradek.core.features.groups.kinds import AnyGroup, rules_of
+from odradek.core.features.groups.kinds import AnyGroup
+from odradek.core.features.groups.rules import rules_of
 from odradek.core.features.groups.shard_context import ShardContext
 from odradek.core.features.groups.state_records import RECORD_KINDS
 from odradek.core.wire.groups import (

@@ -8,7 +8,7 @@ from typing import Any, ClassVar
 from odradek.core.coordinator.out import Ticket
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups import epochs, events
-from odradek.core.features.groups.classic.joining import ClassicRequest, Join
+from odradek.core.features.groups.classic_requests import ClassicRequest, Join
 from odradek.core.features.groups.drafts import Draft
 from odradek.core.features.groups.kinds import GroupRules
 from odradek.core.features.groups.membership import Group, Membership

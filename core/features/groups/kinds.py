@@ -3,8 +3,6 @@
 A new type needs a case in `rules_of`, its kinds of record in `state_records.RECORD_KINDS`, a class that implements
 `RecordGroup`, and a subclass of `GroupRules`.  Offsets, expiry, deletion, listing, loading and restating then work for
 it.
-
-Invariant: the rules of a type are imported when its first group appears.
 """
 
 from __future__ import annotations
@@ -12,7 +10,6 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Hashable, Sized
 from enum import Enum
-from functools import cache
 from typing import TYPE_CHECKING, Any, Final, Generic, Protocol, TypeVar
 
 from odradek.core.coordinator.out import Budget
@@ -21,7 +18,7 @@ from odradek.core.features.groups.state_records import RecordKey
 from odradek.core.types import WallMs
 
 if TYPE_CHECKING:
-    from odradek.core.features.groups.classic.joining import ClassicRequest
+    from odradek.core.features.groups.classic_requests import ClassicRequest
     from odradek.core.features.groups.shard_context import ShardContext, Timer
     from odradek.core.features.groups.uncommitted import Undo
     from odradek.core.wire.commits import OffsetCommitRequest, OffsetFetchRequestGroup
@@ -130,24 +127,3 @@ class GroupRules(ABC, Generic[GroupOfType]):
         Raises `Refused`.  A type without classic members raises INCONSISTENT_GROUP_PROTOCOL for a join, and
         UNKNOWN_MEMBER_ID for the other requests.
         """
-
-
-@cache
-def rules_of(kind: str) -> GroupRules[Any]:
-    """The rules of a type of group.  They are imported here, so that a node starts without those that it never uses."""
-    if kind == "consumer":
-        from odradek.core.features.groups.consumer.rules import ConsumerRules  # noqa: PLC0415
-
-        return ConsumerRules()
-    if kind == "share":
-        from odradek.core.features.groups.share.rules import ShareRules  # noqa: PLC0415
-
-        return ShareRules()
-    if kind == "streams":
-        from odradek.core.features.groups.streams.rules import StreamsRules  # noqa: PLC0415
-
-        return StreamsRules()
-    assert kind == CLASSIC, kind
-    from odradek.core.features.groups.classic.rules import ClassicRules  # noqa: PLC0415
-
-    return ClassicRules()

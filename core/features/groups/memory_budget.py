@@ -19,6 +19,11 @@ GENERATION_OVERHEAD: Final = 1_000
 """Bytes of a stored generation, and of each member in it, without the member's subscription and assignment."""
 
 
+def empty_weight(group_id: str) -> int:
+    """Estimate the memory, in bytes, of a group without members."""
+    return GROUP_OVERHEAD + 2 * len(group_id)
+
+
 class GroupMemory(CoordinatorMemory):
     """The memory budget that all group shards of a node share, with their histories."""
 

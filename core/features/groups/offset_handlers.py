@@ -19,9 +19,9 @@ from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups import resets
 from odradek.core.features.groups.commits import commit_refused, fetch_response, requested_groups
-from odradek.core.features.groups.handlers import ShardRequests, run_in_shard
 from odradek.core.features.groups.key import GROUPS
 from odradek.core.features.groups.shard import Shard
+from odradek.core.features.groups.shard_calls import ShardRequests, run_in_shard
 from odradek.core.kernel.broker import Broker
 from odradek.core.quorum import level
 from odradek.core.replica.topic import Topic

@@ -14,9 +14,9 @@ from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.groups.handlers import run_for_each_group
 from odradek.core.features.groups.key import GROUPS
 from odradek.core.features.groups.shard import Shard
+from odradek.core.features.groups.shard_calls import run_for_each_group
 from odradek.core.kernel.broker import Broker
 from odradek.core.requests.gathering import GatheredPart
 from odradek.core.security.acl import Operation, ResourceType

@@ -31,18 +31,20 @@ from odradek.core.features.groups import describe as viewing
 from odradek.core.features.groups.classic import joining, rebalance, syncing
 from odradek.core.features.groups.classic import rules as classic
 from odradek.core.features.groups.classic.group import Group
-from odradek.core.features.groups.classic.member import Client, ParkedRequest, protocols_of
+from odradek.core.features.groups.classic.member import protocols_of
+from odradek.core.features.groups.classic_requests import Client, Join, ParkedRequest
 from odradek.core.features.groups.cluster_view import ClusterView
 from odradek.core.features.groups.config import GroupConfig
 from odradek.core.features.groups.drafts import apply_record
 from odradek.core.features.groups.events import GroupEvent
 from odradek.core.features.groups.explain import explained
-from odradek.core.features.groups.kinds import CLASSIC, AnyGroup, RecordGroup, rules_of
+from odradek.core.features.groups.kinds import CLASSIC, AnyGroup, RecordGroup
 from odradek.core.features.groups.ledger import GroupLedger, OffersKey, TopicAndPartition
 from odradek.core.features.groups.live_records import LedgerRestatement
 from odradek.core.features.groups.memory_budget import GroupMemory
 from odradek.core.features.groups.offset_deletion import TRASH_PREFIX, MisplacedOffsets, has_only_trash, trash_name
 from odradek.core.features.groups.output import GroupAction, refuse
+from odradek.core.features.groups.rules import rules_of
 from odradek.core.features.groups.schema import (
     ForeignKey,
     Key,
@@ -150,7 +152,7 @@ class Shard:
         self.rng = rng
         self.memory_budget = memory_budget
         self.ledger = GroupLedger(limits.foreign_records_per_shard, memory_budget)
-        self.table = GroupTable(limits.groups_per_shard, memory_budget)
+        self.table = GroupTable(limits.groups_per_shard, memory_budget, rules_of)
         self.cluster = cluster or ClusterView()
         self.timers = Timers()
         self.serving = False
@@ -197,7 +199,7 @@ class Shard:
         protocols = protocols_of(request)
         # Version 0 has no rebalance timeout.
         timeout_ms = request.rebalance_timeout_ms if version >= 1 else request.session_timeout_ms
-        attempt = joining.Join(request, version, client, ParkedRequest(ticket, version), protocols, timeout_ms)
+        attempt = Join(request, version, client, ParkedRequest(ticket, version), protocols, timeout_ms)
         try:
             self.check_writable(request.group_id)
             joining.check_join(ctx, request, protocols)

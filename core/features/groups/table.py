@@ -5,14 +5,14 @@ Invariant: an id has one group.  A group that is not in the table has no timers,
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any
 
 from odradek.core.errors import BoundExceeded, ErrorCode
 from odradek.core.features.groups import events
-from odradek.core.features.groups.classic.group import empty_weight
 from odradek.core.features.groups.histories import ShardHistories
-from odradek.core.features.groups.kinds import AnyGroup, rules_of
-from odradek.core.features.groups.memory_budget import GroupMemory
+from odradek.core.features.groups.kinds import AnyGroup, GroupRules
+from odradek.core.features.groups.memory_budget import GroupMemory, empty_weight
 
 if TYPE_CHECKING:
     from odradek.core.features.groups.shard_context import ShardContext
@@ -21,9 +21,10 @@ if TYPE_CHECKING:
 class GroupTable:
     """The groups of one shard, by id."""
 
-    __slots__ = ("groups", "groups_max", "histories", "memory_budget")
+    __slots__ = ("_rules_of", "groups", "groups_max", "histories", "memory_budget")
 
-    def __init__(self, groups_max: int, memory_budget: GroupMemory) -> None:
+    def __init__(self, groups_max: int, memory_budget: GroupMemory, rules_of: Callable[[str], GroupRules[Any]]) -> None:
+        self._rules_of = rules_of
         self.groups: dict[str, AnyGroup] = {}
         self.histories: ShardHistories = {}
         """The event histories by group id, including those of groups that were removed."""
@@ -53,7 +54,7 @@ class GroupTable:
 
     def remove(self, ctx: ShardContext, group: AnyGroup) -> None:
         """Remove a group from memory."""
-        rules_of(group.kind).retire(ctx, group, False)
+        self._rules_of(group.kind).retire(ctx, group, False)
         self._release_memory(self.groups.pop(group.id))
 
     def drop_if_unused(self, ctx: ShardContext, group_id: str) -> None:
@@ -66,7 +67,7 @@ class GroupTable:
         """Remove all groups, and return them."""
         groups, self.groups = self.groups, {}
         for group in groups.values():
-            rules_of(group.kind).retire(ctx, group, True)
+            self._rules_of(group.kind).retire(ctx, group, True)
             self._release_memory(group)
         for group_id in list(self.histories):
             self.memory_budget.histories.forget(self.histories, group_id)

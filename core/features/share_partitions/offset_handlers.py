@@ -13,8 +13,8 @@ from odradek.core.connections.session import Call
 from odradek.core.errors import BoundExceeded, ErrorCode, Refused
 from odradek.core.features.groups import resets
 from odradek.core.features.groups.consumer.schema import by_topic
-from odradek.core.features.groups.handlers import ShardRequests
 from odradek.core.features.groups.key import GROUPS
+from odradek.core.features.groups.shard_calls import ShardRequests
 from odradek.core.features.groups.share.group import ShareGroup
 from odradek.core.features.groups.share.handlers import check_shares
 from odradek.core.features.groups.share.provision import Provision

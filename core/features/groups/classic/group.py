@@ -8,18 +8,12 @@ member.  `supporters`, `joining` and `weight` always agree with the members.
 """
 
 from odradek.core.coordinator.memory import CoordinatorMemory
-from odradek.core.features.groups.classic.member import (
-    Client,
-    GroupMember,
-    ParkedRequest,
-    Protocols,
-    restored,
-    weight_of,
-)
+from odradek.core.features.groups.classic.member import GroupMember, restored, weight_of
 from odradek.core.features.groups.classic.states import MAY_BECOME, GroupState
+from odradek.core.features.groups.classic_requests import Client, ParkedRequest, Protocols
 from odradek.core.features.groups.events import GroupHistory
 from odradek.core.features.groups.kinds import CLASSIC
-from odradek.core.features.groups.memory_budget import GROUP_OVERHEAD, MEMBER_OVERHEAD
+from odradek.core.features.groups.memory_budget import MEMBER_OVERHEAD
 from odradek.core.features.groups.schema import GroupMetadataValue
 from odradek.core.features.groups.subscription import CONSUMER, subscribed_topics
 from odradek.core.types import Instant, WallMs
@@ -305,8 +299,3 @@ class Group:
             current_state_timestamp=self.since,
             members=tuple([member.stored(self.protocol) for member in self.members.values()]),
         )
-
-
-def empty_weight(group_id: str) -> int:
-    """Estimate the memory, in bytes, of a group without members."""
-    return GROUP_OVERHEAD + 2 * len(group_id)

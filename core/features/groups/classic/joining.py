@@ -7,14 +7,13 @@ id that it rejects.  An accepted JoinGroup gets its response at once, or is park
 
 from collections.abc import Iterable
 from itertools import islice
-from typing import NamedTuple
 from uuid import UUID
 
 from odradek.core.base.notes import PROTOCOLS_INCONSISTENT
 from odradek.core.errors import BoundExceeded, ErrorCode, Refused
 from odradek.core.features.groups import events
-from odradek.core.features.groups.classic.group import Group, empty_weight
-from odradek.core.features.groups.classic.member import Client, GroupMember, ParkedRequest, Protocols, weight_of
+from odradek.core.features.groups.classic.group import Group
+from odradek.core.features.groups.classic.member import GroupMember, weight_of
 from odradek.core.features.groups.classic.rebalance import (
     NEW_MEMBER_JOIN_MS,
     expel,
@@ -27,11 +26,13 @@ from odradek.core.features.groups.classic.rebalance import (
     try_complete,
 )
 from odradek.core.features.groups.classic.states import GroupState
+from odradek.core.features.groups.classic_requests import Join, Protocols
+from odradek.core.features.groups.memory_budget import empty_weight
 from odradek.core.features.groups.responses import join_error, joined
 from odradek.core.features.groups.schema import GroupKey, group_change
 from odradek.core.features.groups.shard_context import PENDING, SESSION, ShardContext, Timer
 from odradek.core.features.groups.subscription import CONSUMER, subscribed_topics
-from odradek.core.wire.membership import HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, SyncGroupRequest
+from odradek.core.wire.membership import JoinGroupRequest
 
 KNOWN_ID_SINCE = 4
 """From this version of JoinGroup on, a dynamic member first requests a member id (KIP-394)."""
@@ -46,21 +47,6 @@ maximum length of a protocol string, which would leave no space for the UUID."""
 LARGEST_PROTOCOLS_MAX = 8
 """A member may offer this many protocols of the largest size. A consumer offers one for each assignor, each with its
 whole subscription, and only one of them is stored."""
-
-
-class Join(NamedTuple):
-    """A decoded JoinGroup request that has passed all checks that do not depend on the group."""
-
-    request: JoinGroupRequest
-    version: int
-    client: Client
-    waiting: ParkedRequest
-    protocols: Protocols
-    rebalance_timeout_ms: int
-
-
-ClassicRequest = Join | SyncGroupRequest | HeartbeatRequest | LeaveGroupRequest
-"""A request of a member that uses the classic protocol."""
 
 
 def check_join(ctx: ShardContext, request: JoinGroupRequest, protocols: Protocols) -> None:

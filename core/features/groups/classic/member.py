@@ -3,29 +3,10 @@
 Invariant: at most one JoinGroup and one SyncGroup of a member are parked at any time.
 """
 
-from typing import NamedTuple
-
-from odradek.core.coordinator.out import Ticket
+from odradek.core.features.groups.classic_requests import Client, ParkedRequest, Protocols
 from odradek.core.features.groups.memory_budget import MEMBER_OVERHEAD
 from odradek.core.features.groups.schema import MemberMetadata
 from odradek.core.wire.membership import JoinGroupRequest
-
-Protocols = dict[str, bytes]
-"""The protocols that a member supports, in its order of preference, with its metadata for each."""
-
-
-class Client(NamedTuple):
-    """The sender of a request: the client id of the header and the peer's address."""
-
-    id: str
-    host: str
-
-
-class ParkedRequest(NamedTuple):
-    """A parked request, and the API version that its response must have."""
-
-    ticket: Ticket
-    version: int
 
 
 class GroupMember:

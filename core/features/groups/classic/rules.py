@@ -5,12 +5,10 @@ Invariant: a group that leaves the shard's table has no parked request.
 
 from odradek.core.coordinator.out import Budget, Reply, Ticket
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups import commits
-from odradek.core.features.groups.classic import joining, rebalance, syncing
+from odradek.core.features.groups.classic import commits, joining, rebalance, syncing
 from odradek.core.features.groups.classic.group import Group
-from odradek.core.features.groups.classic.joining import ClassicRequest
-from odradek.core.features.groups.classic.member import ParkedRequest
 from odradek.core.features.groups.classic.states import GroupState
+from odradek.core.features.groups.classic_requests import ClassicRequest, Join, ParkedRequest
 from odradek.core.features.groups.kinds import GroupRules
 from odradek.core.features.groups.schema import GroupKey
 from odradek.core.features.groups.shard_context import PENDING, REJOIN, SESSION, SYNC, ShardContext, Timer
@@ -54,7 +52,7 @@ class ClassicRules(GroupRules[Group]):
         """Handle a Heartbeat, JoinGroup, SyncGroup or LeaveGroup request.  Raises `Refused`."""
         if isinstance(request, HeartbeatRequest):
             ctx.out.reply(ticket, syncing.heartbeat(ctx, group, request))
-        elif isinstance(request, joining.Join):
+        elif isinstance(request, Join):
             joining.join(ctx, group, request)
         elif isinstance(request, SyncGroupRequest):
             syncing.sync(ctx, group, request, ParkedRequest(ticket, version))

@@ -8,7 +8,7 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups import events
 from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.classic.joining import check_member
-from odradek.core.features.groups.classic.member import GroupMember, ParkedRequest
+from odradek.core.features.groups.classic.member import GroupMember
 from odradek.core.features.groups.classic.rebalance import (
     expel,
     fail_sync,
@@ -20,6 +20,7 @@ from odradek.core.features.groups.classic.rebalance import (
     try_complete,
 )
 from odradek.core.features.groups.classic.states import GroupState
+from odradek.core.features.groups.classic_requests import ParkedRequest
 from odradek.core.features.groups.responses import synced
 from odradek.core.features.groups.schema import GroupKey, group_change
 from odradek.core.features.groups.shard_context import SYNC, ShardContext, Timer

@@ -10,8 +10,9 @@ Invariant: no request waits for other members, and no member is made the leader.
 from odradek.core.coordinator.out import Ticket
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups import epochs, events
-from odradek.core.features.groups.classic.joining import KNOWN_ID_SINCE, Join, log_inconsistent, new_id
+from odradek.core.features.groups.classic.joining import KNOWN_ID_SINCE, log_inconsistent, new_id
 from odradek.core.features.groups.classic.syncing import BATCHED_LEAVE_SINCE
+from odradek.core.features.groups.classic_requests import Join
 from odradek.core.features.groups.consumer import migration, schema, targets
 from odradek.core.features.groups.consumer.group import ConsumerGroup, ConsumerMember
 from odradek.core.features.groups.consumer.members import MEMBERSHIP

@@ -14,7 +14,6 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.cluster_view import Viewer
 from odradek.core.features.groups.consumer import describe as viewing
 from odradek.core.features.groups.consumer import heartbeats, members
-from odradek.core.features.groups.handlers import ShardCall, client_of, run_in_shard
 from odradek.core.features.groups.output import refuse
 from odradek.core.features.groups.protocol_handlers import (
     DescribeApi,
@@ -24,6 +23,7 @@ from odradek.core.features.groups.protocol_handlers import (
     drops_delayed,
 )
 from odradek.core.features.groups.shard import Shard
+from odradek.core.features.groups.shard_calls import ShardCall, client_of, run_in_shard
 from odradek.core.features.groups.subscription import CONSUMER
 from odradek.core.kernel.broker import Broker
 from odradek.core.quorum.features import GROUP_VERSION

@@ -12,7 +12,7 @@ from odradek.core.config.groups import assignors_named
 from odradek.core.coordinator.out import Ticket
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups import epochs
-from odradek.core.features.groups.classic.member import Client
+from odradek.core.features.groups.classic_requests import Client
 from odradek.core.features.groups.cluster_view import Viewer
 from odradek.core.features.groups.consumer import members, migration, regexes, schema, targets
 from odradek.core.features.groups.consumer.group import NO_METADATA, ConsumerGroup, ConsumerMember

@@ -14,8 +14,9 @@ from odradek.core.features.groups import epochs
 from odradek.core.features.groups.classic import rebalance
 from odradek.core.features.groups.classic import rules as classic
 from odradek.core.features.groups.classic.group import Group
-from odradek.core.features.groups.classic.member import Client, GroupMember, Protocols
+from odradek.core.features.groups.classic.member import GroupMember
 from odradek.core.features.groups.classic.states import GroupState
+from odradek.core.features.groups.classic_requests import Client, Protocols
 from odradek.core.features.groups.consumer import members, schema
 from odradek.core.features.groups.consumer.group import ConsumerGroup
 from odradek.core.features.groups.drafts import Draft

@@ -7,7 +7,7 @@ from typing import Final
 
 from odradek.core.coordinator.out import Budget, Ticket
 from odradek.core.features.groups import epochs
-from odradek.core.features.groups.classic.joining import ClassicRequest, Join
+from odradek.core.features.groups.classic_requests import ClassicRequest, Join
 from odradek.core.features.groups.consumer import classic_members, members, migration, regexes
 from odradek.core.features.groups.consumer.group import ConsumerGroup, ConsumerMember
 from odradek.core.features.groups.consumer.members import MEMBERSHIP

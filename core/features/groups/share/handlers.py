@@ -13,7 +13,6 @@ from odradek.core.connections.session import Call
 from odradek.core.coordinator.host import ShardRequester
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.groups.handlers import ShardCall, client_of, run_in_shard
 from odradek.core.features.groups.output import refuse
 from odradek.core.features.groups.protocol_handlers import (
     DescribeApi,
@@ -22,6 +21,7 @@ from odradek.core.features.groups.protocol_handlers import (
     describe_groups,
 )
 from odradek.core.features.groups.shard import Shard
+from odradek.core.features.groups.shard_calls import ShardCall, client_of, run_in_shard
 from odradek.core.features.groups.share import describe as viewing
 from odradek.core.features.groups.share import heartbeats
 from odradek.core.features.groups.share.group import ShareGroup

@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 from odradek.core.coordinator.out import Ticket
 from odradek.core.errors import BoundExceeded, ErrorCode, Refused
 from odradek.core.features.groups import epochs
-from odradek.core.features.groups.classic.member import Client
+from odradek.core.features.groups.classic_requests import Client
 from odradek.core.features.groups.consumer.schema import by_topic, target_value
 from odradek.core.features.groups.drafts import Draft
 from odradek.core.features.groups.shard_context import ShardContext

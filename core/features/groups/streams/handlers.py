@@ -15,7 +15,6 @@ from odradek.core.connections.bound_log import log_refusal
 from odradek.core.connections.session import Call
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.groups.handlers import ShardCall, client_of, run_in_shard
 from odradek.core.features.groups.output import refuse
 from odradek.core.features.groups.protocol_handlers import (
     DescribeApi,
@@ -25,6 +24,7 @@ from odradek.core.features.groups.protocol_handlers import (
     drops_delayed,
 )
 from odradek.core.features.groups.shard import Shard
+from odradek.core.features.groups.shard_calls import ShardCall, client_of, run_in_shard
 from odradek.core.features.groups.streams import describe as viewing
 from odradek.core.features.groups.streams import heartbeats, topology
 from odradek.core.features.groups.streams.creation import CREATE_TIMEOUT_MS

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 from odradek.core.config.groups import STANDBY_TAGS
 from odradek.core.coordinator.out import Ticket
 from odradek.core.features.groups import epochs
-from odradek.core.features.groups.classic.member import Client
+from odradek.core.features.groups.classic_requests import Client
 from odradek.core.features.groups.settings import STREAMS_ACCEPTABLE_RECOVERY_LAG, STREAMS_TASK_OFFSET_INTERVAL_MS
 from odradek.core.features.groups.shard_context import ShardContext
 from odradek.core.features.groups.streams import schema

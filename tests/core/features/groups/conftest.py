@@ -12,7 +12,7 @@ import pytest
 
 from odradek.core.coordinator.out import Budget, ShardAppend, ShardOut
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups.classic.member import Client
+from odradek.core.features.groups.classic_requests import Client
 from odradek.core.features.groups.config import GroupConfig
 from odradek.core.features.groups.memory_budget import GroupMemory
 from odradek.core.features.groups.shard import Shard

@@ -1,7 +1,8 @@
 import pytest
 
 from odradek.core.coordinator.out import ShardOut
-from odradek.core.features.groups.kinds import GROUP_TYPES, rules_of
+from odradek.core.features.groups.kinds import GROUP_TYPES
+from odradek.core.features.groups.rules import rules_of
 from odradek.core.features.groups.state_records import RECORD_KINDS
 
 

@@ -8,6 +8,7 @@ from odradek.core.features.groups.cluster_view import ClusterView
 from odradek.core.features.groups.config import GroupConfig
 from odradek.core.features.groups.ledger import GroupLedger
 from odradek.core.features.groups.memory_budget import GroupMemory
+from odradek.core.features.groups.rules import rules_of
 from odradek.core.features.groups.schema import LedgerChange, OffsetCommitValue, OffsetKey, offset_change
 from odradek.core.features.groups.shard_context import BATCH_OVERHEAD, SESSION, ShardContext, Timer, record_bytes
 from odradek.core.features.groups.table import GroupTable
@@ -29,7 +30,7 @@ def turn(batch_bytes_max: int = 10_000) -> ShardContext:
         Timers(),
         Now(7 * MS, 1_000),
         ShardOut(),
-        GroupTable(10, GroupMemory(1 << 20)),
+        GroupTable(10, GroupMemory(1 << 20), rules_of),
         ClusterView(),
     )
 

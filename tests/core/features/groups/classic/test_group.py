@@ -2,8 +2,9 @@ import pytest
 
 from odradek.core.coordinator.memory import CoordinatorMemory
 from odradek.core.features.groups.classic.group import Group
-from odradek.core.features.groups.classic.member import Client, GroupMember, ParkedRequest
+from odradek.core.features.groups.classic.member import GroupMember
 from odradek.core.features.groups.classic.states import GroupState
+from odradek.core.features.groups.classic_requests import Client, ParkedRequest
 from odradek.core.features.groups.schema import GroupMetadataValue, MemberMetadata
 
 

@@ -14,11 +14,10 @@ from hypothesis.stateful import (
 )
 
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups.classic.group import empty_weight
 from odradek.core.features.groups.classic.member import weight_of as member_weight
 from odradek.core.features.groups.classic.states import GroupState
 from odradek.core.features.groups.ledger import weight_of as ledger_weight
-from odradek.core.features.groups.memory_budget import MEMBER_OVERHEAD
+from odradek.core.features.groups.memory_budget import MEMBER_OVERHEAD, empty_weight
 from odradek.core.features.groups.schema import GroupKey, OffsetKey
 from odradek.core.features.groups.shard_context import REJOIN, SYNC, Timer
 
