@@ -91,6 +91,15 @@ class SchemaChecks(Protocol):
         """A lookup in the schema registry has ended."""
 
 
+class ShareStateRequests(Protocol):
+    """What the group coordinator needs to create, reset and delete the state of a share group's partitions."""
+
+    def submit_all(
+        self, group: str, entries: dict[TopicPartition, Any], then: Callable[[Any, Now, Out], None], now: Now, out: Out
+    ) -> None:
+        """Send each entry to the share coordinator of its partition. `then` gets all results by partition."""
+
+
 class FeatureHooks(ABC, Generic[State]):
     """The calls that the kernel makes to every feature.  A feature overrides `load`, and the hooks that it needs."""
 
@@ -144,6 +153,10 @@ class FeatureHooks(ABC, Generic[State]):
 
     def schema_checks(self, broker: Broker) -> SchemaChecks | None:
         """The checks of schema ids, if this is the feature that provides them."""
+        return None
+
+    def share_state_requests(self, broker: Broker) -> ShareStateRequests | None:
+        """The sender of requests to the share coordinators, if this is the feature that provides it."""
         return None
 
     def totals(self, broker: Broker) -> Iterable[Total]:
@@ -291,3 +304,11 @@ class Features:
             if checks is not None:
                 return checks
         raise AssertionError("no installed feature checks schema ids")
+
+    def share_state_requests(self) -> ShareStateRequests:
+        """The sender of requests to the share coordinators, which is loaded if this is its first use."""
+        for feature in self.hooks:
+            requests = feature.share_state_requests(self._broker)
+            if requests is not None:
+                return requests
+        raise AssertionError("no installed feature keeps the state of share groups")

@@ -245,16 +245,13 @@ def commit(broker: Broker, call: Call, now: Now, out: Out) -> None:
 def fetch(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Handle an OffsetFetch request (key 9). An unknown group is not an error: its offsets are -1. If a group has
     pending transactional offsets, the request first waits for markers that are on their way."""
-    pending_producers = _pending_producers(broker, call)
-    if not pending_producers:
-        _fetch(broker, call, now, out)
-        return
-    from odradek.core.features.transactions.marker_waits import MarkerWait  # noqa: PLC0415 - only transactions need it
-
-    MarkerWait(broker, call, _fetch, pending_producers=pending_producers).begin(now, out)
+    if pending_producers(broker, call):
+        broker.delegates[call.api_key](broker, call, now, out)
+    else:
+        fetch_at_once(broker, call, now, out)
 
 
-def _pending_producers(broker: Broker, call: Call) -> dict[tuple[Shard, int], None]:
+def pending_producers(broker: Broker, call: Call) -> dict[tuple[Shard, int], None]:
     """Return the producers whose open transactions have offsets in the groups of an OffsetFetch request, as (group
     shard, producer id) pairs. The request waits for their markers.
 
@@ -270,7 +267,8 @@ def _pending_producers(broker: Broker, call: Call) -> dict[tuple[Shard, int], No
     return producers
 
 
-def _fetch(broker: Broker, call: Call, now: Now, out: Out) -> None:
+def fetch_at_once(broker: Broker, call: Call, now: Now, out: Out) -> None:
+    """Handle an OffsetFetch request that has no markers to wait for, or has waited for them."""
     body: OffsetFetchRequest = call.body
     groups = list({group.group_id: group for group in requested_groups(body, call.version)}.values())
     gathering = GatheredCall(broker, call, len(groups), _fetched)

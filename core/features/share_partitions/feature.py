@@ -12,6 +12,7 @@ from odradek.core.cluster.totals import Total, total_of
 from odradek.core.features.feature import Feature
 from odradek.core.features.share_partitions.apis import APIS
 from odradek.core.kernel.broker import Broker
+from odradek.core.kernel.features import ShareStateRequests
 from odradek.core.quorum.names import SHARE_STATE_TOPIC
 from odradek.core.types import ConnId, Now
 
@@ -39,6 +40,9 @@ class SharePartitionsFeature(Feature["Shares"]):
         from odradek.core.features.share_partitions.metrics import TABLES
 
         return TABLES
+
+    def share_state_requests(self, broker: Broker) -> ShareStateRequests:
+        return self.of(broker).persister
 
     def input_ended(self, broker: Broker, conn: ConnId, now: Now, out: Out) -> None:
         """End the share sessions at once: their consumer cannot acknowledge the records that it has or would get."""

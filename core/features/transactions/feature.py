@@ -32,15 +32,26 @@ def _init_producer_id() -> Handler:
     return init
 
 
+def _offset_fetch() -> Handler:
+    from odradek.core.features.transactions.offset_handlers import fetch_after_markers
+
+    return fetch_after_markers
+
+
 class TransactionsFeature(Feature["Transactions"]):
     """Transactions (KIP-98, KIP-890).  They are loaded with the first request that needs them, or when this node leads
     a partition of `__transaction_state`."""
 
     name = "transactions"
     apis = APIS
-    delegated = ((ApiKey.PRODUCE, Lazy(_produce)), (ApiKey.INIT_PRODUCER_ID, Lazy(_init_producer_id)))
-    """The handlers for Produce and InitProducerId requests that have a transactional id. The node passes such requests
-    to this feature, and handles the others itself."""
+    delegated = (
+        (ApiKey.PRODUCE, Lazy(_produce)),
+        (ApiKey.INIT_PRODUCER_ID, Lazy(_init_producer_id)),
+        (ApiKey.OFFSET_FETCH, Lazy(_offset_fetch)),
+    )
+    """The handlers for Produce and InitProducerId requests that have a transactional id, and for OffsetFetch requests
+    whose groups have offsets in a transaction. The node passes such requests to this feature, and handles the others
+    itself."""
     coordinator_topic = TRANSACTIONS_TOPIC
 
     def load(self, broker: Broker) -> Transactions:

@@ -3,7 +3,7 @@ commits.
 
 The request is first admitted: the transaction coordinator must have the group's partition of the offsets topic in the
 transaction.  It is then converted to an OffsetCommit for the group's shard, which decides whether the member may commit
-(`groups/commits.py`).
+(`groups/commits.py`).  An OffsetFetch comes here only to wait for the markers of such offsets.
 
 Invariant: offsets are written only into a partition that the transaction's coordinator knows of.
 """
@@ -18,10 +18,11 @@ from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.commits import commit_refused
 from odradek.core.features.groups.key import GROUPS
-from odradek.core.features.groups.offset_handlers import PartitionOutcomes
+from odradek.core.features.groups.offset_handlers import PartitionOutcomes, fetch_at_once, pending_producers
 from odradek.core.features.groups.shard import GROUP_ID_MISSING_SINCE
 from odradek.core.features.transactions.admission import Admission
 from odradek.core.features.transactions.key import TRANSACTIONS
+from odradek.core.features.transactions.marker_waits import MarkerWait
 from odradek.core.kernel.broker import Broker
 from odradek.core.types import Now
 from odradek.core.wire.commits import OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic
@@ -118,3 +119,8 @@ def _as_offset_commit(broker: Broker, call: Call) -> tuple[PartitionOutcomes, Of
         group_instance_id=body.group_instance_id,
         topics=tuple(topics),
     )
+
+
+def fetch_after_markers(broker: Broker, call: Call, now: Now, out: Out) -> None:
+    """Handle an OffsetFetch request that the groups have passed on, because a group has offsets in a transaction."""
+    MarkerWait(broker, call, fetch_at_once, pending_producers=pending_producers(broker, call)).begin(now, out)

@@ -27,7 +27,6 @@ from odradek.core.features.groups.shard_context import ShardContext
 from odradek.core.features.groups.share import heartbeats, targets
 from odradek.core.features.groups.share.group import SHARE, ShareGroup
 from odradek.core.features.groups.share.members import MEMBERSHIP
-from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.types import NO_OFFSET, Now, Offset, TopicId, TopicPartition
 from odradek.core.wire import share_state as wire
 from odradek.core.wire.membership import HeartbeatResponse
@@ -203,7 +202,7 @@ class Provision:
             partition: wire.ReadShareGroupStateSummaryRequestPartitionData(partition=partition.partition)
             for partition in self.to_check
         }
-        SHARE_PARTITIONS.of(self.broker).persister.submit_all(self.group_id, entries, self._changed, now, out)
+        self.broker.features.share_state_requests().submit_all(self.group_id, entries, self._changed, now, out)
 
     def _changed(self, results: dict[TopicPartition, Any], now: Now, out: Out) -> None:
         self.failures = {partition: result for partition, result in results.items() if result.error_code}
