@@ -22,7 +22,7 @@ from odradek.core.base.traffic import TierTraffic
 from odradek.core.base.work import Computation, Sliced
 from odradek.core.effects import Append, Remove
 from odradek.core.features.tiering import names
-from odradek.core.features.tiering.downloads import ChunkDownload, DownloadQueue, Downloads, Range
+from odradek.core.features.tiering.downloads import ChunkDownload, DownloadQueue, Downloads, OnLoss, Range
 from odradek.core.features.tiering.formats import check_chunk
 from odradek.core.features.tiering.pages import ChunkLocation
 from odradek.core.features.tiering.store_requests import StoreCalls
@@ -84,9 +84,9 @@ class ChunkCache:
         "by_file", "bytes", "downloads",
     )  # fmt: skip
 
-    def __init__(self, broker: TieringServices, calls: StoreCalls) -> None:
+    def __init__(self, broker: TieringServices, calls: StoreCalls, on_loss: OnLoss) -> None:
         self._broker = broker
-        self.downloads = Downloads(DownloadQueue(broker, calls, broker.limits.tier_downloads))
+        self.downloads = Downloads(DownloadQueue(broker, calls, broker.limits.tier_downloads), on_loss)
         self._run = broker.epoch
         self._files = 0
         self._chunks: dict[Range, CachedChunk] = {}

@@ -36,7 +36,7 @@ class BatchComparison:
 
     def __init__(self, broker: TieringServices, calls: StoreCalls, log: Log, tier: Tier, offset: Offset) -> None:
         self._broker = broker
-        self._downloads = Downloads(DownloadQueue(broker, calls, 1), for_inspection=True)
+        self._downloads = Downloads(DownloadQueue(broker, calls, 1), on_loss=None)
         self._log = log
         self.tier = tier
         self.offset = offset

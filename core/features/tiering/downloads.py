@@ -16,7 +16,6 @@ from odradek.core.base.machine import Out
 from odradek.core.effects import GetObject
 from odradek.core.events import ARCHIVED, DAMAGED, MISSING, ObjectFailed
 from odradek.core.features.tiering.formats import DamagedObject
-from odradek.core.features.tiering.key import TIERING
 from odradek.core.features.tiering.store_requests import Completion, StoreCalls
 from odradek.core.log.tier import ObjectWaiter
 from odradek.core.replica.throttle import Throttle
@@ -30,6 +29,9 @@ WARN_MS: Final = 60_000
 
 Range = tuple[str, int, int]
 """A byte range of an object: the object's name, the position of the first byte, and the size."""
+
+OnLoss = Callable[[Range], None]
+"""A callback that gets a range whose object is missing or damaged."""
 
 
 class ChunkDownload:
@@ -163,14 +165,14 @@ class DownloadQueue:
 class Downloads:
     """The downloads of one cache or of one check of the bucket. Several of these can share a `DownloadQueue`.
 
-    A missing or damaged object is logged, and a check of the bucket is queued for it. That is not done with
-    `for_inspection`, which means that the downloads belong to such a check, and it reports its results itself.
+    A missing or damaged object is logged, and `on_loss` queues a check of the bucket for it. That is not done without
+    `on_loss`, which means that the downloads belong to such a check, and it reports its results itself.
     """
 
-    __slots__ = ("_broker", "_for_inspection", "_quiet_until", "_rejected", "known", "queue")
+    __slots__ = ("_broker", "_on_loss", "_quiet_until", "_rejected", "known", "queue")
 
-    def __init__(self, queue: DownloadQueue, for_inspection: bool = False) -> None:
-        self._for_inspection = for_inspection
+    def __init__(self, queue: DownloadQueue, on_loss: OnLoss | None) -> None:
+        self._on_loss = on_loss
         self._broker = queue.broker
         self.queue = queue
         self._quiet_until = 0
@@ -211,12 +213,12 @@ class Downloads:
                 download.broken, why = DAMAGED, str(damage)
             else:
                 return
-        if download.broken and not self._for_inspection:
+        if download.broken and self._on_loss is not None:
+            self._on_loss(download.key)
             self._report_loss(download, why, now, out)
         download.finish(now, out, why)
 
     def _report_loss(self, download: ChunkDownload, why: str, now: Now, out: Out) -> None:
-        TIERING.of(self._broker).checks.read_failed(download.key)
         if now.mono >= self._quiet_until:
             self._quiet_until = now.mono + WARN_MS * MS
             out.note("an object of the bucket is missing or damaged", level="warning", name=download.key[0], why=why)

@@ -22,7 +22,7 @@ Nothing here is stored.  After a restart the audit finds missing objects again, 
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from itertools import pairwise
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -31,7 +31,6 @@ from odradek.core.features.tiering import names
 from odradek.core.features.tiering.bucket_health import BEHIND_MS
 from odradek.core.features.tiering.downloads import DownloadQueue, Range
 from odradek.core.features.tiering.inspections import Audit, Inspection, Investigation, Recheck
-from odradek.core.features.tiering.key import TIERING
 from odradek.core.features.tiering.losses import Losses, LostRange
 from odradek.core.features.tiering.names import ObjectName
 from odradek.core.features.tiering.read_backs import Purpose, ReadBack, ReadBackQueue
@@ -217,7 +216,7 @@ class ReplicaEvidence:
         if retention is not None:
             retention.is_requested = False
         if broker.ready and self.partition in broker.replicas.by_partition and not self.log.closed:
-            TIERING.of(broker).lead_if_waiting(self.partition, now, out)
+            self.checks.lead_if_waiting(self.partition, now, out)
             replica = broker.replicas.by_partition[self.partition]
             if isinstance(replica, Follower):
                 broker.replicas.recopy_if_ready(replica, now, out)
@@ -275,7 +274,7 @@ class ReplicaEvidence:
         self.forget_deleted(out)
         if self.losses.ranges:
             self.checks.enqueue(Recheck, self)
-        is_settled = TIERING.of(self.checks.broker).reconciler.is_settled(self.partition)
+        is_settled = self.checks.is_settled(self.partition)
         if is_settled and self.checks.check_number >= self._audit_at_check and self.tier.manifest:
             self.checks.enqueue(Audit, self)
         if self.read_backs:
@@ -370,9 +369,19 @@ class BucketChecks:
     """Holds what each tiered replica of one broker has verified about its uploaded records, and the queues in which the
     replicas wait to check their objects in the bucket."""
 
-    def __init__(self, broker: TieringServices, calls: StoreCalls) -> None:
+    def __init__(
+        self,
+        broker: TieringServices,
+        calls: StoreCalls,
+        is_settled: Callable[[TopicPartition], bool],
+        lead_if_waiting: Callable[[TopicPartition, Now, Out], None],
+    ) -> None:
         self.broker = broker
         self.calls = calls
+        self.is_settled = is_settled
+        """Returns whether the metadata of a partition is known not to be older than the bucket."""
+        self.lead_if_waiting = lead_if_waiting
+        """Tries again to make an elected replica the leader, if it waits for the bucket."""
         self.replicas: dict[TopicPartition, ReplicaEvidence] = {}
         self.check_number = 0
         """Counts the periodic checks."""
@@ -468,9 +477,8 @@ class BucketChecks:
     def unreadable(self) -> Iterator[UnreadableRange]:
         """What all replicas here cannot read from the bucket. Metadata that may be older than the bucket names objects
         that were rightly replaced, so such partitions are left out."""
-        reconciler = TIERING.of(self.broker).reconciler
         for partition, evidence in self.replicas.items():
-            if evidence.is_failing and evidence.is_current and reconciler.is_settled(partition):
+            if evidence.is_failing and evidence.is_current and self.is_settled(partition):
                 yield from evidence.unreadable()
 
     def overdue(self) -> Iterator[OverdueReadBack]:

@@ -58,8 +58,8 @@ class Inspection(ABC):
         self.failure = ""
         """Why a request has failed, if that ended the inspection."""
         self._folder = folder_in(tier)
-        self._pages = TierPages(queue, for_inspection=True)
-        self._downloads = Downloads(queue, for_inspection=True)
+        self._pages = TierPages(queue, on_loss=None)
+        self._downloads = Downloads(queue, on_loss=None)
         self._window = 1
         """How many chunks are requested ahead of the one that holds `offset`."""
         self._intact: list[ChunkEntry] = []
@@ -235,7 +235,7 @@ class Recheck(Inspection):
 
     def _repair_ended(self, now: Now, out: Out) -> None:
         self._downloads.abandon()  # It remembers the failure.
-        self._downloads = Downloads(self._downloads.queue, for_inspection=True)
+        self._downloads = Downloads(self._downloads.queue, on_loss=None)
         self._is_paused = False
         self.proceed(now, out)
 

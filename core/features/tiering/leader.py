@@ -10,20 +10,54 @@ only by a decision of the quorum.
 from __future__ import annotations
 
 from bisect import bisect_left
-from typing import TYPE_CHECKING
+from random import Random
+from typing import TYPE_CHECKING, Protocol
 
 from odradek.core.base.machine import Out
+from odradek.core.base.traffic import TierTraffic
 from odradek.core.configs import TopicConfig
 from odradek.core.features.tiering.formats import ManifestEntry
+from odradek.core.features.tiering.pages import TierPages
+from odradek.core.features.tiering.ports import TieringServices
+from odradek.core.features.tiering.proposals import TierProposals
+from odradek.core.features.tiering.receipts import Receipts
+from odradek.core.features.tiering.reconciler import Reconciler
+from odradek.core.features.tiering.store_requests import StoreCalls
 from odradek.core.features.tiering.upload import TierUpload
+from odradek.core.log.log import Log
 from odradek.core.log.segment import Segment
 from odradek.core.log.tier import NO_GENERATION, Awaited, Tier, is_locally_older, untiered_bytes
 from odradek.core.maintenance.retention import log_emptied
 from odradek.core.replica.leader import Leader
-from odradek.core.types import MS, Instant, Now, Offset
+from odradek.core.replica.throttle import Throttle
+from odradek.core.types import MS, Instant, Now, Offset, TopicPartition
 
 if TYPE_CHECKING:
-    from odradek.core.features.tiering.service import Tiering
+    from odradek.core.features.tiering.backlog import UploadBacklog
+
+
+class UploadServices(Protocol):
+    """What leaders and their uploads may use of the tiered storage of their node (`tiering/service.py`)."""
+
+    broker: TieringServices
+    rng: Random
+    calls: StoreCalls
+    pages: TierPages
+    proposals: TierProposals
+    receipts: Receipts
+    reconciler: Reconciler
+    backlog: UploadBacklog
+    throttle: Throttle
+    led: dict[TopicPartition, LedTier]
+
+    def traffic_of(self, log: Log) -> TierTraffic:
+        """The counters of a log's topic."""
+
+    def queue_upload(self, led: LedTier, now: Now, out: Out) -> None:
+        """Queue a partition for an upload slot."""
+
+    def release_upload_slot(self, now: Now, out: Out) -> None:
+        """Free the slot of an upload that has ended, and give it to the next partition in the queue."""
 
 
 class LedTier:
@@ -34,7 +68,7 @@ class LedTier:
         "traffic", "upload",
     )  # fmt: skip
 
-    def __init__(self, tiering: Tiering, leader: Leader) -> None:
+    def __init__(self, tiering: UploadServices, leader: Leader) -> None:
         self.tiering = tiering
         self.leader = leader
         self.log = leader.log

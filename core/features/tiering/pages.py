@@ -17,7 +17,7 @@ from typing import Any, Final, NamedTuple
 from odradek.core.base.machine import Out
 from odradek.core.events import DAMAGED
 from odradek.core.features.tiering import formats, manifest, names
-from odradek.core.features.tiering.downloads import ChunkDownload, DownloadQueue, Downloads, Range
+from odradek.core.features.tiering.downloads import ChunkDownload, DownloadQueue, Downloads, OnLoss, Range
 from odradek.core.features.tiering.formats import ChunkEntry, DamagedObject, ManifestEntry, SegmentIndex
 from odradek.core.features.tiering.manifest import Entries
 from odradek.core.log import producer_table
@@ -68,8 +68,9 @@ class TierPages:
 
     __slots__ = ("_downloads", "_kept", "_most", "bytes")
 
-    def __init__(self, queue: DownloadQueue, for_inspection: bool = False) -> None:
-        self._downloads = Downloads(queue, for_inspection)
+    def __init__(self, queue: DownloadQueue, on_loss: OnLoss | None) -> None:
+        self._downloads = Downloads(queue, on_loss)
+        for_inspection = on_loss is None
         self._most = queue.broker.limits.tier_memory_bytes // (INSPECTION_MEMORY_DIVISOR if for_inspection else 1)
         self._kept: dict[str, tuple[Any, int]] = {}
         """The content and estimated memory of each object, by name, least recently used first."""

@@ -23,7 +23,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from functools import partial
 from random import Random
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple, Protocol
 
 from odradek.core.base.machine import Out
 from odradek.core.base.work import Sweep
@@ -48,9 +48,6 @@ from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, Now, Offset, TopicPartition
 from odradek.core.wire.tiers import KEEP_LOCAL
 
-if TYPE_CHECKING:
-    from odradek.core.features.tiering.leader import LedTier
-
 SILENCE_MS_MAX: Final = 3000
 WAIT_MS_MAX: Final = 30_000
 """Elected replicas stop waiting for an inventory after this time, or when no listing succeeds for `SILENCE_MS_MAX`."""
@@ -74,6 +71,13 @@ class Timeline(NamedTuple):
     incarnation: bytes
 
 
+class UploadingLeader(Protocol):
+    """The leader of a tiered partition, which uploads nothing before the partition is settled."""
+
+    def visit(self, now: Now, out: Out) -> None:
+        """Begin the upload or the deletion that is due."""
+
+
 class Reconciler:
     """The inventory of one broker, and the reconciliations of the replicas that are elected on it."""
 
@@ -84,7 +88,7 @@ class Reconciler:
         receipts: Receipts,
         proposals: TierProposals,
         checks: BucketChecks,
-        led: Mapping[TopicPartition, LedTier],
+        led: Mapping[TopicPartition, UploadingLeader],
         rng: Random,
     ) -> None:
         self._broker = broker

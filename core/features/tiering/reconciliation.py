@@ -107,8 +107,8 @@ class Reconciliation:
         self._own_path = names.folder_of(image.incarnation, self.partition, folder.generation)
         self._cuts = election.keeps_log or folder.path != self._own_path
         self._listing = Listing(broker, calls, NameRange(folder.path), self._take_page, self._listed)
-        self._pages = TierPages(DownloadQueue(broker, calls, broker.limits.tier_downloads), for_inspection=True)
-        self._probes = Downloads(DownloadQueue(broker, calls, 1), for_inspection=True)
+        self._pages = TierPages(DownloadQueue(broker, calls, broker.limits.tier_downloads), on_loss=None)
+        self._probes = Downloads(DownloadQueue(broker, calls, 1), on_loss=None)
         self._candidates: list[ListedManifest] = []
         """The manifests that remain to be examined. The last one is being examined."""
         self._probed_until: Offset = 0

@@ -16,7 +16,7 @@ from odradek.core.base.machine import Out
 from odradek.core.base.traffic import TierTraffic
 from odradek.core.base.work import Sweep
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.tiering.bucket_health import UploadBacklog
+from odradek.core.features.tiering.backlog import UploadBacklog
 from odradek.core.features.tiering.cache import ChunkCache
 from odradek.core.features.tiering.cache_cleaner import CacheCleaner
 from odradek.core.features.tiering.describer import Describer
@@ -67,12 +67,12 @@ class Tiering:
         self.broker = broker
         self.rng = Random(broker.rng.getrandbits(64))
         self.calls: StoreCalls = StoreCalls(broker)
-        self.pages = TierPages(DownloadQueue(broker, self.calls, broker.limits.tier_downloads))
-        self.cache = ChunkCache(broker, self.calls)
+        self.checks = BucketChecks(broker, self.calls, self._is_settled, self.lead_if_waiting)
+        self.pages = TierPages(DownloadQueue(broker, self.calls, broker.limits.tier_downloads), self.checks.read_failed)
+        self.cache = ChunkCache(broker, self.calls, self.checks.read_failed)
         self._cache_cleaner = CacheCleaner(broker, self.cache, self.pages)
         self.led: dict[TopicPartition, LedTier] = {}
         """The state of uploads and retention for each tiered partition that this broker leads."""
-        self.checks = BucketChecks(broker, self.calls)
         self.seeder = Seeder(broker, self.pages)
         self.reader = RemoteReader(broker, self.pages, self.cache, self.checks, self.seeder, self.traffic_of)
         self.proposals = TierProposals(broker)

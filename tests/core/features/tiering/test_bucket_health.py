@@ -4,7 +4,7 @@ from random import Random
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.features.tiering import bucket_health
+from odradek.core.features.tiering import backlog, bucket_health
 from odradek.core.features.tiering.key import TIERING
 from tests.support.bucket_findings import reported_state
 from tests.support.described import DESCRIBING
@@ -16,7 +16,7 @@ def state(lab):
 
 
 def lines(lab):
-    texts = (bucket_health.FAILS, bucket_health.WORKS, bucket_health.BEHIND, bucket_health.CAUGHT_UP)
+    texts = (bucket_health.FAILS, bucket_health.WORKS, backlog.BEHIND, backlog.CAUGHT_UP)
     return [note.text for note in lab.notes if note.text in texts]
 
 
@@ -51,4 +51,4 @@ def test_uploads_that_take_long_are_behind_until_they_are_done():
     lab.hold = lambda effect: False
     lab.release()
     lab.sleep(5000)
-    assert (state(lab).behind_ms, lines(lab)) == (None, [bucket_health.BEHIND, bucket_health.CAUGHT_UP])
+    assert (state(lab).behind_ms, lines(lab)) == (None, [backlog.BEHIND, backlog.CAUGHT_UP])
