@@ -1,8 +1,9 @@
 """This module finds the durations of the core, and shortens them for the time of one run.
 
 A *duration* is a constant of a module in `core/` that is an integer with `MS` or `NS` in its name, or a `BACKOFF`,
-whose longest pause counts. Its name is its path below `core`, such as "watchdog.disk.HUNG_MS". So a new constant needs
-no entry anywhere, and a production node pays nothing. A plan lists the shortened ones in `Plan.durations`.
+whose longest pause counts. Its name is its path below `core`, such as "watchdog.disk.HUNG_MS", without a `ROOM`. So a
+new constant needs no entry anywhere, and a production node pays nothing. A plan lists the shortened ones in
+`Plan.durations`.
 
 `shortened` assigns the constant, in its own module and in each module that imports it. So code must read a duration
 when it needs it, and not while its module is imported. A checker may do the same. If it has a number of its own from
@@ -30,6 +31,9 @@ CHECK: Final = "watchdog.watchdog.CHECK_MS_MIN"
 NAME: Final = re.compile(r"\b(?:[A-Z0-9_]+(?<!_PER)_(?:MS|NS)(?:_[A-Z0-9_]+)?|[A-Z0-9_]*BACKOFF)\b")
 DEFINITION: Final = re.compile(rf"\n({NAME.pattern})(?::[^=\n]+)? = ")
 IMPORT: Final = re.compile(r"\nfrom odradek\.core\.([\w.]+) import (\([^)]*\)|.*)")
+ROOM: Final = re.compile(r"^(log|features\.groups|features\.tiering)\.(?!classic\.)\w+(?=\.)")
+"""The folders into which three large packages are divided. They are no part of a duration's name, so a module can move
+between them, and stored plans and the draws of seeds stay the same."""
 
 
 class Duration(NamedTuple):
@@ -63,6 +67,11 @@ def read_sources() -> Iterator[tuple[str, str]]:
             yield module.removesuffix(".__init__"), file.read_text(encoding="utf-8")
 
 
+def duration_name(module: str, constant: str) -> str:
+    """Return the name that plans use for a constant of a module of the core."""
+    return ROOM.sub(r"\1", module.removeprefix(CORE)) + "." + constant
+
+
 @cache
 def all_durations() -> dict[str, Duration]:
     """Return the durations by name, in alphabetical order. This imports each module that defines one."""
@@ -73,12 +82,14 @@ def all_durations() -> dict[str, Duration]:
             value = getattr(import_module(module), constant)
             if isinstance(value, int | ExponentialBackoff):
                 units_per_ms = MS if "NS" in constant.split("_") else 1
-                found[f"{module.removeprefix(CORE)}.{constant}"] = Duration(value, units_per_ms, [module])
+                name = duration_name(module, constant)
+                assert name not in found, f"two rooms have the duration {name}"
+                found[name] = Duration(value, units_per_ms, [module])
     for module, source in sources.items():
         for origin, imported in IMPORT.findall(source):
             for constant in NAME.findall(imported):
-                if f"{origin}.{constant}" in found:
-                    found[f"{origin}.{constant}"].holders.append(module)
+                if (name := duration_name(origin, constant)) in found:
+                    found[name].holders.append(module)
     return dict(sorted(found.items()))
 
 

@@ -13,7 +13,16 @@ from odradek.core.replica import throttle
 from odradek.core.types import MS
 from odradek.core.watchdog import disk, watchdog
 from odradek.io.broker.compiled import MODULES
-from odradek.sim.world.durations import CORE, NAME, all_durations, in_force, read_sources, scaled_like, shortened
+from odradek.sim.world.durations import (
+    CORE,
+    NAME,
+    all_durations,
+    duration_name,
+    in_force,
+    read_sources,
+    scaled_like,
+    shortened,
+)
 
 HUNG = "watchdog.disk.HUNG_MS"
 LITERAL_MS_MIN = 200
@@ -82,6 +91,21 @@ def test_a_shortened_duration_reaches_each_module_that_uses_it():
         assert throttle.DEBT_NS == 900 * MS
         assert upload.BACKOFF.pause_ms(20) == 300
         assert RaftConfig().update_voter_ms == 400
+
+
+@pytest.mark.parametrize(
+    ("module", "name"),
+    [
+        ("log.commit.watermarks", "log.watermarks"),
+        ("features.tiering.evidence.evidence", "features.tiering.evidence"),
+        ("features.tiering.service", "features.tiering.service"),
+        ("features.groups.modern.streams.creation", "features.groups.streams.creation"),
+        ("features.groups.classic.rebalance", "features.groups.classic.rebalance"),
+        ("requests.fetch.tail", "requests.fetch.tail"),
+    ],
+)
+def test_a_duration_has_the_name_that_stored_plans_use_in_whichever_room_it_is(module, name):
+    assert duration_name(CORE + module, "SOME_MS") == f"{name}.SOME_MS"
 
 
 def test_no_shortened_duration_outlasts_its_block_even_after_an_error():
@@ -156,7 +180,7 @@ def test_no_module_copies_a_duration_while_it_is_imported():
         constant = name.rpartition(".")[2]
         for holder in duration.holders if not name.startswith("config.") and duration.production_ms < 10**12 else ():
             for statement in trees()[holder].body:
-                if f"{holder.removeprefix(CORE)}.{assigned_name(statement)}" not in all_durations():
+                if duration_name(holder, assigned_name(statement) or "") not in all_durations():
                     reads = [node for node in evaluated_at_import(statement) if getattr(node, "id", "") == constant]
                     copies += [f"{holder}:{node.lineno}" for node in reads if isinstance(node.ctx, ast.Load)]
 
@@ -168,7 +192,7 @@ def test_no_module_imports_a_duration_under_another_name_or_at_second_hand():
         for node in (node for node in tree.body if isinstance(node, ast.ImportFrom)):
             for alias in (alias for alias in node.names if NAME.fullmatch(alias.name)):
                 if node.module.startswith(CORE) and isinstance(getattr(import_module(node.module), alias.name), int):
-                    assert f"{node.module.removeprefix(CORE)}.{alias.name}" in all_durations(), name
+                    assert duration_name(node.module, alias.name) in all_durations(), name
                     assert alias.asname is None, name
 
 
