@@ -35,10 +35,10 @@ from odradek.core.kernel.lifecycle import Life, Stage
 from odradek.core.kernel.machine_settings import bounded_by
 from odradek.core.limits import Limits
 from odradek.core.log import facts as log_facts
-from odradek.core.log.rounds import FileSynced
+from odradek.core.log.files.tokens import Appended, Copied, ProducersRead
+from odradek.core.log.journal.rounds import FileSynced
+from odradek.core.log.partition.tier import CACHE
 from odradek.core.log.store import Store
-from odradek.core.log.tier import CACHE
-from odradek.core.log.tokens import Appended, Copied, ProducersRead
 from odradek.core.maintenance.scrub import SCRUB_FILE
 from odradek.core.metadata.metadata_log import FACTS, METADATA_LOG, TOKENS, is_metadata
 from odradek.core.quorum.identity import Identity

@@ -245,7 +245,7 @@ def add_traces_options(command: Parser) -> None:
 
 def add_mutate_options(command: Parser) -> None:
     command.add_argument(
-        "places", nargs="+", metavar="PLACE", help="core, or a part such as log or log/index.py[:LINE]"
+        "places", nargs="+", metavar="PLACE", help="core, or a part such as log or log/segments/index.py[:LINE]"
     )
     command.add_argument(
         "--seeds", type=span, required=True, metavar="A..B", help="the runs; A also selects the sample"

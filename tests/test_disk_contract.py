@@ -20,7 +20,7 @@ from hypothesis import strategies as st
 from odradek.core.effects import Append, Effect, HardLink, List, Read, Remove, Replace, Sync, Truncate
 from odradek.core.errors import Broken
 from odradek.core.events import Done, Event, Failed
-from odradek.core.log.journal import journal_file
+from odradek.core.log.journal.journal import journal_file
 from odradek.io.base.system import system
 from odradek.io.broker.disk import Disk
 from odradek.sim.world import World

@@ -382,7 +382,7 @@ BAD = {
     imports_from_the_root: ["import core.types", "from core import types", "from io.disk import Disk"],
 }
 GOOD = {
-    dangling_references: ["# `log.log.Log.append`", "# `core/node.py`", "# `retention.ms`"],
+    dangling_references: ["# `log.partition.log.Log.append`", "# `core/node.py`", "# `retention.ms`"],
     banned_imports: [
         "from random import Random",
         "from uuid import UUID",
@@ -412,7 +412,7 @@ def test_every_rule_is_shown_to_bite():
 def test_a_node_reads_the_batches_of_clients_only_in_slices():
     """`records()` reads a whole batch in one step, and a small batch of a client can unpack to millions of headers."""
     own_batches = {"coordinator/checkpoint.py", "coordinator/loader.py", "metadata/tail.py", "raft/control.py"}
-    markers = {"log/producer_txns.py"}  # A marker is never compressed, and its size is bounded.
+    markers = {"log/producers/producer_txns.py"}  # A marker is never compressed, and its size is bounded.
     users = {
         source.path.relative_to(ROOT / "core").as_posix()
         for source in sources("core")

@@ -13,7 +13,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from odradek.core.cluster.ports import ClusterServices
-from odradek.core.log.log import Log
+from odradek.core.log.partition.log import Log
 from odradek.core.log.store import log_name
 from odradek.core.quorum.image import NO_LEADER
 from odradek.core.quorum.log_ends import REPORTED_EPOCHS_MAX, REPORTED_LOGS_MAX

@@ -5,7 +5,7 @@ from typing import Any, Protocol
 from odradek.core.base.machine import Out
 from odradek.core.cluster.links import Links, Requester
 from odradek.core.connections.session import Backlog
-from odradek.core.log.log import Log
+from odradek.core.log.partition.log import Log
 from odradek.core.quorum.controller import Controller
 from odradek.core.quorum.image import Image
 from odradek.core.quorum.ports import CommittedMetadata, ImageServices

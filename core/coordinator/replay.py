@@ -14,7 +14,7 @@ from typing import Final, Protocol
 from odradek.core.base.machine import Out
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.log.log import Log, Probe
+from odradek.core.log.partition.log import Log, Probe
 from odradek.core.records.batch import Header, check_crc, scan
 from odradek.core.services import DiskServices
 from odradek.core.types import MS, Now, Offset

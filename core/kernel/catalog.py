@@ -22,7 +22,7 @@ from odradek.core.kernel.discards import Discards
 from odradek.core.kernel.features import ReplicaHooks, RoleChange
 from odradek.core.kernel.machine_settings import log_config, replica_config
 from odradek.core.log.config import Durability, LogConfig
-from odradek.core.log.log import Log
+from odradek.core.log.partition.log import Log
 from odradek.core.log.store import log_name, partition_of
 from odradek.core.metadata.metadata_log import METADATA_LOG, known_topics
 from odradek.core.quorum import level

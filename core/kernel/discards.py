@@ -3,7 +3,7 @@
 | the log's partition | what happens |
 |---|---|
 | belongs to a deleted topic that can be restored | the log stays open, until the metadata erases the topic |
-| has moved, and no other copy is known (`log/gate.py`) | the log stays open, until one is known |
+| has moved, and no other copy is known (`log/partition/gate.py`) | the log stays open, until one is known |
 | has moved, or belongs to any other deleted topic | its files go to the trash folder, unless the topic is erased |
 | is missing, and nothing shows that it was deleted | the log stays open, until an operator decides |
 
@@ -20,10 +20,10 @@ from typing import Final
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import REPLICA_REMOVED
 from odradek.core.kernel.broker import Broker
-from odradek.core.log.log import Log
-from odradek.core.log.losses import LOSSES_FILE
+from odradek.core.log.files.losses import LOSSES_FILE
+from odradek.core.log.files.trash_names import TRASH_FOLDERS, Reason
+from odradek.core.log.partition.log import Log
 from odradek.core.log.store import log_name, partition_of
-from odradek.core.log.trash_names import TRASH_FOLDERS, Reason
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.quorum.image import Image
 from odradek.core.quorum.records import EraseTopicRecord, Metadata, RemoveTopicRecord

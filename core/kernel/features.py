@@ -19,9 +19,9 @@ from odradek.core.configs import TopicConfig
 from odradek.core.connections.session import Call
 from odradek.core.events import ObjectDone, ObjectFailed, SchemaLookedUp
 from odradek.core.kernel.broker import Broker
-from odradek.core.log.log import Log
-from odradek.core.log.lookup import RecordSearch
-from odradek.core.log.tier import Tier
+from odradek.core.log.partition.log import Log
+from odradek.core.log.partition.lookup import RecordSearch
+from odradek.core.log.partition.tier import Tier
 from odradek.core.quorum.image import Image, PartitionImage
 from odradek.core.quorum.records import Metadata
 from odradek.core.records.validate import Accepted

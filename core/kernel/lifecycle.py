@@ -29,8 +29,8 @@ from odradek.core.kernel.broker import Broker
 from odradek.core.kernel.catalog import Catalog
 from odradek.core.kernel.machine_settings import first_voters, metadata_log_config, own_voter
 from odradek.core.log import facts as log_facts
-from odradek.core.log.losses import LOSSES_FILE
-from odradek.core.log.trash_names import TOPICS_FILE
+from odradek.core.log.files.losses import LOSSES_FILE
+from odradek.core.log.files.trash_names import TOPICS_FILE
 from odradek.core.maintenance.retention import Retention
 from odradek.core.maintenance.scrub import Scrub
 from odradek.core.metadata.admission import NodeAdmission

@@ -17,17 +17,15 @@ from typing import Any, Final, NamedTuple
 from odradek.core.base.machine import Out
 from odradek.core.effects import Append, Effect, List, Read, Remove, Replace, Sync, Truncate
 from odradek.core.limits import Limits
-from odradek.core.log.boot import Fault, Unrecoverable, Values
-from odradek.core.log.commit import Committer, files_of
+from odradek.core.log.commit.commit import Committer, files_of
+from odradek.core.log.commit.fullness import RESERVE
+from odradek.core.log.commit.watermarks import WatermarksStored
 from odradek.core.log.config import NEVER, Durability, LogConfig
-from odradek.core.log.directory import Directory
 from odradek.core.log.facts import DirectoryOpened, DirectoryReady, LogOpened
-from odradek.core.log.fullness import RESERVE
-from odradek.core.log.log import Log
-from odradek.core.log.marker import MARKER, open_marker
-from odradek.core.log.recovery import open_directory, open_log
-from odradek.core.log.replay import Pictures
-from odradek.core.log.rounds import (
+from odradek.core.log.files.boot import Fault, Unrecoverable, Values
+from odradek.core.log.files.marker import MARKER, open_marker
+from odradek.core.log.files.tokens import Appended, Dropped, IndexingRead, ProducersRead, Removed, Rolled, Stored
+from odradek.core.log.journal.rounds import (
     FileSynced,
     FlushedBehind,
     FrameSynced,
@@ -36,8 +34,10 @@ from odradek.core.log.rounds import (
     ReserveTaken,
     Vouched,
 )
-from odradek.core.log.tokens import Appended, Dropped, IndexingRead, ProducersRead, Removed, Rolled, Stored
-from odradek.core.log.watermarks import WatermarksStored
+from odradek.core.log.partition.log import Log
+from odradek.core.log.recovery.directory import Directory
+from odradek.core.log.recovery.recovery import open_directory, open_log
+from odradek.core.log.recovery.replay import Pictures
 from odradek.core.types import FileName, Instant, Now, TopicPartition
 
 

@@ -1,6 +1,6 @@
 """Periodic checks apply retention by time and by size to every log, and expire idle producers.
 
-This module only schedules the checks.  The rules for what a log keeps are in `log.retention`.
+This module only schedules the checks.  The rules for what a log keeps are in `log.partition.retention`.
 
 Invariant: nothing above the high watermark is removed (KAFKA-5634).
 """

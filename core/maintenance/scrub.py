@@ -1,7 +1,7 @@
 """The scrub reads every replica's log in the background, to find damage before a second replica is damaged too.
 
 One pass over all logs runs in each `log.scrub.interval.ms`.  Its reads are paced, and its position is saved in a file,
-so that a restart continues the pass.  The bytes are checked by `log.checked`, and a quarantined log is copied again by
+so that a restart continues the pass.  The bytes are checked by `log.partition.checked`, and a quarantined log is copied again by
 `replica`.
 
 Invariant: a pass checks every record that was in a log when the pass began and is still there, across restarts too.  At
@@ -17,9 +17,9 @@ from crc32c import crc32c
 from odradek.core.base.machine import Out
 from odradek.core.effects import Read, Replace
 from odradek.core.limits import KIB, MIB
-from odradek.core.log import checked
-from odradek.core.log.log import Log, Probe, Slice, Unchecked
-from odradek.core.log.tokens import Stored
+from odradek.core.log.files.tokens import Stored
+from odradek.core.log.partition import checked
+from odradek.core.log.partition.log import Log, Probe, Slice, Unchecked
 from odradek.core.replica.ports import ReplicaServices
 from odradek.core.types import MS, FileName, Instant, Now, Offset, WallMs
 

@@ -14,8 +14,8 @@ from odradek.core.base.machine import Out
 from odradek.core.base.observations import Observed
 from odradek.core.effects import Read
 from odradek.core.errors import Refused
-from odradek.core.log import checked
-from odradek.core.log.log import Log, Probe, Slice, Unchecked
+from odradek.core.log.partition import checked
+from odradek.core.log.partition.log import Log, Probe, Slice, Unchecked
 from odradek.core.metadata.snapshots import Snapshots
 from odradek.core.metadata.tail import Tail, read
 from odradek.core.raft.ports import SnapshotId

@@ -18,7 +18,7 @@ from odradek.core.base.machine import Out
 from odradek.core.coordinator.replay import Replay
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.log.log import Log
+from odradek.core.log.partition.log import Log
 from odradek.core.metadata.snapshots import SnapshotContent, decode, file_of, snapshot_in
 from odradek.core.metadata.tail import TailBatch, read
 from odradek.core.raft.ballot import ELECTION_FILE, VoteState, decode_election

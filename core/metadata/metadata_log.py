@@ -25,7 +25,7 @@ from odradek.core.cluster.advice import Advice
 from odradek.core.cluster.links import RequestFailure
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.log.log import Log
+from odradek.core.log.partition.log import Log
 from odradek.core.log.store import log_name
 from odradek.core.metadata.address_probes import AddressProbes
 from odradek.core.metadata.addresses import address_of

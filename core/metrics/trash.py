@@ -2,7 +2,7 @@
 
 from typing import NamedTuple
 
-from odradek.core.log.trash_names import Reason
+from odradek.core.log.files.trash_names import Reason
 from odradek.core.metrics.metric import Kind, Metric, Source, Table
 
 

@@ -31,9 +31,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import product
 from typing import NamedTuple
 
-from odradek.core.log.epochs import AFTER_ALL_OFFSETS
-from odradek.core.log.inventory import revision_of
-from odradek.core.log.segment import log_file
+from odradek.core.log.files.inventory import revision_of
+from odradek.core.log.segments.epochs import AFTER_ALL_OFFSETS
+from odradek.core.log.segments.segment import log_file
 from odradek.core.offline import lost_markers
 from odradek.core.offline.other_replicas import OtherReplica, ReplicaBatch, ReplicaReader
 from odradek.core.offline.salvage import DamagedRange, IntactBatch, claimed_batches

@@ -8,8 +8,8 @@ or end as the next one of its producer does.
 from itertools import product
 from typing import NamedTuple
 
-from odradek.core.log.producer_txns import MARKER_BYTES_MAX, TxnMarker, marker_batch, read_marker
-from odradek.core.log.producers import Producers
+from odradek.core.log.producers.producer_txns import MARKER_BYTES_MAX, TxnMarker, marker_batch, read_marker
+from odradek.core.log.producers.producers import Producers
 from odradek.core.offline.salvage import DamagedRange, claimed_batches
 from odradek.core.records.batch import ATTRIBUTES_AT, Header, parse
 from odradek.core.types import Offset

@@ -9,9 +9,9 @@ from typing import NamedTuple
 
 from odradek.core.base.offset_ranges import OffsetInterval
 from odradek.core.limits import MIB
-from odradek.core.log.producer_txns import read_marker
-from odradek.core.log.producers import Producers
-from odradek.core.log.tier import Tier
+from odradek.core.log.partition.tier import Tier
+from odradek.core.log.producers.producer_txns import read_marker
+from odradek.core.log.producers.producers import Producers
 from odradek.core.offline.completion import CopiedBatch, LogPart, LostOffsets
 from odradek.core.offline.lost_markers import Ending, endings
 from odradek.core.offline.other_replicas import ReplicaBatch

@@ -10,8 +10,8 @@ from collections.abc import Iterator
 from odradek.core.base.machine import Out
 from odradek.core.effects import Note
 from odradek.core.limits import MIB
-from odradek.core.log import checked
-from odradek.core.log.log import Log, Slice, Unchecked
+from odradek.core.log.partition import checked
+from odradek.core.log.partition.log import Log, Slice, Unchecked
 from odradek.core.log.store import Store
 from odradek.core.offline.ports import OfflineDisk, disk_fault
 from odradek.core.types import Now

@@ -18,17 +18,18 @@ from odradek.core.base.machine import Out
 from odradek.core.base.offset_ranges import between, union, widened
 from odradek.core.configs import BrokerConfig
 from odradek.core.errors import Unusable
-from odradek.core.log import journal, state
-from odradek.core.log.commit import Committer
+from odradek.core.log.commit.commit import Committer
 from odradek.core.log.config import LogConfig
-from odradek.core.log.directory import Directory
-from odradek.core.log.epochs import EPOCH_MAX
-from odradek.core.log.gap_files import GAPS_MAX, gap_file
-from odradek.core.log.log import Log
-from odradek.core.log.producers import MAY_SKIP
-from odradek.core.log.recovery import open_log
+from odradek.core.log.files.gap_files import GAPS_MAX, gap_file
+from odradek.core.log.journal import journal
+from odradek.core.log.partition import state
+from odradek.core.log.partition.log import Log
+from odradek.core.log.partition.tier import Tier
+from odradek.core.log.producers.producers import MAY_SKIP
+from odradek.core.log.recovery.directory import Directory
+from odradek.core.log.recovery.recovery import open_log
+from odradek.core.log.segments.epochs import EPOCH_MAX
 from odradek.core.log.store import partition_of
-from odradek.core.log.tier import Tier
 from odradek.core.metadata import snapshots
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.offline.completion import Completion, DamagedLog, LogPart, purged_end_of

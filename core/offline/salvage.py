@@ -10,11 +10,11 @@ from typing import NamedTuple, Protocol
 from crc32c import crc32c
 
 from odradek.core.limits import MIB
-from odradek.core.log.epochs import AFTER_ALL_OFFSETS
-from odradek.core.log.inventory import base_of, revision_of
-from odradek.core.log.outdated_copies import MAY_BEGIN_BATCH
-from odradek.core.log.segment import log_file
-from odradek.core.log.write_back import BLOCK_BYTES
+from odradek.core.log.files.inventory import base_of, revision_of
+from odradek.core.log.recovery.outdated_copies import MAY_BEGIN_BATCH
+from odradek.core.log.recovery.write_back import BLOCK_BYTES
+from odradek.core.log.segments.epochs import AFTER_ALL_OFFSETS
+from odradek.core.log.segments.segment import log_file
 from odradek.core.offline.ports import disk_fault
 from odradek.core.records.batch import ATTRIBUTES_AT, HEADER_BYTES, LENGTH_MIN, MAGIC, Header, parse
 from odradek.core.types import FileName, Offset

@@ -11,9 +11,9 @@ from odradek.core.effects import List
 from odradek.core.errors import Refused, Unusable
 from odradek.core.limits import Limits
 from odradek.core.log.config import LogConfig
-from odradek.core.log.epochs import EPOCH_MAX
-from odradek.core.log.inventory import Inventory
-from odradek.core.log.log import Log
+from odradek.core.log.files.inventory import Inventory
+from odradek.core.log.partition.log import Log
+from odradek.core.log.segments.epochs import EPOCH_MAX
 from odradek.core.log.store import Store
 from odradek.core.metadata import snapshots, tail
 from odradek.core.metadata.loading import impossible_epoch

@@ -11,7 +11,7 @@ from operator import attrgetter
 from typing import Any, NamedTuple
 
 from odradek.core.config.tiering import ENABLE
-from odradek.core.log.tier import Tier
+from odradek.core.log.partition.tier import Tier
 from odradek.core.quorum import level
 from odradek.core.quorum import records as r
 from odradek.core.quorum.era import Era, EraRecord, era_in, era_record

@@ -117,7 +117,7 @@ LISTENER_CONNECTIONS: Final = 8
 """The level that allows a dynamic `max.connections` for one listener."""
 
 GATE: Final = 8
-"""The level that allows the evidence for the gate (`log/gate.py`): its metadata record, and the marked batches and the
+"""The level that allows the evidence for the gate (`log/partition/gate.py`): its metadata record, and the marked batches and the
 files with which a repair announces a gap. Below it, a reassignment waits for no evidence."""
 
 OFFSET_TOPIC_IDS: Final = 8

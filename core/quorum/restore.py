@@ -16,7 +16,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.log.tier import Tier
+from odradek.core.log.partition.tier import Tier
 from odradek.core.quorum import topics
 from odradek.core.quorum.image import NO_LEADER, DeletedTopic, PartitionImage
 from odradek.core.quorum.log_ends import LogEnd

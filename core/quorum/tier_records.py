@@ -2,7 +2,7 @@
 
 from typing import Any, Final
 
-from odradek.core.log.tier import Tier
+from odradek.core.log.partition.tier import Tier
 from odradek.core.types import TopicPartition
 from odradek.core.wire.schema import int32, int64, record, string, uuid
 

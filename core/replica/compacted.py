@@ -14,9 +14,9 @@ Invariant: only a batch with the right CRC is trusted; the log rejects the other
 from typing import Final
 
 from odradek.core.errors import Refused
-from odradek.core.log.log import Log
-from odradek.core.log.producer_txns import read_marker
-from odradek.core.log.state import NO_COPY, CompactedCopy
+from odradek.core.log.partition.log import Log
+from odradek.core.log.partition.state import NO_COPY, CompactedCopy
+from odradek.core.log.producers.producer_txns import read_marker
 from odradek.core.records import compress, thin
 from odradek.core.records.batch import HEADER_BYTES, check_crc, parse, scan
 from odradek.core.types import Offset

@@ -16,9 +16,9 @@ from odradek.core.base.machine import FileReader, Out
 from odradek.core.base.notes import REPLICA_COPIED_AGAIN, REPLICA_CUT, REPLICA_FETCH_REFUSED, REPLICA_MISSED_TOMBSTONES
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.log import gate
-from odradek.core.log.log import Log, Probe
-from odradek.core.log.tier import continues
+from odradek.core.log.partition import gate
+from odradek.core.log.partition.log import Log, Probe
+from odradek.core.log.partition.tier import continues
 from odradek.core.records import thin
 from odradek.core.records.batch import HEADER_BYTES, parse
 from odradek.core.replica import compacted

@@ -9,7 +9,7 @@ Invariant: a label changes no state and no effect.
 from typing import Any, Final, NamedTuple
 
 from odradek.core.base.machine import Out
-from odradek.core.log.log import Log
+from odradek.core.log.partition.log import Log
 from odradek.core.types import Offset
 
 SEND_FETCH: Final = "SendFetch"

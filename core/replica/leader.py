@@ -18,8 +18,8 @@ from odradek.core.base.notes import ISR_CHANGE_REFUSED, ISR_CHANGE_REQUESTED
 from odradek.core.base.observations import Observed
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.config import SYNC
-from odradek.core.log.log import Log
-from odradek.core.log.tier import is_out_of_reach
+from odradek.core.log.partition.log import Log
+from odradek.core.log.partition.tier import is_out_of_reach
 from odradek.core.records.batch import parse
 from odradek.core.records.build import Record, build
 from odradek.core.replica.context import ReplicaContext

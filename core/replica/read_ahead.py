@@ -1,6 +1,6 @@
 """This module checks the CRCs of the records that a reader will fetch next, while it is busy with its last response.
 
-Stored bytes must be checked before they are sent (`log.checked`). For readers of large slices, doing that in advance
+Stored bytes must be checked before they are sent (`log.partition.checked`). For readers of large slices, doing that in advance
 saves the next fetch the wait.
 
 Invariant: reading ahead never decides what is sent. One read is in flight, and other requests are served between two
@@ -13,8 +13,8 @@ from typing import Final, NamedTuple
 
 from odradek.core.base.machine import Out
 from odradek.core.effects import Read
-from odradek.core.log import checked
-from odradek.core.log.log import Log, Unchecked
+from odradek.core.log.partition import checked
+from odradek.core.log.partition.log import Log, Unchecked
 from odradek.core.services import DiskServices
 from odradek.core.types import MS, Instant, Now, Offset
 

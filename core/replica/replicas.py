@@ -14,7 +14,7 @@ from typing import Final, Protocol
 
 from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode
-from odradek.core.log.log import Log
+from odradek.core.log.partition.log import Log
 from odradek.core.replica.context import ReplicaContext
 from odradek.core.replica.fetcher import FetchLink, NodeLink
 from odradek.core.replica.follower import Follower, Reads

@@ -9,7 +9,7 @@ from typing import Protocol
 
 from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.log.log import Log
+from odradek.core.log.partition.log import Log
 from odradek.core.types import NO_EPOCH, Offset, TopicPartition
 
 

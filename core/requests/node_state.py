@@ -23,7 +23,7 @@ from odradek.core.config.address import Address
 from odradek.core.config.node import CONTROLLER_ROLE
 from odradek.core.connections.session import Call, Session
 from odradek.core.kernel.broker import Broker
-from odradek.core.log.losses import Loss, LossList
+from odradek.core.log.files.losses import Loss, LossList
 from odradek.core.quorum.defaults import violations_in_force
 from odradek.core.quorum.image import BROKER_RESOURCE, NO_LEADER
 from odradek.core.quorum.names import INTERNAL_TOPICS

@@ -1,7 +1,7 @@
 """This module handles ListOffsets and OffsetForLeaderEpoch, which return the ends of logs and the offsets for
 timestamps and epochs.
 
-The start and the end of a log are known in memory.  A lookup by time reads files or the object store (`log.lookup`), so
+The start and the end of a log are known in memory.  A lookup by time reads files or the object store (`log.partition.lookup`), so
 ListOffsets runs as a task that can wait for reads and span several turns.
 
 Invariant: no offset above the high watermark is returned, and no end below one that an earlier leader returned
@@ -18,9 +18,9 @@ from odradek.core.connections.session import Call
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.kernel.broker import Broker, Handler
-from odradek.core.log.log import Log, Probe
-from odradek.core.log.lookup import CandidateBatch, RecordSearch
-from odradek.core.log.tier import Awaited
+from odradek.core.log.partition.log import Log, Probe
+from odradek.core.log.partition.lookup import CandidateBatch, RecordSearch
+from odradek.core.log.partition.tier import Awaited
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.view import check
 from odradek.core.requests.committing import COMMIT_WAIT_MS, MARKER_WAIT_MS, after_markers, when_committed

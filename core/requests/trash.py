@@ -12,8 +12,8 @@ from odradek.core.cluster.log_reports import describe_log
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Broker
+from odradek.core.log.files.trash_names import SET_ASIDE_FOLDER
 from odradek.core.log.store import partition_of
-from odradek.core.log.trash_names import SET_ASIDE_FOLDER
 from odradek.core.quorum.image import DeletedTopic
 from odradek.core.quorum.records import EraseTopicRecord
 from odradek.core.quorum.restore import restore

@@ -17,7 +17,7 @@ from crc32c import crc32c
 
 from odradek.core.base.machine import Out
 from odradek.core.effects import Remove, Replace
-from odradek.core.log.trash_names import TOPICS_FILE
+from odradek.core.log.files.trash_names import TOPICS_FILE
 from odradek.core.trash.deletions import NOT_DELETED, Deletion
 from odradek.core.trash.ports import TrashServices
 from odradek.core.trash.tokens import EffectFailed, TopicsStored

@@ -17,10 +17,10 @@ from odradek.core.base.machine import Out
 from odradek.core.effects import Append, Read, Remove, Sync
 from odradek.core.errors import Refused
 from odradek.core.limits import MIB
-from odradek.core.log.log import Probe, Slice
-from odradek.core.log.losses import Loss
-from odradek.core.log.tokens import Dropped
-from odradek.core.log.trash_names import EntryOrigin, Reason
+from odradek.core.log.files.losses import Loss
+from odradek.core.log.files.tokens import Dropped
+from odradek.core.log.files.trash_names import EntryOrigin, Reason
+from odradek.core.log.partition.log import Probe, Slice
 from odradek.core.replica.follower import Follower
 from odradek.core.trash.entries import Entry
 from odradek.core.trash.ports import TrashServices

@@ -9,7 +9,7 @@ from typing import Final
 
 from odradek.core.base.machine import Out
 from odradek.core.effects import Release
-from odradek.core.log.commit import files_of
+from odradek.core.log.commit.commit import files_of
 from odradek.core.trash.ports import TrashServices
 from odradek.core.types import MS, Now
 

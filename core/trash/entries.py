@@ -5,8 +5,8 @@ from collections.abc import Mapping
 from types import MappingProxyType
 from typing import Final, NamedTuple
 
-from odradek.core.log.inventory import Inventory
-from odradek.core.log.trash_names import (
+from odradek.core.log.files.inventory import Inventory
+from odradek.core.log.files.trash_names import (
     DAMAGED_FOLDER,
     SET_ASIDE_FOLDER,
     TRASH_FOLDERS,

@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Final, Protocol
 
 from odradek.core.base.machine import Out
 from odradek.core.effects import Replace
-from odradek.core.log.losses import LOSSES_FILE, UNKNOWN_END, Loss, LossList, decode
-from odradek.core.log.trash_names import Reason
+from odradek.core.log.files.losses import LOSSES_FILE, UNKNOWN_END, Loss, LossList, decode
+from odradek.core.log.files.trash_names import Reason
 from odradek.core.replica.leader import Leader
 from odradek.core.trash.entries import Entry, entry_path
 from odradek.core.trash.ports import TrashServices

@@ -14,7 +14,7 @@ from odradek.core.base.machine import Out
 from odradek.core.base.work import Computation, Sliced
 from odradek.core.effects import Read, Replace
 from odradek.core.limits import KIB, MIB
-from odradek.core.log.journal_filter import FilteredJournal, salt_of, without_topics
+from odradek.core.log.journal.journal_filter import FilteredJournal, salt_of, without_topics
 from odradek.core.trash.entries import Entry, entry_path
 from odradek.core.trash.ports import TrashServices
 from odradek.core.trash.tokens import EffectFailed, OldJournalRead, OldJournalReplaced

@@ -2,9 +2,9 @@
 
 from typing import Final, NamedTuple
 
-from odradek.core.log.log import Probe, Slice
-from odradek.core.log.segment import log_file
-from odradek.core.log.trash_names import EntryOrigin
+from odradek.core.log.files.trash_names import EntryOrigin
+from odradek.core.log.partition.log import Probe, Slice
+from odradek.core.log.segments.segment import log_file
 from odradek.core.types import FileName, Offset
 
 

@@ -5,7 +5,7 @@ The node does not judge whether records are worth keeping. They enter in one of 
 * A log that no partition of the metadata owns stays open where it is (`keep_open`). Deleting or restoring a topic thus
   touches no file, and the commit journal goes on protecting its records.
 * The segments of a log that is emptied or removed get a second name in the trash folder (`keep_files`).
-* The end of a log is copied there before it is truncated (`cuts`, and `log.dropped_tails` at a start).
+* The end of a log is copied there before it is truncated (`cuts`, and `log.recovery.dropped_tails` at a start).
 
 The reason for an entry decides only how long it stays, and what is erased first when space is needed.
 
@@ -23,13 +23,13 @@ from odradek.core.configs import BrokerConfig
 from odradek.core.effects import HardLink, Remove, Sync
 from odradek.core.errors import Refused
 from odradek.core.limits import MIB
-from odradek.core.log.directory import Directory
-from odradek.core.log.log import Log
-from odradek.core.log.losses import LOSSES_FILE
-from odradek.core.log.tail_files import TAIL_FILE_NAME
-from odradek.core.log.tier import local_range
-from odradek.core.log.tokens import Dropped
-from odradek.core.log.trash_names import TOPICS_FILE, EntryOrigin, Reason
+from odradek.core.log.files.losses import LOSSES_FILE
+from odradek.core.log.files.tokens import Dropped
+from odradek.core.log.files.trash_names import TOPICS_FILE, EntryOrigin, Reason
+from odradek.core.log.partition.log import Log
+from odradek.core.log.partition.tier import local_range
+from odradek.core.log.recovery.directory import Directory
+from odradek.core.log.recovery.tail_files import TAIL_FILE_NAME
 from odradek.core.quorum.records import EraseTopicRecord
 from odradek.core.trash import tokens
 from odradek.core.trash.absent_topics import AbsentTopics

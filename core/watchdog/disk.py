@@ -19,7 +19,7 @@ from typing import Final, NamedTuple
 
 from odradek.core.base.machine import Out
 from odradek.core.events import DiskMeasured
-from odradek.core.log.log import Log
+from odradek.core.log.partition.log import Log
 from odradek.core.types import MS, Instant, Now, Offset
 from odradek.core.watchdog.ports import WatchdogServices
 

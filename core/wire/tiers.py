@@ -16,7 +16,7 @@ replicas, in favour of the leader's log. For any other partition it is OFFSET_OU
 @struct
 class TierProposal:
     """A partition leader's proposal for the partition's tiered storage state: which records are in the object store.
-    Its fields are those of `log.tier.Tier`.
+    Its fields are those of `log.partition.tier.Tier`.
 
     A `generation` of -1 starts tiered storage for the partition. `number` is the sequence number of the manifest, the
     object that lists the uploaded segments. If it follows the current number, the manifest is replaced; otherwise only

@@ -23,7 +23,7 @@ from odradek.core.connections.throttling import MEASURE
 from odradek.core.effects import Clean, Effect, Halt, Note, StopCleaning, Taken
 from odradek.core.events import AllDone, Event, Offered, Received, SpaceMeasured, Started, Stopping, Woke
 from odradek.core.limits import Limits
-from odradek.core.log.fullness import FULL
+from odradek.core.log.commit.fullness import FULL
 from odradek.core.types import MS, ConnId, Instant, Now, made
 from odradek.io.base.clock import now as look
 from odradek.io.base.system import page_cache_id, system

@@ -9,7 +9,7 @@ after a reboot.
 import contextlib
 import os
 
-from odradek.core.log.marker import FAILURE_MARKER, MARKER
+from odradek.core.log.files.marker import FAILURE_MARKER, MARKER
 from odradek.io.base.system import system
 
 

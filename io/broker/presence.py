@@ -12,8 +12,8 @@ from collections.abc import Iterable
 from itertools import islice
 from typing import Final, NamedTuple
 
-from odradek.core.log.inventory import FILE_NAME
-from odradek.core.log.journal import JOURNAL_NAME
+from odradek.core.log.files.inventory import FILE_NAME
+from odradek.core.log.journal.journal import JOURNAL_NAME
 from odradek.core.log.store import partition_of
 from odradek.core.types import FileName
 from odradek.io.broker.files import OpenFile

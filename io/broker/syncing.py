@@ -19,7 +19,7 @@ from time import monotonic_ns
 from typing import Any, NamedTuple
 
 from odradek.core.errors import Broken
-from odradek.core.log.journal import JOURNAL_NAME
+from odradek.core.log.journal.journal import JOURNAL_NAME
 from odradek.core.metrics.durations import Durations
 from odradek.core.types import FileName, Instant
 from odradek.io.base.private_files import FILE_MODE

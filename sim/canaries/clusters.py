@@ -19,7 +19,7 @@ import attrs
 
 from odradek.core.cluster import registration
 from odradek.core.cluster.log_reports import LogReports
-from odradek.core.log.epochs import Epochs
+from odradek.core.log.segments.epochs import Epochs
 from odradek.core.quorum import brokers, in_sync, partitions
 from odradek.core.raft import ballot, following, leading, voting
 from odradek.core.raft import leader as quorum_leader

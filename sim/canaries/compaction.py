@@ -5,8 +5,8 @@ from typing import Any, Final
 
 import attrs
 
-from odradek.core.log.log import Log
-from odradek.core.log.replay import LogPicture
+from odradek.core.log.partition.log import Log
+from odradek.core.log.recovery.replay import LogPicture
 from odradek.core.maintenance.compaction import choice
 from odradek.core.maintenance.compaction.copying import CleaningPass
 from odradek.core.records.batch import Header

@@ -128,14 +128,14 @@ OMISSION_CANARIES: Final = (
         "high watermarks are never stored",
         "CommitIsRemembered",
         _restarted,
-        _edit("log.log", "self.directory.watermarks.moved[self.name] = self", "pass"),
+        _edit("log.partition.log", "self.directory.watermarks.moved[self.name] = self", "pass"),
     ),
     _omission(
         "recall",
         "a restarted replica ignores its stored high watermark",
         "CommitIsRestored",
         _restarted,
-        _edit("log.watermarks", "log.committed = offset", "pass"),
+        _edit("log.commit.watermarks", "log.committed = offset", "pass"),
     ),
     _omission(
         "trash",

@@ -19,14 +19,18 @@ from odradek.core.features.groups import commits, expiry
 from odradek.core.features.groups.classic import joining, rebalance, syncing
 from odradek.core.features.groups.shard import Shard
 from odradek.core.features.groups.shard_context import SESSION, Timer
-from odradek.core.log import marker, producers, reader, recovery, retention, scanner, store
-from odradek.core.log.commit import Committer
-from odradek.core.log.epochs import Epochs
-from odradek.core.log.log import Log
-from odradek.core.log.marker import MARKER
-from odradek.core.log.producers import Producers
-from odradek.core.log.rounds import FileSynced, FlushedBehind, FrameSynced
-from odradek.core.log.scanner import Scanner
+from odradek.core.log import store
+from odradek.core.log.commit.commit import Committer
+from odradek.core.log.files import marker
+from odradek.core.log.files.marker import MARKER
+from odradek.core.log.journal.rounds import FileSynced, FlushedBehind, FrameSynced
+from odradek.core.log.partition import reader, retention
+from odradek.core.log.partition.log import Log
+from odradek.core.log.producers import producers
+from odradek.core.log.producers.producers import Producers
+from odradek.core.log.recovery import recovery, scanner
+from odradek.core.log.recovery.scanner import Scanner
+from odradek.core.log.segments.epochs import Epochs
 from odradek.core.log.store import Store
 from odradek.core.records import validate
 from odradek.sim.build import NEEDS_SOURCE, is_compiled

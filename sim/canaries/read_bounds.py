@@ -39,12 +39,12 @@ LOG: Final = "odradek.core.log."
 # fmt: off
 READ_BOUND_CANARIES: Final = (
     _canary("RB1", "an append outdates the stored index of the active segment", 1,
-            Edit(LOG + "index_files", "if is_same_file and is_within and", "if False and")),
+            Edit(LOG + "partition.index_files", "if is_same_file and is_within and", "if False and")),
     _canary("RB2", "a truncation replays the producers from the first batch", 3,
-            Edit(LOG + "rebuild", "snapshots = self.log.snapshots", "snapshots = ()")),
+            Edit(LOG + "partition.rebuild", "snapshots = self.log.snapshots", "snapshots = ()")),
     _canary("RB3", "a search by time begins at the start of the segment", 1,
-            Edit(LOG + "lookup", "index.before_time(self.target)", "index.entry(0)")),
+            Edit(LOG + "partition.lookup", "index.before_time(self.target)", "index.entry(0)")),
     _canary("RB4", "a start after a kill scans the whole log", 1,
-            Edit(LOG + "scanner", "start = self.picture.start\n", "start, known = self.picture.start, None\n")),
+            Edit(LOG + "recovery.scanner", "start = self.picture.start\n", "start, known = self.picture.start, None\n")),
 )
 # fmt: on

@@ -179,7 +179,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.requests.fetch.general", "self._reject_if_unconfirmed(replica)", "pass", "PositionStays"
     ),
     "alone-with-a-damaged-journal": _without(
-        "core.log.recovery",
+        "core.log.recovery.recovery",
         " or first_frame_damaged:",
         ":",
         "CommitFencedByGen",
@@ -211,10 +211,14 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "AssertionError",
     ),
     "eligible-after-a-garbled-tail": _without(
-        "core.log.scanner", "self.garbled = True", "pass", "CandidateCompleteness", "LogEqualsModel"
+        "core.log.recovery.scanner", "self.garbled = True", "pass", "CandidateCompleteness", "LogEqualsModel"
     )._replace(later_fixes=(ELECTS_AT_ONCE, IGNORES_LOG_ENDS)),
     "eligible-after-a-flipped-length": _without(
-        "core.log.torn_batch", "if search.found else", "if False else", "CandidateCompleteness", "LogEqualsModel"
+        "core.log.recovery.torn_batch",
+        "if search.found else",
+        "if False else",
+        "CandidateCompleteness",
+        "LogEqualsModel",
     )._replace(later_fixes=(ELECTS_AT_ONCE, IGNORES_LOG_ENDS)),
     "interval-of-existing-logs": _without(
         "core.kernel.catalog",
@@ -229,7 +233,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "MirrorReadsForeignSettings",
     ),
     "largest-timestamp-deleted": _without(
-        "core.log.lookup",
+        "core.log.partition.lookup",
         "self._target_in(header)",
         "None if self._seeks_max_timestamp else self.target",
         "LogFollowsItsModel",
@@ -253,7 +257,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.replica.leadership", "= body.names_changed_at", "= 0", "OffsetsBelongToTheirTopic"
     ),
     "time-lookup-trusts-a-header": _without(
-        "core.log.lookup", "if self._is_misplaced(header):", "if False:", "ReadersFindDamage"
+        "core.log.partition.lookup", "if self._is_misplaced(header):", "if False:", "ReadersFindDamage"
     ),
     "expected-after-an-unclean-election": _without(
         "sim.checkers.refinement.losses", "if node in self._missed_loss and", "if False and", "ConsistentRead"
@@ -356,7 +360,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "AckedSurvives",
     ),
     "ineligible-after-a-misread-marker": _without(
-        "core.log.recovery", "whole = was_clean or", "whole = states is not None or", "AckedSurvives"
+        "core.log.recovery.recovery", "whole = was_clean or", "whole = states is not None or", "AckedSurvives"
     )._replace(later_fixes=(ELECTS_AT_ONCE,)),
     "marker-beside-the-original": _without(
         "core.offline.repair", "if has_replicas else", "if False else", "RepairConfirmsItsCopies"
@@ -377,10 +381,10 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.quorum.partitions", "back[0] if longest_log is None", "back[0] if True", "AckedSurvives"
     ),
     "journal-gone-before-the-sync": _without(
-        "core.log.write_back", " and file in files:", " and False:", "QuarantineKeepsJournaledRecords"
+        "core.log.recovery.write_back", " and file in files:", " and False:", "QuarantineKeepsJournaledRecords"
     ),
     "journal-behind-a-read-error": _without(
-        "core.log.write_back", "if self._directory.whole:", "if True:", "AckedSurvives"
+        "core.log.recovery.write_back", "if self._directory.whole:", "if True:", "AckedSurvives"
     ),
     "last-copy-behind-lost-metadata": _without(
         "core.offline.repair", "is_metadata and not self._metadata.complete", "is_metadata and False", "AckedSurvives"
@@ -400,10 +404,10 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.features.groups.membership", "not inheritance.keeps_assignment", "False", "StreamsGroupFollowsModel"
     ),
     "began-behind-a-lost-append": _without(
-        "core.log.scanner", " and not is_tail:", ":", "JournalDamageIsToldFromTears"
+        "core.log.recovery.scanner", " and not is_tail:", ":", "JournalDamageIsToldFromTears"
     ),
     "beheaded-journal": _without(
-        "core.log.recovery",
+        "core.log.recovery.recovery",
         "parsed.headless",
         "parsed.end == 0",
         "CommitFencedByGen",
@@ -420,10 +424,10 @@ RELAPSES: Final[dict[str, Relapse]] = {
     ),
     "checked-too-slowly": _without("core.metadata.backing", ", whole=False", "", "NodeServes", "EveryoneFinishes"),
     "copied-a-future-epoch": _without(
-        "core.log.following", "if leader_epoch > epoch_max:", "if False:", "TruncationLeavesNoTrace"
+        "core.log.partition.following", "if leader_epoch > epoch_max:", "if False:", "TruncationLeavesNoTrace"
     ),
     "copied-behind-old-records": _without(
-        "core.log.recovery", "if log.quarantined:  # The scan ended", "if False:  #", "CommittedStable"
+        "core.log.recovery.recovery", "if log.quarantined:  # The scan ended", "if False:  #", "CommittedStable"
     ),
     "replaced-disk-founds-a-second-cluster": _without(
         "core.kernel.machine_settings",
@@ -435,7 +439,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "second-cluster-keeps-serving": Relapse(SECOND_CLUSTER_SERVES, ("VoterClaimsOnlyWhatItHas",)),
     "created-while-stopping": _without("core.node", " or self.broker.outdated:", ":", "AckedTopicSurvives"),
     "cut-after-a-damaged-journal": _without(
-        "core.log.scanner", "if self.directory.damaged:", "if False:", "CommitFencedByGen", "EvictedForAReason"
+        "core.log.recovery.scanner", "if self.directory.damaged:", "if False:", "CommitFencedByGen", "EvictedForAReason"
     ),
     "delayed-heartbeat": _without(
         "core.features.groups.consumer.handlers",
@@ -460,7 +464,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.quorum.brokers", "if request.has_invalid_defaults and", "if False and", "SettingsAreCheckedAtTheStart"
     ),
     "deleted-and-quarantined": _without(
-        "core.log.commit", "log.generation = next(self.generations)", "pass", "OvertakenReadsDoNoHarm"
+        "core.log.commit.commit", "log.generation = next(self.generations)", "pass", "OvertakenReadsDoNoHarm"
     ),
     "deleted-into-a-batch": _without(
         "core.replica.follower", "self._begin_at(log.end, now, out)", "log.reset(first, now, out)", "HighWithinLog"
@@ -498,12 +502,14 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "expired-beyond-the-high": _without(
         "core.features.tiering.leader", "if retained <= self.leader.high_watermark:", "if True:", "LogStartWithinHw"
     ),
-    "found-in-the-wrong-place": _without("core.log.reader", " <= max(offset, log.start)", "", "NeverWrongData"),
+    "found-in-the-wrong-place": _without(
+        "core.log.partition.reader", " <= max(offset, log.start)", "", "NeverWrongData"
+    ),
     "gone-before-committed": _without(
         "core.features.groups.output", "code is ErrorCode.GROUP_ID_NOT_FOUND", "False", "CommittedOffsetKept"
     ),
     "guessed-instead-of-known": _without(
-        "core.log.recovery",
+        "core.log.recovery.recovery",
         "bool(boot_id) and data == open_marker(boot_id)",
         "False",
         "CandidateCompleteness",
@@ -512,15 +518,15 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "killed-before-reading-its-epoch": _without(
         "core.quorum.brokers", "image.last_served_epochs.get(old.node_id, old.epoch)", "old.epoch", "AckedSurvives"
     )._replace(later_fixes=(ELECTS_AT_ONCE,)),
-    "tail-lost-while-rewritten": _without("core.log.write_back", "if tail:", "if False:", "AckedSurvives"),
+    "tail-lost-while-rewritten": _without("core.log.recovery.write_back", "if tail:", "if False:", "AckedSurvives"),
     "frames-behind-a-misplaced-one": _without(
-        "core.log.journal", "if damaged else ascending", "if False else ascending", "DeletedStaysDeleted"
+        "core.log.journal.journal", "if damaged else ascending", "if False else ascending", "DeletedStaysDeleted"
     ),
     "checkpoint-sync-made-void": _without(
-        "core.log.checkpoint", "log.generation != token.generation", "False", "FullDiskRecovers"
+        "core.log.journal.checkpoint", "log.generation != token.generation", "False", "FullDiskRecovers"
     ),
     "index-evicted-as-it-comes": _without(
-        "core.log.index_cache",
+        "core.log.segments.index_cache",
         "        self.size += size\n",
         "        self.size += size\n        self.landmarks_max = 0\n"
         "        while self.size > self.size_max:\n            self._advance_hand()\n",
@@ -528,30 +534,33 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "EveryoneFinishes",
     ),
     "index-without-a-segment": _without(
-        "core.log.recovery", "return False  # The process", "pass  # The process", "SegmentsCloseAndExpire"
+        "core.log.recovery.recovery", "return False  # The process", "pass  # The process", "SegmentsCloseAndExpire"
     ),
     "indexes-evict-each-other": _without(
-        "core.log.reader",
+        "core.log.partition.reader",
         "at = reached if ",
         "log.directory.indexes.landmarks_max = 0; at = reached if False and ",
         "LsoReachesHw",
         "LoopsProgress",
     ),
     "shard-loads-evict-each-other": _without(
-        "core.log.index_cache", "self.landmarks_max = LANDMARKS_MAX", "self.landmarks_max = 0", "EveryoneFinishes"
+        "core.log.segments.index_cache",
+        "self.landmarks_max = LANDMARKS_MAX",
+        "self.landmarks_max = 0",
+        "EveryoneFinishes",
     ),
     "leader-without-an-address": _without(
         "core.raft.raft", "endpoints and not previous_leader.endpoints", "False", "NodeServes", "EveryoneFinishes"
     ),
     "new-journal-too-soon": _without(
-        "core.log.recorder",
+        "core.log.journal.recorder",
         "self.settled < self.sequence",
         "bool(self.in_flight)",
         "FlushedPrefixSurvives",
         "RecoveredIsPrefix",
     ),
     "old-copy-behind-a-torn-frame": _without(
-        "core.log.revisions",
+        "core.log.recovery.revisions",
         "not _inside(base, bases, picture)",
         "base not in picture.files",
         "FlushedPrefixSurvives",
@@ -620,16 +629,19 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.metadata.controller_tasks", "upto, *controller.image.live_brokers()", "upto", "StepAllowed"
     ),
     "time-lookup-across-a-cut": _without(
-        "core.log.lookup", "self._base = -1  # The log changed during the read", "self._end(None)  #", "TimeLookup"
+        "core.log.partition.lookup",
+        "self._base = -1  # The log changed during the read",
+        "self._end(None)  #",
+        "TimeLookup",
     ),
     "time-lookup-at-a-flipped-length": _without(
-        "core.log.lookup", " or probe.at + at + header.size > file_end:", ":", "LoopsProgress"
+        "core.log.partition.lookup", " or probe.at + at + header.size > file_end:", ":", "LoopsProgress"
     ),
     "time-lookup-denies-a-damaged-record": _without(
         "core.requests.offsets", "if leader.log.quarantined:", "if False:", "ReadersFindDamage"
     ),
     "remount-taken-for-damage": _without(
-        "core.log.recovery",
+        "core.log.recovery.recovery",
         "if parsed.damaged or",
         "if parsed.garbled and directory.whole or parsed.damaged or",
         "DamageIsReal",
@@ -652,9 +664,11 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "return silent * (len(silent) >= self.leader.min_isr) if self.leader.under_min_isr",
         "CommittedOffsetKept",
     )._replace(later_fixes=(ELECTS_AT_ONCE,)),
-    "undone-and-back": _without("core.log.log", "self.undone_epoch = self.epochs.latest", "pass", "CommittedStable"),
+    "undone-and-back": _without(
+        "core.log.partition.log", "self.undone_epoch = self.epochs.latest", "pass", "CommittedStable"
+    ),
     "undone-below-the-start": _without("core.node", "replica.undone(now, out)", "pass", "HighWithinLog"),
-    "undone-in-a-new-segment": _without("core.log.log", "(self.undone_removals or ", "(", "FullDiskRecovers"),
+    "undone-in-a-new-segment": _without("core.log.partition.log", "(self.undone_removals or ", "(", "FullDiskRecovers"),
     "unfenced-before-it-knew": _without(
         "core.cluster.registration", "body.is_caught_up and ", "", "CommittedOffsetKept"
     ),
@@ -687,7 +701,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
     ),
     "fetch-waits-at-a-dead-process": Relapse(KEEPS_OLD_FETCHES, ("EndOffsetIsServed", "EveryoneFinishes")),
     "damaged-journal-before-a-torn-one": _without(
-        "core.log.recovery", "later.headless for", "False for", "NoDoubleOwnership"
+        "core.log.recovery.recovery", "later.headless for", "False for", "NoDoubleOwnership"
     ),
     "partition-that-the-quorum-forgot": _without(
         "core.kernel.catalog", "while len(topic.leaders) > count:", "while False:", "IndexError"
@@ -700,7 +714,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.quorum.liveness", "session.ends + late", "session.ends", "HealthyLeaderStays"
     ),
     "woken-again-and-again": _without(
-        "core.log.commit",
+        "core.log.commit.commit",
         "(other := self.recorder.deferred.deadline)",
         "(other := 0 if self.recorder.deferred._frames else self.recorder.deferred.deadline)",
         "DeadlineMoves",

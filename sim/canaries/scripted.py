@@ -58,6 +58,6 @@ SCRIPTED_CANARIES: Final = (
         "WT4",
         "a future timestamp keeps a log on disk (KAFKA-20609)",
         "LocalRetentionCountsAge",
-        Edit("odradek.core.log.tier", "if segment.max_time <= now", "if True"),
+        Edit("odradek.core.log.partition.tier", "if segment.max_time <= now", "if True"),
     ),
 )

@@ -72,7 +72,7 @@ ABORTED: Final = "ReadCommitted"
 
 # fmt: off
 TIERING_CANARIES: Final = (
-    _written("TS1", "records leave the disk before their upload is decided", TIED, "log.retention",
+    _written("TS1", "records leave the disk before their upload is decided", TIED, "log.partition.retention",
              "max(start, _local_start(log, now, stable))",
              "max(start, _expired_until(log, now, stable, config.local_retention_ms, config.local_retention_bytes))"),
     _written("TS2", "a new manifest undoes the log start (redpanda#27952, KAFKA-15351)", TIED,
@@ -85,7 +85,7 @@ TIERING_CANARIES: Final = (
            "if isinstance(event, ObjectDone):", "if event:"),
     _powerless("TS5", "a log leads that ends before the tier (KAFKA-15241)", TIED, "features.tiering.service",
                "not (leads or log.start == log.end)", "leads"),
-    _aborting("TS6", "aborts of uploaded records come from the local log (redpanda#7819)", ABORTED, "log.log",
+    _aborting("TS6", "aborts of uploaded records come from the local log (redpanda#7819)", ABORTED, "log.partition.log",
               "if self.remote is not None and self.remote.holds(file):", "if self.remote is not None and not file:"),
     _aborting("TS7", "aborts that end after a segment are left out (KAFKA-17801)", ABORTED, "features.tiering.cache",
               "txn.first < entry.next and", "txn.marker < entry.next and"),
@@ -95,6 +95,6 @@ TIERING_CANARIES: Final = (
                "features.tiering.service",
                "if self.describer is None:", "if self.describer is None or self._started:"),
     _written("TS10", "records leave the disk that were not read from the bucket", "DiscardedOnEvidence",
-             "log.retention", "gate.removable_until(log, expired, now)", "expired"),
+             "log.partition.retention", "gate.removable_until(log, expired, now)", "expired"),
 )
 # fmt: on

@@ -19,9 +19,10 @@ from odradek.core.features.transactions import marker_sender, markers, rules
 from odradek.core.features.transactions.admission import Admissions
 from odradek.core.features.transactions.schema import PREPARED, TxnState
 from odradek.core.features.transactions.shard import TxnShard
-from odradek.core.log import checked, producers
-from odradek.core.log.log import Log
-from odradek.core.log.producer_txns import PartitionTxns
+from odradek.core.log.partition import checked
+from odradek.core.log.partition.log import Log
+from odradek.core.log.producers import producers
+from odradek.core.log.producers.producer_txns import PartitionTxns
 from odradek.core.requests.fetch import sessionless, tail
 from odradek.sim.canaries.edits import Edit
 from odradek.sim.canaries.planted import TIED, Canary, Patch

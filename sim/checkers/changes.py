@@ -7,8 +7,8 @@ the node to report a change. A check that reads another attribute must add that 
 from collections.abc import Callable
 from typing import Final, Generic, TypeVar
 
-from odradek.core.log.log import Log
-from odradek.core.log.segment import Segment
+from odradek.core.log.partition.log import Log
+from odradek.core.log.segments.segment import Segment
 from odradek.core.node import Node
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader

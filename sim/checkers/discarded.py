@@ -9,7 +9,7 @@ chunks is intact in the bucket, and the replica's machine has downloaded it. The
 from odradek.core.features.tiering import formats, manifest, names
 from odradek.core.features.tiering.formats import DamagedObject, ManifestEntry
 from odradek.core.features.tiering.pages import folder_in
-from odradek.core.log.tier import Tier
+from odradek.core.log.partition.tier import Tier
 from odradek.sim.world import Violation
 from odradek.sim.world.bucket import SimulatedBucket
 

@@ -28,7 +28,7 @@ from odradek.core.base.notes import (
     TRANSACTIONAL_ID_EXPIRED,
 )
 from odradek.core.features.transactions.schema import TxnEntry, TxnState
-from odradek.core.log.segment import Segment
+from odradek.core.log.segments.segment import Segment
 from odradek.core.maintenance.compaction.job import CleaningResult
 from odradek.core.node import Node
 from odradek.core.quorum.names import TRANSACTIONS_TOPIC

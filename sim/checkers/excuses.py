@@ -6,7 +6,7 @@ Invariant: each follows from `World.disturbances`. The state of a node may end a
 from collections.abc import Collection
 from typing import Final
 
-from odradek.core.log.trash_names import TRASH_FOLDER
+from odradek.core.log.files.trash_names import TRASH_FOLDER
 from odradek.core.types import MS, Instant
 from odradek.sim.world import World
 from odradek.sim.world.disk import DAMAGE, MISREAD, WIPE

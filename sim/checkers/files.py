@@ -8,7 +8,7 @@ from itertools import takewhile
 from typing import NamedTuple
 from weakref import WeakKeyDictionary
 
-from odradek.core.log.log import Log
+from odradek.core.log.partition.log import Log
 from odradek.core.records.batch import Header, check_crc, scan
 from odradek.sim.world.disk import Disk, File
 

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 
 from odradek.core import effects as ef
 from odradek.core.log.config import Durability
-from odradek.core.log.log import Log
+from odradek.core.log.partition.log import Log
 from odradek.core.node import Node
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.view import Readable

@@ -10,7 +10,7 @@ from collections import deque
 from typing import Final
 
 from odradek.core.log.config import NEVER
-from odradek.core.log.log import Log
+from odradek.core.log.partition.log import Log
 from odradek.core.log.store import Store
 from odradek.core.types import MS, Instant
 from odradek.sim.checkers.changes import Changes

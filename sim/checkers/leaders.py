@@ -18,7 +18,7 @@ from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.base.notes import ISR_CHANGE_REFUSED, ISR_CHANGE_REQUESTED, REPLICA_FETCH_REFUSED
 from odradek.core.kernel.lifecycle import Stage
-from odradek.core.log.fullness import FULL
+from odradek.core.log.commit.fullness import FULL
 from odradek.core.node import Node
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.followers import Followers

@@ -13,10 +13,10 @@ from typing import Final
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.base.machine import FileToken
-from odradek.core.log.journal import JOURNAL_NAME
-from odradek.core.log.log import Log
+from odradek.core.log.files.tokens import ProducersRead
+from odradek.core.log.journal.journal import JOURNAL_NAME
+from odradek.core.log.partition.log import Log
 from odradek.core.log.store import BootStep
-from odradek.core.log.tokens import ProducersRead
 from odradek.core.node import Node
 from odradek.core.requests.fetch.general import FetchCall
 from odradek.core.requests.offsets import ListOffsetsCall

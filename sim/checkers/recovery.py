@@ -10,7 +10,7 @@ from collections.abc import Callable, Container
 from typing import NamedTuple
 
 from odradek.core.log.config import Durability
-from odradek.core.log.log import Log
+from odradek.core.log.partition.log import Log
 from odradek.core.node import Node
 from odradek.core.records.batch import Header
 from odradek.core.types import WallMs

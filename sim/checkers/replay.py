@@ -19,10 +19,11 @@ from odradek.core.coordinator.out import Budget, ShardOut
 from odradek.core.features.groups.ledger import GroupLedger
 from odradek.core.features.share_partitions.coordinator_shard import ShareShard
 from odradek.core.features.transactions.schema import entry_record
-from odradek.core.log import producer_snapshots, producer_table
 from odradek.core.log.config import Durability
-from odradek.core.log.log import Log
-from odradek.core.log.producer_table import ProducerTable
+from odradek.core.log.partition import producer_snapshots
+from odradek.core.log.partition.log import Log
+from odradek.core.log.producers import producer_table
+from odradek.core.log.producers.producer_table import ProducerTable
 from odradek.core.metadata import snapshots
 from odradek.core.node import Node
 from odradek.core.quorum.image import Image

@@ -16,7 +16,7 @@ from odradek.core.config.shares import DELIVERY_DELAY, RETRY_BACKOFF, RETRY_BACK
 from odradek.core.features.share_partitions.in_flight import Flight
 from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.states import ACQUIRED, AVAILABLE
-from odradek.core.log.tokens import Appended
+from odradek.core.log.files.tokens import Appended
 from odradek.core.records.batch import scan
 from odradek.core.types import MS, Instant, Offset, WallMs
 from odradek.sim.checkers.obligations.deadlines import count_fulfilled

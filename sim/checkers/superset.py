@@ -14,7 +14,7 @@ from collections.abc import Container
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.base.notes import REPLICA_COPIED_AGAIN
-from odradek.core.log.log import Log
+from odradek.core.log.partition.log import Log
 from odradek.core.log.store import log_name
 from odradek.core.node import Node
 from odradek.core.quorum.image import TOPIC_RESOURCE, Image

@@ -16,7 +16,7 @@ from odradek.core.base.notes import (
     REPLICA_REMOVED,
 )
 from odradek.core.kernel.lifecycle import Stage
-from odradek.core.log.tokens import Appended
+from odradek.core.log.files.tokens import Appended
 from odradek.core.node import Node
 from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.core.types import MS

@@ -72,7 +72,7 @@ class Baseline(NamedTuple):
 
 
 def target_of(text: str) -> MutationSite:
-    """Parse a folder, file or line of the core, named as `log`, `log/retention.py` or `log/retention.py:40`. `core`
+    """Parse a folder, file or line of the core, named as `log`, `log/partition/retention.py` or `log/partition/retention.py:40`. `core`
     is all of it. Raises ValueError if there is none."""
     path, colon, line = text.partition(":")
     name = ".".join([CORE, *path.removeprefix("core/").removesuffix(".py").strip("/").split("/")])

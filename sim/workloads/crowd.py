@@ -13,7 +13,7 @@ import attrs
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.log.tokens import Appended
+from odradek.core.log.files.tokens import Appended
 from odradek.core.types import MS
 from odradek.sim.plans.plan import Plan, configured
 from odradek.sim.simulation import Simulation

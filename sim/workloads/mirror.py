@@ -14,7 +14,7 @@ import attrs
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.features.mirroring.client.interface import Side
-from odradek.core.log.tokens import Appended
+from odradek.core.log.files.tokens import Appended
 from odradek.core.types import MS
 from odradek.sim.checkers.account.evidence import Evidence
 from odradek.sim.checkers.account.ledger import Ledger

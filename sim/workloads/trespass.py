@@ -17,7 +17,7 @@ from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.errors import ErrorCode
 from odradek.core.features.installed import CLIENT_APIS, CONTROLLER_APIS
-from odradek.core.log.tokens import Appended
+from odradek.core.log.files.tokens import Appended
 from odradek.core.security.acl import CLUSTER_NAME, Acl, Operation, PatternType, Permission, ResourceType
 from odradek.core.wire.refusal import entries
 from odradek.core.wire.registry import APIS, ApiSchema

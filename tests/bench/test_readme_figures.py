@@ -36,7 +36,7 @@ def git(checkout, *arguments):
 def checkout(tmp_path):
     folder = tmp_path / "checkout"
     (folder / "core/log").mkdir(parents=True)
-    (folder / "core/log/log.py").write_text("committed = True\n")
+    (folder / "core/log/partition/log.py").write_text("committed = True\n")
     git(folder, "init")
     git(folder, "add", ".")
     git(folder, "commit", "--no-gpg-sign", "-m", "Begin")
@@ -119,7 +119,7 @@ def test_a_clean_checkout_gives_its_commit(checkout, tmp_path):
     assert readme.measured_commit(checkout, package) == git(checkout, "rev-parse", "HEAD")[:8]
 
 
-@pytest.mark.parametrize("name", ["core/log/log.py", "core/untracked.py"])
+@pytest.mark.parametrize("name", ["core/log/partition/log.py", "core/untracked.py"])
 def test_a_checkout_with_changes_is_refused(checkout, name):
     (checkout / name).write_text("committed = False\n")
 
@@ -129,7 +129,7 @@ def test_a_checkout_with_changes_is_refused(checkout, name):
 
 def test_a_package_with_other_sources_is_refused(checkout, tmp_path):
     package = shutil.copytree(checkout / "core", tmp_path / "package/core").parent
-    (package / "core/log/log.py").write_text("committed = False\n")
+    (package / "core/log/partition/log.py").write_text("committed = False\n")
 
     with pytest.raises(SystemExit, match="is not the file of this checkout"):
         readme.measured_commit(checkout, package)

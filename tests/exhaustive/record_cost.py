@@ -13,7 +13,7 @@ from collections import Counter
 from random import Random
 
 from odradek.core import events as ev
-from odradek.core.log.tokens import Appended
+from odradek.core.log.files.tokens import Appended
 from odradek.core.wire.commits import OffsetCommitRequestPartition
 from odradek.core.wire.membership import FindCoordinatorRequest
 from tests.support.exchanges import batch, committing, creation, fetched_records, fetching, produced, production

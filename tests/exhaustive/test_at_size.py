@@ -12,7 +12,7 @@ import pytest
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.limits import KIB, Limits
-from odradek.core.log.log import Log
+from odradek.core.log.partition.log import Log
 from odradek.core.maintenance.compaction import choice
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS

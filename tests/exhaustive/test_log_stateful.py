@@ -8,10 +8,10 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, pr
 from odradek.core.base.machine import Out
 from odradek.core.errors import Refused
 from odradek.core.log.config import Durability, LogConfig
-from odradek.core.log.epochs import Epochs
 from odradek.core.log.facts import AppendsUndone
-from odradek.core.log.log import AppendInfo
-from odradek.core.log.producers import Producers
+from odradek.core.log.partition.log import AppendInfo
+from odradek.core.log.producers.producers import Producers
+from odradek.core.log.segments.epochs import Epochs
 from odradek.core.records.batch import parse, place, scan
 from tests.core.log.log_world import CONFIG, World, batch
 

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from odradek.core.log.trash_names import TRASH_FOLDER
+from odradek.core.log.files.trash_names import TRASH_FOLDER
 from odradek.io.testing import SERVE, Cluster
 from tests.docs.scenarios.records import values
 from tests.support.losses import SHORT_SESSIONS, cut_after_an_election, run_command

@@ -5,7 +5,7 @@ from types import SimpleNamespace as Fake
 import attrs
 import pytest
 
-from odradek.core.log.segment import log_file
+from odradek.core.log.segments.segment import log_file
 from odradek.core.quorum.image import PartitionImage
 from odradek.core.records.build import Record, build
 from odradek.core.wire.offsets import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic

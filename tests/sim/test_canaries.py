@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from odradek.core.log.log import Log
+from odradek.core.log.partition.log import Log
 from odradek.core.log.store import Store
 from odradek.sim.canaries import CANARIES, planted, run_planted
 from odradek.sim.canaries.hunt import clean, hunt_once

@@ -3,7 +3,7 @@ it."""
 
 import attrs
 
-from odradek.core.log import checked, reader
+from odradek.core.log.partition import checked, reader
 from odradek.core.types import MS
 from odradek.sim.plans.draw import draw_plan
 from odradek.sim.plans.plan import FaultPlan

@@ -6,7 +6,7 @@ import attrs
 import pytest
 
 from odradek.core.effects import Note
-from odradek.core.log import commit
+from odradek.core.log.commit import commit
 from odradek.core.maintenance.scrub import FINISHED, Scrub
 from odradek.sim.plans.draw import draw_plan
 from odradek.sim.run import OK, perform

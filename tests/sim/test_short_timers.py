@@ -123,7 +123,7 @@ def test_a_hang_of_seconds_makes_a_node_give_way_only_with_short_timers():
 
 
 def test_an_obligation_has_the_deadline_of_the_run():
-    edit = Edit("odradek.core.log.watermarks", "now.mono + WRITE_DELAY_MS * MS", "now.mono + 5000 * MS")
+    edit = Edit("odradek.core.log.commit.watermarks", "now.mono + WRITE_DELAY_MS * MS", "now.mono + 5000 * MS")
 
     with edited(edit.module, edit.source()):
         rules = [perform(calm_plan(durations), hashed=False).rule for durations in ({}, {WRITE_DELAY: 300})]

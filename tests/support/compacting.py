@@ -3,8 +3,8 @@
 from collections.abc import Iterable
 from typing import Any
 
-from odradek.core.log.producer_table import ProducerTable
-from odradek.core.log.segment import Segment, log_file
+from odradek.core.log.producers.producer_table import ProducerTable
+from odradek.core.log.segments.segment import Segment, log_file
 from odradek.core.maintenance.compaction.copying import clean
 from odradek.core.maintenance.compaction.job import CleaningJob, CleaningResult
 from odradek.core.records.batch import Header, parse, place, scan

@@ -4,7 +4,7 @@ from random import Random
 from typing import Any
 
 from odradek.core.limits import Limits
-from odradek.core.log.log import Log
+from odradek.core.log.partition.log import Log
 from odradek.core.log.store import log_name
 from odradek.core.offline.ports import StoppedNode
 from odradek.core.offline.repair import Repair, RepairChoice

@@ -15,7 +15,7 @@ from odradek.core import events as ev
 from odradek.core.base.machine import Out
 from odradek.core.configs import parse_broker
 from odradek.core.limits import Limits
-from odradek.core.log.fullness import RESERVE
+from odradek.core.log.commit.fullness import RESERVE
 from odradek.core.maintenance.compaction.copying import clean
 from odradek.core.node import Node
 from odradek.core.quorum.identity import Identity

@@ -5,7 +5,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from odradek.core.log.losses import LOSSES_FILE
+from odradek.core.log.files.losses import LOSSES_FILE
 from odradek.io.testing import Cluster
 from tests.docs.scenarios.records import AWKWARD, write
 from tests.support.waiting import wait_until

@@ -3,7 +3,7 @@ up."""
 
 from typing import Any
 
-from odradek.core.log.producer_txns import TxnMarker, marker_batch
+from odradek.core.log.producers.producer_txns import TxnMarker, marker_batch
 from odradek.core.records.batch import place, scan
 from odradek.core.records.build import Record, build
 from odradek.core.types import TopicPartition

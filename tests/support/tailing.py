@@ -2,7 +2,7 @@
 
 from itertools import groupby
 
-from odradek.core.log.producer_txns import TxnMarker, marker_batch
+from odradek.core.log.producers.producer_txns import TxnMarker, marker_batch
 from odradek.core.records.batch import parse
 from odradek.core.wire.fetch import FetchPartition, FetchRequest, FetchTopic
 

@@ -7,7 +7,7 @@ import attrs
 from odradek.core import effects as ef
 from odradek.core.features.tiering import names
 from odradek.core.limits import Limits
-from odradek.core.log.log import Log
+from odradek.core.log.partition.log import Log
 from odradek.core.quorum.image import PartitionImage
 from odradek.core.records.batch import parse, scan
 from odradek.core.types import TopicPartition

@@ -8,7 +8,7 @@ from typing import Final
 
 from odradek.core.base.offset_ranges import OffsetSet, difference, intersection, union, widened
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.log.gap_files import GAPS_MAX
+from odradek.core.log.files.gap_files import GAPS_MAX
 from odradek.core.quorum import level
 from odradek.core.quorum.brokers import registration_of
 from odradek.core.quorum.gate_records import NO_EVIDENCE, CopyEvidence, GapReport, evidence_record, offsets_in

@@ -14,8 +14,8 @@ from odradek.core.features.feature import Feature
 from odradek.core.features.gate.apis import APIS
 from odradek.core.kernel.broker import Broker
 from odradek.core.kernel.features import ReplicaHooks, RoleChange
-from odradek.core.log.gap_files import GAP_SUFFIX, announced_gap
-from odradek.core.log.log import Log
+from odradek.core.log.files.gap_files import GAP_SUFFIX, announced_gap
+from odradek.core.log.partition.log import Log
 from odradek.core.log.store import partition_of
 from odradek.core.quorum.gate_records import CopyEvidenceRecord
 from odradek.core.quorum.image import NO_LEADER, Image
@@ -30,7 +30,7 @@ HOLDS_MAX: Final = 1000
 
 
 class GateFeature(Feature["EvidenceExchange"], ReplicaHooks):
-    """The evidence that the gate (`log/gate.py`) needs from other brokers. The feature is loaded when a partition has a
+    """The evidence that the gate (`log/partition/gate.py`) needs from other brokers. The feature is loaded when a partition has a
     gap from a repair, when a tiered partition moves, and when a leader cannot reach its bucket."""
 
     name = "gate"

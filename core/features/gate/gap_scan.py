@@ -11,10 +11,10 @@ from odradek.core.effects import Read
 from odradek.core.errors import Refused
 from odradek.core.features.gate.controller import LACKING_MAX
 from odradek.core.features.gate.ports import GateServices
-from odradek.core.log import checked
-from odradek.core.log.checked import Unchecked
-from odradek.core.log.log import Log
-from odradek.core.log.reader import Probe
+from odradek.core.log.partition import checked
+from odradek.core.log.partition.checked import Unchecked
+from odradek.core.log.partition.log import Log
+from odradek.core.log.partition.reader import Probe
 from odradek.core.records import thin
 from odradek.core.records.batch import scan
 from odradek.core.types import Now, Offset

@@ -15,7 +15,7 @@ from odradek.core.base.work import CallbackTask, Sweep
 from odradek.core.features.gate.controller import REPORTS_MAX
 from odradek.core.features.gate.ports import GateServices
 from odradek.core.features.gate.watch import PartitionWatch
-from odradek.core.log.log import Log
+from odradek.core.log.partition.log import Log
 from odradek.core.quorum.image import PartitionImage
 from odradek.core.types import MS, NO_OFFSET, Instant, Now, Offset, TopicPartition
 from odradek.core.wire.gate import CopyReport, ReportCopiesRequest
@@ -30,7 +30,7 @@ SCANS_MAX: Final = 8
 
 
 class EvidenceExchange:
-    """The part of the gate (`log/gate.py`) that exchanges evidence with the other brokers, through the metadata."""
+    """The part of the gate (`log/partition/gate.py`) that exchanges evidence with the other brokers, through the metadata."""
 
     def __init__(self, broker: GateServices) -> None:
         self._broker = broker

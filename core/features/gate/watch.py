@@ -18,13 +18,13 @@ from odradek.core.effects import Remove
 from odradek.core.features.gate.controller import is_unaware_of, with_report
 from odradek.core.features.gate.local_gaps import LocalGaps
 from odradek.core.features.gate.ports import GateServices
-from odradek.core.log import gate
-from odradek.core.log.epochs import AFTER_ALL_OFFSETS
-from odradek.core.log.gap_files import gap_file
-from odradek.core.log.log import Log
+from odradek.core.log.files.gap_files import gap_file
+from odradek.core.log.files.tokens import Dropped
+from odradek.core.log.partition import gate
+from odradek.core.log.partition.log import Log
+from odradek.core.log.partition.tier import local_range
+from odradek.core.log.segments.epochs import AFTER_ALL_OFFSETS
 from odradek.core.log.store import log_name
-from odradek.core.log.tier import local_range
-from odradek.core.log.tokens import Dropped
 from odradek.core.quorum import level
 from odradek.core.quorum.gate import first_uncovered_upload
 from odradek.core.quorum.gate_records import NO_EVIDENCE, CopyEvidence, spans_of

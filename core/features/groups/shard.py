@@ -58,7 +58,7 @@ from odradek.core.features.groups.state_records import RECORD_KINDS, RecordKey
 from odradek.core.features.groups.table import GroupTable
 from odradek.core.features.groups.uncommitted import UncommittedChanges, Undo
 from odradek.core.limits import Limits
-from odradek.core.log.producer_txns import outcome_in
+from odradek.core.log.producers.producer_txns import outcome_in
 from odradek.core.records.batch import Header
 from odradek.core.records.read import Record as LogRecord
 from odradek.core.types import Instant, Now, Offset, TopicId

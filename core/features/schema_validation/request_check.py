@@ -22,8 +22,8 @@ from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, InvalidRecords, RecordError, Refused
 from odradek.core.events import SchemaLookedUp
 from odradek.core.features.schema_validation.registry import SchemaQuery, schema_id_in
-from odradek.core.log import producers
-from odradek.core.log.log import Log
+from odradek.core.log.partition.log import Log
+from odradek.core.log.producers import producers
 from odradek.core.records.batch import Header
 from odradek.core.records.fields import Prefixes
 from odradek.core.records.validate import RECORD_ERRORS_MAX, Accepted

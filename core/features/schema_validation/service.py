@@ -12,7 +12,7 @@ from odradek.core.events import SchemaLookedUp
 from odradek.core.features.schema_validation.lookups import Lookups
 from odradek.core.features.schema_validation.registry import SubjectRule
 from odradek.core.features.schema_validation.request_check import RequestCheck
-from odradek.core.log.log import Log
+from odradek.core.log.partition.log import Log
 from odradek.core.records.batch import Header
 from odradek.core.replica.topic import Topic
 from odradek.core.services import NodeServices

@@ -21,7 +21,7 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.share_partitions.in_flight import REJECTED
 from odradek.core.features.share_partitions.reading import ShareReading
 from odradek.core.features.share_partitions.states import ARCHIVING, StateRange
-from odradek.core.log.log import Unchecked
+from odradek.core.log.partition.log import Unchecked
 from odradek.core.records.batch import HEADER_BYTES, scan
 from odradek.core.records.build import Record, build
 from odradek.core.records.read import keys_and_values

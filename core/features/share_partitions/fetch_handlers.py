@@ -35,7 +35,7 @@ from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.partition import ShareFetchBudget, SharePartition
 from odradek.core.features.share_partitions.sessions import CLOSING, OPENING, ShareSession
 from odradek.core.kernel.broker import Broker
-from odradek.core.log.log import Slice
+from odradek.core.log.partition.log import Slice
 from odradek.core.requests.new_leaders import name_leaders
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.types import MS, Instant, Now, Offset, TopicId, TopicPartition, batched, made

@@ -30,7 +30,7 @@ from odradek.core.features.share_partitions.in_flight import RENEW, Flight, Flig
 from odradek.core.features.share_partitions.start_offsets import StartLookup
 from odradek.core.features.share_partitions.state_pages import PAGES_PER_REQUEST
 from odradek.core.features.share_partitions.states import ACQUIRED, ARCHIVING, AVAILABLE, ShareKey, StateRange
-from odradek.core.log.log import Unchecked
+from odradek.core.log.partition.log import Unchecked
 from odradek.core.quorum import level
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, NO_OFFSET, Instant, Now, Offset, TopicPartition
@@ -71,7 +71,7 @@ class ShareFetchBudget(NamedTuple):
     at_least_one: bool
     """Whether the first batch is returned even if it exceeds `bytes` (Kafka's `minOneMessage`)."""
     checked_since: Instant
-    """Bytes that were not written or checked since this time are checked first (see `log.checked`)."""
+    """Bytes that were not written or checked since this time are checked first (see `log.partition.checked`)."""
 
 
 class ShareDelivery(NamedTuple):

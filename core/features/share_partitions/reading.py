@@ -12,10 +12,10 @@ from typing import TYPE_CHECKING, Final, Protocol
 from odradek.core.base.machine import Out
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.log import checked
-from odradek.core.log.log import Log, Probe, Slice, Unchecked
-from odradek.core.log.state import UNCLEANED
-from odradek.core.log.tier import Awaited, RemoteRecords
+from odradek.core.log.partition import checked
+from odradek.core.log.partition.log import Log, Probe, Slice, Unchecked
+from odradek.core.log.partition.state import UNCLEANED
+from odradek.core.log.partition.tier import Awaited, RemoteRecords
 from odradek.core.records.batch import scan
 from odradek.core.types import Instant, Now, Offset
 

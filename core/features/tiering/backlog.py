@@ -13,7 +13,7 @@ from odradek.core.base.work import Sweep
 from odradek.core.features.tiering.bucket_health import BEHIND_MS, REMIND_MS
 from odradek.core.features.tiering.leader import LedTier
 from odradek.core.features.tiering.ports import TieringServices
-from odradek.core.log.tier import untiered_bytes
+from odradek.core.log.partition.tier import untiered_bytes
 from odradek.core.types import MS, Instant, Now, Offset, TopicPartition
 
 VISIT_WORK: Final = 15

@@ -26,7 +26,7 @@ from odradek.core.features.tiering.downloads import ChunkDownload, DownloadQueue
 from odradek.core.features.tiering.formats import check_chunk
 from odradek.core.features.tiering.pages import ChunkLocation
 from odradek.core.features.tiering.store_requests import StoreCalls
-from odradek.core.log.tier import CACHE, Awaited
+from odradek.core.log.partition.tier import CACHE, Awaited
 from odradek.core.records.batch import LENGTH_OVERHEAD, header_fields
 from odradek.core.types import Buffer, FileName, Instant, Now, TopicId
 

@@ -19,7 +19,7 @@ from odradek.core.base.work import Sweep
 from odradek.core.features.tiering import names
 from odradek.core.features.tiering.cache import ChunkCache
 from odradek.core.features.tiering.pages import TierPages
-from odradek.core.log.tier import Tier
+from odradek.core.log.partition.tier import Tier
 from odradek.core.types import MS, FileName, Instant, Now, TopicPartition
 
 if TYPE_CHECKING:

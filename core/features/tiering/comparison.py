@@ -16,11 +16,11 @@ from odradek.core.features.tiering.formats import ChunkEntry, check_chunk
 from odradek.core.features.tiering.pages import TierPages
 from odradek.core.features.tiering.ports import TieringServices
 from odradek.core.features.tiering.store_requests import StoreCalls
-from odradek.core.log import checked
-from odradek.core.log.checked import Unchecked
-from odradek.core.log.log import Log
-from odradek.core.log.reader import Probe
-from odradek.core.log.tier import Awaited, ObjectWaiter, Tier
+from odradek.core.log.partition import checked
+from odradek.core.log.partition.checked import Unchecked
+from odradek.core.log.partition.log import Log
+from odradek.core.log.partition.reader import Probe
+from odradek.core.log.partition.tier import Awaited, ObjectWaiter, Tier
 from odradek.core.records.batch import Header, parse, scan
 from odradek.core.types import MS, Buffer, Now, Offset
 

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from odradek.core.config.tiering import ENABLE
-from odradek.core.log.tier import NO_GENERATION, Tier
+from odradek.core.log.partition.tier import NO_GENERATION, Tier
 from odradek.core.quorum import level
 from odradek.core.quorum.brokers import registration_of
 from odradek.core.quorum.image import TOPIC_RESOURCE, Image, is_true

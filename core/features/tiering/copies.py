@@ -21,8 +21,8 @@ from odradek.core.events import ObjectDone, ObjectFailed
 from odradek.core.features.tiering import description
 from odradek.core.features.tiering.description import COPY, PIECE, CopiedLog, CopiedPiece, DescriptionName, WriterStamp
 from odradek.core.features.tiering.store_requests import Completion, StoreCalls
-from odradek.core.log import checked
-from odradek.core.log.log import Probe, Slice, Unchecked
+from odradek.core.log.partition import checked
+from odradek.core.log.partition.log import Probe, Slice, Unchecked
 from odradek.core.quorum.names import TRANSACTIONS_TOPIC
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, Instant, Now, Offset, TopicPartition

@@ -17,7 +17,7 @@ from odradek.core.effects import GetObject
 from odradek.core.events import ARCHIVED, DAMAGED, MISSING, ObjectFailed
 from odradek.core.features.tiering.formats import DamagedObject
 from odradek.core.features.tiering.store_requests import Completion, StoreCalls
-from odradek.core.log.tier import ObjectWaiter
+from odradek.core.log.partition.tier import ObjectWaiter
 from odradek.core.replica.throttle import Throttle
 from odradek.core.types import MS, Buffer, Instant, Now
 

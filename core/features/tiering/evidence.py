@@ -35,9 +35,9 @@ from odradek.core.features.tiering.losses import Losses, LostRange
 from odradek.core.features.tiering.names import ObjectName
 from odradek.core.features.tiering.read_backs import Purpose, ReadBack, ReadBackQueue
 from odradek.core.features.tiering.store_requests import StoreCalls
-from odradek.core.log.log import Log
+from odradek.core.log.partition.log import Log
+from odradek.core.log.partition.tier import Tier, local_range
 from odradek.core.log.store import partition_of
-from odradek.core.log.tier import Tier, local_range
 from odradek.core.replica.follower import Follower
 from odradek.core.types import MS, Instant, Now, Offset, TopicPartition
 

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 from odradek.core.features.tiering import names
 from odradek.core.features.tiering.names import ObjectName
 from odradek.core.features.tiering.receipts import Receipt
-from odradek.core.log.tier import Tier
+from odradek.core.log.partition.tier import Tier
 from odradek.core.types import Offset
 
 MANIFESTS_MAX: Final = 16

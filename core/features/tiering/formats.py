@@ -1,6 +1,6 @@
 """This module encodes and decodes the objects of a tier: manifests, their pages, and the indexes of segments.
 
-An uploaded segment consists of an index, a snapshot of the producers at its end (`log.producer_table`), and parts. A
+An uploaded segment consists of an index, a snapshot of the producers at its end (`log.producers.producer_table`), and parts. A
 part holds batches as they are in a log, in chunks of whole batches; the index has a checksum of each chunk.
 
 Invariant: `decode(encode(x)) == x`, and bytes that were changed or cut raise `DamagedObject`.
@@ -17,7 +17,7 @@ from crc32c import crc32c
 
 from odradek.core.features.tiering import names
 from odradek.core.features.tiering.names import ObjectName
-from odradek.core.log.producer_txns import Aborted
+from odradek.core.log.producers.producer_txns import Aborted
 from odradek.core.types import Buffer, Offset, WallMs
 
 _CRC: Final = struct.Struct(">I")

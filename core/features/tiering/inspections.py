@@ -27,7 +27,7 @@ from odradek.core.features.tiering.pages import TierPages, folder_in, location_o
 from odradek.core.features.tiering.read_ahead import UnknownChunk, chunks_ahead, next_window
 from odradek.core.features.tiering.repair import PartRepair
 from odradek.core.features.tiering.store_requests import Completion
-from odradek.core.log.tier import Awaited, Tier
+from odradek.core.log.partition.tier import Awaited, Tier
 from odradek.core.types import Buffer, Now, Offset
 
 if TYPE_CHECKING:

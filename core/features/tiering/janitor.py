@@ -30,7 +30,7 @@ from odradek.core.features.tiering.ports import TieringServices
 from odradek.core.features.tiering.receipts import Receipts, parse_receipt
 from odradek.core.features.tiering.reconciler import Reconciler, Timeline
 from odradek.core.features.tiering.store_requests import Completion, StoreCalls
-from odradek.core.log.tier import Awaited, Tier
+from odradek.core.log.partition.tier import Awaited, Tier
 from odradek.core.quorum.image import Image
 from odradek.core.types import MS, Instant, Now, Offset, TopicPartition
 

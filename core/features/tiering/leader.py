@@ -24,9 +24,9 @@ from odradek.core.features.tiering.receipts import Receipts
 from odradek.core.features.tiering.reconciler import Reconciler
 from odradek.core.features.tiering.store_requests import StoreCalls
 from odradek.core.features.tiering.upload import TierUpload
-from odradek.core.log.log import Log
-from odradek.core.log.segment import Segment
-from odradek.core.log.tier import NO_GENERATION, Awaited, Tier, is_locally_older, untiered_bytes
+from odradek.core.log.partition.log import Log
+from odradek.core.log.partition.tier import NO_GENERATION, Awaited, Tier, is_locally_older, untiered_bytes
+from odradek.core.log.segments.segment import Segment
 from odradek.core.maintenance.retention import log_emptied
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.throttle import Throttle
@@ -224,7 +224,7 @@ class LedTier:
 
     def _retained_from(self, tier: Tier, now: Now) -> Offset:
         """Return the log start offset that retention requires for the remote and local data together, by the rules of
-        `log.retention`. Each record counts once, and counts as remote only once the controller has accepted its upload
+        `log.partition.retention`. Each record counts once, and counts as remote only once the controller has accepted its upload
         (KAFKA-15479, KAFKA-17062). Raises `Awaited` if a manifest must be downloaded first."""
         log, config, pages = self.log, self.log.config, self.tiering.pages
         retention_ms = config.retention_ms if now.may_expire else -1

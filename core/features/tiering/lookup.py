@@ -3,7 +3,7 @@
 The search narrows by page, segment, chunk and batch, using the largest timestamp of each. It does no reading itself:
 the caller reads the files and waits for the objects.
 
-The invariant of `log.lookup` holds here too. The store is searched only for records that the local log does not have.
+The invariant of `log.partition.lookup` holds here too. The store is searched only for records that the local log does not have.
 """
 
 from __future__ import annotations
@@ -13,10 +13,10 @@ from bisect import bisect_right
 from odradek.core.base.machine import Out
 from odradek.core.features.tiering.pages import TierPages
 from odradek.core.features.tiering.reading import RemoteReader
-from odradek.core.log.log import Log
-from odradek.core.log.lookup import CandidateBatch, FoundRecord, TimeLookup
-from odradek.core.log.reader import Probe
-from odradek.core.log.tier import CACHE, Tier
+from odradek.core.log.partition.log import Log
+from odradek.core.log.partition.lookup import CandidateBatch, FoundRecord, TimeLookup
+from odradek.core.log.partition.reader import Probe
+from odradek.core.log.partition.tier import CACHE, Tier
 from odradek.core.records.batch import parse
 from odradek.core.types import NO_TIMESTAMP, Now, Offset, WallMs
 

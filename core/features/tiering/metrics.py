@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from odradek.core.base.traffic import TierTraffic
 from odradek.core.features.tiering.key import TIERING
-from odradek.core.log.log import Log
-from odradek.core.log.tier import untiered_bytes
+from odradek.core.log.partition.log import Log
+from odradek.core.log.partition.tier import untiered_bytes
 from odradek.core.metrics.metric import Kind, Metric, Source, Table
 from odradek.core.types import TopicId
 

@@ -20,9 +20,9 @@ from odradek.core.features.tiering import formats, manifest, names
 from odradek.core.features.tiering.downloads import ChunkDownload, DownloadQueue, Downloads, OnLoss, Range
 from odradek.core.features.tiering.formats import ChunkEntry, DamagedObject, ManifestEntry, SegmentIndex
 from odradek.core.features.tiering.manifest import Entries
-from odradek.core.log import producer_table
-from odradek.core.log.producer_table import ProducerTable
-from odradek.core.log.tier import Awaited, Tier
+from odradek.core.log.partition.tier import Awaited, Tier
+from odradek.core.log.producers import producer_table
+from odradek.core.log.producers.producer_table import ProducerTable
 from odradek.core.types import Buffer, Now, Offset
 
 KEPT_MIN: Final = 32

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 from odradek.core.base.machine import Out
 from odradek.core.features.tiering.reconciliation import Reconciliation
-from odradek.core.log.tier import NO_GENERATION, Tier
+from odradek.core.log.partition.tier import NO_GENERATION, Tier
 from odradek.core.types import MS, Now, TopicPartition
 from odradek.core.wire.tiers import AlterTiersRequest, ReconciledTier, TierProposal
 

@@ -21,8 +21,8 @@ from odradek.core.features.tiering.cache import CachedChunk, ChunkCache
 from odradek.core.features.tiering.pages import ChunkLocation, TierPages, location_of
 from odradek.core.features.tiering.ports import TieringServices
 from odradek.core.limits import Limits
-from odradek.core.log.log import Log
-from odradek.core.log.tier import Awaited, Tier
+from odradek.core.log.partition.log import Log
+from odradek.core.log.partition.tier import Awaited, Tier
 from odradek.core.types import Now
 
 INDEX_WINDOWS: Final = 3

@@ -1,4 +1,4 @@
-"""This module serves the records that a log has only in the store. It implements `log.tier.RemoteRecords`.
+"""This module serves the records that a log has only in the store. It implements `log.partition.tier.RemoteRecords`.
 
 Records are returned as slices of the files in the chunk cache. Nothing here waits: if a chunk is missing, its download
 begins, the read returns no records, and the replica is woken when the chunk has arrived. The chunks that a reader will
@@ -25,11 +25,11 @@ from odradek.core.features.tiering.pages import TierPages
 from odradek.core.features.tiering.ports import TieringServices
 from odradek.core.features.tiering.read_ahead import ChunkReadAhead
 from odradek.core.features.tiering.seeding import Seeder
-from odradek.core.log.checked import Unchecked
-from odradek.core.log.log import Log
-from odradek.core.log.producer_txns import Aborted
-from odradek.core.log.reader import Probe, Slice
-from odradek.core.log.tier import Awaited
+from odradek.core.log.partition.checked import Unchecked
+from odradek.core.log.partition.log import Log
+from odradek.core.log.partition.reader import Probe, Slice
+from odradek.core.log.partition.tier import Awaited
+from odradek.core.log.producers.producer_txns import Aborted
 from odradek.core.records.batch import Damage, check_all
 from odradek.core.types import FileName, Instant, Now, Offset
 

@@ -25,7 +25,7 @@ from odradek.core.features.tiering.downloads import RETRY_MS
 from odradek.core.features.tiering.names import ObjectName
 from odradek.core.features.tiering.ports import TieringServices
 from odradek.core.features.tiering.store_requests import Completion, StoreCalls
-from odradek.core.log.tier import Tier
+from odradek.core.log.partition.tier import Tier
 from odradek.core.quorum import level
 from odradek.core.types import MS, Instant, Now, Offset, TopicPartition
 

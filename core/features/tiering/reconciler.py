@@ -41,7 +41,7 @@ from odradek.core.features.tiering.proposals import TierProposals
 from odradek.core.features.tiering.receipts import Receipts
 from odradek.core.features.tiering.reconciliation import DIVERGED, AttemptStage, Election, Reconciliation
 from odradek.core.features.tiering.store_requests import Completion, StoreCalls
-from odradek.core.log.tier import continues
+from odradek.core.log.partition.tier import continues
 from odradek.core.quorum import level
 from odradek.core.quorum.gate_records import NO_EVIDENCE
 from odradek.core.replica.leader import Leader

@@ -35,8 +35,8 @@ from odradek.core.features.tiering.pages import TierPages, folder_in
 from odradek.core.features.tiering.ports import TieringServices
 from odradek.core.features.tiering.receipts import parse_receipt
 from odradek.core.features.tiering.store_requests import Completion, StoreCalls
-from odradek.core.log.log import Log
-from odradek.core.log.tier import Awaited, Tier
+from odradek.core.log.partition.log import Log
+from odradek.core.log.partition.tier import Awaited, Tier
 from odradek.core.quorum.gate_records import NO_EVIDENCE
 from odradek.core.types import MS, NO_PRODUCER, Buffer, Now, Offset, TopicPartition
 

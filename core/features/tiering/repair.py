@@ -17,7 +17,7 @@ from odradek.core.errors import Refused
 from odradek.core.events import ObjectDone
 from odradek.core.features.tiering.formats import ChunkEntry
 from odradek.core.features.tiering.store_requests import Completion
-from odradek.core.log.reader import Probe
+from odradek.core.log.partition.reader import Probe
 from odradek.core.types import Now
 
 if TYPE_CHECKING:

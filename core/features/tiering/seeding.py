@@ -15,9 +15,9 @@ from odradek.core.base.machine import Out
 from odradek.core.base.work import Sweep
 from odradek.core.features.tiering.pages import TierPages
 from odradek.core.features.tiering.ports import TieringServices
-from odradek.core.log.log import Log
-from odradek.core.log.producer_table import ProducerTable
-from odradek.core.log.tier import Awaited, continues
+from odradek.core.log.partition.log import Log
+from odradek.core.log.partition.tier import Awaited, continues
+from odradek.core.log.producers.producer_table import ProducerTable
 from odradek.core.replica.leader import Leader
 from odradek.core.types import Now
 

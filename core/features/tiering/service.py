@@ -33,11 +33,11 @@ from odradek.core.features.tiering.reconciler import Reconciler
 from odradek.core.features.tiering.reconciliation import Election
 from odradek.core.features.tiering.seeding import Seeder
 from odradek.core.features.tiering.store_requests import Completion, StoreCalls
-from odradek.core.log import gate
-from odradek.core.log.epochs import Epochs
-from odradek.core.log.log import Log
+from odradek.core.log.partition import gate
+from odradek.core.log.partition.log import Log
+from odradek.core.log.partition.tier import Awaited, Tier, continues
+from odradek.core.log.segments.epochs import Epochs
 from odradek.core.log.store import log_name, partition_of
-from odradek.core.log.tier import Awaited, Tier, continues
 from odradek.core.quorum import level
 from odradek.core.quorum.era import Origin
 from odradek.core.quorum.image import PartitionImage

@@ -29,12 +29,12 @@ from odradek.core.features.tiering import formats, manifest, names
 from odradek.core.features.tiering.formats import ChunkEntry, ManifestEntry, SegmentIndex
 from odradek.core.features.tiering.names import ObjectName
 from odradek.core.features.tiering.store_requests import Completion
-from odradek.core.log import checked
-from odradek.core.log.checked import Unchecked
-from odradek.core.log.producer_table import ProducerTable
-from odradek.core.log.producers import Producers
-from odradek.core.log.reader import Probe
-from odradek.core.log.tier import Awaited, Tier
+from odradek.core.log.partition import checked
+from odradek.core.log.partition.checked import Unchecked
+from odradek.core.log.partition.reader import Probe
+from odradek.core.log.partition.tier import Awaited, Tier
+from odradek.core.log.producers.producer_table import ProducerTable
+from odradek.core.log.producers.producers import Producers
 from odradek.core.records.batch import parse
 from odradek.core.types import MS, NO_PRODUCER, NO_TIMESTAMP, Now, Offset
 

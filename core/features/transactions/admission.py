@@ -24,7 +24,7 @@ from odradek.core.features.transactions.batching import Batcher
 from odradek.core.features.transactions.key import TRANSACTIONS
 from odradek.core.features.transactions.rules import TxnAddRequest, TxnResponse
 from odradek.core.features.transactions.schema import TxnPartition, by_topic
-from odradek.core.log.producer_txns import TxnMarker
+from odradek.core.log.producers.producer_txns import TxnMarker
 from odradek.core.quorum.names import TRANSACTIONS_TOPIC
 from odradek.core.replica.leader import Leader
 from odradek.core.types import NO_OFFSET, ConnId, Now

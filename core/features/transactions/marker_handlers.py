@@ -17,7 +17,7 @@ from odradek.core.features.transactions.key import TRANSACTIONS
 from odradek.core.features.transactions.markers import write_marker
 from odradek.core.features.transactions.schema import BUMPING, TxnPartition, by_topic
 from odradek.core.kernel.broker import Broker
-from odradek.core.log.producer_txns import TxnMarker
+from odradek.core.log.producers.producer_txns import TxnMarker
 from odradek.core.types import MS, Now
 from odradek.core.wire.refusal import refusal
 from odradek.core.wire.transactions import (

@@ -15,8 +15,8 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.key import GROUPS
 from odradek.core.features.transactions.key import TRANSACTIONS
 from odradek.core.features.transactions.schema import TxnPartition
-from odradek.core.log.producer_txns import TxnMarker, marker_batch
-from odradek.core.log.producers import check_marker
+from odradek.core.log.producers.producer_txns import TxnMarker, marker_batch
+from odradek.core.log.producers.producers import check_marker
 from odradek.core.quorum.names import OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC
 from odradek.core.records.batch import parse
 from odradek.core.replica.leader import Leader, Wait, Waiter

@@ -32,7 +32,7 @@ from odradek.core.features.transactions.schema import (
     read_key,
 )
 from odradek.core.limits import Limits
-from odradek.core.log.producer_txns import TxnMarker
+from odradek.core.log.producers.producer_txns import TxnMarker
 from odradek.core.records.batch import Header
 from odradek.core.records.read import Record as LogRecord
 from odradek.core.types import MS, Instant, Now, WallMs

@@ -10,7 +10,7 @@ from enum import Enum
 from typing import Final, NamedTuple
 
 from odradek.core.base.observations import FaultKind
-from odradek.core.log.log import Log
+from odradek.core.log.partition.log import Log
 from odradek.core.maintenance.compaction.choice import Dirtiness
 from odradek.core.types import MS, Instant, Offset
 

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 from odradek.core.configs import BrokerConfig
 from odradek.core.log.config import NEVER, CompactionConfig
-from odradek.core.log.segment import Segment
+from odradek.core.log.segments.segment import Segment
 from odradek.core.maintenance.compaction.job import CleaningJob
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader

@@ -18,9 +18,9 @@ from odradek.core.base.observations import Observed
 from odradek.core.base.work import Sweep
 from odradek.core.effects import Clean, Remove, StopCleaning
 from odradek.core.log.config import CompactionConfig
-from odradek.core.log.log import Log
-from odradek.core.log.segment import Segment, index_file, log_file
-from odradek.core.log.tokens import Copied, Dropped
+from odradek.core.log.files.tokens import Copied, Dropped
+from odradek.core.log.partition.log import Log
+from odradek.core.log.segments.segment import Segment, index_file, log_file
 from odradek.core.maintenance.compaction import choice
 from odradek.core.maintenance.compaction.backlog import BEHIND, GRACE_MS, LogBacklog, judged
 from odradek.core.maintenance.compaction.job import CleaningJob, CleaningResult

@@ -16,8 +16,8 @@ from bisect import bisect_left
 from typing import Final
 
 from odradek.core.errors import Refused
-from odradek.core.log import producer_table
-from odradek.core.log.producer_txns import ALL_PRODUCERS, Aborted, read_marker
+from odradek.core.log.producers import producer_table
+from odradek.core.log.producers.producer_txns import ALL_PRODUCERS, Aborted, read_marker
 from odradek.core.maintenance.compaction.job import CleaningJob, CleaningResult
 from odradek.core.maintenance.compaction.keymap import GONE, SLOT_BYTES, TOMBSTONE, VALUE, KeyMap
 from odradek.core.maintenance.compaction.streams import CleaningFiles, DamagedInput, Outputs, batches

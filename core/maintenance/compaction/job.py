@@ -5,9 +5,9 @@ Invariant: a job holds everything that the worker must know besides the bytes of
 
 from typing import NamedTuple
 
-from odradek.core.log.index import Summary
-from odradek.core.log.producer_txns import Aborted
-from odradek.core.log.segment import Mark
+from odradek.core.log.producers.producer_txns import Aborted
+from odradek.core.log.segments.index import Summary
+from odradek.core.log.segments.segment import Mark
 from odradek.core.types import FileName, Offset, WallMs
 
 

@@ -8,10 +8,10 @@ Invariant: every batch that is read was checked, and the batches that are writte
 from collections.abc import Iterator
 from typing import Protocol
 
-from odradek.core.log import index
-from odradek.core.log.epochs import Epochs
-from odradek.core.log.index import Summary
-from odradek.core.log.segment import Mark, Segment
+from odradek.core.log.segments import index
+from odradek.core.log.segments.epochs import Epochs
+from odradek.core.log.segments.index import Summary
+from odradek.core.log.segments.segment import Mark, Segment
 from odradek.core.maintenance.compaction.job import CleaningJob
 from odradek.core.records import thin
 from odradek.core.records.batch import HEADER_BYTES, LENGTH_MIN, MAGIC, Header, crc_of, parse

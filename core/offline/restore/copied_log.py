@@ -11,7 +11,7 @@ from functools import partial
 from odradek.core.features.tiering import description
 from odradek.core.features.tiering.description import COPY, PIECE, CopiedLog, CopiedPiece, DescriptionName
 from odradek.core.features.tiering.formats import DamagedObject
-from odradek.core.log.epochs import AFTER_ALL_OFFSETS
+from odradek.core.log.segments.epochs import AFTER_ALL_OFFSETS
 from odradek.core.offline.restore.damage import PartitionDamage
 from odradek.core.offline.restore.holes import BatchRun, JoinedLog, salvaged, whole_run
 from odradek.core.offline.restore.remains import Gone, Missing, Remains

@@ -20,7 +20,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain
 from typing import NamedTuple
 
-from odradek.core.log.producer_txns import Aborted, TxnMarker, marker_batch, read_marker
+from odradek.core.log.producers.producer_txns import Aborted, TxnMarker, marker_batch, read_marker
 from odradek.core.offline.lost_markers import may_hold_markers
 from odradek.core.offline.restore.damage import PartitionDamage
 from odradek.core.offline.salvage import DamagedRange, SegmentBytes, intact_batches

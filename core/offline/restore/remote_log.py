@@ -12,9 +12,9 @@ from typing import NamedTuple, TypeVar
 from odradek.core.features.tiering import formats, manifest, names
 from odradek.core.features.tiering.formats import ChunkEntry, DamagedObject, ManifestEntry, SegmentIndex
 from odradek.core.features.tiering.names import ObjectName
-from odradek.core.log import producer_table
-from odradek.core.log.producer_txns import TxnMarker, marker_batch
-from odradek.core.log.tier import Tier
+from odradek.core.log.partition.tier import Tier
+from odradek.core.log.producers import producer_table
+from odradek.core.log.producers.producer_txns import TxnMarker, marker_batch
 from odradek.core.offline.restore.damage import PartitionDamage
 from odradek.core.offline.restore.holes import BatchRun, JoinedLog, salvaged, whole_run
 from odradek.core.offline.restore.remains import Gone, Remains

@@ -9,7 +9,7 @@ from odradek.core.config.tiering import ENABLE
 from odradek.core.features.tiering import description, names
 from odradek.core.features.tiering.description import DescribedCluster
 from odradek.core.features.tiering.receipts import parse_receipt
-from odradek.core.log.tier import Tier
+from odradek.core.log.partition.tier import Tier
 from odradek.core.offline.restore.remains import Remains
 from odradek.core.quorum import records
 from odradek.core.quorum.image import TOPIC_RESOURCE, Image

@@ -31,10 +31,10 @@ from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.kernel.broker import Broker
 from odradek.core.limits import MIB
-from odradek.core.log import checked
-from odradek.core.log.compacted_read import CompactedRead, SelectedBatches, reaching
-from odradek.core.log.log import Log, Probe, Slice, Unchecked
-from odradek.core.log.tier import is_out_of_reach
+from odradek.core.log.partition import checked
+from odradek.core.log.partition.compacted_read import CompactedRead, SelectedBatches, reaching
+from odradek.core.log.partition.log import Log, Probe, Slice, Unchecked
+from odradek.core.log.partition.tier import is_out_of_reach
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.leadership import is_confirmation_request
 from odradek.core.replica.view import divergence

@@ -20,7 +20,7 @@ from odradek.core.connections.session import NO_RESPONSE, Call
 from odradek.core.errors import ErrorCode, InvalidRecords, Refused, RoutineRefusal
 from odradek.core.kernel.broker import Broker
 from odradek.core.kernel.features import SchemaCheck
-from odradek.core.log.producers import Duplicate
+from odradek.core.log.producers.producers import Duplicate
 from odradek.core.records.batch import TRANSACTIONAL_BIT, Header
 from odradek.core.records.validate import (
     UNDECIDED,

@@ -14,7 +14,7 @@ from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Broker
-from odradek.core.log.producers import Duplicate
+from odradek.core.log.producers.producers import Duplicate
 from odradek.core.replica.leader import Leader, Wait
 from odradek.core.requests.produce.general import SOLE_REPLICA_TIMEOUT_MS_MIN, ProduceCall
 from odradek.core.types import MS, Now, Offset

@@ -1,6 +1,6 @@
 """The command `odradek partition losses` shows the records that brokers report as lost in unclean elections."""
 
-from odradek.core.log.losses import UNKNOWN_END
+from odradek.core.log.files.losses import UNKNOWN_END
 from odradek.core.wire.losses import DismissLossesRequest
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_gaps, show_rows

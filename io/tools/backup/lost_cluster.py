@@ -12,7 +12,7 @@ from odradek.core.errors import Refused
 from odradek.core.features.groups import schema
 from odradek.core.features.share_partitions.states import ShareKey, StoredShare, read_state_key, state_after
 from odradek.core.features.tiering.description import CopiedLog, DescribedCluster, LeaderEnds
-from odradek.core.log.producer_txns import read_marker
+from odradek.core.log.producers.producer_txns import read_marker
 from odradek.core.offline.restore.copied_log import CopyReader
 from odradek.core.offline.restore.damage import PartitionDamage
 from odradek.core.offline.restore.lost_logs import LostLog, LostLogs

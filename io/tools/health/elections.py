@@ -3,7 +3,7 @@ replica rather than lose any."""
 
 from collections.abc import Iterator, Sequence
 
-from odradek.core.log.losses import UNKNOWN_END, Loss
+from odradek.core.log.files.losses import UNKNOWN_END, Loss
 from odradek.io.tools.health.evidence import NodeEvidence
 from odradek.io.tools.health.findings import DATA_LOSS, ELECTION_WAITS, Finding
 

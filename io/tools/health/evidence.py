@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 from odradek.core.cluster.internal_topics import ReplicaShortfall
 from odradek.core.config.address import Address, parse_address
-from odradek.core.log.losses import Loss
+from odradek.core.log.files.losses import Loss
 from odradek.io.client import Topic, TopicPartition
 from odradek.io.client.admin.cluster import Feature, Quorum
 from odradek.io.client.admin.txns import PartitionProducer
@@ -110,7 +110,7 @@ class BucketState(NamedTuple):
 
 
 class HeldRecords(NamedTuple):
-    """Offsets, from `first` to before `end`, that a broker's gate does not let go (see `core.log.gate`)."""
+    """Offsets, from `first` to before `end`, that a broker's gate does not let go (see `core.log.partition.gate`)."""
 
     topic: str
     partition: int

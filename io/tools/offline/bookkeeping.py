@@ -8,7 +8,12 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.log import index, journal, marker, producer_snapshots, producer_table, state, watermarks
+from odradek.core.log.commit import watermarks
+from odradek.core.log.files import marker
+from odradek.core.log.journal import journal
+from odradek.core.log.partition import producer_snapshots, state
+from odradek.core.log.producers import producer_table
+from odradek.core.log.segments import index
 from odradek.core.maintenance import scrub
 from odradek.core.metadata import snapshots
 from odradek.core.offline.ports import Row

@@ -18,7 +18,7 @@ from odradek.core.features.groups import state_records
 from odradek.core.features.share_partitions import states as shares
 from odradek.core.features.share_partitions.state_pages import read_page_key
 from odradek.core.features.transactions import schema as txns
-from odradek.core.log.producer_txns import read_marker
+from odradek.core.log.producers.producer_txns import read_marker
 from odradek.core.offline.ports import Row
 from odradek.core.quorum import records as metadata
 from odradek.core.quorum.identity import id_text

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from odradek.core.errors import Refused
-from odradek.core.log.inventory import FILE_NAME, revision_of
+from odradek.core.log.files.inventory import FILE_NAME, revision_of
 from odradek.core.log.store import partition_of
 from odradek.core.metadata import snapshots, tail
 from odradek.core.metadata.metadata_log import METADATA_LOG

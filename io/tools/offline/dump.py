@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from odradek.core.errors import Refused
-from odradek.core.log.trash_names import SET_ASIDE_FOLDER, origin_of
+from odradek.core.log.files.trash_names import SET_ASIDE_FOLDER, origin_of
 from odradek.core.offline.ports import Row
 from odradek.core.records.batch import CODEC_NAMES
 from odradek.io.tools.offline import bookkeeping

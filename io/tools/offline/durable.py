@@ -15,7 +15,7 @@ from random import Random
 from time import time
 
 from odradek.core.limits import MIB
-from odradek.core.log.trash_names import EntryOrigin, Reason
+from odradek.core.log.files.trash_names import EntryOrigin, Reason
 from odradek.core.offline.ports import Row, StoppedNode, WritableDisk
 from odradek.core.offline.survey import Survey
 from odradek.core.quorum.identity import Identity

@@ -13,8 +13,8 @@ from odradek.core.base.machine import Out
 from odradek.core.base.notes import LOG_QUARANTINED
 from odradek.core.limits import Limits
 from odradek.core.log.config import LogConfig
-from odradek.core.log.log import Log
-from odradek.core.log.marker import MARKER
+from odradek.core.log.files.marker import MARKER
+from odradek.core.log.partition.log import Log
 from odradek.core.log.store import Store
 from odradek.core.metadata.loading import impossible_epoch
 from odradek.core.metadata.metadata_log import METADATA_LOG

@@ -7,8 +7,8 @@ that a broker reports is never a reason by itself.
 from collections.abc import Mapping
 from typing import Final
 
-from odradek.core.log.producer_txns import read_marker
-from odradek.core.log.tier import Tier
+from odradek.core.log.partition.tier import Tier
+from odradek.core.log.producers.producer_txns import read_marker
 from odradek.core.records.batch import scan
 from odradek.sim.checkers.account.stored import Records, StoredRecord, records_of
 

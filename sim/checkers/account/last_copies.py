@@ -1,4 +1,4 @@
-"""This checker compares the gate (`core/log/gate.py`) with the truth of the world.
+"""This checker compares the gate (`core/log/partition/gate.py`) with the truth of the world.
 
 It sees when a node removes records from the start of a log, empties a log, or discards one that has moved away. The
 effects of that step have not reached the disk yet, so the segments still show which records they were. It then looks
@@ -12,9 +12,9 @@ from typing import Final, NamedTuple
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.log.log import Log
+from odradek.core.log.partition.log import Log
+from odradek.core.log.partition.tier import local_range
 from odradek.core.log.store import partition_of
-from odradek.core.log.tier import local_range
 from odradek.core.records import thin
 from odradek.core.records.batch import scan
 from odradek.core.types import MS, Offset

@@ -15,7 +15,7 @@ import attrs
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.log.tokens import Appended
+from odradek.core.log.files.tokens import Appended
 from odradek.core.replica.leader import Leader
 from odradek.core.types import Instant
 from odradek.sim.checkers.account.evidence import Evidence, Partition

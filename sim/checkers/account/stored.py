@@ -8,9 +8,9 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from odradek.core.errors import Refused
-from odradek.core.log import journal
-from odradek.core.log.inventory import base_of
-from odradek.core.log.replay import Pictures
+from odradek.core.log.files.inventory import base_of
+from odradek.core.log.journal import journal
+from odradek.core.log.recovery.replay import Pictures
 from odradek.core.log.store import partition_of
 from odradek.core.records.batch import parse, scan
 from odradek.core.types import FileName

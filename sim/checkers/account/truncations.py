@@ -11,7 +11,7 @@ from typing import Final
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.log import losses
+from odradek.core.log.files import losses
 from odradek.core.replica.follower import Follower
 from odradek.sim.checkers.account.evidence import Partition
 from odradek.sim.checkers.account.ledger import Ledger

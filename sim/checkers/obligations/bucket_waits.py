@@ -10,7 +10,7 @@ from typing import Final
 
 from odradek.core.features.tiering import names
 from odradek.core.features.tiering.pages import folder_in
-from odradek.core.log.log import Log
+from odradek.core.log.partition.log import Log
 from odradek.core.types import Instant, Offset
 from odradek.sim.checkers.obligations.deadlines import Pending
 from odradek.sim.world.host import Host

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from functools import partial
 from typing import Final
 
-from odradek.core.log import watermarks
+from odradek.core.log.commit import watermarks
 from odradek.core.metadata.leader_reports import STALLED_LEADER
 from odradek.core.types import Instant
 from odradek.core.watchdog.watchdog import FULL_DISK, PAUSED, SLOW_DISK, WRONG_CLOCK

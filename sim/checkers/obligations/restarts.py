@@ -7,7 +7,7 @@ EraBegins         after an operator has recovered the quorum, the survivor's met
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.log.watermarks import Watermark
+from odradek.core.log.commit.watermarks import Watermark
 from odradek.core.types import Instant
 from odradek.sim.checkers.obligations.deadlines import count_fulfilled
 from odradek.sim.checkers.obligations.five_rules import stored_watermarks

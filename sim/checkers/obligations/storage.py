@@ -7,9 +7,9 @@ miss a delay.
 from collections.abc import Iterator
 
 from odradek.core.features.tiering.formats import DamagedObject, decode_manifest
-from odradek.core.log.log import Log
+from odradek.core.log.partition.log import Log
+from odradek.core.log.partition.tier import Tier, continues
 from odradek.core.log.store import partition_of
-from odradek.core.log.tier import Tier, continues
 from odradek.core.maintenance.compaction.cleaner import DOUBLINGS_MAX
 from odradek.core.quorum import level
 from odradek.core.replica.leader import Leader

@@ -11,9 +11,9 @@ from typing import Final, NamedTuple
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.log.log import Log
+from odradek.core.log.files.trash_names import TRASH_FOLDER
+from odradek.core.log.partition.log import Log
 from odradek.core.log.store import partition_of
-from odradek.core.log.trash_names import TRASH_FOLDER
 from odradek.core.types import FileName, Offset
 from odradek.sim.checkers.account.stored import batches
 from odradek.sim.checkers.excuses import has_damage, may_be_unable_to_save, was_damaged

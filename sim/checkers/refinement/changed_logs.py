@@ -14,8 +14,8 @@ from typing import Any, Final
 from odradek.core import events as ev
 from odradek.core.base.machine import FileToken
 from odradek.core.kernel.lifecycle import Stage
-from odradek.core.log.log import Log
-from odradek.core.log.rounds import FrameWritten
+from odradek.core.log.journal.rounds import FrameWritten
+from odradek.core.log.partition.log import Log
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.node import Node
 from odradek.core.replica.follower import Follower

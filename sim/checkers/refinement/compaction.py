@@ -26,8 +26,8 @@ from odradek import specs
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.base.notes import LOG_COMPACTED
-from odradek.core.log.log import Log
-from odradek.core.log.tokens import Appended, Copied
+from odradek.core.log.files.tokens import Appended, Copied
+from odradek.core.log.partition.log import Log
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.records.batch import Header, scan
 from odradek.core.records.read import records

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Sequence
 from functools import lru_cache
 from typing import Final
 
-from odradek.core.log.log import Log
+from odradek.core.log.partition.log import Log
 from odradek.sim.checkers.refinement.logs import held
 from odradek.sim.checkers.refinement.stages import Piece
 from odradek.sim.world.disk import Disk

@@ -17,7 +17,7 @@ from typing import NamedTuple, Protocol
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.configs import BrokerConfig, with_dynamic
-from odradek.core.log.log import Log
+from odradek.core.log.partition.log import Log
 from odradek.core.metadata.metadata_log import MetadataLog
 from odradek.core.metadata.waiting import WrittenDecision
 from odradek.core.node import Node

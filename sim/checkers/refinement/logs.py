@@ -31,9 +31,9 @@ from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.log.config import Durability
-from odradek.core.log.inventory import base_of
-from odradek.core.log.log import Log
-from odradek.core.log.tokens import Appended, Removed
+from odradek.core.log.files.inventory import base_of
+from odradek.core.log.files.tokens import Appended, Removed
+from odradek.core.log.partition.log import Log
 from odradek.core.node import Node
 from odradek.core.raft.leader import RaftLeader as QuorumLeader
 from odradek.core.records.batch import Header, scan

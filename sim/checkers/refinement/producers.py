@@ -24,9 +24,9 @@ from typing import Any, Final
 
 from odradek import specs
 from odradek.core.log.config import Durability
-from odradek.core.log.log import Log
-from odradek.core.log.producer_table import ProducerTable
-from odradek.core.log.producers import BATCHES_KEPT, Producer, Verdict
+from odradek.core.log.partition.log import Log
+from odradek.core.log.producers.producer_table import ProducerTable
+from odradek.core.log.producers.producers import BATCHES_KEPT, Producer, Verdict
 from odradek.core.records.batch import SEQUENCES, Header
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader

@@ -10,8 +10,8 @@ Invariant: the sequence of removed batches only grows, and each of them was obse
 from collections.abc import Iterable, Sequence
 
 from odradek.core.base.machine import Label
-from odradek.core.log.log import Log
-from odradek.core.log.tier import Tier
+from odradek.core.log.partition.log import Log
+from odradek.core.log.partition.tier import Tier
 from odradek.sim.checkers.refinement.copies import Batches
 from odradek.sim.checkers.refinement.partitions import PartitionWalk
 from odradek.sim.checkers.refinement.replica_restarts import offsets_before_emptying

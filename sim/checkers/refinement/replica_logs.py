@@ -16,8 +16,8 @@ from itertools import pairwise
 
 from odradek.core import events as ev
 from odradek.core.log.config import Durability
-from odradek.core.log.log import Log
-from odradek.core.log.segment import Segment
+from odradek.core.log.partition.log import Log
+from odradek.core.log.segments.segment import Segment
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.sim.checkers.refinement.damage import Damage
 from odradek.sim.checkers.refinement.logs import LogLeader, LogWalk, held, module

@@ -22,7 +22,7 @@ from types import MappingProxyType
 from typing import Final, NamedTuple
 
 from odradek.core.log.config import Durability
-from odradek.core.log.log import Log
+from odradek.core.log.partition.log import Log
 from odradek.core.node import Node
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader

@@ -23,7 +23,7 @@ from typing import Final
 from odradek import specs
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.log.log import Log
+from odradek.core.log.partition.log import Log
 from odradek.core.log.store import log_name
 from odradek.core.metadata.waiting import WrittenDecision
 from odradek.core.node import Node

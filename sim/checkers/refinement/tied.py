@@ -14,8 +14,8 @@ from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.coordinator.host import ShardHost
 from odradek.core.features.groups.shard import Shard
-from odradek.core.log.log import Log
-from odradek.core.log.tokens import Appended
+from odradek.core.log.files.tokens import Appended
+from odradek.core.log.partition.log import Log
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.node import Node
 from odradek.core.quorum.names import OFFSETS_TOPIC

@@ -10,8 +10,8 @@ from functools import cached_property
 from typing import Any
 
 from odradek.core import effects as ef
-from odradek.core.log.log import Log
-from odradek.core.log.tokens import Appended
+from odradek.core.log.files.tokens import Appended
+from odradek.core.log.partition.log import Log
 from odradek.core.records.batch import Header, parse
 from odradek.core.records.build import Record, records
 from odradek.sim.checkers.unpacked import ABORT_KEY

@@ -6,7 +6,7 @@ A mirrored topic takes batches as they are. So this is also the way to make a lo
 from collections.abc import Iterable
 from typing import Any, Final
 
-from odradek.core.log.producer_txns import TxnMarker, marker_batch
+from odradek.core.log.producers.producer_txns import TxnMarker, marker_batch
 from odradek.core.records.batch import HEADER_BYTES, pack, parse, place, seal
 from odradek.core.wire import mirrors as wire
 from odradek.sim.walkthroughs.client import SandboxClient

@@ -3,8 +3,8 @@
 from typing import Final
 
 from odradek.core.events import SpaceMeasured
-from odradek.core.log.losses import LOSSES_FILE, Loss, LossList, decode
-from odradek.core.log.trash_names import TRASH_FOLDER
+from odradek.core.log.files.losses import LOSSES_FILE, Loss, LossList, decode
+from odradek.core.log.files.trash_names import TRASH_FOLDER
 from odradek.sim.walkthroughs.replication.disk_faults import delay_file, make_unreadable
 from odradek.sim.walkthroughs.replication.losses import BATCH_BYTES, LossyTopic
 from odradek.sim.walkthroughs.replication.peers import NODE, SOON_MS, in_turn

@@ -5,8 +5,8 @@ from functools import partial
 from typing import Final
 
 from odradek.core.errors import ErrorCode
-from odradek.core.log.losses import LOSSES_FILE
-from odradek.core.log.trash_names import TRASH_FOLDER
+from odradek.core.log.files.losses import LOSSES_FILE
+from odradek.core.log.files.trash_names import TRASH_FOLDER
 from odradek.core.types import MS
 from odradek.core.wire.losses import DismissLossesRequest
 from odradek.sim.walkthroughs.replication.partition_follower import FollowedTopic

@@ -3,7 +3,7 @@
 import json
 from typing import Any, Final
 
-from odradek.core.log.losses import Loss
+from odradek.core.log.files.losses import Loss
 from odradek.core.security.acl import CLUSTER_NAME, Operation, PatternType, ResourceType
 from odradek.core.wire.acls import DescribeAclsRequest
 from odradek.core.wire.metadata import MetadataRequest

@@ -6,10 +6,10 @@ that the modules of `core/log` state are checked directly, whenever a walkthroug
 
 from collections.abc import Iterator
 
-from odradek.core.log.commit import Committer
+from odradek.core.log.commit.commit import Committer
 from odradek.core.log.config import SYNC
-from odradek.core.log.log import Log
-from odradek.core.log.segment import Segment
+from odradek.core.log.partition.log import Log
+from odradek.core.log.segments.segment import Segment
 from odradek.core.records.batch import Header, scan
 from odradek.sim.world.disk import Disk
 

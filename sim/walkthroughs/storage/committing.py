@@ -4,7 +4,7 @@ from typing import Final
 
 from odradek.core.base.notes import RECOVERING
 from odradek.core.effects import Append, Sync
-from odradek.core.log.trash_names import TRASH_FOLDER
+from odradek.core.log.files.trash_names import TRASH_FOLDER
 from odradek.sim.walkthroughs.client import SandboxClient
 from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.walkthroughs.storage.cluster import Ending, StorageCluster, tiny_limits

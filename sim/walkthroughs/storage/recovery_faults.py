@@ -7,7 +7,7 @@ reads the tail, saves it in a tail file, truncates the segment, and appends both
 from typing import Final
 
 from odradek.core.effects import Read, Replace
-from odradek.core.log.marker import MARKER
+from odradek.core.log.files.marker import MARKER
 from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.walkthroughs.storage.cluster import Ending, StorageCluster
 from odradek.sim.walkthroughs.storage.damage import change_batch, inflict

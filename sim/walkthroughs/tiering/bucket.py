@@ -18,7 +18,7 @@ from odradek.core.effects import DeleteObject, GetObject, ListObjects, ObjectEff
 from odradek.core.events import UNAVAILABLE, ObjectDone, ObjectFailed
 from odradek.core.features.tiering import formats, names
 from odradek.core.features.tiering.key import TIERING
-from odradek.core.log.tier import CACHE, Tier
+from odradek.core.log.partition.tier import CACHE, Tier
 from odradek.core.types import MS, Instant
 from odradek.sim.walkthroughs.cluster import SandboxCluster, Settings
 from odradek.sim.walkthroughs.metrics import label_text

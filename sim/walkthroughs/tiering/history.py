@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from typing import Any, Final, NamedTuple
 
-from odradek.core.log.producer_txns import read_marker
+from odradek.core.log.producers.producer_txns import read_marker
 from odradek.core.records.batch import Header, parse, scan
 from odradek.core.records.build import build
 from odradek.sim.walkthroughs.client import SandboxClient

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from odradek.core.features.tiering import names
 from odradek.core.features.tiering.reconciler import ADOPTED, HELD, IS_SLOW
-from odradek.core.log.tier import Tier
+from odradek.core.log.partition.tier import Tier
 from odradek.core.node import Node
 from odradek.core.offline.quorum import QuorumRecovery
 from odradek.core.records.build import Record, build

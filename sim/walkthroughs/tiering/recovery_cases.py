@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from odradek.core.features.tiering import formats, names
 from odradek.core.features.tiering.reconciler import ADOPTED
-from odradek.core.log.tier import Tier
+from odradek.core.log.partition.tier import Tier
 from odradek.core.quorum.image import TOPIC_RESOURCE
 from odradek.core.records.build import Record
 from odradek.core.types import TopicPartition

@@ -9,8 +9,8 @@ from typing import Final
 
 from odradek.core.effects import Append, DeleteObject, PutObject, Read
 from odradek.core.features.tiering import description
-from odradek.core.log.log import Log
-from odradek.core.log.tier import CACHE
+from odradek.core.log.partition.log import Log
+from odradek.core.log.partition.tier import CACHE
 from odradek.core.records.build import Record
 from odradek.core.types import TopicPartition
 from odradek.sim.checkers.described import Described

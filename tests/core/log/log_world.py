@@ -12,9 +12,9 @@ from odradek.core.errors import Refused
 from odradek.core.events import Failed
 from odradek.core.limits import Limits
 from odradek.core.log.config import LogConfig
-from odradek.core.log.log import AppendInfo, Duplicate, Log, Probe
-from odradek.core.log.lookup import CandidateBatch, FoundRecord, TimeLookup
-from odradek.core.log.reader import locate
+from odradek.core.log.partition.log import AppendInfo, Duplicate, Log, Probe
+from odradek.core.log.partition.lookup import CandidateBatch, FoundRecord, TimeLookup
+from odradek.core.log.partition.reader import locate
 from odradek.core.log.store import Store
 from odradek.core.records.batch import Header, parse, scan
 from odradek.core.records.build import Record, build

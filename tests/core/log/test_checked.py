@@ -3,8 +3,8 @@
 from typing import Any
 
 from odradek.core.base.machine import Out
-from odradek.core.log.checked import RANGES_KEPT, Unchecked, read
-from odradek.core.log.log import Log, Slice
+from odradek.core.log.partition.checked import RANGES_KEPT, Unchecked, read
+from odradek.core.log.partition.log import Log, Slice
 from odradek.core.types import MS
 from tests.core.log.log_world import TINY, World, batch, filled
 

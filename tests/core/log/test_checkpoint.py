@@ -4,7 +4,7 @@ import pytest
 
 from odradek.core.base.machine import Out
 from odradek.core.effects import Append, Note, Sync
-from odradek.core.log import journal
+from odradek.core.log.journal import journal
 from tests.core.log.log_world import TINY, World, batch, filled, run_but
 from tests.core.log.test_rebuild import FORGETFUL
 

@@ -9,8 +9,8 @@ from odradek.core.errors import Refused
 from odradek.core.limits import Limits
 from odradek.core.log.config import Durability
 from odradek.core.log.facts import DirectoryClosed
-from odradek.core.log.marker import MARKER
-from odradek.core.log.rounds import FrameWritten
+from odradek.core.log.files.marker import MARKER
+from odradek.core.log.journal.rounds import FrameWritten
 from odradek.core.types import MS, Now
 from tests.core.log.log_world import TINY, World, batch, filled
 

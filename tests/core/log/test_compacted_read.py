@@ -1,7 +1,7 @@
 """What consumers get from a compacted log."""
 
 from odradek.core.base.machine import Out
-from odradek.core.log.compacted_read import CompactedRead, SelectedBatches
+from odradek.core.log.partition.compacted_read import CompactedRead, SelectedBatches
 from odradek.core.records.batch import scan
 from tests.core.log.log_world import World, batch, filled
 from tests.support.compacting import LARGE, Compacted

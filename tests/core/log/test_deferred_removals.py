@@ -1,7 +1,7 @@
 """A removal waits for the sync of the journal frame that records it, and for its delay."""
 
 from odradek.core.effects import Remove
-from odradek.core.log.deferred_removals import DeferredRemovals
+from odradek.core.log.journal.deferred_removals import DeferredRemovals
 
 
 def names(deferred: DeferredRemovals, now: int) -> list[str]:

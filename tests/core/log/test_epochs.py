@@ -1,6 +1,6 @@
 """Where leader epochs begin and end (KIP-101, KIP-279)."""
 
-from odradek.core.log.epochs import Epochs
+from odradek.core.log.segments.epochs import Epochs
 
 
 def test_epochs_and_starts_ascend_and_older_ones_are_ignored() -> None:

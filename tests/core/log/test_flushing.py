@@ -2,7 +2,7 @@
 
 from random import Random
 
-from odradek.core.log.flushing import FlushTimes
+from odradek.core.log.commit.flushing import FlushTimes
 
 
 def test_the_earliest_instant_asked_for_a_log_counts() -> None:

@@ -9,7 +9,7 @@ from odradek.core.effects import Remove, Sync
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.config import Durability
 from odradek.core.log.facts import LogMoved
-from odradek.core.log.log import AppendInfo
+from odradek.core.log.partition.log import AppendInfo
 from odradek.core.records.batch import place, scan
 from tests.core.log.log_world import World, batch, filled, run_but
 

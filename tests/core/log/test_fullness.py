@@ -3,7 +3,7 @@
 from odradek.core.base.machine import Out
 from odradek.core.effects import Append
 from odradek.core.limits import Limits
-from odradek.core.log.fullness import Fullness
+from odradek.core.log.commit.fullness import Fullness
 from odradek.core.types import Now
 
 LIMITS = Limits(disk_reserve_bytes=3 << 20, full_retry_ms=100)

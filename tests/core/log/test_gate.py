@@ -1,4 +1,4 @@
-"""Each call in the core that can remove committed records has its row in the table of `core/log/gate.py`."""
+"""Each call in the core that can remove committed records has its row in the table of `core/log/partition/gate.py`."""
 
 import ast
 import re
@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 import odradek.core
 from odradek.core.base.offset_ranges import OffsetInterval
-from odradek.core.log.gap_files import announced_gap, gap_file
+from odradek.core.log.files.gap_files import announced_gap, gap_file
 
 CORE = Path(odradek.core.__file__).parent
 REMOVING_CALL = re.compile(
@@ -29,8 +29,8 @@ REMOVALS = {
     "features/tiering/janitor.py": {"DeleteObject": DECISION},
     "features/tiering/service.py": {"log.raise_start": DECISION, "log.reset": EVIDENCE},
     "kernel/discards.py": {"store.delete": EVIDENCE},
-    "log/log.py": {"_start_at": "DeleteRecords has decided it, or `retention.retained_start` asks the gate"},
-    "log/replay.py": {"log.swap": "a recovery repeats a compaction"},
+    "log/partition/log.py": {"_start_at": "DeleteRecords has decided it, or `retention.retained_start` asks the gate"},
+    "log/recovery/replay.py": {"log.swap": "a recovery repeats a compaction"},
     "maintenance/compaction/cleaner.py": {"log.swap": DECISION},
     "metadata/backing.py": {"log.truncate": RAFT, "log.reset": RAFT},
     "metadata/metadata_log.py": {"log.truncate": UNCOMMITTED, "log.advance_start": RAFT},

@@ -6,7 +6,7 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
-from odradek.core.log.index import Index, IndexEntry, Summary, decode, encode
+from odradek.core.log.segments.index import Index, IndexEntry, Summary, decode, encode
 
 SUMMARY = Summary(0, 999, 99, 1, 2, 3, 4)
 

@@ -1,8 +1,8 @@
 """Hot indexes stay in memory; the bound holds."""
 
-from odradek.core.log.index import ENTRY_BYTES
-from odradek.core.log.index_cache import IndexCache
-from odradek.core.log.segment import Segment
+from odradek.core.log.segments.index import ENTRY_BYTES
+from odradek.core.log.segments.index_cache import IndexCache
+from odradek.core.log.segments.segment import Segment
 
 
 def stored(base: int, entries: int = 4) -> Segment:

@@ -1,6 +1,6 @@
 """Files by log, without looking at those of others."""
 
-from odradek.core.log.inventory import Inventory
+from odradek.core.log.files.inventory import Inventory
 
 A0, A7, A_INDEX = "a/00000000000000000000.log", "a/00000000000000000007.log", "a/00000000000000000000.index"
 B0 = "b/00000000000000000000.log"

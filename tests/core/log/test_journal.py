@@ -1,8 +1,8 @@
 """A frame is accepted whole or not at all; corruption in the middle is distinguished from a torn tail."""
 
-from odradek.core.log import journal
-from odradek.core.log.journal import JournalEntry
-from odradek.core.log.segment import Mark
+from odradek.core.log.journal import journal
+from odradek.core.log.journal.journal import JournalEntry
+from odradek.core.log.segments.segment import Mark
 
 SALT = 0x1234
 ENTRIES = [

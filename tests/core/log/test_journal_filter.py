@@ -3,9 +3,9 @@
 from random import Random
 
 from odradek.core.base.work import finished
-from odradek.core.log import journal
-from odradek.core.log.journal import JournalEntry
-from odradek.core.log.journal_filter import without_topics
+from odradek.core.log.journal import journal
+from odradek.core.log.journal.journal import JournalEntry
+from odradek.core.log.journal.journal_filter import without_topics
 
 SALT = 77
 ERASED, OTHER = Random(1).randbytes(16), Random(2).randbytes(16)

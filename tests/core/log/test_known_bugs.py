@@ -8,8 +8,8 @@ from odradek.core.effects import Append, Read, Remove, Replace, Sync
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.config import Durability
 from odradek.core.log.facts import DirectoryFailed
-from odradek.core.log.log import AppendInfo, Duplicate
-from odradek.core.log.marker import MARKER, OPEN
+from odradek.core.log.files.marker import MARKER, OPEN
+from odradek.core.log.partition.log import AppendInfo, Duplicate
 from odradek.sim.world.disk import File
 from tests.core.log.log_world import CONFIG, World, batch, run_but
 

@@ -5,8 +5,8 @@ import attrs
 from odradek.core.base.machine import Out
 from odradek.core.effects import Append, Sync
 from odradek.core.log.config import Durability
-from odradek.core.log.log import AppendInfo
-from odradek.core.log.segment import Mark
+from odradek.core.log.partition.log import AppendInfo
+from odradek.core.log.segments.segment import Mark
 from odradek.core.records.batch import parse
 from odradek.core.types import Now
 from tests.core.log.log_world import CONFIG, World, batch, filled

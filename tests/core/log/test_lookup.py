@@ -3,8 +3,8 @@
 import pytest
 
 from odradek.core.base.machine import Out
-from odradek.core.log.lookup import FoundRecord
-from odradek.core.log.reader import Probe
+from odradek.core.log.partition.lookup import FoundRecord
+from odradek.core.log.partition.reader import Probe
 from odradek.core.records.batch import HEADER_BYTES, parse
 from tests.core.log.log_world import World, batch, filled
 

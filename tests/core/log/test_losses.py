@@ -1,6 +1,6 @@
 """The file in which a node lists the records that elections gave up."""
 
-from odradek.core.log.losses import Loss, LossList, decode
+from odradek.core.log.files.losses import Loss, LossList, decode
 
 
 def test_the_list_is_read_back_and_a_torn_one_is_recognised():

@@ -31,7 +31,7 @@ def lines_run_by_the_log(work: Callable[[], None]) -> int:
 
     def count(frame, event, arg):
         nonlocal lines
-        if not frame.f_code.co_filename.endswith("log/log.py"):
+        if not frame.f_code.co_filename.endswith("log/partition/log.py"):
             return None
         lines += 1
         return count

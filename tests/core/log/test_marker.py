@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.log.marker import OPEN, clean_marker, open_marker, read_marker, shows_clean_shutdown
+from odradek.core.log.files.marker import OPEN, clean_marker, open_marker, read_marker, shows_clean_shutdown
 
 STATES = [("a", b"first"), ("b-0", b"")]
 

@@ -5,7 +5,7 @@ import pytest
 
 from odradek.core.base.machine import Out
 from odradek.core.effects import Note
-from odradek.core.log.producer_budget import fair_share
+from odradek.core.log.producers.producer_budget import fair_share
 from tests.core.log.log_world import TINY, World, batch
 
 

@@ -4,8 +4,8 @@ from random import Random
 
 import pytest
 
-from odradek.core.log.producer_table import MAY_SKIP, BatchMetadata, Producer, ProducerTable, decode, is_whole
-from odradek.core.log.producers import after, check
+from odradek.core.log.producers.producer_table import MAY_SKIP, BatchMetadata, Producer, ProducerTable, decode, is_whole
+from odradek.core.log.producers.producers import after, check
 from odradek.core.records.batch import CONTROL_BIT, SEQUENCES, TRANSACTIONAL_BIT, Header
 
 

@@ -6,9 +6,9 @@ import pytest
 from kafka.record.default_records import DefaultRecordBatch
 
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.log.producer_table import Producer, decode
-from odradek.core.log.producer_txns import Aborted, TxnMarker, marker_batch, outcome_in, read_marker
-from odradek.core.log.producers import Producers, check_marker
+from odradek.core.log.producers.producer_table import Producer, decode
+from odradek.core.log.producers.producer_txns import Aborted, TxnMarker, marker_batch, outcome_in, read_marker
+from odradek.core.log.producers.producers import Producers, check_marker
 from odradek.core.records.batch import parse, seal
 from odradek.core.records.build import Record, build
 

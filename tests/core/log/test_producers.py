@@ -6,8 +6,8 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.log.producer_table import decode
-from odradek.core.log.producers import MAY_SKIP, Duplicate, Producers, after, after_control, check
+from odradek.core.log.producers.producer_table import decode
+from odradek.core.log.producers.producers import MAY_SKIP, Duplicate, Producers, after, after_control, check
 from odradek.core.records.batch import CONTROL_BIT, TRANSACTIONAL_BIT, Header, parse
 from tests.core.log.log_world import batch
 

@@ -5,7 +5,7 @@ import pytest
 
 from odradek.core.base.machine import Out
 from odradek.core.errors import Refused
-from odradek.core.log.reader import WINDOWS_KEPT, Probe, Slice, locate
+from odradek.core.log.partition.reader import WINDOWS_KEPT, Probe, Slice, locate
 from odradek.core.records.batch import parse, scan
 from tests.core.log.log_world import TINY, World, batch, filled
 

@@ -6,9 +6,9 @@ import pytest
 from odradek.core.base.machine import Out
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.log.log import AppendInfo, Duplicate
-from odradek.core.log.producers import Producers
-from odradek.core.log.tokens import ProducersRead
+from odradek.core.log.files.tokens import ProducersRead
+from odradek.core.log.partition.log import AppendInfo, Duplicate
+from odradek.core.log.producers.producers import Producers
 from tests.core.log.log_world import TINY, World, batch, filled
 
 FORGETFUL = attrs.evolve(TINY, producer_undos=0)

@@ -7,10 +7,10 @@ import pytest
 from odradek.core.base.machine import Out
 from odradek.core.effects import Append, Sync
 from odradek.core.limits import Limits
-from odradek.core.log import journal
-from odradek.core.log.log import Log
-from odradek.core.log.recorder import Recorder, described
-from odradek.core.log.rounds import FrameSynced, FrameWritten
+from odradek.core.log.journal import journal
+from odradek.core.log.journal.recorder import Recorder, described
+from odradek.core.log.journal.rounds import FrameSynced, FrameWritten
+from odradek.core.log.partition.log import Log
 from odradek.core.types import Now
 from tests.core.log.log_world import World, batch, filled
 

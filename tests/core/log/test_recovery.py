@@ -8,8 +8,8 @@ import pytest
 
 from odradek.core.base.machine import Out
 from odradek.core.effects import Sync
-from odradek.core.log import journal
 from odradek.core.log.config import Durability
+from odradek.core.log.journal import journal
 from odradek.core.records.batch import place
 from odradek.sim.world.disk import File
 from tests.core.log.log_world import CONFIG, TINY, World, batch, run_but

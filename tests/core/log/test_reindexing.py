@@ -3,8 +3,8 @@
 import pytest
 
 from odradek.core.base.machine import Out
-from odradek.core.log import index
-from odradek.core.log.reindexing import DELAY_MS, PAUSE_MS
+from odradek.core.log.commit.reindexing import DELAY_MS, PAUSE_MS
+from odradek.core.log.segments import index
 from tests.core.log.log_world import World
 from tests.core.log.test_deletion import delete
 from tests.core.log.test_resume_points import BATCH_BYTES, LIMITS, append, points_of, put_files, rested, search

@@ -3,7 +3,7 @@
 import attrs
 import pytest
 
-from odradek.core.log import write_back
+from odradek.core.log.recovery import write_back
 from odradek.core.records.batch import place
 from tests.core.log.log_world import TINY, World, batch
 from tests.core.log.test_write_back import make_unreadable

@@ -4,7 +4,7 @@ import attrs
 import pytest
 
 from odradek.core.base.machine import Out
-from odradek.core.log.write_back import BLOCK_BYTES
+from odradek.core.log.recovery.write_back import BLOCK_BYTES
 from tests.core.log.log_world import TINY, batch, filled
 
 

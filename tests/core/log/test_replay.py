@@ -1,11 +1,12 @@
 """Entries folded, in order, into what each file must hold."""
 
-from odradek.core.log import journal, state
-from odradek.core.log.index import Summary
-from odradek.core.log.journal import JournalEntry
-from odradek.core.log.replay import LogPicture, Picture, Pictures
-from odradek.core.log.segment import Mark
-from odradek.core.log.state import LogState
+from odradek.core.log.journal import journal
+from odradek.core.log.journal.journal import JournalEntry
+from odradek.core.log.partition import state
+from odradek.core.log.partition.state import LogState
+from odradek.core.log.recovery.replay import LogPicture, Picture, Pictures
+from odradek.core.log.segments.index import Summary
+from odradek.core.log.segments.segment import Mark
 from tests.core.log.log_world import filled
 
 

@@ -7,10 +7,11 @@ import pytest
 
 from odradek.core.base.machine import Out
 from odradek.core.effects import Read, Replace
-from odradek.core.log import index, producer_snapshots
-from odradek.core.log.index import ENTRY_BYTES
-from odradek.core.log.producer_snapshots import Snapshot
-from odradek.core.log.producers import Producers
+from odradek.core.log.partition import producer_snapshots
+from odradek.core.log.partition.producer_snapshots import Snapshot
+from odradek.core.log.producers.producers import Producers
+from odradek.core.log.segments import index
+from odradek.core.log.segments.index import ENTRY_BYTES
 from tests.core.log.log_world import TINY, World, batch
 from tests.core.log.test_deletion import delete
 from tests.core.log.test_rebuild import left

@@ -1,6 +1,6 @@
 """Which files are a log's, after a crash during compaction."""
 
-from odradek.core.log.segment import log_file
+from odradek.core.log.segments.segment import log_file
 from odradek.core.records.batch import place
 from tests.support.compacting import Compacted, keyed
 

@@ -1,6 +1,6 @@
 """What a round waits for."""
 
-from odradek.core.log.rounds import Round
+from odradek.core.log.journal.rounds import Round
 from tests.core.log.log_world import World, batch
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.log.segment import Mark, Segment
+from odradek.core.log.segments.segment import Mark, Segment
 
 
 def test_a_batch_moves_size_next_and_times() -> None:

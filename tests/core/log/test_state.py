@@ -1,7 +1,7 @@
 """Encoding and decoding the state of a log."""
 
-from odradek.core.log import state
-from odradek.core.log.producer_table import decode as decode_producers
+from odradek.core.log.partition import state
+from odradek.core.log.producers.producer_table import decode as decode_producers
 from tests.core.log.log_world import World, batch
 
 

@@ -8,10 +8,10 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.events import Failed
 from odradek.core.limits import Limits
 from odradek.core.log.facts import DirectoryOpened, DirectoryReady, LogOpened
-from odradek.core.log.marker import FAILURE_MARKER, MARKER
-from odradek.core.log.recovery import MARKER_IS_DAMAGED
+from odradek.core.log.files.marker import FAILURE_MARKER, MARKER
+from odradek.core.log.files.tokens import ProducersRead
+from odradek.core.log.recovery.recovery import MARKER_IS_DAMAGED
 from odradek.core.log.store import TOKENS, BootStep, Store
-from odradek.core.log.tokens import ProducersRead
 from odradek.core.records.batch import place
 from tests.core.log.log_world import CONFIG, World, batch, filled
 from tests.core.log.test_tail_files import fail_effects

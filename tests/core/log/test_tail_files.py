@@ -5,7 +5,7 @@ from crc32c import crc32c
 
 from odradek.core.effects import Append, Read, Remove, Replace, Sync, Truncate
 from odradek.core.events import Failed
-from odradek.core.log.tail_files import LEFT_OVER
+from odradek.core.log.recovery.tail_files import LEFT_OVER
 from odradek.sim.world.disk import File
 from tests.core.log.log_world import World, world_with_a_journaled_batch
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.log.torn_batch import EndSearch
+from odradek.core.log.recovery.torn_batch import EndSearch
 from odradek.core.records.batch import ATTRIBUTES_AT, HEADER_BYTES, parse
 from odradek.core.records.build import Record, build
 

@@ -8,9 +8,9 @@ from crc32c import crc32c
 
 from odradek.core.base.machine import Out
 from odradek.core.effects import Replace
-from odradek.core.log.epochs import Epochs
-from odradek.core.log.recovery import WATERMARKS_ARE_DAMAGED
-from odradek.core.log.watermarks import WATERMARKS_FILE, WRITE_DELAY_MS, Watermark, Watermarks, decode
+from odradek.core.log.commit.watermarks import WATERMARKS_FILE, WRITE_DELAY_MS, Watermark, Watermarks, decode
+from odradek.core.log.recovery.recovery import WATERMARKS_ARE_DAMAGED
+from odradek.core.log.segments.epochs import Epochs
 from odradek.core.types import Now
 from tests.core.log.log_world import filled
 from tests.core.log.test_tail_files import fail_effects

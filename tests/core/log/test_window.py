@@ -1,6 +1,6 @@
 """Exact boundaries of a stretch."""
 
-from odradek.core.log.window import Window
+from odradek.core.log.segments.window import Window
 
 
 def window() -> Window:

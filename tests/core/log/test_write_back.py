@@ -5,7 +5,7 @@ import pytest
 from odradek.core.effects import Read, Sync
 from odradek.core.events import Failed
 from odradek.core.log.facts import DirectoryFailed
-from odradek.core.log.write_back import BLOCK_BYTES
+from odradek.core.log.recovery.write_back import BLOCK_BYTES
 from tests.core.log.log_world import World, world_with_a_journaled_batch
 
 

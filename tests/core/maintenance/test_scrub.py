@@ -8,7 +8,7 @@ from odradek.core import effects as ef
 from odradek.core.cluster.damaged_replicas import ALONE, COPIED
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
-from odradek.core.log.log import Log
+from odradek.core.log.partition.log import Log
 from odradek.core.maintenance import scrub
 from odradek.core.maintenance.scrub import FINISHED, ScrubState
 from tests.support.exchanges import (

@@ -4,7 +4,7 @@ from random import Random
 
 import pytest
 
-from odradek.core.log.producer_txns import TxnMarker, marker_batch
+from odradek.core.log.producers.producer_txns import TxnMarker, marker_batch
 from odradek.core.offline.completion import Completion, DamagedLog, purged_end_of
 from odradek.core.offline.other_replicas import OtherReplica
 from odradek.core.offline.patching import LogPatch, content

@@ -19,7 +19,7 @@ from odradek.core.base.machine import Out
 from odradek.core.effects import Replace
 from odradek.core.errors import Broken, ErrorCode, Refused
 from odradek.core.limits import Limits
-from odradek.core.log.epochs import Epochs
+from odradek.core.log.segments.epochs import Epochs
 from odradek.core.raft.ballot import VoteState, decode_election
 from odradek.core.raft.history import VoterHistory
 from odradek.core.raft.leader import RaftLeader

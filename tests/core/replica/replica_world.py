@@ -39,8 +39,8 @@ from odradek.core.log.facts import (
     SpaceChanged,
     StartKept,
 )
+from odradek.core.log.files.tokens import Appended
 from odradek.core.log.store import Store, log_name
-from odradek.core.log.tokens import Appended
 from odradek.core.quorum.image import PartitionImage
 from odradek.core.records.batch import scan
 from odradek.core.records.build import Record, build

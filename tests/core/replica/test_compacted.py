@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from odradek.core.log.watermarks import WATERMARKS_FILE
+from odradek.core.log.commit.watermarks import WATERMARKS_FILE
 from odradek.core.maintenance.compaction.choice import purge_end
 from odradek.core.records.batch import ZSTD, scan
 from odradek.core.records.build import Record, build

@@ -3,8 +3,8 @@
 import pytest
 
 from odradek.core.base.notes import REPLICA_MISSED_TOMBSTONES
-from odradek.core.log.producer_txns import TxnMarker, marker_batch
-from odradek.core.log.state import CompactedCopy
+from odradek.core.log.partition.state import CompactedCopy
+from odradek.core.log.producers.producer_txns import TxnMarker, marker_batch
 from odradek.core.records import thin
 from odradek.core.records.batch import place, scan
 from odradek.core.replica import compacted

@@ -5,7 +5,7 @@ import json
 from odradek.core.features.groups import events
 from odradek.core.features.groups.events import GroupEvent
 from odradek.core.features.groups.share.provision import STATE_LOST
-from odradek.core.log.losses import Loss
+from odradek.core.log.files.losses import Loss
 from odradek.core.types import HIDDEN_NAME, HISTORY_QUERY, NODE_STATE
 from odradek.core.wire.configs import DescribeConfigsRequest, DescribeConfigsResource
 from odradek.core.wire.group_history import DescribeGroupHistoryRequest

@@ -1,7 +1,7 @@
 """DismissLosses."""
 
 from odradek.core.errors import ErrorCode
-from odradek.core.log.losses import LOSSES_FILE
+from odradek.core.log.files.losses import LOSSES_FILE
 from odradek.core.wire.losses import DismissLossesRequest
 from tests.support.lab import Lab
 from tests.support.secured import secured

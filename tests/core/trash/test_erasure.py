@@ -7,9 +7,9 @@ import pytest
 from odradek.core.effects import Append, Read, Remove, Replace
 from odradek.core.events import Stopping
 from odradek.core.limits import Limits
-from odradek.core.log.fullness import RESERVE
-from odradek.core.log.marker import MARKER, open_marker
-from odradek.core.log.trash_names import TOPICS_FILE, EntryOrigin, Reason
+from odradek.core.log.commit.fullness import RESERVE
+from odradek.core.log.files.marker import MARKER, open_marker
+from odradek.core.log.files.trash_names import TOPICS_FILE, EntryOrigin, Reason
 from odradek.core.trash import absent_topics
 from odradek.core.trash.absent_topics import AbsentTopic
 from odradek.core.trash.deletions import Deletion

@@ -3,8 +3,8 @@
 import pytest
 
 from odradek.core.effects import Append, Read
-from odradek.core.log.losses import LOSSES_FILE, UNKNOWN_END
-from odradek.core.log.trash_names import TRASH_FOLDER
+from odradek.core.log.files.losses import LOSSES_FILE, UNKNOWN_END
+from odradek.core.log.files.trash_names import TRASH_FOLDER
 from odradek.core.records.batch import scan
 from odradek.core.wire.losses import DismissLossesRequest
 from odradek.core.wire.node_state import DescribeNodeStateRequest

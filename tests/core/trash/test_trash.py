@@ -8,9 +8,9 @@ from odradek.core.effects import Append, HardLink, Release, Sync
 from odradek.core.errors import ErrorCode
 from odradek.core.events import SpaceMeasured
 from odradek.core.limits import Limits
-from odradek.core.log.fullness import RESERVE
-from odradek.core.log.losses import LOSSES_FILE, Loss, LossList
-from odradek.core.log.trash_names import TRASH_FOLDER, EntryOrigin, Reason, origin_of
+from odradek.core.log.commit.fullness import RESERVE
+from odradek.core.log.files.losses import LOSSES_FILE, Loss, LossList
+from odradek.core.log.files.trash_names import TRASH_FOLDER, EntryOrigin, Reason, origin_of
 from odradek.core.trash.trash import NOT_KEPT
 from odradek.core.types import Now
 from odradek.core.wire.placement import AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic

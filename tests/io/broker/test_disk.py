@@ -9,8 +9,8 @@ import pytest
 
 from odradek.core.effects import Append, FileSlice, List, Read, Remove, Replace, Sync, Truncate
 from odradek.core.events import Done, Failed
-from odradek.core.log.journal import journal_file
-from odradek.core.log.marker import MARKER, open_marker
+from odradek.core.log.files.marker import MARKER, open_marker
+from odradek.core.log.journal.journal import journal_file
 from odradek.io.base.system import system
 from odradek.io.broker.disk import Disk
 from odradek.io.broker.syncing import EARLY_START_BYTES, FREED_BYTES, PIECE_BYTES, SYNCS_AT_ONCE

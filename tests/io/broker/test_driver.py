@@ -9,7 +9,7 @@ import trio
 from odradek.core import effects as do
 from odradek.core import events as ev
 from odradek.core.limits import Limits
-from odradek.core.log.fullness import FULL
+from odradek.core.log.commit.fullness import FULL
 from odradek.io.broker import driver
 from tests.io.broker.toy_node import ToyNode
 

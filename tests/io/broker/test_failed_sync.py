@@ -4,8 +4,8 @@ import os
 
 import pytest
 
-from odradek.core.log.marker import FAILURE_MARKER, MARKER
-from odradek.core.log.recovery import SYNC_HAD_FAILED
+from odradek.core.log.files.marker import FAILURE_MARKER, MARKER
+from odradek.core.log.recovery.recovery import SYNC_HAD_FAILED
 from odradek.core.quorum.identity import Identity
 from odradek.io.base.system import system
 from odradek.io.broker.datadir import DataDir, Unusable

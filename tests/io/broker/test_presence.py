@@ -8,8 +8,8 @@ import pytest
 
 from odradek.core.effects import Append, List, Remove, Sync, Truncate
 from odradek.core.events import Done
-from odradek.core.log.journal import journal_file
-from odradek.core.log.marker import FAILURE_MARKER, MARKER
+from odradek.core.log.files.marker import FAILURE_MARKER, MARKER
+from odradek.core.log.journal.journal import journal_file
 from odradek.io.broker import presence
 from odradek.io.testing import Broker
 from tests.io.broker.test_disk import Bench

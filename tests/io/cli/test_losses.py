@@ -5,7 +5,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from odradek.core.log.losses import LOSSES_FILE, Loss, LossList
+from odradek.core.log.files.losses import LOSSES_FILE, Loss, LossList
 from odradek.io.testing import Broker
 
 

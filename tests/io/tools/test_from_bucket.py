@@ -8,7 +8,7 @@ import pytest
 
 from odradek.core.events import DENIED, MISSING, TIMED_OUT
 from odradek.core.features.tiering.formats import decode_manifest, encode_manifest
-from odradek.core.log.producer_txns import read_marker
+from odradek.core.log.producers.producer_txns import read_marker
 from odradek.core.offline.restore.damage import DamageReport, PartitionDamage
 from odradek.core.offline.restore.holes import JoinedLog, whole_run
 from odradek.core.quorum.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE

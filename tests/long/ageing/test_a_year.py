@@ -5,9 +5,9 @@ import pytest
 from odradek.core.features.groups import standstills
 from odradek.core.features.groups.share.targets import AWAITED_TOPICS_MAX
 from odradek.core.limits import Limits
-from odradek.core.log.index_cache import LANDMARKS_MAX
-from odradek.core.log.producer_txns import ENDED_MAX
-from odradek.core.log.producers import Producers
+from odradek.core.log.producers.producer_txns import ENDED_MAX
+from odradek.core.log.producers.producers import Producers
+from odradek.core.log.segments.index_cache import LANDMARKS_MAX
 from tests.long.ageing.aged_cluster import AgedCluster
 from tests.long.ageing.working_day import WorkingDay, create_topics
 

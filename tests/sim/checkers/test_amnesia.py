@@ -5,8 +5,8 @@ from types import SimpleNamespace as Fake
 import pytest
 
 from odradek.core.kernel.lifecycle import Stage
-from odradek.core.log import journal
-from odradek.core.log.segment import log_file
+from odradek.core.log.journal import journal
+from odradek.core.log.segments.segment import log_file
 from odradek.core.records.build import Record, build
 from odradek.sim.checkers.amnesia import Amnesia, LastFrame
 from odradek.sim.world.disk import Disk

@@ -6,7 +6,7 @@ import pytest
 
 from odradek.core import events as ev
 from odradek.core.kernel.lifecycle import Stage
-from odradek.core.log.epochs import Epochs
+from odradek.core.log.segments.epochs import Epochs
 from odradek.core.metadata.waiting import WrittenDecision
 from odradek.core.quorum.image import Image
 from odradek.core.quorum.records import FeatureLevelRecord, ProducerIdsRecord

@@ -8,8 +8,8 @@ import pytest
 
 from odradek.core.effects import Note
 from odradek.core.events import Done
-from odradek.core.log.index import Summary
-from odradek.core.log.segment import Segment
+from odradek.core.log.segments.index import Summary
+from odradek.core.log.segments.segment import Segment
 from odradek.core.maintenance.compaction.job import CleaningResult
 from odradek.sim.canaries.edits import Edit, edited
 from odradek.sim.checkers.early import Early
@@ -20,7 +20,7 @@ from odradek.sim.world import Violation, World
 
 SHARD = "core.features.transactions.shard"
 HASTY = {
-    "DeletedForAReason": (1, "core.log.retention", "excess >= segment.size or", "excess > 0 or"),
+    "DeletedForAReason": (1, "core.log.partition.retention", "excess >= segment.size or", "excess > 0 or"),
     "AbortedInTime": (1, SHARD, "left_ms = min(entry.timeout_ms,", "left_ms = min(entry.timeout_ms // 20,"),
     "ForgottenInTime": (1, SHARD, "span = self.context.expiration_ms", "span = self.context.expiration_ms // 50"),
     "FencedInTime": (3, "core.metadata.controller_tasks", "session_timeout_ms)", "session_timeout_ms // 2)"),

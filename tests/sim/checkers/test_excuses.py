@@ -6,8 +6,8 @@ import attrs
 import pytest
 
 from odradek.core.base.offset_ranges import OffsetInterval
-from odradek.core.log.gap_files import gap_file
-from odradek.core.log.log import Log
+from odradek.core.log.files.gap_files import gap_file
+from odradek.core.log.partition.log import Log
 from odradek.core.metadata.controller_tasks import ControllerTasks
 from odradek.core.quorum import level
 from odradek.core.replica.follower import Follower

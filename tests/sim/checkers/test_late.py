@@ -72,10 +72,10 @@ def damaged_and_tiered():
     return attrs.evolve(scene.plan, liveness_ms=20_000)
 
 
-COMMIT, FOLLOWERS, REPLICAS = "log.commit", "replica.followers", "replica.replicas"
+COMMIT, FOLLOWERS, REPLICAS = "log.commit.commit", "replica.followers", "replica.replicas"
 NEGLECTS = {
-    "RetentionKept": (alone, "log.log", "retention.retained_start(self, now, high_watermark)", "self.start"),
-    "FilesRemoved": (alone, "log.recorder", "file_delete_delay_ms * MS", "file_delete_delay_ms * MS * 100"),
+    "RetentionKept": (alone, "log.partition.log", "retention.retained_start(self, now, high_watermark)", "self.start"),
+    "FilesRemoved": (alone, "log.journal.recorder", "file_delete_delay_ms * MS", "file_delete_delay_ms * MS * 100"),
     "WaitsForTheDisk": (alone, COMMIT, "if self.recorder.urgent and", "if False and"),
     "RoomNoticed": (alone, COMMIT, "(other := self.fullness.retry_due)", "(other := None)"),
     "ShrunkAtLast": (cluster, REPLICAS, "config.lag_ms * MS", "config.lag_ms * MS * 40"),

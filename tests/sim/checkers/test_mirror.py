@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from odradek.core.features.mirroring.client.comparison import Difference, DifferenceKind
-from odradek.core.log.segment import log_file
+from odradek.core.log.segments.segment import log_file
 from odradek.sim.checkers.model import Payload
 from odradek.sim.checkers.refinement.mirror import CommittedReader, Mirrored, MirroredPartition
 from odradek.sim.clients import messages

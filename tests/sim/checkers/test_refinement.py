@@ -8,9 +8,9 @@ import pytest
 
 from odradek.core.coordinator.host import ShardHost
 from odradek.core.features.groups.classic.group import Group
-from odradek.core.log.epochs import Epochs
-from odradek.core.log.log import Log
-from odradek.core.log.producers import Duplicate, Producers
+from odradek.core.log.partition.log import Log
+from odradek.core.log.producers.producers import Duplicate, Producers
+from odradek.core.log.segments.epochs import Epochs
 from odradek.core.records.batch import parse
 from odradek.core.records.build import Record, build
 from odradek.sim.checkers.refinement import groups, logs, producers

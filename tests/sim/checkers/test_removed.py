@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from odradek.core.base.machine import Label
-from odradek.core.log.state import UNCLEANED
+from odradek.core.log.partition.state import UNCLEANED
 from odradek.core.replica.labels import LogOffsets
 from odradek.sim.checkers.refinement.removed import Removed
 from odradek.sim.checkers.refinement.replica_steps import PartitionHistory

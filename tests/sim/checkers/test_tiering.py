@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from odradek.core.log.tier import Tier
+from odradek.core.log.partition.tier import Tier
 from odradek.sim.checkers.refinement import tiering
 from odradek.sim.checkers.refinement.tiering import TierWalk
 from odradek.sim.world import World

@@ -8,9 +8,9 @@ from odradek.core.cluster.links import Links
 from odradek.core.coordinator.host import ShardHost
 from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.ledger import GroupLedger
-from odradek.core.log.epochs import Epochs
-from odradek.core.log.log import Log
-from odradek.core.log.producers import Producers
+from odradek.core.log.partition.log import Log
+from odradek.core.log.producers.producers import Producers
+from odradek.core.log.segments.epochs import Epochs
 from odradek.core.quorum import brokers, in_sync
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.followers import Followers

@@ -84,7 +84,7 @@ def test_a_fleet_claims_that_all_seeds_healed_only_if_they_did(unfinished):
 def test_marks_that_were_never_reached_are_listed_with_their_file():
     lines = table([one()], 1, 1, 1.0)
 
-    assert any(line.endswith("torn tail dropped") and "log/scanner.py" in line for line in lines)
+    assert any(line.endswith("torn tail dropped") and "log/recovery/scanner.py" in line for line in lines)
     assert not any(line.endswith(" ready") for line in lines)
 
 
@@ -92,7 +92,7 @@ def test_notes_are_found_in_every_way_they_are_written():
     source = 'out.note("one")\nNote("two", {})\nout.do(note("three" if x else "four"))\nnote(text)\n'
 
     assert texts(ast.parse(source)) == ["one", "two", "three", "four"]
-    assert marks()["torn tail dropped"] == "log/scanner.py"
+    assert marks()["torn tail dropped"] == "log/recovery/scanner.py"
 
 
 def test_one_seed_of_a_fleet_leaves_its_history_behind():

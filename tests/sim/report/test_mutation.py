@@ -41,7 +41,7 @@ def f(a, out):
         out.send(
             max(a, 0))
 '''
-FLOOR = "odradek.core.log.retention"
+FLOOR = "odradek.core.log.partition.retention"
 
 
 def test_conditions_comparisons_and_calls_change_but_not_assertions_and_notes():
@@ -113,7 +113,7 @@ def test_a_loop_without_end_is_ended(module):
 
 
 def test_a_small_place_has_as_many_of_the_sample_as_a_large_one():
-    sample = sampled([target_of("replica"), target_of("log/retention.py")], 10, "1")
+    sample = sampled([target_of("replica"), target_of("log/partition/retention.py")], 10, "1")
 
     assert [one.module for one in sample].count(FLOOR) == 5
     assert len(sample) == 10
@@ -122,22 +122,22 @@ def test_a_small_place_has_as_many_of_the_sample_as_a_large_one():
 def test_the_report_has_a_row_for_each_place_and_the_lines_that_are_missed(capsys):
     words = ["--seeds", "7..7", "--safety-ms", "4000", "--workload", "none", "--sample", "1"]
 
-    assert main(["mutate", "log/retention.py", *words]) == 0
+    assert main(["mutate", "log/partition/retention.py", *words]) == 0
 
     told = capsys.readouterr().out
-    assert told.splitlines()[-1].split()[:2] == ["log/retention.py", "1"]
+    assert told.splitlines()[-1].split()[:2] == ["log/partition/retention.py", "1"]
     assert f"random runs found {told.splitlines()[-1].split()[2]} of 1\nscripted tests were not tried\n" in told
-    assert "\n  core/log/retention.py: " in told
+    assert "\n  core/log/partition/retention.py: " in told
 
 
 def test_a_folder_stands_for_its_modules_and_a_line_for_its_mutants():
     first = mutants(FLOOR, source_of(FLOOR))[0]
 
     assert FLOOR in target_of("core/log/").modules
-    assert {one.line for one in target_of(f"log/retention.py:{first.line}").mutants()} == {first.line}
+    assert {one.line for one in target_of(f"log/partition/retention.py:{first.line}").mutants()} == {first.line}
 
 
-@pytest.mark.parametrize("place", ["nowhere", "log/retention.py:1", "log/retention.py:x", "log:3"])
+@pytest.mark.parametrize("place", ["nowhere", "log/partition/retention.py:1", "log/partition/retention.py:x", "log:3"])
 def test_a_place_without_mutants_is_refused(place):
     with pytest.raises(SystemExit, match=str(BAD_COMMAND)):
         main(["mutate", place, "--seeds", "1..1"])

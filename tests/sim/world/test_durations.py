@@ -96,7 +96,7 @@ def test_a_shortened_duration_reaches_each_module_that_uses_it():
 @pytest.mark.parametrize(
     ("module", "name"),
     [
-        ("log.commit.watermarks", "log.watermarks"),
+        ("log.commit.watermarks", "log.commit.watermarks"),
         ("features.tiering.evidence.evidence", "features.tiering.evidence"),
         ("features.tiering.service", "features.tiering.service"),
         ("features.groups.modern.streams.creation", "features.groups.streams.creation"),

@@ -17,7 +17,7 @@ from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.mirroring.broker import batches, source_epochs
 from odradek.core.features.mirroring.key import MIRRORING
-from odradek.core.log.producer_txns import ALL_PRODUCERS
+from odradek.core.log.producers.producer_txns import ALL_PRODUCERS
 from odradek.core.records.batch import Header
 from odradek.core.records.thin import FILLER_OFFSETS_MAX
 from odradek.core.replica.leader import Leader

@@ -11,7 +11,7 @@ from typing import Final
 
 from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.log.producer_txns import ALL_PRODUCERS, MARKER_BYTES_MAX
+from odradek.core.log.producers.producer_txns import ALL_PRODUCERS, MARKER_BYTES_MAX
 from odradek.core.records import batch as b
 from odradek.core.records import thin
 from odradek.core.records.batch import Header

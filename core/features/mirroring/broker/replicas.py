@@ -19,7 +19,7 @@ from odradek.core.features.mirroring.broker import source_epochs
 from odradek.core.features.mirroring.broker.checkpoints import MirrorCheckpoints
 from odradek.core.features.mirroring.broker.refused_topics import RefusedTopics
 from odradek.core.features.mirroring.broker.sealing import LogSeal
-from odradek.core.log.log import Log
+from odradek.core.log.partition.log import Log
 from odradek.core.quorum.mirror_records import MirrorPartitionRecord, epochs_as
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader

@@ -12,8 +12,8 @@ from itertools import islice
 from typing import Final
 
 from odradek.core.base.machine import Out
-from odradek.core.log.commit import Committer
-from odradek.core.log.producer_txns import ALL_PRODUCERS, TxnMarker, marker_batch
+from odradek.core.log.commit.commit import Committer
+from odradek.core.log.producers.producer_txns import ALL_PRODUCERS, TxnMarker, marker_batch
 from odradek.core.records.batch import parse, place
 from odradek.core.replica.leader import Leader
 from odradek.core.types import Now

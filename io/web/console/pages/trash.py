@@ -9,7 +9,7 @@ from hashlib import sha256
 from starlette.responses import RedirectResponse, Response
 
 from odradek.core.errors import ErrorCode
-from odradek.core.log.trash_names import Reason
+from odradek.core.log.files.trash_names import Reason
 from odradek.core.wire.trash import RestoredPartition
 from odradek.io.client import Client
 from odradek.io.client.admin import trash

@@ -6,7 +6,7 @@ replica: it is called "n3", and "n3 disk 2" after its first disk was lost.
 
 from collections.abc import Iterable, Iterator
 
-from odradek.core.log.log import Log
+from odradek.core.log.partition.log import Log
 from odradek.core.metadata.metadata_log import MetadataLog
 from odradek.core.raft.ballot import ELECTION_FILE, VoteState, decode_election
 from odradek.core.raft.raft import Raft

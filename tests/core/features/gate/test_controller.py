@@ -5,7 +5,7 @@ import pytest
 from odradek.core.base.offset_ranges import OffsetInterval, union
 from odradek.core.errors import ErrorCode
 from odradek.core.features.gate.controller import REPORTS_MAX, with_report
-from odradek.core.log.gap_files import GAPS_MAX
+from odradek.core.log.files.gap_files import GAPS_MAX
 from odradek.core.quorum import records
 from odradek.core.quorum.gate_records import NO_EVIDENCE, spans_of
 from odradek.core.quorum.image import Image, PartitionImage

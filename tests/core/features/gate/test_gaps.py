@@ -1,8 +1,8 @@
 """The gap that a forced repair leaves is no copy: it replaces no record, and a replica with the records fills it."""
 
 from odradek.core.errors import ErrorCode
-from odradek.core.log.gap_files import GAP_SUFFIX
-from odradek.core.log.trash_names import Reason
+from odradek.core.log.files.gap_files import GAP_SUFFIX
+from odradek.core.log.files.trash_names import Reason
 from odradek.core.wire.placement import ElectLeadersRequest
 from tests.support.gated import KEPT_LOCALLY, GatedCluster
 from tests.support.tiers import TIERED

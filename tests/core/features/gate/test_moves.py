@@ -3,7 +3,7 @@
 import pytest
 
 from odradek.core import effects as ef
-from odradek.core.log.trash_names import Reason
+from odradek.core.log.files.trash_names import Reason
 from odradek.core.wire.trash import EmptyTrashRequest
 from tests.support.gated import KEPT_LOCALLY, GatedCluster
 from tests.support.tiers import TIERED, fails

@@ -3,7 +3,7 @@
 import gc
 
 from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
-from odradek.core.log.log import Log
+from odradek.core.log.partition.log import Log
 from tests.support.sharing import queue
 from tests.support.trash import erase_topic
 

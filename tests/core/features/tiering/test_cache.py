@@ -8,7 +8,7 @@ from odradek.core.events import SpaceMeasured
 from odradek.core.features.tiering import cache
 from odradek.core.features.tiering.downloads import RETRY_MS
 from odradek.core.features.tiering.key import TIERING
-from odradek.core.log.tier import CACHE
+from odradek.core.log.partition.tier import CACHE
 from tests.support.exchanges import (
     batch,
     deletion,

@@ -5,7 +5,7 @@ from random import Random
 import pytest
 
 from odradek.core.features.tiering.controller import OFFSET_LIMIT, alter
-from odradek.core.log.tier import NO_GENERATION, Tier
+from odradek.core.log.partition.tier import NO_GENERATION, Tier
 from odradek.core.quorum.tier_records import tier_in
 from odradek.core.quorum.view import View
 from odradek.core.wire.tiers import AlterTiersRequest, ReconciledTier, TierProposal

@@ -6,7 +6,7 @@ import pytest
 
 from odradek.core.features.tiering import formats, manifest, names
 from odradek.core.features.tiering.formats import ChunkEntry, DamagedObject, ManifestEntry, SegmentIndex
-from odradek.core.log.producer_txns import Aborted
+from odradek.core.log.producers.producer_txns import Aborted
 from odradek.core.types import TopicPartition
 
 FOLDER = names.folder_of(bytes(range(16)), TopicPartition(b"t" * 16, 7), 1234)

@@ -7,7 +7,7 @@ import pytest
 from odradek.core import effects as ef
 from odradek.core.errors import ErrorCode
 from odradek.core.events import UNAVAILABLE
-from odradek.core.log.tier import CACHE
+from odradek.core.log.partition.tier import CACHE
 from tests.support.exchanges import (
     MAX_TIMESTAMP,
     batch,

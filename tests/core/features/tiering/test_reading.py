@@ -5,7 +5,7 @@ import pytest
 from odradek.core import effects as ef
 from odradek.core.errors import ErrorCode
 from odradek.core.features.tiering import controller
-from odradek.core.log.producer_txns import TxnMarker, marker_batch
+from odradek.core.log.producers.producer_txns import TxnMarker, marker_batch
 from odradek.core.records.batch import scan
 from tests.support.exchanges import (
     batch,

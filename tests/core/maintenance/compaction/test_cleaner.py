@@ -2,7 +2,7 @@
 
 from odradek.core.effects import Clean, Replace
 from odradek.core.events import Stopping
-from odradek.core.log.inventory import revision_of
+from odradek.core.log.files.inventory import revision_of
 from tests.support.compacting import EAGER, LARGE, Compacted, read_through
 from tests.support.exchanges import BROKER, TOPIC, alter, commit, committed, create, delete_records, find
 

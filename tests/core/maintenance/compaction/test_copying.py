@@ -4,8 +4,8 @@ from random import Random
 
 import pytest
 
-from odradek.core.log.producer_txns import TxnMarker, marker_batch, read_marker
-from odradek.core.log.producers import Producers
+from odradek.core.log.producers.producer_txns import TxnMarker, marker_batch, read_marker
+from odradek.core.log.producers.producers import Producers
 from odradek.core.records import thin
 from odradek.core.records.batch import GZIP, scan
 from tests.support.compacting import Passes, keyed, records_text

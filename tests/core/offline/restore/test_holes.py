@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.log.producer_txns import Aborted, read_marker
+from odradek.core.log.producers.producer_txns import Aborted, read_marker
 from odradek.core.offline.restore.damage import DamageReport, PartitionDamage
 from odradek.core.offline.restore.holes import BatchRun, JoinedLog
 from odradek.core.records.batch import place

@@ -6,8 +6,9 @@ from random import Random
 
 import pytest
 
-from odradek.core.log import index, producer_snapshots
-from odradek.core.log.producer_table import BatchMetadata, Producer, ProducerTable
+from odradek.core.log.partition import producer_snapshots
+from odradek.core.log.producers.producer_table import BatchMetadata, Producer, ProducerTable
+from odradek.core.log.segments import index
 from odradek.core.metadata import snapshots
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.quorum import records as metadata

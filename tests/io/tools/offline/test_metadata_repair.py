@@ -7,7 +7,7 @@ import pytest
 
 from odradek.core.configs import parse_broker
 from odradek.core.errors import Unusable
-from odradek.core.log.journal import frame, journal_file
+from odradek.core.log.journal.journal import frame, journal_file
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.offline.quorum import QuorumRecovery
 from odradek.core.offline.repair import Repair, RepairChoice

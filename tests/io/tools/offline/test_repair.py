@@ -11,8 +11,8 @@ from unittest.mock import Mock
 import pytest
 from confluent_kafka import Producer
 
-from odradek.core.log.marker import MARKER, OPEN
-from odradek.core.log.tail_files import LEFT_OVER
+from odradek.core.log.files.marker import MARKER, OPEN
+from odradek.core.log.recovery.tail_files import LEFT_OVER
 from odradek.core.offline.repair import JOURNAL_REPLACED
 from odradek.core.offline.salvage import BLOCK_BYTES, IntactBatch, salvage
 from odradek.core.quorum import level

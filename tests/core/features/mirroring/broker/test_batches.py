@@ -5,7 +5,7 @@ from random import Random
 import pytest
 
 from odradek.core.errors import ErrorCode
-from odradek.core.log.producer_txns import ALL_PRODUCERS
+from odradek.core.log.producers.producer_txns import ALL_PRODUCERS
 from odradek.core.records.batch import ZSTD, check_crc, pack, parse, seal
 from odradek.core.records.build import records
 from tests.support.exchanges import TS, fetched_records, listing

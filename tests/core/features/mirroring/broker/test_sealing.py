@@ -3,7 +3,7 @@
 import pytest
 
 from odradek.core.errors import ErrorCode
-from odradek.core.log.producer_txns import read_marker
+from odradek.core.log.producers.producer_txns import read_marker
 from odradek.core.records.batch import parse
 from odradek.core.wire import mirrors as w
 from odradek.core.wire.producers import InitProducerIdRequest

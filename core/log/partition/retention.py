@@ -1,0 +1,81 @@
+"""The rules of retention by time and size. They decide where a log begins; `Log.retain` removes the segments.
+
+Invariants:
+
+* The start never passes the high watermark (KAFKA-5634), which the caller supplies.
+* A tiered log deletes only what this broker has read back from its own bucket.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from odradek.core.log.partition import gate
+from odradek.core.log.partition.tier import continues, is_locally_older
+from odradek.core.types import Now, Offset
+
+if TYPE_CHECKING:
+    from odradek.core.log.partition.log import Log
+    from odradek.core.log.segments.segment import Segment
+
+
+def retained_start(log: Log, now: Now, high_watermark: Offset) -> Offset:
+    """Return the first offset that the log must keep on its disk."""
+    config = log.config
+    start, stable = log.start, log.last_stable_offset(high_watermark)
+    if config.tiered or log.tier is not None:
+        start = max(start, _local_start(log, now, stable))
+    elif config.deletes and log.mirrored is None:  # A copy deletes only what its source has deleted.
+        start = max(start, _expired_until(log, now, stable, config.retention_ms, config.retention_bytes))
+    return start
+
+
+def _local_start(log: Log, now: Now, stable: Offset) -> Offset:
+    """Return the new first local offset of a tiered log. The segments before it are past local retention, are uploaded,
+    and were read back from the bucket."""
+    if log.tier is None or log.remote is None or not continues(log, log.tier):
+        return log.start
+    ms, size = log.config.local_retention_ms, log.config.local_retention_bytes
+    expired = _expired_until(log, now, min(stable, log.tier.end), ms, size)
+    if expired <= log.start:
+        return log.start
+    return _expired_until(log, now, gate.removable_until(log, expired, now), ms, size)
+
+
+def must_close_active_segment(log: Log, now: Now) -> bool:
+    """Whether the active segment of a tiered log has a timestamp in the future, and was created more than
+    `local.retention.ms` ago. Such a segment begins to age only when it is closed (see `is_locally_older`)."""
+    if not log.config.tiered and log.tier is None:
+        return False
+    active = log.active
+    if active is None or active.max_time <= now.wall or not log.steady:
+        return False
+    return 0 <= log.config.local_retention_ms < now.wall - active.created
+
+
+def _expired_until(log: Log, now: Now, high_watermark: Offset, ms: int, size: int) -> Offset:
+    """Return the new log start offset after retention. Oldest first, a segment is dropped if it is older than `ms`, or
+    if the log still has at least `size` bytes without it. This also applies to the active segment, as in Kafka's
+    `UnifiedLog.deletableSegments`."""
+    if not now.may_expire:
+        ms = -1
+    excess = log.size - size if size >= 0 else 0
+    start = log.start
+    for position, segment in enumerate(log.segments):
+        if segment.next > high_watermark or segment.written.position < segment.size or segment.size == 0:
+            break
+        is_old = segment.is_older(ms, now.wall) if log.tier is None else is_locally_older(log, position, ms, now.wall)
+        if not (excess >= segment.size or is_old):
+            break
+        excess -= segment.size
+        start = segment.next
+    return start
+
+
+def is_purged(log: Log, segment: Segment) -> bool:
+    """Whether all records of the segment are before the log start offset. DeleteRecords leaves such a segment if it
+    cannot roll it.
+
+    Retention removes it whatever its age and the cleanup policy; Kafka keeps it until it is closed or expired.
+    """
+    return segment.next <= log.start and 0 < segment.size == segment.written.position
