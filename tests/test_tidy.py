@@ -373,7 +373,7 @@ BAD = {
         "a = {1}\nfor x in a | b: pass",
     ],
     rule_missing: ["x = 1"],
-    dangling_references: ["# `tiering.downloads.Download`", "# `nowhere.Log`", "# `core/nowhere.py`"],
+    dangling_references: ["# `tiering.caching.downloads.Download`", "# `nowhere.Log`", "# `core/nowhere.py`"],
     imports_of_other_worlds: ["from odradek.io import disk", "import odradek.sim.world", "from odradek import io"],
     long_functions: ["def f():\n" + "    x = 1\n" * 71],
     bare_excepts: ["try:\n    pass\nexcept:\n    pass"],

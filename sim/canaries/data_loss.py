@@ -64,7 +64,7 @@ DATA_LOSS_CANARIES: Final = (
     scripted("DL9", "a share group skips the records of an added partition", "GroupBeginsAsConfigured",
              Edit(CORE + "features.groups.share.targets", "if new and topic.id in", "if False and topic.id in")),
     scripted("DL10", "records leave the disks although their upload is damaged", "DamagedUploadIsReplaced",
-             Edit(CORE + "features.tiering.inspections", "check_chunk(chunk, data)", "pass")),
+             Edit(CORE + "features.tiering.evidence.inspections", "check_chunk(chunk, data)", "pass")),
     scripted("DL11", "a load takes records that are not written yet for damage", "CoordinatorLoadsDuringAWrite",
              Edit(CORE + "coordinator.replay", "if self._log.written <= self.next < self._log.end", "if False")),
     scripted("DL12", "a copy joins two topics of a source without topic ids", "MirrorNeedsNoTopicIds",

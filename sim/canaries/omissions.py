@@ -230,6 +230,6 @@ OMISSION_CANARIES: Final = (
         "a leader uploads no segment",
         "SegmentIsUploaded",
         tiered,
-        _edit("features.tiering.leader", "self.tiering.queue_upload(self, now, out)", "pass"),
+        _edit("features.tiering.uploading.leader", "self.tiering.queue_upload(self, now, out)", "pass"),
     ),
 )

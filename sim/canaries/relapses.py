@@ -77,8 +77,14 @@ RECOVERY_KEEPS_THE_LEVEL: Final = (
 """With these edits, a recovery of the quorum raises no feature level."""
 
 READ_BACKS_TAKE_TURNS: Final = (
-    Edit("odradek.core.features.tiering.inspections", ">= self.goal or", ">= self.goal or self._chunks_read >= 64 or"),
-    Edit("odradek.core.features.tiering.read_backs", "is_first=not has_reached_retention_goal", "is_first=False"),
+    Edit(
+        "odradek.core.features.tiering.evidence.inspections",
+        ">= self.goal or",
+        ">= self.goal or self._chunks_read >= 64 or",
+    ),
+    Edit(
+        "odradek.core.features.tiering.evidence.read_backs", "is_first=not has_reached_retention_goal", "is_first=False"
+    ),
 )
 """With these edits, a partition goes to the back of its queue whenever 64 chunks of it were read from the bucket."""
 
@@ -96,7 +102,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "VotersChangeOneAtATime",
     ),
     "move-of-many-partitions-never-ends": _without(
-        "core.features.tiering.read_backs",
+        "core.features.tiering.evidence.read_backs",
         "if self.is_idle else 0",
         "if not self._is_running else 0",
         "MovesEndOnASlowLine",
@@ -242,7 +248,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.connections.fetch_sessions", " and session.growth(request) > growth_max:", ":", "FetchSessionsAreBounded"
     ),
     "largest-uploaded-timestamp-deleted": _without(
-        "core.features.tiering.lookup", "self._bisect(candidate, found)", "None", "RemoteReadsFollowModel"
+        "core.features.tiering.reading.lookup", "self._bisect(candidate, found)", "None", "RemoteReadsFollowModel"
     ),
     "offsets-outlive-their-topic": _without(
         "core.features.groups.shard",
@@ -299,7 +305,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "SlowSnapshotsLoseNothing",
     ),
     "led-before-the-forgotten-uploads": _without(
-        "core.features.tiering.reconciler",
+        "core.features.tiering.reconciling.reconciler",
         "self._is_late and not election.follows_recovery",
         "True",
         "RecoveredLeaderSearchesFirst",
@@ -326,7 +332,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.offline.voter_evidence", "self._founded_by_several = True", "pass", "RepairRespectsOtherNodes"
     ),
     "uploads-that-the-metadata-forgot": _without(
-        "core.features.tiering.reconciler",
+        "core.features.tiering.reconciling.reconciler",
         "if inventory is None or image.partition(partition) is None:",
         "if True:",
         "AckedSurvives",
@@ -335,13 +341,13 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.offline.restore.holes", "data=run.data[:size]", "data=run.data", "RestoreIgnoresLeftovers"
     ),
     "emptied-only-on-the-survivor": _without(
-        "core.features.tiering.folders",
+        "core.features.tiering.reconciling.folders",
         "(manifest.offset, manifest.number) > (tier.end, tier.number)",
         "manifest.number > tier.number",
         "RecoveriesKeepCommittedUploads",
     ),
     "largest-timestamp-deleted-meanwhile": _without(
-        "core.features.tiering.lookup", "self._found = self._local =", "self._found =", "SearchesFollowTheirLog"
+        "core.features.tiering.reading.lookup", "self._found = self._local =", "self._found =", "SearchesFollowTheirLog"
     ),
     "voter-with-a-garbled-epoch": _without(
         "core.metadata.loading", "if header.next_offset == log.end and", "if False and", "StepAllowed"
@@ -369,7 +375,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.offline.completion", "if end.offset < self._log.durable_end:", "if True:", "RepairContinuesTheLog"
     ),
     "manifest-before-its-segment": _without(
-        "core.features.tiering.upload", "if self._puts:", "if False:", "RestoreComplete"
+        "core.features.tiering.uploading.upload", "if self._puts:", "if False:", "RestoreComplete"
     ),
     "member-back-after-its-leave": _without(
         "core.features.groups.classic.rules", "had_members and not group.members", "False", "OffsetsExpireOnTime"
@@ -500,7 +506,10 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.replica.replicas", "if log.latest_epoch > state.leader_epoch:", "if False:", "EpochMonotone"
     ),
     "expired-beyond-the-high": _without(
-        "core.features.tiering.leader", "if retained <= self.leader.high_watermark:", "if True:", "LogStartWithinHw"
+        "core.features.tiering.uploading.leader",
+        "if retained <= self.leader.high_watermark:",
+        "if True:",
+        "LogStartWithinHw",
     ),
     "found-in-the-wrong-place": _without(
         "core.log.partition.reader", " <= max(offset, log.start)", "", "NeverWrongData"
@@ -685,7 +694,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.quorum.comparison", "if len(logs) == len(state.replicas):", "if True:", "ElectionWaitsForStartingBrokers"
     ),
     "adopted-after-an-unclean-election": _without(
-        "core.features.tiering.reconciliation",
+        "core.features.tiering.reconciling.reconciliation",
         "if not is_outdated and not self._contradicts_log(tier, now, out):",
         "if True:",
         "ReplacedUploadsAreNotAdopted",

@@ -6,9 +6,9 @@ chunks is intact in the bucket, and the replica's machine has downloaded it. The
 `Tiering` reports when records leave a disk.
 """
 
-from odradek.core.features.tiering import formats, manifest, names
-from odradek.core.features.tiering.formats import DamagedObject, ManifestEntry
-from odradek.core.features.tiering.pages import folder_in
+from odradek.core.features.tiering.caching.pages import folder_in
+from odradek.core.features.tiering.layout import formats, manifest, names
+from odradek.core.features.tiering.layout.formats import DamagedObject, ManifestEntry
 from odradek.core.log.partition.tier import Tier
 from odradek.sim.world import Violation
 from odradek.sim.world.bucket import SimulatedBucket

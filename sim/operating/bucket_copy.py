@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable, Iterator
 from typing import Final, TypeVar
 
-from odradek.core.features.tiering.formats import DamagedObject
+from odradek.core.features.tiering.layout.formats import DamagedObject
 from odradek.core.offline.restore.remains import Gone, Missing
 from odradek.core.records.batch import Damage
 from odradek.sim.world import Violation

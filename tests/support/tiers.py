@@ -5,7 +5,7 @@ from typing import Any
 import attrs
 
 from odradek.core import effects as ef
-from odradek.core.features.tiering import names
+from odradek.core.features.tiering.layout import names
 from odradek.core.limits import Limits
 from odradek.core.log.partition.log import Log
 from odradek.core.quorum.image import PartitionImage

@@ -16,23 +16,23 @@ from odradek.core.base.machine import Out
 from odradek.core.base.traffic import TierTraffic
 from odradek.core.base.work import Sweep
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.tiering.backlog import UploadBacklog
-from odradek.core.features.tiering.cache import ChunkCache
-from odradek.core.features.tiering.cache_cleaner import CacheCleaner
-from odradek.core.features.tiering.describer import Describer
-from odradek.core.features.tiering.downloads import DownloadQueue
-from odradek.core.features.tiering.evidence import BucketChecks
-from odradek.core.features.tiering.janitor import Horizon, Janitor
-from odradek.core.features.tiering.leader import LedTier
-from odradek.core.features.tiering.lookup import TieredLookup
-from odradek.core.features.tiering.pages import TierPages
-from odradek.core.features.tiering.proposals import TierProposals
-from odradek.core.features.tiering.reading import RemoteReader
-from odradek.core.features.tiering.receipts import Receipts
-from odradek.core.features.tiering.reconciler import Reconciler
-from odradek.core.features.tiering.reconciliation import Election
-from odradek.core.features.tiering.seeding import Seeder
-from odradek.core.features.tiering.store_requests import Completion, StoreCalls
+from odradek.core.features.tiering.bucket.store_requests import Completion, StoreCalls
+from odradek.core.features.tiering.caching.cache import ChunkCache
+from odradek.core.features.tiering.caching.cache_cleaner import CacheCleaner
+from odradek.core.features.tiering.caching.downloads import DownloadQueue
+from odradek.core.features.tiering.caching.pages import TierPages
+from odradek.core.features.tiering.describing.describer import Describer
+from odradek.core.features.tiering.describing.janitor import Horizon, Janitor
+from odradek.core.features.tiering.evidence.evidence import BucketChecks
+from odradek.core.features.tiering.reading.lookup import TieredLookup
+from odradek.core.features.tiering.reading.reading import RemoteReader
+from odradek.core.features.tiering.reading.seeding import Seeder
+from odradek.core.features.tiering.reconciling.proposals import TierProposals
+from odradek.core.features.tiering.reconciling.receipts import Receipts
+from odradek.core.features.tiering.reconciling.reconciler import Reconciler
+from odradek.core.features.tiering.reconciling.reconciliation import Election
+from odradek.core.features.tiering.uploading.backlog import UploadBacklog
+from odradek.core.features.tiering.uploading.leader import LedTier
 from odradek.core.log.partition import gate
 from odradek.core.log.partition.log import Log
 from odradek.core.log.partition.tier import Awaited, Tier, continues

@@ -8,9 +8,9 @@ either has the right records for its offsets.
 from collections.abc import Iterator
 from functools import partial
 
-from odradek.core.features.tiering import description
-from odradek.core.features.tiering.description import COPY, PIECE, CopiedLog, CopiedPiece, DescriptionName
-from odradek.core.features.tiering.formats import DamagedObject
+from odradek.core.features.tiering.layout import description
+from odradek.core.features.tiering.layout.description import COPY, PIECE, CopiedLog, CopiedPiece, DescriptionName
+from odradek.core.features.tiering.layout.formats import DamagedObject
 from odradek.core.log.segments.epochs import AFTER_ALL_OFFSETS
 from odradek.core.offline.restore.damage import PartitionDamage
 from odradek.core.offline.restore.holes import BatchRun, JoinedLog, salvaged, whole_run

@@ -7,7 +7,7 @@ every group's offset stays valid.
 from collections.abc import Callable, Iterable
 from typing import NamedTuple
 
-from odradek.core.features.tiering.description import CLUSTER, DescribedCluster, folder_of
+from odradek.core.features.tiering.layout.description import CLUSTER, DescribedCluster, folder_of
 from odradek.core.offline.restore import undescribed
 from odradek.core.offline.restore.copied_log import CopyReader
 from odradek.core.offline.restore.damage import BadObject, PartitionDamage

@@ -6,8 +6,8 @@ Invariant: a restore goes past an object only if it is proven to be absent or da
 from collections.abc import Callable, Iterable, Iterator
 from typing import Protocol, TypeVar
 
-from odradek.core.features.tiering import description, formats
-from odradek.core.features.tiering.description import DescribedCluster, DescriptionName, LeaderEnds
+from odradek.core.features.tiering.layout import description, formats
+from odradek.core.features.tiering.layout.description import DescribedCluster, DescriptionName, LeaderEnds
 from odradek.core.offline.restore.damage import BadObject, DamageReport
 
 T = TypeVar("T")

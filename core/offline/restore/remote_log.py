@@ -9,9 +9,9 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from typing import NamedTuple, TypeVar
 
-from odradek.core.features.tiering import formats, manifest, names
-from odradek.core.features.tiering.formats import ChunkEntry, DamagedObject, ManifestEntry, SegmentIndex
-from odradek.core.features.tiering.names import ObjectName
+from odradek.core.features.tiering.layout import formats, manifest, names
+from odradek.core.features.tiering.layout.formats import ChunkEntry, DamagedObject, ManifestEntry, SegmentIndex
+from odradek.core.features.tiering.layout.names import ObjectName
 from odradek.core.log.partition.tier import Tier
 from odradek.core.log.producers import producer_table
 from odradek.core.log.producers.producer_txns import TxnMarker, marker_batch

@@ -6,9 +6,9 @@ replica, and keeps its records for ever.
 """
 
 from odradek.core.config.tiering import ENABLE
-from odradek.core.features.tiering import description, names
-from odradek.core.features.tiering.description import DescribedCluster
-from odradek.core.features.tiering.receipts import parse_receipt
+from odradek.core.features.tiering.layout import description, names
+from odradek.core.features.tiering.layout.description import DescribedCluster
+from odradek.core.features.tiering.reconciling.receipts import parse_receipt
 from odradek.core.log.partition.tier import Tier
 from odradek.core.offline.restore.remains import Remains
 from odradek.core.quorum import records

@@ -28,7 +28,7 @@ PUTTERS = 8
 OTHERS = 64
 """The number of threads for all object store operations other than puts. Puts have their own threads, so that uploads
 never delay a read. There are enough for the consumers' downloads beside those of a reassignment or of local retention
-(`core/features/tiering/read_backs.py`). A thread begins only when it is needed."""
+(`core/features/tiering/evidence/read_backs.py`). A thread begins only when it is needed."""
 
 PIECE_BYTES = 1 << 20
 READ_BACK_BYTES = 4 << 20

@@ -11,7 +11,7 @@ from functools import partial
 from typing import TypeVar
 
 from odradek.core.events import DENIED, MISSING, UNAVAILABLE
-from odradek.core.features.tiering.formats import DamagedObject
+from odradek.core.features.tiering.layout.formats import DamagedObject
 from odradek.core.offline.restore.remains import Gone, Missing
 from odradek.core.records.batch import Damage
 from odradek.io.base.errors import Failed

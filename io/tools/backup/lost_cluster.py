@@ -11,7 +11,7 @@ from odradek.core.configs import ConfigError, parse_stored, topic_config, with_d
 from odradek.core.errors import Refused
 from odradek.core.features.groups import schema
 from odradek.core.features.share_partitions.states import ShareKey, StoredShare, read_state_key, state_after
-from odradek.core.features.tiering.description import CopiedLog, DescribedCluster, LeaderEnds
+from odradek.core.features.tiering.layout.description import CopiedLog, DescribedCluster, LeaderEnds
 from odradek.core.log.producers.producer_txns import read_marker
 from odradek.core.offline.restore.copied_log import CopyReader
 from odradek.core.offline.restore.damage import PartitionDamage

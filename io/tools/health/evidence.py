@@ -72,7 +72,7 @@ class OverdueOffsets(NamedTuple):
     topic: str
     partition: int
     purpose: str
-    """What waits: a value of `core.features.tiering.read_backs.Purpose`."""
+    """What waits: a value of `core.features.tiering.evidence.read_backs.Purpose`."""
     first: int
     end: int
     waited_ms: int

@@ -8,8 +8,8 @@ new.
 from functools import partial
 from typing import Final
 
-from odradek.core.features.tiering import names
-from odradek.core.features.tiering.pages import folder_in
+from odradek.core.features.tiering.caching.pages import folder_in
+from odradek.core.features.tiering.layout import names
 from odradek.core.log.partition.log import Log
 from odradek.core.types import Instant, Offset
 from odradek.sim.checkers.obligations.deadlines import Pending

@@ -6,7 +6,7 @@ miss a delay.
 
 from collections.abc import Iterator
 
-from odradek.core.features.tiering.formats import DamagedObject, decode_manifest
+from odradek.core.features.tiering.layout.formats import DamagedObject, decode_manifest
 from odradek.core.log.partition.log import Log
 from odradek.core.log.partition.tier import Tier, continues
 from odradek.core.log.store import partition_of

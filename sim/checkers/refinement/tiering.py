@@ -32,8 +32,8 @@ from typing import NamedTuple
 from odradek import specs
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.features.tiering import formats, names
 from odradek.core.features.tiering.key import TIERING
+from odradek.core.features.tiering.layout import formats, names
 from odradek.core.log.partition.log import Log
 from odradek.core.log.partition.tier import Tier
 from odradek.core.log.segments.segment import Segment

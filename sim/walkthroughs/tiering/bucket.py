@@ -16,8 +16,8 @@ from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.effects import DeleteObject, GetObject, ListObjects, ObjectEffect, PutObject
 from odradek.core.events import UNAVAILABLE, ObjectDone, ObjectFailed
-from odradek.core.features.tiering import formats, names
 from odradek.core.features.tiering.key import TIERING
+from odradek.core.features.tiering.layout import formats, names
 from odradek.core.log.partition.tier import CACHE, Tier
 from odradek.core.types import MS, Instant
 from odradek.sim.walkthroughs.cluster import SandboxCluster, Settings

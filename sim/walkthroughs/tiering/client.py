@@ -2,8 +2,8 @@
 
 from typing import Any, Final
 
-from odradek.core.features.tiering import names
 from odradek.core.features.tiering.key import TIERING
+from odradek.core.features.tiering.layout import names
 from odradek.core.features.tiering.state_report import bucket_report
 from odradek.core.records.build import Record
 from odradek.core.wire.tiers import DescribedTier, DescribeTiersRequest

@@ -5,7 +5,7 @@ from collections import Counter
 from typing import Final
 
 from odradek.core.events import DENIED
-from odradek.core.features.tiering import description
+from odradek.core.features.tiering.layout import description
 from odradek.core.records.build import Record
 from odradek.core.types import TopicPartition
 from odradek.sim.checkers.described import Described

@@ -7,7 +7,7 @@ from itertools import product
 from typing import Any, Final
 
 from odradek.core.events import UNAVAILABLE
-from odradek.core.features.tiering import names
+from odradek.core.features.tiering.layout import names
 from odradek.core.wire.tiers import AlterTiersRequest, TierProposal
 from odradek.sim.clients import messages
 from odradek.sim.walkthroughs.cluster import Settings

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from odradek.core.errors import ErrorCode
 from odradek.core.events import DENIED
-from odradek.core.features.tiering import description, names
+from odradek.core.features.tiering.layout import description, names
 from odradek.core.wire import placement
 from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.walkthroughs.tiering.bucket import LOST_LINE

@@ -5,7 +5,7 @@ from typing import Final, NamedTuple
 
 from odradek.core.errors import ErrorCode
 from odradek.core.events import ARCHIVED, DAMAGED, MISSING, UNAVAILABLE
-from odradek.core.features.tiering import names
+from odradek.core.features.tiering.layout import names
 from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.walkthroughs.tiering.bucket import FOUND_LINE, LOST_LINE, needed_objects
 from odradek.sim.walkthroughs.tiering.client import (

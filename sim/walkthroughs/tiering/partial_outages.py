@@ -4,7 +4,7 @@
 from typing import Any, Final
 
 from odradek.core.errors import ErrorCode
-from odradek.core.features.tiering import description, names
+from odradek.core.features.tiering.layout import description, names
 from odradek.core.wire.offsets import OffsetForLeaderEpochRequest
 from odradek.core.wire.tiers import AlterTiersRequest, TierProposal
 from odradek.sim.clients.contents import filled

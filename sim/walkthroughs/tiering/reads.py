@@ -6,8 +6,8 @@ from typing import Any, Final
 
 from odradek.core.errors import ErrorCode
 from odradek.core.events import SpaceMeasured
-from odradek.core.features.tiering import names
 from odradek.core.features.tiering.key import TIERING
+from odradek.core.features.tiering.layout import names
 from odradek.core.records.batch import parse, scan
 from odradek.core.wire.offsets import OffsetForLeaderEpochRequest
 from odradek.core.wire.tiers import DescribedTier

@@ -4,8 +4,8 @@
 from copy import deepcopy
 from typing import Any, Final
 
-from odradek.core.features.tiering import names
-from odradek.core.features.tiering.reconciler import ADOPTED, HELD, IS_SLOW
+from odradek.core.features.tiering.layout import names
+from odradek.core.features.tiering.reconciling.reconciler import ADOPTED, HELD, IS_SLOW
 from odradek.core.log.partition.tier import Tier
 from odradek.core.node import Node
 from odradek.core.offline.quorum import QuorumRecovery

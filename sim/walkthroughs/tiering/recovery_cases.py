@@ -4,8 +4,8 @@ never committed, a second recovery, and changes during a search of the bucket (`
 from copy import deepcopy
 from typing import Any, Final
 
-from odradek.core.features.tiering import formats, names
-from odradek.core.features.tiering.reconciler import ADOPTED
+from odradek.core.features.tiering.layout import formats, names
+from odradek.core.features.tiering.reconciling.reconciler import ADOPTED
 from odradek.core.log.partition.tier import Tier
 from odradek.core.quorum.image import TOPIC_RESOURCE
 from odradek.core.records.build import Record

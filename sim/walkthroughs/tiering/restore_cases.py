@@ -4,7 +4,7 @@ checks that tiered storage gives away no secret (`docs/operating/tiered-storage.
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from odradek.core.features.tiering import description, formats, names
+from odradek.core.features.tiering.layout import description, formats, names
 from odradek.core.offline.restore.damage import DamageReport
 from odradek.core.offline.restore.lost_logs import LostLog, LostLogs, newest_description
 from odradek.core.offline.restore.remains import Remains

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from odradek.core.events import DAMAGED, DENIED, UNAVAILABLE, SpaceMeasured
-from odradek.core.features.tiering import names
 from odradek.core.features.tiering.key import TIERING
+from odradek.core.features.tiering.layout import names
 from odradek.core.wire.tiers import DescribeTiersRequest
 from odradek.sim.walkthroughs.cluster import Settings
 from odradek.sim.walkthroughs.sandbox import Sandbox

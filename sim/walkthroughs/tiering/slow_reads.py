@@ -8,7 +8,7 @@ from itertools import product
 from typing import Final
 
 from odradek.core.effects import Append, DeleteObject, PutObject, Read
-from odradek.core.features.tiering import description
+from odradek.core.features.tiering.layout import description
 from odradek.core.log.partition.log import Log
 from odradek.core.log.partition.tier import CACHE
 from odradek.core.records.build import Record

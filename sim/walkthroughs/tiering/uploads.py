@@ -1,7 +1,7 @@
 """These walkthroughs check the promises about tiered storage (`docs/operating/tiered-storage.md`)."""
 
 from odradek.core.errors import ErrorCode
-from odradek.core.features.tiering import description, names
+from odradek.core.features.tiering.layout import description, names
 from odradek.core.quorum.image import TOPIC_RESOURCE
 from odradek.core.types import TopicPartition
 from odradek.sim.checkers.described import Described

@@ -7,7 +7,7 @@ from unittest.mock import Mock
 import pytest
 
 from odradek.core.events import DENIED, MISSING, TIMED_OUT
-from odradek.core.features.tiering.formats import decode_manifest, encode_manifest
+from odradek.core.features.tiering.layout.formats import decode_manifest, encode_manifest
 from odradek.core.log.producers.producer_txns import read_marker
 from odradek.core.offline.restore.damage import DamageReport, PartitionDamage
 from odradek.core.offline.restore.holes import JoinedLog, whole_run

@@ -93,7 +93,12 @@ OMISSIONS = {
         "out.do(Clean(job, Copied(log.name)))",
         "pass",
     ),
-    "TierRetentionKept": (shrinking_tier, "features.tiering.leader", "self.start = max(self.start, retained)", "pass"),
+    "TierRetentionKept": (
+        shrinking_tier,
+        "features.tiering.uploading.leader",
+        "self.start = max(self.start, retained)",
+        "pass",
+    ),
     "CoordinatorLoads": (
         partial(compared, "mixed"),
         "coordinator.host",

@@ -5,8 +5,15 @@ from contextlib import nullcontext
 import pytest
 
 from odradek.core.effects import PutObject
-from odradek.core.features.tiering import description
-from odradek.core.features.tiering.description import COPY, PIECE, CopiedLog, CopiedPiece, DescriptionName, WriterStamp
+from odradek.core.features.tiering.layout import description
+from odradek.core.features.tiering.layout.description import (
+    COPY,
+    PIECE,
+    CopiedLog,
+    CopiedPiece,
+    DescriptionName,
+    WriterStamp,
+)
 from odradek.sim.checkers.described import Described
 from odradek.sim.checkers.model import Payload
 from odradek.sim.clients import messages

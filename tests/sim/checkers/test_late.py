@@ -108,7 +108,7 @@ FORGETS_WHAT_IT_READS = ("self.read = self.read._replace(end=end)", "pass")
     ids=["it never reads", "it reads again and again"],
 )
 def test_a_replica_that_waits_for_a_whole_bucket_is_found(old, new):
-    edit = Edit("odradek.core.features.tiering.read_backs", old, new)
+    edit = Edit("odradek.core.features.tiering.evidence.read_backs", old, new)
 
     with edited(edit.module, edit.source()):
         outcome = perform(tiered(), hashed=False)
@@ -117,7 +117,7 @@ def test_a_replica_that_waits_for_a_whole_bucket_is_found(old, new):
 
 
 def test_a_damaged_replica_that_waits_for_a_whole_bucket_is_found():
-    edit = Edit("odradek.core.features.tiering.read_backs", *FORGETS_WHAT_IT_READS)
+    edit = Edit("odradek.core.features.tiering.evidence.read_backs", *FORGETS_WHAT_IT_READS)
 
     with edited(edit.module, edit.source()):
         outcome = perform(damaged_and_tiered(), hashed=False)

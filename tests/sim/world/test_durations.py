@@ -7,7 +7,7 @@ from importlib import import_module
 
 import pytest
 
-from odradek.core.features.tiering import upload
+from odradek.core.features.tiering.uploading import upload
 from odradek.core.raft.ports import RaftConfig
 from odradek.core.replica import throttle
 from odradek.core.types import MS
@@ -97,7 +97,7 @@ def test_a_shortened_duration_reaches_each_module_that_uses_it():
     ("module", "name"),
     [
         ("log.commit.watermarks", "log.commit.watermarks"),
-        ("features.tiering.evidence.evidence", "features.tiering.evidence"),
+        ("features.tiering.evidence.evidence", "features.tiering.evidence.evidence"),
         ("features.tiering.service", "features.tiering.service"),
         ("features.groups.modern.streams.creation", "features.groups.streams.creation"),
         ("features.groups.classic.rebalance", "features.groups.classic.rebalance"),

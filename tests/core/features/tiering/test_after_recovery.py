@@ -8,9 +8,11 @@ import pytest
 from odradek.core import effects as ef
 from odradek.core.configs import parse_broker
 from odradek.core.events import UNAVAILABLE
-from odradek.core.features.tiering import janitor, names, reconciler
+from odradek.core.features.tiering.bucket.listing import BACKOFF
+from odradek.core.features.tiering.describing import janitor
 from odradek.core.features.tiering.key import TIERING
-from odradek.core.features.tiering.listing import BACKOFF
+from odradek.core.features.tiering.layout import names
+from odradek.core.features.tiering.reconciling import reconciler
 from odradek.core.offline.quorum import QuorumRecovery
 from odradek.core.quorum.identity import Identity
 from odradek.core.quorum.image import TOPIC_RESOURCE

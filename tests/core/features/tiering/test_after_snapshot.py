@@ -7,8 +7,9 @@ import pytest
 from odradek.core import effects as ef
 from odradek.core.errors import ErrorCode
 from odradek.core.events import UNAVAILABLE
-from odradek.core.features.tiering import listing, reconciler
-from odradek.core.features.tiering.reconciliation import DIVERGED
+from odradek.core.features.tiering.bucket import listing
+from odradek.core.features.tiering.reconciling import reconciler
+from odradek.core.features.tiering.reconciling.reconciliation import DIVERGED
 from odradek.core.quorum import level
 from odradek.core.wire.tiers import KEEP_LOCAL
 from tests.support.bucket_findings import findings

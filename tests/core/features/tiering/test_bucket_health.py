@@ -4,8 +4,9 @@ from random import Random
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.features.tiering import backlog, bucket_health
+from odradek.core.features.tiering.bucket import bucket_health
 from odradek.core.features.tiering.key import TIERING
+from odradek.core.features.tiering.uploading import backlog
 from tests.support.bucket_findings import reported_state
 from tests.support.described import DESCRIBING
 from tests.support.tiers import fill, filled, tiered_lab

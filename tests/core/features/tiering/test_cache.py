@@ -5,8 +5,8 @@ import pytest
 from odradek.core import effects as ef
 from odradek.core.errors import ErrorCode
 from odradek.core.events import SpaceMeasured
-from odradek.core.features.tiering import cache
-from odradek.core.features.tiering.downloads import RETRY_MS
+from odradek.core.features.tiering.caching import cache
+from odradek.core.features.tiering.caching.downloads import RETRY_MS
 from odradek.core.features.tiering.key import TIERING
 from odradek.core.log.partition.tier import CACHE
 from tests.support.exchanges import (

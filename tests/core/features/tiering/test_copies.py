@@ -4,8 +4,8 @@ from random import Random
 
 from odradek.core import effects as ef
 from odradek.core.events import UNAVAILABLE
-from odradek.core.features.tiering.copies import kept_pieces
-from odradek.core.features.tiering.description import CopiedPiece
+from odradek.core.features.tiering.describing.copies import kept_pieces
+from odradek.core.features.tiering.layout.description import CopiedPiece
 from tests.support.compacting import LARGE, Compacted
 from tests.support.described import DESCRIBING, ROUND_MS, names, saved
 from tests.support.exchanges import delete_records

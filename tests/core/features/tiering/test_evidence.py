@@ -4,8 +4,8 @@ import pytest
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.features.tiering import names
 from odradek.core.features.tiering.key import TIERING
+from odradek.core.features.tiering.layout import names
 from odradek.sim.world.bucket import Objects
 from tests.support.bucket_findings import expire_locally, findings, named
 from tests.support.tiers import (

@@ -4,8 +4,8 @@ from random import Random
 
 import pytest
 
-from odradek.core.features.tiering import formats, manifest, names
-from odradek.core.features.tiering.formats import ChunkEntry, DamagedObject, ManifestEntry, SegmentIndex
+from odradek.core.features.tiering.layout import formats, manifest, names
+from odradek.core.features.tiering.layout.formats import ChunkEntry, DamagedObject, ManifestEntry, SegmentIndex
 from odradek.core.log.producers.producer_txns import Aborted
 from odradek.core.types import TopicPartition
 

@@ -3,7 +3,7 @@
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.errors import ErrorCode
-from odradek.core.features.tiering.evidence import AUDIT_PAUSE_CHECKS
+from odradek.core.features.tiering.evidence.evidence import AUDIT_PAUSE_CHECKS
 from tests.support.bucket_findings import findings, named
 from tests.support.tiers import (
     CHECK_MS,

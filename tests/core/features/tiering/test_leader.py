@@ -5,8 +5,8 @@ import pytest
 
 from odradek.core import effects as ef
 from odradek.core.base.notes import EMPTIED_BY_RETENTION
-from odradek.core.features.tiering import names
 from odradek.core.features.tiering.key import TIERING
+from odradek.core.features.tiering.layout import names
 from odradek.core.requests.offsets import LATEST_TIERED
 from tests.support.exchanges import (
     MAX_TIMESTAMP,

@@ -52,7 +52,7 @@ def test_a_search_by_time_finds_what_a_scan_would(seed):
 
 def test_a_search_by_time_reads_one_path_and_times_out_alone(monkeypatch):
     """redpanda#16479.  Audits are off, so that only the downloads of the search are counted."""
-    monkeypatch.setattr("odradek.core.features.tiering.evidence.AUDITS_PER_CHECK", 0)
+    monkeypatch.setattr("odradek.core.features.tiering.evidence.evidence.AUDITS_PER_CHECK", 0)
     lab, client = filled(1)
     for offset in range(1, 300):
         fill(lab, client, range(offset, offset + 1))

@@ -1,7 +1,7 @@
 """The table of lost offsets."""
 
 from odradek.core.events import MISSING
-from odradek.core.features.tiering.losses import LOSSES_MAX, Losses, LostRange
+from odradek.core.features.tiering.evidence.losses import LOSSES_MAX, Losses, LostRange
 
 
 def table(spans, local_start=1000):

@@ -6,9 +6,10 @@ import pytest
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.features.tiering import evidence, names
+from odradek.core.features.tiering.evidence import evidence
+from odradek.core.features.tiering.evidence.read_backs import LARGE_AT_ONCE, Purpose
 from odradek.core.features.tiering.key import TIERING
-from odradek.core.features.tiering.read_backs import LARGE_AT_ONCE, Purpose
+from odradek.core.features.tiering.layout import names
 from odradek.core.limits import Limits
 from odradek.core.types import TopicPartition
 from odradek.core.wire import placement

@@ -2,8 +2,8 @@
 
 from random import Random
 
-from odradek.core.features.tiering import names
-from odradek.core.features.tiering.receipts import Receipt, parse_receipt
+from odradek.core.features.tiering.layout import names
+from odradek.core.features.tiering.reconciling.receipts import Receipt, parse_receipt
 from odradek.core.types import TopicPartition
 
 FOLDER = names.folder_of(bytes(range(16)), TopicPartition(b"t" * 16, 7), 1234)

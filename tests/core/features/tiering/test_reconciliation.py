@@ -6,8 +6,9 @@ import pytest
 
 from odradek.core import effects as ef
 from odradek.core.events import UNAVAILABLE
-from odradek.core.features.tiering import names, reconciler
-from odradek.core.features.tiering.reconciliation import DIVERGED, UNREADABLE
+from odradek.core.features.tiering.layout import names
+from odradek.core.features.tiering.reconciling import reconciler
+from odradek.core.features.tiering.reconciling.reconciliation import DIVERGED, UNREADABLE
 from odradek.core.wire.tiers import KEEP_LOCAL
 from tests.core.features.tiering.test_after_snapshot import SCAN_MS, put_back, with_snapshot
 from tests.support.bucket_findings import findings

@@ -5,7 +5,7 @@ from copy import deepcopy
 import pytest
 
 from odradek.core.effects import DeleteObject
-from odradek.core.features.tiering import rivals
+from odradek.core.features.tiering.describing import rivals
 from tests.support.bucket_findings import reported_state
 from tests.support.described import DESCRIBING, ROUND_MS
 from tests.support.exchanges import deletion

@@ -5,8 +5,8 @@ import pytest
 from odradek.core import effects as ef
 from odradek.core.errors import ErrorCode
 from odradek.core.events import DENIED, UNAVAILABLE, Failed, SpaceMeasured
-from odradek.core.features.tiering import names
 from odradek.core.features.tiering.key import TIERING
+from odradek.core.features.tiering.layout import names
 from odradek.core.log.partition.tier import untiered_bytes
 from odradek.core.requests.offsets import EARLIEST_LOCAL, EARLIEST_PENDING_UPLOAD, LATEST_TIERED
 from tests.support.exchanges import (

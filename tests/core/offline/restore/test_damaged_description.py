@@ -2,9 +2,9 @@
 
 import pytest
 
-from odradek.core.features.tiering.description import COPY, PIECE
-from odradek.core.features.tiering.names import MANIFEST, ObjectName, folder_of
-from odradek.core.features.tiering.receipts import Receipt
+from odradek.core.features.tiering.layout.description import COPY, PIECE
+from odradek.core.features.tiering.layout.names import MANIFEST, ObjectName, folder_of
+from odradek.core.features.tiering.reconciling.receipts import Receipt
 from odradek.core.offline.restore.damage import DamageReport, PartitionDamage
 from odradek.core.offline.restore.remains import Remains
 from odradek.core.offline.restore.undescribed import completed

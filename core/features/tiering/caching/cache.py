@@ -1,0 +1,255 @@
+"""This module caches chunks of uploaded batches on the local disk.
+
+Each chunk has its own file, so that a fetch response is sent from files just as for local records. No file is used
+after a restart, so none is synced.
+
+Most chunks are read once. Only the last few of those that were read to their end stay, so that a long read displaces
+neither other chunks, nor the logs in the page cache. A chunk that is then downloaded again stays like any other.
+
+Invariant: a chunk enters the cache only after its checksum was verified. The files and the memory are bounded, and the
+least recently used chunks are evicted first.
+"""
+
+from __future__ import annotations
+
+from array import array
+from contextlib import suppress
+from functools import partial
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from odradek.core.base.machine import Out
+from odradek.core.base.traffic import TierTraffic
+from odradek.core.base.work import Computation, Sliced
+from odradek.core.effects import Append, Remove
+from odradek.core.features.tiering.bucket.store_requests import StoreCalls
+from odradek.core.features.tiering.caching.downloads import ChunkDownload, DownloadQueue, Downloads, OnLoss, Range
+from odradek.core.features.tiering.caching.pages import ChunkLocation
+from odradek.core.features.tiering.layout import names
+from odradek.core.features.tiering.layout.formats import check_chunk
+from odradek.core.log.partition.tier import CACHE, Awaited
+from odradek.core.records.batch import LENGTH_OVERHEAD, header_fields
+from odradek.core.types import Buffer, FileName, Instant, Now, TopicId
+
+if TYPE_CHECKING:
+    from odradek.core.features.tiering.ports import TieringServices
+
+BATCHES_PER_SLICE: Final = 500
+WRITTEN_BYTES_PER_WORK: Final = 1000
+
+PASSED_CHUNKS_MAX: Final = 16
+"""The space, counted in whole chunks, that chunks may keep in the cache after they were read to their end. Readers that
+are closer together than this share their downloads."""
+DROPPED_MAX: Final = 1024
+"""How many chunks that were read to their end are remembered after their removal, to notice a second download."""
+
+
+class BatchTable(NamedTuple):
+    """An index of the batches of a chunk, in parallel arrays."""
+
+    positions: array[int]
+    """The byte position of each batch, followed by the size of the chunk."""
+    ends: array[int]
+    """The offset after each batch."""
+    times: array[int]
+    """The largest timestamp of each batch; -1 if it has no records."""
+    hollow: array[int]
+    """The indexes of the batches without records."""
+
+
+class CachedChunk:
+    """A chunk in the cache: its file, the index of its batches, and the aborted transactions that overlap it."""
+
+    __slots__ = ("aborted", "ahead", "checked", "entry", "file", "key", "memory", "table", "topic_id")
+
+    def __init__(self, key: Range, file: FileName, location: ChunkLocation, table: BatchTable, ahead: int) -> None:
+        self.key = key
+        self.file = file
+        self.topic_id = names.topic_in(location.part)
+        self.entry = entry = location.chunk
+        self.aborted = [txn for txn in location.segment.aborted if txn.first < entry.next and txn.marker >= entry.base]
+        self.table = table
+        self.ahead = ahead
+        """How many of the following chunks to download in advance when a consumer reads this one; 0 once they have been
+        requested."""
+        self.checked: Instant = 0
+        """When the bytes of the file were last found intact."""
+        self.memory = 1024 + 32 * len(table.ends) + 200 * len(self.aborted)
+
+
+class ChunkCache:
+    """The cache of downloaded chunks, which all tiered logs of a node share."""
+
+    __slots__ = (
+        "_broker", "_chunks", "_dropped", "_files", "_memory", "_passed", "_passed_bytes", "_run", "_writing",
+        "by_file", "bytes", "downloads",
+    )  # fmt: skip
+
+    def __init__(self, broker: TieringServices, calls: StoreCalls, on_loss: OnLoss) -> None:
+        self._broker = broker
+        self.downloads = Downloads(DownloadQueue(broker, calls, broker.limits.tier_downloads), on_loss)
+        self._run = broker.epoch
+        self._files = 0
+        self._chunks: dict[Range, CachedChunk] = {}
+        self.by_file: dict[FileName, CachedChunk] = {}
+        self._writing: dict[int, tuple[ChunkDownload, CachedChunk]] = {}
+        self._passed: dict[CachedChunk, None] = {}
+        """The cached chunks that were read to their end, oldest first."""
+        self._passed_bytes = 0
+        self._dropped: dict[Range, None] = {}
+        """The chunks that were evicted early because they had been read to their end."""
+        self.bytes = 0
+        self._memory = 0
+
+    @property
+    def capacity(self) -> int:
+        """The maximum size of the cache in bytes: `remote.log.index.file.cache.total.size.bytes`, but at most a quarter
+        of the disk space that the logs leave free."""
+        most, usable = self._broker.config.remote_log_index_file_cache_total_size_bytes, self._broker.space.usable
+        return most if usable < 0 else min(most, (usable + self.bytes) // 4)
+
+    def clear(self, out: Out) -> None:
+        """Evict all chunks, because the disk is full."""
+        for chunk in list(self._chunks.values()):
+            self.drop(chunk, out)
+
+    def topic_deleted(self, topic_id: TopicId, out: Out) -> None:
+        """Evict the chunks of a deleted topic, so that its erasure finds none of its records here."""
+        for chunk in [chunk for chunk in self._chunks.values() if chunk.topic_id == topic_id]:
+            self.drop(chunk, out)
+
+    def remove_leftovers(self, out: Out) -> None:
+        """Remove the files of earlier runs."""
+        directory = self._broker.store.directory
+        assert directory is not None
+        for file in directory.files.files:
+            if file.startswith(CACHE):
+                directory.files.drop(file)
+                self._remove(file, out)
+
+    def get(self, location: ChunkLocation, traffic: TierTraffic, ahead: int = 1) -> CachedChunk:
+        """Return a cached chunk. If it is not cached, request its download and raise `Awaited`."""
+        key = location.key
+        chunk = self._chunks.pop(key, None)
+        if chunk is None:
+            raise Awaited(self.downloads.want(key, partial(self._take, location, traffic, ahead)))
+        self._chunks[key] = chunk
+        return chunk
+
+    def prefetch(self, location: ChunkLocation, traffic: TierTraffic, ahead: int) -> bool:
+        """Request a chunk that is not read yet. Returns False if it is missing, and no download slot is free."""
+        key = location.key
+        if key not in self._chunks and not self.downloads.is_known_or_can_begin(key):
+            return False
+        with suppress(Awaited):
+            self.get(location, traffic, ahead)
+        return True
+
+    def passed(self, chunk: CachedChunk) -> None:
+        """Record that a reader has reached the end of a chunk, so that the chunk may be evicted early."""
+        if chunk not in self._passed and chunk.key not in self._dropped:
+            self._passed[chunk] = None
+            self._passed_bytes += chunk.entry.size
+
+    def _take(
+        self,
+        location: ChunkLocation,
+        traffic: TierTraffic,
+        ahead: int,
+        download: ChunkDownload,
+        data: Buffer,
+        now: Now,
+        out: Out,
+    ) -> None:
+        check_chunk(location.chunk, data)
+        traffic.fetches += 1
+        traffic.fetched_bytes += len(data)
+        turns = self._broker.scheduler
+        write = partial(self._write, location, ahead, download, data)
+        turns.run(self, Computation(turns, partial(_walk, data), write), now, out)
+
+    def _write(
+        self,
+        location: ChunkLocation,
+        ahead: int,
+        download: ChunkDownload,
+        data: Buffer,
+        table: BatchTable,
+        now: Now,
+        out: Out,
+    ) -> None:
+        if self._broker.store.committer.refusal:
+            download.finish(now, out, "the node is stopping")
+            return
+        self._files += 1
+        chunk = CachedChunk(download.key, f"{CACHE}{self._run}-{self._files}", location, table, ahead)
+        self._evict_for(chunk, out)
+        token = self._broker.expect_write(self)
+        self._writing[token.ticket] = (download, chunk)
+        out.do(Append(chunk.file, (data,), token))
+
+    def _evict_for(self, new: CachedChunk, out: Out) -> None:
+        self.bytes += new.entry.size
+        self._memory += new.memory
+        while self._passed_bytes > PASSED_CHUNKS_MAX * self._broker.limits.tier_chunk_bytes:
+            oldest = next(iter(self._passed))
+            self.drop(oldest, out)
+            self._dropped[oldest.key] = None
+            if len(self._dropped) > DROPPED_MAX:
+                del self._dropped[next(iter(self._dropped))]
+        while self._chunks and (self.bytes > self.capacity or self._memory > self._broker.limits.tier_memory_bytes):
+            self.drop(next(iter(self._chunks.values())), out)
+
+    def write_done(self, ticket: int, now: Now, out: Out) -> None:
+        """Handle a completed write or removal of a cache file. A written chunk enters the cache, and its download
+        finishes."""
+        if ticket in self._writing:
+            download, chunk = self._writing.pop(ticket)
+            chunk.checked = now.mono
+            self._chunks[chunk.key] = self.by_file[chunk.file] = chunk
+            if chunk.topic_id not in self._broker.metadata.image.topics_by_id:
+                self.drop(chunk, out)  # The topic was deleted during the download.
+            download.finish(now, out)
+
+    def write_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
+        """Handle a failed write or removal of a cache file. If the disk is full, the cache is emptied to free its
+        space; any other error is fatal."""
+        if why != "ENOSPC":
+            self._broker.store.committer.die(f"the cache of the bucket: {why}", out)
+        if ticket in self._writing:
+            download, chunk = self._writing.pop(ticket)
+            self.drop(chunk, out)
+            self.clear(out)
+            download.finish(now, out, "the disk is full")
+
+    def drop(self, chunk: CachedChunk, out: Out) -> None:
+        """Remove a chunk."""
+        self._chunks.pop(chunk.key, None)
+        self.by_file.pop(chunk.file, None)
+        if chunk in self._passed:
+            del self._passed[chunk]
+            self._passed_bytes -= chunk.entry.size
+        self.bytes -= chunk.entry.size
+        self._memory -= chunk.memory
+        self._remove(chunk.file, out)
+
+    def _remove(self, file: FileName, out: Out) -> None:
+        if not self._broker.store.committer.refusal:
+            out.do(Remove(file, self._broker.expect_write(self)))
+
+
+def _walk(data: Buffer) -> Sliced[BatchTable]:
+    """Build the index of the batches of a chunk whose checksum was verified."""
+    positions, ends, times, hollow = table = BatchTable(array("q", (0,)), array("q"), array("q"), array("q"))
+    at = 0
+    while at < len(data):
+        base, length, _, _, _, _, delta, _, time, _, _, _, count = header_fields(data, at)
+        at += LENGTH_OVERHEAD + length
+        if not count:
+            hollow.append(len(ends))
+        positions.append(at)
+        ends.append(base + delta + 1)
+        times.append(time if count else -1)
+        if not len(ends) % BATCHES_PER_SLICE:
+            yield BATCHES_PER_SLICE
+    yield len(ends) % BATCHES_PER_SLICE + len(data) // WRITTEN_BYTES_PER_WORK
+    return table
